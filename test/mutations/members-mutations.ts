@@ -26,7 +26,7 @@ export const membersMutations: readonly Mutation[] = [
     file: 'src/core/ring/cluster-record.ts',
     find: ' && record.level >= levelFor.removedMembers',
     replace: '',
-    tests: ['src/sim/scenarios/upgrade.test.ts'],
+    tests: ['src/core/ring/cluster-record.test.ts'],
   },
   {
     name: 'level-shared-settings-wait',

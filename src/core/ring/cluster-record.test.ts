@@ -26,7 +26,7 @@ import {
   type ClusterRecord,
   type MemberWish,
 } from './cluster-record.ts';
-import { latestLevel } from './cluster-level.ts';
+import { latestLevel, levelFor } from './cluster-level.ts';
 import { computePlacement } from './placement.ts';
 import { parseRecord, recordForCommands, recordText } from './cluster-record-text.ts';
 import type { PrefixHome } from './regions.ts';
@@ -299,6 +299,18 @@ test('the record of a region has all that it knows of other regions, former ones
   const alone = withoutRegions(record, regions);
   assert.deepEqual([alone.regions, alone.lastRegions], [undefined, regions]);
   assert.deepEqual(parseRecord(recordText(alone)), alone);
+});
+
+test('a removed member is awaited only from the level on at which all members keep that field', () => {
+  const removedAt = (level: number): readonly NodeId[] | undefined => {
+    const record = founded(4);
+    const members = record.members.map((each) => ({ ...each, disk: 'k3f9xa' }));
+    return finished(apply(wishing({ ...record, level, members }, 4, { go: 'remove' }))).removed?.map(
+      (each) => each.id,
+    );
+  };
+  assert.equal(removedAt(levelFor.removedMembers - 1), undefined);
+  assert.deepEqual(removedAt(levelFor.removedMembers), [id(4)]);
 });
 
 test('members that go are remembered while keys are decided here that another region has, too', () => {
