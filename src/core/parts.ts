@@ -30,8 +30,3 @@ export function afterParts<Result, Next>(
 function* partsBefore<Result, Next>(work: Parts<Result>, next: (result: Result) => Next): Parts<Next> {
   return next(yield* work);
 }
-
-/**
- * Thrown by a function that has done a part of its work and has changed nothing yet. A call with the same arguments continues it.
- */
-export class Unfinished extends Error {}

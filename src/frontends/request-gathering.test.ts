@@ -6,14 +6,12 @@ import { RequestGathering } from './request-gathering.ts';
 test('all of a turn is handed over in one go, behind which the node sends at once', async () => {
   const calls: string[] = [];
   const gathering = new RequestGathering({
-    requests: {
-      put: (writes) => void calls.push(`put ${writes.length}`),
-      get: (reads) => void calls.push(`get ${reads.length}`),
-      flushAfter: (work) => {
-        calls.push('begin');
-        work();
-        calls.push('flush');
-      },
+    put: (writes) => void calls.push(`put ${writes.length}`),
+    get: (reads) => void calls.push(`get ${reads.length}`),
+    flushAfter: (work) => {
+      calls.push('begin');
+      work();
+      calls.push('flush');
     },
   });
   const key = new TextEncoder().encode('key');

@@ -9,7 +9,13 @@
 
 import { limits } from '../core/limits.ts';
 import type { NodeApi } from '../replica/node-api.ts';
-import type { ReadRequest, WriteRequest } from '../replica/requests/client-request.ts';
+import {
+  readFor,
+  type KeyRequest,
+  type ReadRequest,
+  type WriteRequest,
+} from '../replica/requests/client-request.ts';
+import type { ReadOutcome } from '../replica/requests/request-outcomes.ts';
 
 /** Copied because `limits` has so many fields that each look-up takes as long as the rest of `read`. */
 const { keysAtOnceMax } = limits;
@@ -27,18 +33,27 @@ export type GatheredWrite = WriteRequest & Gathered;
 
 export class RequestGathering {
   readonly #requests: NodeApi['requests'];
+  readonly #atEndOfTurn: (send: () => void) => unknown;
   #reads: GatheredRead[] = [];
   #writes: GatheredWrite[] = [];
   #isDue = false;
 
-  constructor({ requests }: Pick<NodeApi, 'requests'>) {
+  constructor(requests: NodeApi['requests'], atEndOfTurn: (send: () => void) => unknown = setImmediate) {
     this.#requests = requests;
+    this.#atEndOfTurn = atEndOfTurn;
   }
 
   /** Queues a read until the end of this turn, or until there are as many as one message takes. */
   read(read: GatheredRead): void {
     if (this.#reads.push(read) >= keysAtOnceMax) this.#sendReads();
     else this.#sendLater();
+  }
+
+  /** `read` for a caller without a request object of its own. */
+  get(request: KeyRequest): Promise<ReadOutcome> {
+    return new Promise((onOutcome, onThrown) =>
+      this.read(Object.assign(readFor(request, onOutcome), { onThrown })),
+    );
   }
 
   /** Queues a write, as `read` does a read. */
@@ -50,7 +65,7 @@ export class RequestGathering {
   #sendLater(): void {
     if (this.#isDue) return;
     this.#isDue = true;
-    setImmediate(() => {
+    this.#atEndOfTurn(() => {
       this.#isDue = false;
       this.#requests.flushAfter(this.#send);
     });

@@ -222,8 +222,8 @@ export const edgeMutations: readonly Mutation[] = [
   {
     name: 'earlier-attempts-stay-open',
     promise: 'a refusal that looked at nothing does not say that earlier attempts are nowhere',
-    file: 'src/frontends/http/agreed-writes.ts',
-    find: "const isOpen = outcome.kind === 'refused' && !isDecided && retryOf.length > 0;",
+    file: 'src/frontends/carry-out.ts',
+    find: "const isOpen = outcome.kind === 'refused' && !isDecided;",
     replace: 'const isOpen = false;',
     tests: ['src/frontends/http/agreed-writes.test.ts'],
   },

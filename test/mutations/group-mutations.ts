@@ -28,8 +28,8 @@ export const groupMutations: readonly Mutation[] = [
     name: 'groups-steps-once',
     promise: 'a step that is tried again after its group began is made once',
     file: 'src/replica/groups/grouped-keys.ts',
-    find: 'const isRetried = this.#mayBeRepeated(request, records.group);',
-    replace: 'const isRetried = false;',
+    find: 'retryOf.length > 0 && !this.#keys.isWhole',
+    replace: 'retryOf.length < 0',
     tests: [grouped],
   },
   {
@@ -102,7 +102,7 @@ export const groupMutations: readonly Mutation[] = [
     file: 'src/replica/serving.ts',
     find: ' && !awaitsRecord();',
     replace: ';',
-    tests: [begin],
+    tests: ['src/replica/serving.test.ts'],
   },
   {
     name: 'groups-look-outside',

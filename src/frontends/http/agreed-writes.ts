@@ -9,33 +9,27 @@
 import type { IncomingHttpHeaders, OutgoingHttpHeader } from 'node:http';
 import { badRequest, StoreError } from '../../core/errors.ts';
 import { formatDot, type Dot } from '../../core/record/dot.ts';
-import type { NodeApi } from '../../replica/node-api.ts';
 import type { PutRequest } from '../../replica/requests/request-outcomes.ts';
 import type { ChangeOutcome, Decision, HeldValue } from '../../replica/requests/change-request.ts';
+import { carryOut, type Store, type Work } from '../carry-out.ts';
 import { dotsOfEntityTags, entityTagOf } from './entity-tag.ts';
 import type { KeyExchange } from './key-exchange.ts';
 import { versionHeaders, type Replicas } from './key-headers.ts';
 import { fits64Bits, integerIn, type WholeNumber } from '../values/whole-number.ts';
 
 /** The condition of a request on the present value. */
-export interface Agreement {
+interface Agreement {
   readonly isMet: (held: HeldValue | undefined) => boolean;
   /** Attempts of the same request that got no answer. */
   readonly retryOf: readonly Dot[];
 }
 
-/** The change to make if the condition is met. */
-export type AgreedWrite =
-  | { readonly kind: 'put'; readonly request: PutRequest }
-  | { readonly kind: 'delete'; readonly request: PutRequest }
-  /** The expiry of the request is that of a key which is not there yet. */
-  | {
-      readonly kind: 'add';
-      readonly request: PutRequest;
-      readonly by: WholeNumber;
-      /** A sum below it is refused. */
-      readonly least: WholeNumber | undefined;
-    };
+/** A write, and its condition if it has one. */
+export type AgreedWrite = Partial<Agreement> & { readonly request: PutRequest } & (
+    | { readonly kind: 'put' | 'delete' }
+    /** The expiry of the request is that of a key which is not there yet. A sum below `least` is refused. */
+    | { readonly kind: 'add'; readonly by: WholeNumber; readonly least: WholeNumber | undefined }
+  );
 
 interface Answer {
   readonly isMet: boolean;
@@ -45,8 +39,6 @@ interface Answer {
   /** Why the condition does not hold, if the version alone doesn't tell. */
   readonly reason?: string;
 }
-
-type Outcome = ChangeOutcome<Answer>;
 
 const numberType = 'application/json';
 const encoder = new TextEncoder();
@@ -63,9 +55,6 @@ export function agreementOf(headers: IncomingHttpHeaders): Agreement | undefined
   };
 }
 
-/** An addition without conditions. */
-export const unconditional: Agreement = { isMet: () => true, retryOf: [] };
-
 /** Throws `BAD_REQUEST` for headers that only a plain write can have. */
 export function checkAgreedOptions({ r, w, quorumMode, context, writtenAs }: PutRequest): void {
   const isQuorum = r !== undefined || w !== undefined || quorumMode === 'sloppy';
@@ -77,36 +66,62 @@ export function checkAgreedOptions({ r, w, quorumMode, context, writtenAs }: Put
   );
 }
 
-/** Carries a write out and answers it. Never rejects. */
-export async function writeAgreed(
-  reply: KeyExchange,
-  node: Pick<NodeApi, 'change'>,
-  { write, agreement }: { readonly write: AgreedWrite; readonly agreement: Agreement },
-): Promise<void> {
-  const { key, timeoutMs } = write.request;
-  const { retryOf, isMet } = agreement;
-  let isDecided = false;
-  const decide = (held: HeldValue | undefined): Decision<Answer> => {
-    isDecided = true;
-    const isThere = held !== undefined;
-    if (!isMet(held)) return { change: { kind: 'keep' }, answer: { isMet: false, isThere } };
-    return decisionOf(write, held);
+/** The client of a change. */
+export type Asker = Pick<KeyExchange, 'isGone' | 'waitsUntilMs' | 'sendError'>;
+
+/** Has the owners agree on a change. If they don't, answers the client and resolves to undefined. */
+export async function agree<Result>(
+  store: Store,
+  client: Asker,
+  work: Omit<Work<Result>, 'way' | 'client'>,
+): Promise<Extract<ChangeOutcome<Result>, { readonly kind: 'done' | 'repeated' }> | undefined> {
+  const outcome = await carryOut(store, { ...work, way: 'change', client });
+  if (outcome.kind === 'done' || outcome.kind === 'repeated') return outcome;
+  const { kind, code, message } = outcome;
+  const attempts = kind === 'unknown' ? outcome.attempts.map(entityTagOf) : [];
+  const details = { outcome: kind === 'unknown' ? kind : 'not-applied' };
+  client.sendError(
+    { code, message, details },
+    attempts.length === 0 ? [] : ['X-Retry-Of', attempts.join(', ')],
+  );
+  return undefined;
+}
+
+/** The work of a request for one key. */
+export function workOnKey<Result>(
+  { key, timeoutMs }: PutRequest,
+  decideOn: (held: HeldValue | undefined) => Decision<Result>,
+): Omit<Work<Result>, 'way' | 'client'> {
+  const decide: Work<Result>['decide'] = (held) => {
+    const { change, answer } = decideOn(held(key));
+    return { changes: [{ key, change }], answer };
   };
-  const timeout = timeoutMs === undefined ? {} : { timeoutMs };
-  const outcome = await node.change({ key, client: reply, decide, retryOf, ...timeout });
-  // A refusal that came before the earlier attempts were looked for says nothing about them.
-  const isOpen = outcome.kind === 'refused' && !isDecided && retryOf.length > 0;
-  send(reply, write, isOpen ? { ...outcome, kind: 'unknown', attempts: retryOf } : outcome);
+  return { key, timeoutMs, decide };
+}
+
+/** Carries a write out and answers it. */
+export async function writeAgreed(store: Store, reply: KeyExchange, write: AgreedWrite): Promise<void> {
+  const work = workOnKey(write.request, (held) => decisionOf(write, held));
+  const outcome = await agree(store, reply, { ...work, retryOf: write.retryOf });
+  if (outcome?.kind === 'done') {
+    const { answer, dot } = outcome;
+    if (!answer.isMet) return sendConflict(reply, answer.isThere ? dot : undefined, outcome, answer.reason);
+    const headers = versionHeaders(dot, outcome);
+    return answer.sum === undefined ? reply.send(204, headers) : sendNumber(reply, answer.sum, headers);
+  }
+  if (outcome === undefined) return;
+  const { attempt, held } = outcome;
+  if (write.kind !== 'add') return reply.send(204, ['ETag', entityTagOf(versionOf(attempt, held, write))]);
+  const version = held === undefined ? [] : ['ETag', entityTagOf(held.dot)];
+  sendNumber(reply, String((held && integerIn(held.value)) ?? 0), version);
 }
 
 function decisionOf(write: AgreedWrite, held: HeldValue | undefined): Decision<Answer> {
-  const answer = { isMet: true, isThere: held !== undefined };
+  const answer = { isMet: write.isMet?.(held) ?? true, isThere: held !== undefined };
+  if (!answer.isMet) return { change: { kind: 'keep' }, answer };
   if (write.kind === 'delete') return { change: { kind: 'delete' }, answer };
   const { value, contentType, expiresAtMs = 0 } = write.request;
-  if (write.kind === 'put') {
-    const type = contentType === undefined ? {} : { contentType };
-    return { change: { kind: 'put', value, expiresAtMs, ...type }, answer };
-  }
+  if (write.kind !== 'add') return { change: { kind: 'put', value, contentType, expiresAtMs }, answer };
   const sum = sumOf(held, write.by);
   if (write.least !== undefined && BigInt(sum) < BigInt(write.least)) {
     const reason = `adding ${write.by} would leave ${sum}, which is below the least value ${write.least}`;
@@ -133,36 +148,6 @@ function sumOf(held: HeldValue | undefined, by: WholeNumber): string {
   const sum = BigInt(number) + BigInt(by);
   if (!fits64Bits(sum)) throw new StoreError('LIMIT_EXCEEDED', `${sum} has more than 64 bits`);
   return String(sum);
-}
-
-function send(reply: KeyExchange, write: AgreedWrite, outcome: Outcome): void {
-  switch (outcome.kind) {
-    case 'done': {
-      const { answer, dot } = outcome;
-      if (!answer.isMet) {
-        return sendConflict(reply, answer.isThere ? dot : undefined, outcome, answer.reason);
-      }
-      const headers = versionHeaders(dot, outcome);
-      return answer.sum === undefined ? reply.send(204, headers) : sendNumber(reply, answer.sum, headers);
-    }
-    case 'repeated': {
-      const { attempt, held } = outcome;
-      if (write.kind !== 'add')
-        return reply.send(204, ['ETag', entityTagOf(versionOf(attempt, held, write))]);
-      const number = held === undefined ? undefined : integerIn(held.value);
-      const version = held === undefined ? [] : ['ETag', entityTagOf(held.dot)];
-      return sendNumber(reply, String(number ?? 0), version);
-    }
-    case 'unknown': {
-      const { code, message, attempts } = outcome;
-      const retryOf = attempts.length === 0 ? [] : ['X-Retry-Of', attempts.map(entityTagOf).join(', ')];
-      return reply.sendError({ code, message, details: { outcome: 'unknown' } }, retryOf);
-    }
-    case 'refused': {
-      const { code, message } = outcome;
-      return reply.sendError({ code, message, details: { outcome: 'not-applied' } });
-    }
-  }
 }
 
 /**

@@ -7,13 +7,14 @@ import type { IncomingHttpHeaders, OutgoingHttpHeader } from 'node:http';
 import { assert } from '../../core/errors.ts';
 import type { NodeApi } from '../../replica/node-api.ts';
 import type { DistantClient } from '../../replica/regions/home-requests.ts';
+import type { Store } from '../carry-out.ts';
 import { homeAwayOf, packed, unpacked } from '../forwarded-content.ts';
 import { untilShownHere, type ChangedKey } from '../shown-here.ts';
 import { latestOfEntityTags } from './entity-tag.ts';
 import { refuseUndone, renderError, type ErrorReply } from './error-reply.ts';
-import type { BodyLimits, FrontendLoad, IncomingBody, KeyExchange } from './key-exchange.ts';
-import { waitsUntilMsOf } from './key-headers.ts';
-import { refuseWrite } from './key-replies.ts';
+import type { BodyRoom, IncomingBody, KeyExchange } from './key-exchange.ts';
+import { hasBody, waitsUntilMsOf } from './key-headers.ts';
+import { answerWrite } from './key-replies.ts';
 import { keyIn, keyOfPath, type RequestTarget } from './key-path.ts';
 
 const service = 'http';
@@ -51,49 +52,32 @@ export function homeOfRequest(
 }
 
 /** Has a request for a key answered there. Never rejects. */
-export async function sendKeyRequestHome(
-  {
-    node,
-    load,
-    bodyLimits,
-  }: { readonly node: NodeApi; readonly load: FrontendLoad; readonly bodyLimits: BodyLimits },
+export function sendKeyRequestHome(
+  store: Store & BodyRoom,
   reply: KeyExchange,
-  { region, target }: { readonly region: string; readonly target: RequestTarget },
+  home: HomeTarget,
 ): Promise<void> {
-  let received: IncomingBody | undefined;
-  let isSent = false;
-  try {
-    const { 'transfer-encoding': coding, 'content-length': length } = reply.requestHeaders;
-    const hasBody = coding !== undefined || Number(length ?? 0) > 0;
-    if (hasBody && reply.wholeBody === undefined) received = reply.receiveBody(load, bodyLimits);
-    const body = reply.wholeBody ?? (received === undefined ? noBody : await received.read());
-    // A client that went away in the middle of its body has changed nothing.
-    if (body === undefined) return;
-    const change = { key: keyOfPath(target.path), isGone: reply.method === 'DELETE' };
-    isSent = true;
-    await sendHome(node, reply, { region, target, changes: [change], body });
-  } catch (error) {
-    refuseWrite(reply, error, isSent);
-  } finally {
-    received?.release();
-  }
+  return answerWrite(reply, hasBody(reply.requestHeaders) ? store : undefined, (body) => {
+    const change = { key: keyOfPath(home.target.path), isGone: reply.method === 'DELETE' };
+    return sendHome(store, reply, { ...home, changes: [change], body });
+  });
+}
+
+interface HomeTarget {
+  readonly region: string;
+  readonly target: RequestTarget;
+}
+
+interface HomeRequest extends HomeTarget {
+  readonly changes: readonly Omit<ChangedKey, 'dot'>[];
+  readonly body: Uint8Array;
 }
 
 /** Has a request answered there. Rejects if the answer can't be understood. */
 export async function sendHome(
-  node: NodeApi,
+  { node, after }: Store,
   reply: Exchange,
-  {
-    region,
-    target,
-    changes,
-    body,
-  }: {
-    readonly region: string;
-    readonly target: RequestTarget;
-    readonly changes: readonly Omit<ChangedKey, 'dot'>[];
-    readonly body: Uint8Array;
-  },
+  { region, target, changes, body }: HomeRequest,
 ): Promise<void> {
   const { method = '', requestHeaders } = reply;
   const headers = Object.fromEntries(Object.entries(requestHeaders).filter(([name]) => !leftHere.has(name)));
@@ -112,7 +96,7 @@ export async function sendHome(
       if (method !== 'GET' && method !== 'HEAD') {
         const dot = latestOfEntityTags(String(replied.headers[replied.headers.indexOf('ETag') + 1]));
         const changed = dot === undefined ? [] : changes.map((change) => ({ ...change, dot }));
-        await untilShownHere(node, callAfter, changed);
+        await untilShownHere(node, after, changed);
       }
       return reply.send(replied.status, replied.headers, parts[0]);
     }
@@ -128,11 +112,6 @@ export async function sendHome(
       return reply.refuse(error, retryOf === undefined ? [] : ['X-Retry-Of', String(retryOf)]);
     }
   }
-}
-
-function callAfter(delayMs: number, callback: () => void): () => void {
-  const timer = setTimeout(callback, delayMs);
-  return () => clearTimeout(timer);
 }
 
 /** Answers what other regions send. */

@@ -13,6 +13,7 @@ import { Access } from '../access/access.ts';
 import { permissionForKey } from '../access/permission-table.ts';
 import type { User } from '../access/users.ts';
 import type { CommandsByHttp } from '../calls-by-http.ts';
+import { storeOf, type Store } from '../carry-out.ts';
 import { clientLimits } from '../client-limits.ts';
 import { requestMemoryOf, type RequestMemory } from '../recent/request-memory.ts';
 import type { Observer } from '../../ports/observer.ts';
@@ -113,9 +114,10 @@ export function createHttpFrontend(options: {
   const bodyBytesInFlightMax = config.limits?.bodyBytesInFlightMax ?? clientLimits.bodyBytesInFlightMax;
   const load: FrontendLoad = { requests: 0, outputBytes: 0, bodyBytes: 0, stopping: false };
   const bodyLimits = { bodyBytesMax: valueBytesMax, bodyBytesInFlightMax };
-  const keys = new KeyHandler({ node, load, bodyLimits, wallNow, tracing: config.tracing });
-  answerOtherRegions(node, keys);
-  const operator = new OperatorRoutes({ ...settings, node, load, observer, bodyBytesInFlightMax });
+  const store = storeOf(node, wallNow);
+  const keys = new KeyHandler({ ...store, load, bodyLimits, tracing: config.tracing });
+  answerOtherRegions(store, keys);
+  const operator = new OperatorRoutes({ ...settings, node, store, load, observer, bodyBytesInFlightMax });
 
   function serve(reply: ClientReply): void {
     const broken = framingFault(reply.req);
@@ -198,7 +200,7 @@ export function createHttpFrontend(options: {
 function withDefaults(
   { node, config, observer }: Pick<Parameters<typeof createHttpFrontend>[0], 'node' | 'config' | 'observer'>,
   wallNow: () => number,
-): Omit<OperatorOptions, 'node' | 'load' | 'observer' | 'bodyBytesInFlightMax'> {
+): Omit<OperatorOptions, 'node' | 'store' | 'load' | 'observer' | 'bodyBytesInFlightMax'> {
   return {
     peerTls: undefined,
     clientTls: undefined,
@@ -215,10 +217,10 @@ function withDefaults(
   };
 }
 
-function answerOtherRegions(node: NodeApi, keys: KeyHandler): void {
-  serveOtherRegions(node, (exchange, target) => {
+function answerOtherRegions(store: Store, keys: KeyHandler): void {
+  serveOtherRegions(store.node, (exchange, target) => {
     if (isKeyPath(target.path)) keys.handleHere(exchange, target);
-    else void answerTogether(node, exchange);
+    else void answerTogether(store, exchange);
   });
 }
 

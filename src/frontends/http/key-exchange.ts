@@ -26,6 +26,12 @@ export interface BodyLimits {
   readonly bodyBytesInFlightMax: number;
 }
 
+/** The memory that bodies may take, and what they take now. */
+export interface BodyRoom {
+  readonly load: FrontendLoad;
+  readonly bodyLimits: BodyLimits;
+}
+
 /** A body on its way in. */
 export interface IncomingBody {
   /** The whole body, or undefined when the client went away. Rejects when the body is refused. */

@@ -30,6 +30,11 @@ export function checkWriteHeaders(headers: IncomingHttpHeaders): void {
   }
 }
 
+/** Whether a request announces a body. */
+export function hasBody(headers: IncomingHttpHeaders): boolean {
+  return headers['transfer-encoding'] !== undefined || Number(headers['content-length'] ?? 0) > 0;
+}
+
 /** Until when a client waits for its write; NaN for a header that is no time. */
 export function waitsUntilMsOf(headers: IncomingHttpHeaders): number | undefined {
   const header = headers['x-counts-until'];

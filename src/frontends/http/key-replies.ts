@@ -1,12 +1,13 @@
 /** Answers to requests for a key, the same for plain keys and for those that keep siblings. */
 
 import type { OutgoingHttpHeader } from 'node:http';
+import type { Dot } from '../../core/record/dot.ts';
 import type { Version } from '../../core/record/record.ts';
-import type { WriteOutcome } from '../../replica/requests/request-outcomes.ts';
+import type { ReadOutcome, WriteOutcome } from '../../replica/requests/request-outcomes.ts';
 import { shownFormOf, shownValueOf, type ReadValue } from '../values/json-value.ts';
 import { entityTagOf, namesVersion } from './entity-tag.ts';
 import { errorReplyOf, refuseUndone, type ErrorReply } from './error-reply.ts';
-import type { KeyExchange } from './key-exchange.ts';
+import type { BodyRoom, IncomingBody, KeyExchange } from './key-exchange.ts';
 import { versionHeaders } from './key-headers.ts';
 
 /** A cache may keep the value, but must revalidate it by `ETag` before each use. */
@@ -69,6 +70,21 @@ export function storedTypeOf(contentType: string, isJson: boolean): string | und
   return isJson ? contentType : undefined;
 }
 
+/** Answers a read that has no value to show. */
+export function sendNoValue(
+  reply: KeyExchange,
+  outcome: Omit<Missing, 'digest'> | Unavailable,
+  deleted?: Dot,
+): void {
+  const { answered, required } = outcome;
+  const { code, message } = outcome.kind === 'missing' ? notFound : outcome;
+  reply.sendError({ code, message, details: { answered, required } }, versionHeaders(deleted, outcome));
+}
+
+type Missing = Extract<ReadOutcome, { readonly kind: 'missing' }>;
+type Unavailable = Extract<ReadOutcome, { readonly kind: 'unavailable' }>;
+const notFound = { code: 'NOT_FOUND', message: 'not found' } as const;
+
 export function sendWritten(
   reply: KeyExchange,
   outcome: WriteOutcome,
@@ -88,6 +104,32 @@ export function sendWritten(
 /** `sent` means that the node was asked to write, so the extent of the write is unknown. */
 export function refuseWrite(reply: KeyExchange, error: unknown, sent: boolean): void {
   const description = errorReplyOf(error);
-  if (sent) reply.refuse({ ...description, details: { outcome: 'unknown' } });
+  if (sent && description.code !== 'BAD_REQUEST')
+    reply.refuse({ ...description, details: { outcome: 'unknown' } });
   else refuseUndone(reply, description);
+}
+
+const noBody = new Uint8Array(0);
+
+/** Receives the body of a write, if it has `room` for one, and has `write` carry it out and answer. Never rejects. */
+export async function answerWrite(
+  reply: KeyExchange,
+  room: BodyRoom | undefined,
+  write: (body: Uint8Array) => Promise<void>,
+): Promise<void> {
+  let incoming: IncomingBody | undefined;
+  let sent = false;
+  try {
+    if (room !== undefined && reply.wholeBody === undefined)
+      incoming = reply.receiveBody(room.load, room.bodyLimits);
+    const body = incoming === undefined ? (reply.wholeBody ?? noBody) : await incoming.read();
+    // A client that went away in the middle of its body has written nothing.
+    if (body === undefined) return;
+    sent = true;
+    await write(body);
+  } catch (error) {
+    refuseWrite(reply, error, sent);
+  } finally {
+    incoming?.release();
+  }
 }

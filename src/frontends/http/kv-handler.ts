@@ -17,7 +17,7 @@
  */
 
 import { holdsSiblings } from '../../core/siblings/sibling-record.ts';
-import { badRequest, StoreError } from '../../core/errors.ts';
+import { badRequest } from '../../core/errors.ts';
 import { isValueOf } from '../../core/record/history.ts';
 import { tokenOf, type Token } from '../../core/ring/token.ts';
 import { withWholeValue, type ShownRead } from '../values/whole-value.ts';
@@ -29,44 +29,40 @@ import type {
   RequestOptions,
   WriteOutcome,
 } from '../../replica/requests/request-outcomes.ts';
-import {
-  agreementOf,
-  checkAgreedOptions,
-  sendConflict,
-  unconditional,
-  writeAgreed,
-  type AgreedWrite,
-  type Agreement,
-} from './agreed-writes.ts';
+import { agreementOf, checkAgreedOptions, sendConflict, writeAgreed } from './agreed-writes.ts';
 import { dotsOfEntityTags, namesVersion } from './entity-tag.ts';
 import { errorReplyOf } from './error-reply.ts';
 import { homeOfRequest, sendKeyRequestHome } from './home-exchange.ts';
 import { formerVersionOf, writeFormer } from './unless-newer.ts';
-import type { IncomingBody, KeyExchange, FrontendLoad, BodyLimits } from './key-exchange.ts';
+import type { BodyRoom, KeyExchange } from './key-exchange.ts';
 import { keyOfPath, type RequestTarget } from './key-path.ts';
 import {
   causalContextOf,
   checkWriteHeaders,
   contentTypeOf,
+  hasBody,
   replicaHeaders,
   versionHeaders,
 } from './key-headers.ts';
-import { clientsNotReading, refuseWrite, sendValue, sendWritten } from './key-replies.ts';
+import {
+  answerWrite,
+  clientsNotReading,
+  refuseWrite,
+  sendNoValue,
+  sendValue,
+  sendWritten,
+} from './key-replies.ts';
 import { firstItemOf, PartExchange } from './part-exchange.ts';
 import { readNews, waitMsOf, type Look } from './news-read.ts';
 import { reachingExchange } from './reaching-exchange.ts';
-import { RequestGathering, type GatheredRead, type GatheredWrite } from '../request-gathering.ts';
+import type { Store } from '../carry-out.ts';
+import type { GatheredRead, GatheredWrite } from '../request-gathering.ts';
 import { parseRequestOptions, type KeyRequestOptions } from './request-options.ts';
 import { SiblingExchange } from './sibling-exchange.ts';
 import { isAboutStored, writerOfFormer } from './stored-siblings.ts';
 import { tracedExchange } from './traced-exchange.ts';
 
-export interface KeyHandlerOptions {
-  readonly node: NodeApi;
-  readonly load: FrontendLoad;
-  readonly bodyLimits: BodyLimits;
-  /** Wall milliseconds, for expiries. */
-  readonly wallNow: () => number;
+export interface KeyHandlerOptions extends Store, BodyRoom {
   /** Collects spans of requests; none by default. */
   readonly tracing?: Tracing | undefined;
 }
@@ -79,60 +75,44 @@ const allowed = [...keyMethods, 'OPTIONS'].join(', ');
 const noValue = new Uint8Array(0);
 
 export class KeyHandler {
+  readonly #options: KeyHandlerOptions;
   readonly #node: NodeApi;
-  readonly #load: FrontendLoad;
-  readonly #bodyLimits: BodyLimits;
-  readonly #wallNow: () => number;
   readonly #replicas: number;
-  readonly #gathering: RequestGathering;
-  readonly #tracing: Tracing | undefined;
   readonly #siblings: SiblingExchange;
   readonly #parts: PartExchange;
 
   constructor(options: KeyHandlerOptions) {
+    this.#options = options;
     this.#node = options.node;
-    this.#load = options.load;
-    this.#bodyLimits = options.bodyLimits;
-    this.#wallNow = options.wallNow;
     this.#replicas = options.node.ring().quorum.n;
-    this.#gathering = new RequestGathering(options.node);
-    this.#tracing = options.tracing;
-    this.#parts = new PartExchange(options.node);
-    const { siblings } = options.node;
+    this.#parts = new PartExchange(options);
     const readPlain = (reply: KeyExchange, target: RequestTarget): void => this.#get(reply, target);
-    this.#siblings = new SiblingExchange({ ...options, siblings, readPlain, replicas: this.#replicas });
+    this.#siblings = new SiblingExchange({ ...options, readPlain, replicas: this.#replicas });
   }
 
   /** Answers a request for a path under `/kv`, or has the home of its key do that. Never throws or rejects. */
   handle(exchange: KeyExchange, target: RequestTarget): void {
     const region = homeOfRequest(this.#node, exchange, target);
     if (region === undefined) return this.handleHere(exchange, target);
-    const parts = { node: this.#node, load: this.#load, bodyLimits: this.#bodyLimits };
-    void sendKeyRequestHome(parts, exchange, { region, target });
+    void sendKeyRequestHome(this.#options, exchange, { region, target });
   }
 
   /** Answers a request that came from another region, and sends it to no third one. */
   handleHere(exchange: KeyExchange, target: RequestTarget): void {
-    const traced = this.#tracing === undefined ? exchange : tracedExchange(exchange, this.#tracing);
+    const { tracing } = this.#options;
+    const traced = tracing === undefined ? exchange : tracedExchange(exchange, tracing);
     const reply = target.query === '' ? traced : reachingExchange(traced, target, this.#node);
     if (reply === undefined || this.#siblings.takes(reply, target)) return;
     switch (reply.method) {
       case 'GET':
       case 'HEAD':
-        this.#get(reply, target);
-        return;
+        return this.#get(reply, target);
       case 'PUT':
-        this.#put(reply, target);
-        return;
       case 'DELETE':
-        this.#delete(reply, target);
-        return;
       case 'POST':
-        this.#add(reply, target);
-        return;
+        return this.#write(reply, target);
       case 'OPTIONS':
-        reply.send(204, ['Allow', allowed]);
-        return;
+        return reply.send(204, ['Allow', allowed]);
       default:
         reply.refuse({ code: 'METHOD_NOT_ALLOWED', message: `allowed are ${allowed}` }, ['Allow', allowed]);
     }
@@ -146,7 +126,7 @@ export class KeyHandler {
       if (waitMs > 0) return void this.#getNews(reply, request, waitMs);
       const first = firstItemOf(reply.requestHeaders);
       if (first !== undefined) return void this.#getPart(reply, request, first);
-      this.#gathering.read(new WaitingRead(reply, request, this.#node));
+      this.#options.gathering.read(new WaitingRead(reply, request, this.#node));
     } catch (error) {
       reply.refuse(errorReplyOf(error));
     }
@@ -156,9 +136,7 @@ export class KeyHandler {
     const { 'if-none-match': known } = reply.requestHeaders;
     const look = async (): Promise<Look<ReadOutcome>> => {
       // One change may wake thousands, who read together.
-      const outcome = await new Promise<ReadOutcome>((resolve, reject) =>
-        this.#gathering.read(new AwaitedRead(reply, request, { send: resolve, refuse: reject })),
-      );
+      const outcome = await this.#options.gathering.get(request);
       switch (outcome.kind) {
         case 'found': {
           const { version } = outcome;
@@ -172,7 +150,7 @@ export class KeyHandler {
       }
     };
     try {
-      const news = await readNews(this.#node, request, { waitMs, load: this.#load, look });
+      const news = await readNews(this.#node, request, { waitMs, load: this.#options.load, look });
       await sendWhole(reply, this.#node, news);
     } catch (error) {
       reply.refuse(errorReplyOf(error));
@@ -194,134 +172,57 @@ export class KeyHandler {
     }
   }
 
-  #put(reply: KeyExchange, target: RequestTarget): void {
+  #write(reply: KeyExchange, target: RequestTarget): void {
     try {
       const request = this.#requestOf(reply, target);
-      const headers = reply.requestHeaders;
+      const { method, requestHeaders: headers } = reply;
+      if (method === 'POST') return this.#add(reply, request);
+      const kind = method === 'DELETE' ? 'delete' : 'put';
       checkWriteHeaders(headers);
-      const contentType = contentTypeOf(headers);
+      const contentType = kind === 'put' ? contentTypeOf(headers) : undefined;
       if (contentType !== undefined) request.contentType = contentType;
       const agreement = agreementOf(headers);
       if (agreement !== undefined) checkAgreedOptions(request);
-      if (reply.wholeBody === undefined) {
-        void this.#putWhenReceived(reply, request, agreement);
-      } else {
-        request.value = reply.wholeBody;
-        if (agreement !== undefined) void this.#agree(reply, { kind: 'put', request }, agreement);
-        else if (request.writtenAs !== undefined) void this.#writeFormer(reply, request, false);
-        else this.#gathering.write(new WaitingWrite(reply, request));
+      const body = kind === 'put' ? reply.wholeBody : noValue;
+      if (body !== undefined && agreement === undefined && request.writtenAs === undefined) {
+        request.value = body;
+        return this.#options.gathering.write(new WaitingWrite(reply, request, kind));
       }
+      void answerWrite(reply, kind === 'put' ? this.#options : undefined, async (value) => {
+        if (kind === 'put') request.value = value;
+        if (agreement !== undefined)
+          return await writeAgreed(this.#options, reply, { kind, request, ...agreement });
+        const { writtenAs } = request;
+        if (writtenAs === undefined) return sendWritten(reply, await this.#node.put(request));
+        const writer = writerOfFormer(this.#node, request);
+        const outcome = await writeFormer(writer, request, { writtenAs, isDelete: kind === 'delete' });
+        if (outcome.kind === 'same') reply.send(204, versionHeaders(outcome.dot, outcome));
+        else if (outcome.kind === 'newer') sendConflict(reply, outcome.dot, outcome);
+        else sendWritten(reply, outcome);
+      });
     } catch (error) {
       refuseWrite(reply, error, false);
     }
   }
 
-  async #putWhenReceived(
+  /** Adds to a number, or items to a collection. Throws for a wrong request. */
+  #add(
     reply: KeyExchange,
-    request: Mutable<PutRequest>,
-    agreement: Agreement | undefined,
-  ): Promise<void> {
-    let body: IncomingBody | undefined;
-    let sent = false;
-    try {
-      body = reply.receiveBody(this.#load, this.#bodyLimits);
-      const value = await body.read();
-      // A client that went away in the middle of its body has written nothing.
-      if (value === undefined) return;
-      request.value = value;
-      sent = true;
-      if (agreement !== undefined) await this.#agree(reply, { kind: 'put', request }, agreement);
-      else if (request.writtenAs !== undefined) await this.#writeFormer(reply, request, false);
-      else sendWritten(reply, await this.#node.put(request));
-    } catch (error) {
-      refuseWrite(reply, error, sent);
-    } finally {
-      body?.release();
-    }
-  }
-
-  #delete(reply: KeyExchange, target: RequestTarget): void {
-    try {
-      const request = this.#requestOf(reply, target);
-      checkWriteHeaders(reply.requestHeaders);
-      const agreement = agreementOf(reply.requestHeaders);
-      if (agreement === undefined) {
-        if (request.writtenAs === undefined) this.#gathering.write(new WaitingDelete(reply, request));
-        else void this.#writeFormer(reply, request, true);
-        return;
-      }
-      checkAgreedOptions(request);
-      void this.#agree(reply, { kind: 'delete', request }, agreement);
-    } catch (error) {
-      refuseWrite(reply, error, false);
-    }
-  }
-
-  #add(reply: KeyExchange, target: RequestTarget): void {
-    try {
-      const { add, least, ...request } = this.#requestOf(reply, target);
-      const { requestHeaders: headers } = reply;
-      if (headers['content-range'] !== undefined) return void this.#addItems(reply, request);
-      checkWriteHeaders(headers);
-      const hasBody =
-        headers['transfer-encoding'] !== undefined || Number(headers['content-length'] ?? 0) > 0;
-      if (add === undefined || hasBody) {
-        throw badRequest('POST adds to a number: give it as ?add=5, without a body');
-      }
-      checkAgreedOptions(request);
-      void this.#agree(
-        reply,
-        { kind: 'add', request, by: add, least },
-        agreementOf(headers) ?? unconditional,
+    { add, least, ...request }: PutRequest & Pick<KeyRequestOptions, 'add' | 'least'>,
+  ): void {
+    const { requestHeaders: headers } = reply;
+    if (headers['content-range'] !== undefined) {
+      const contentType = contentTypeOf(headers);
+      return void answerWrite(reply, this.#options, (value) =>
+        this.#parts.add(reply, { ...request, value, contentType }),
       );
-    } catch (error) {
-      refuseWrite(reply, error, false);
     }
-  }
-
-  async #addItems(reply: KeyExchange, request: PutRequest): Promise<void> {
-    let body: IncomingBody | undefined;
-    let sent = false;
-    try {
-      const contentType = contentTypeOf(reply.requestHeaders);
-      body = reply.wholeBody === undefined ? reply.receiveBody(this.#load, this.#bodyLimits) : undefined;
-      const value = reply.wholeBody ?? (await body?.read());
-      if (value === undefined) return;
-      sent = true;
-      await this.#parts.add(reply, {
-        ...request,
-        value,
-        ...(contentType === undefined ? {} : { contentType }),
-      });
-    } catch (error) {
-      refuseWrite(reply, error, sent && !(error instanceof StoreError && error.code === 'BAD_REQUEST'));
-    } finally {
-      body?.release();
-    }
-  }
-
-  async #agree(reply: KeyExchange, write: AgreedWrite, agreement: Agreement): Promise<void> {
-    try {
-      await writeAgreed(reply, this.#node, { write, agreement });
-    } catch (error) {
-      refuseWrite(reply, error, true);
-    }
-  }
-
-  async #writeFormer(reply: KeyExchange, request: PutRequest, isDelete: boolean): Promise<void> {
-    const { writtenAs } = request;
-    if (writtenAs === undefined) return;
-    try {
-      const outcome = await writeFormer(writerOfFormer(this.#node, request), request, {
-        writtenAs,
-        isDelete,
-      });
-      if (outcome.kind === 'same') reply.send(204, versionHeaders(outcome.dot, outcome));
-      else if (outcome.kind === 'newer') sendConflict(reply, outcome.dot, outcome);
-      else sendWritten(reply, outcome);
-    } catch (error) {
-      refuseWrite(reply, error, true);
-    }
+    checkWriteHeaders(headers);
+    if (add === undefined || hasBody(headers))
+      throw badRequest('POST adds to a number: give it as ?add=5, without a body');
+    checkAgreedOptions(request);
+    const write = { kind: 'add', request, by: add, least, ...agreementOf(headers) } as const;
+    void answerWrite(reply, undefined, () => writeAgreed(this.#options, reply, write));
   }
 
   /** A put fills in the value; reads and deletes don't use it. */
@@ -331,7 +232,7 @@ export class KeyHandler {
   ): Mutable<PutRequest> & Pick<KeyRequestOptions, 'add' | 'least'> {
     const request: Mutable<PutRequest> = { key: keyOfPath(target.path), value: noValue, client: reply };
     if (target.query !== '') {
-      const rules = { replicas: this.#replicas, method: reply.method, wallNow: this.#wallNow };
+      const rules = { replicas: this.#replicas, method: reply.method, wallNow: this.#options.wallNow };
       Object.assign(request, parseRequestOptions(target.query, rules));
     }
     const context = causalContextOf(reply.requestHeaders);
@@ -398,28 +299,15 @@ class WaitingRead extends WaitingRequest<ReadOutcome> implements GatheredRead {
   }
 }
 
-class AwaitedRead extends WaitingRequest<ReadOutcome> implements GatheredRead {
-  protected override readonly send: (outcome: ReadOutcome) => void;
-  protected override readonly refuse: (error: unknown) => void;
-
-  constructor(
-    reply: KeyExchange,
-    request: PutRequest,
-    settle: { readonly send: (outcome: ReadOutcome) => void; readonly refuse: (error: unknown) => void },
-  ) {
-    super(reply, request);
-    this.send = settle.send;
-    this.refuse = settle.refuse;
-  }
-}
-
 class WaitingWrite extends WaitingRequest<WriteOutcome> implements GatheredWrite {
   readonly value: Uint8Array;
   readonly contentType: string | undefined;
   readonly expiresAtMs: number | undefined;
+  readonly tombstone: boolean;
 
-  constructor(reply: KeyExchange, request: PutRequest) {
+  constructor(reply: KeyExchange, request: PutRequest, kind: 'put' | 'delete') {
     super(reply, request);
+    this.tombstone = kind === 'delete';
     const { value, contentType, expiresAtMs } = request;
     this.value = value;
     this.contentType = contentType;
@@ -435,10 +323,6 @@ class WaitingWrite extends WaitingRequest<WriteOutcome> implements GatheredWrite
   }
 }
 
-class WaitingDelete extends WaitingWrite {
-  readonly tombstone = true;
-}
-
 /** Sends the result of a read, with all of a long collection unless the answer is that the client has it. */
 async function sendWhole(
   reply: KeyExchange,
@@ -451,17 +335,8 @@ async function sendWhole(
 }
 
 function sendRead(reply: KeyExchange, outcome: ShownRead): void {
-  const { answered, required } = outcome;
-  if (outcome.kind === 'unavailable') {
-    const { code, message } = outcome;
-    return reply.sendError({ code, message, details: { answered, required } }, replicaHeaders(outcome));
-  }
-  if (outcome.kind === 'missing') {
-    return reply.sendError(
-      { code: 'NOT_FOUND', message: 'not found', details: { answered, required } },
-      versionHeaders(outcome.digest?.dot, outcome),
-    );
-  }
+  if (outcome.kind === 'unavailable') return sendNoValue(reply, outcome);
+  if (outcome.kind === 'missing') return sendNoValue(reply, outcome, outcome.digest?.dot);
   const { record } = outcome;
   const isWhole = record !== undefined && holdsSiblings(record) && isAboutStored(reply);
   const version = isWhole ? record.version : outcome.version;

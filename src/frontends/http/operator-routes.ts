@@ -7,6 +7,7 @@
 import { badRequest, StoreError } from '../../core/errors.ts';
 import type { Access } from '../access/access.ts';
 import type { Permission } from '../access/permission-table.ts';
+import type { Store } from '../carry-out.ts';
 import { clientLimits } from '../client-limits.ts';
 import type { Observer } from '../../ports/observer.ts';
 import type { NodeApi } from '../../replica/node-api.ts';
@@ -47,6 +48,7 @@ import {
 
 export interface OperatorOptions {
   readonly node: NodeApi;
+  readonly store: Store;
   readonly load: FrontendLoad;
   readonly observer: Observer;
   readonly access: Access;
@@ -92,7 +94,7 @@ export class OperatorRoutes {
       ...(redis === undefined
         ? []
         : [...commandsRoutes(redis, valueBytesMax), ...redisRoutes(redis, messageStreams)]),
-      togetherRoute(node, valueBytesMax),
+      togetherRoute(options.store, valueBytesMax),
       ...messageRoutes(messageStreams, withMessages),
       ...keyStreamRoutes({ ...options, streams }),
       ...inspectionRoutes({ local: node.local, valueBytesMax }),

@@ -14,14 +14,14 @@ import type { IncomingHttpHeaders } from 'node:http';
 import { compareWritten, writtenTime } from '../../core/record/former-dot.ts';
 import { badRequest, StoreError } from '../../core/errors.ts';
 import { formatDot, type Dot } from '../../core/record/dot.ts';
-import type { NodeApi } from '../../replica/node-api.ts';
 import type { PutRequest, ReadOutcome } from '../../replica/requests/request-outcomes.ts';
 import { withPages } from '../../replica/pages/tree-pages.ts';
 import type { Change, Decision, HeldValue } from '../../replica/requests/change-request.ts';
+import type { Store } from '../carry-out.ts';
 import { decodeCollection, type Collection } from '../values/collection-codec.ts';
 import { partFrom, withPart, type CollectionPart } from '../values/collection-parts.ts';
-import { decodeValue, longValueOf, storedOf } from '../values/key-value.ts';
-import { sendConflict } from './agreed-writes.ts';
+import { longValueOf, storedOf, valueIn } from '../values/key-value.ts';
+import { agree, sendConflict, workOnKey } from './agreed-writes.ts';
 import { dotsOfEntityTags, entityTagOf } from './entity-tag.ts';
 import type { KeyExchange } from './key-exchange.ts';
 import { replicaHeaders, versionHeaders } from './key-headers.ts';
@@ -31,6 +31,13 @@ type Found = Extract<ReadOutcome, { readonly kind: 'found' }>;
 
 /** The outcome for the items of a request; `other`: the key does not hold the items before them. */
 type Added = 'added' | 'there' | 'other';
+
+/** Items that a client adds. */
+interface SentPart {
+  readonly part: Collection;
+  readonly place: { readonly start: number; readonly end: number };
+  readonly writtenAs: Dot | undefined;
+}
 
 /** Long collections that are being read in parts; each takes some kilobytes. */
 const copiesMax = 256;
@@ -44,22 +51,19 @@ export function firstItemOf({ range: header }: IncomingHttpHeaders): number | un
 }
 
 /** Where the items of a body belong. Throws `BAD_REQUEST`. */
-function placeOf({ 'content-range': header }: IncomingHttpHeaders): {
-  readonly start: number;
-  readonly end: number;
-} {
+function placeOf({ 'content-range': header }: IncomingHttpHeaders): SentPart['place'] {
   const [, first, last] = contentRange.exec(String(header)) ?? [];
   if (first !== undefined && last !== undefined) return { start: Number(first), end: Number(last) + 1 };
   throw badRequest('Content-Range must be like "items 5000-9999/*"');
 }
 
 export class PartExchange {
-  readonly #node: NodeApi;
+  readonly #store: Store;
   /** By key and tag, those that were begun first in front. */
   readonly #copies = new Map<string, Found>();
 
-  constructor(node: NodeApi) {
-    this.#node = node;
+  constructor(store: Store) {
+    this.#store = store;
   }
 
   /** The version of which a client reads another part. */
@@ -76,7 +80,7 @@ export class PartExchange {
     { found, first }: { found: Found; first: number },
   ): Promise<void> {
     const { dot, contentType, expiresAtMs } = found.version;
-    const pages = this.#node.pagesOf(found);
+    const pages = this.#store.node.pagesOf(found);
     const read = await withPages(pages, () => {
       const value = longValueOf({ trees: pages?.trees ?? [], contentType });
       const size = value.kind === 'string' ? 0 : value.size;
@@ -112,47 +116,28 @@ export class PartExchange {
   }
 
   /** Adds the items of a body behind those that are there. */
-  async add(
-    reply: KeyExchange,
-    { key, value, contentType = '', writtenAs, timeoutMs }: PutRequest,
-  ): Promise<void> {
+  async add(reply: KeyExchange, request: PutRequest): Promise<void> {
+    const { value, contentType = '', writtenAs } = request;
     const place = placeOf(reply.requestHeaders);
     const part = decodeCollection({ value, contentType });
     if (part === undefined || part.size !== place.end - place.start) {
       throw badRequest('the body must have the items of Content-Range, as a GET of a part gives them');
     }
-    const timeout = timeoutMs === undefined ? {} : { timeoutMs };
-    const decide = (held: HeldValue | undefined): Decision<Added> =>
-      this.#added(held, { part, place, writtenAs });
-    const outcome = await this.#node.change({ key, client: reply, decide, ...timeout });
-    if (outcome.kind === 'done') {
-      const { answer, dot } = outcome;
-      // A client that lost the first answer and asks again learns that nothing was left to do.
-      if (answer !== 'other')
-        return reply.send(204, versionHeaders(answer === 'added' ? dot : undefined, outcome));
-      return sendConflict(reply, dot, outcome, `the key does not hold the ${place.start} items before these`);
-    }
-    const { code, message } = outcome.kind === 'repeated' ? unexpected : outcome;
-    const details = { outcome: outcome.kind === 'refused' ? 'not-applied' : 'unknown' };
-    reply.sendError({ code, message, details });
+    const work = workOnKey(request, (held) => this.#added(held, { part, place, writtenAs }));
+    const outcome = await agree(this.#store, reply, work);
+    if (outcome?.kind !== 'done') return;
+    const { answer, dot } = outcome;
+    // A client that lost the first answer and asks again learns that nothing was left to do.
+    if (answer !== 'other')
+      return reply.send(204, versionHeaders(answer === 'added' ? dot : undefined, outcome));
+    sendConflict(reply, dot, outcome, `the key does not hold the ${place.start} items before these`);
   }
 
-  #added(
-    held: HeldValue | undefined,
-    {
-      part,
-      place,
-      writtenAs,
-    }: {
-      readonly part: Collection;
-      readonly place: { readonly start: number; readonly end: number };
-      readonly writtenAs: Dot | undefined;
-    },
-  ): Decision<Added> {
+  #added(held: HeldValue | undefined, { part, place, writtenAs }: SentPart): Decision<Added> {
     const refused = { change: { kind: 'keep' }, answer: 'other' } as const;
     if (held === undefined) return refused;
-    const { trees, contentType, expiresAtMs, dot } = held;
-    const value = trees === undefined ? decodeValue(held) : longValueOf({ trees, contentType });
+    const { expiresAtMs, dot } = held;
+    const value = valueIn(held);
     if (value.kind !== part.kind) return refused;
     const isSame =
       writtenAs === undefined || (held.isFrom?.(writtenAs) ?? compareWritten(dot, writtenAs) === 0);
@@ -160,7 +145,7 @@ export class PartExchange {
     if (!isSame || size < place.start) return refused;
     if (size >= place.end) return { ...refused, answer: 'there' };
     if (size > place.start) return refused;
-    const stored = storedOf(withPart(value, part), this.#node.treesFromBytes);
+    const stored = storedOf(withPart(value, part), this.#store.node.treesFromBytes);
     const written = writtenAs && writtenTime(writtenAs);
     const change: Change =
       'value' in stored
@@ -169,8 +154,6 @@ export class PartExchange {
     return { change, answer: 'added' };
   }
 }
-
-const unexpected = { code: 'INTERNAL', message: 'a part names no earlier attempts' } as const;
 
 function rangeText({ start, end }: CollectionPart, size: number): string {
   return `items ${start}-${end - 1}/${size}`;

@@ -14,21 +14,23 @@ import { badRequest, type StoreError } from '../../core/errors.ts';
 import { formatDot } from '../../core/record/dot.ts';
 import { keyBytes } from '../../core/record/key-bytes.ts';
 import type { Sibling } from '../../core/siblings/sibling-state.ts';
-import type { NodeApi } from '../../replica/node-api.ts';
 import type { KeyRequest } from '../../replica/requests/client-request.ts';
-import type { SiblingsApi, SiblingsOutcome } from '../../replica/siblings/siblings-api.ts';
+import type { SiblingsOutcome } from '../../replica/siblings/siblings-api.ts';
+import type { Store } from '../carry-out.ts';
 import { shownValueOf } from '../values/json-value.ts';
 import { entityTagOf, namesVersion } from './entity-tag.ts';
 import { errorReplyOf, qualityOf } from './error-reply.ts';
 import { encodeBase64, utf8TextOf } from '../values/json-key.ts';
-import type { IncomingBody, KeyExchange, FrontendLoad, BodyLimits } from './key-exchange.ts';
+import type { BodyRoom, KeyExchange } from './key-exchange.ts';
 import { checkWriteHeaders, contentTypeOf, replicaHeaders } from './key-headers.ts';
 import { keyIn, type RequestTarget } from './key-path.ts';
 import {
+  answerWrite,
   askBeforeReuse,
   clientsNotReading,
   defaultContentType,
   refuseWrite,
+  sendNoValue,
   sendValue,
   sendWritten,
   storedTypeOf,
@@ -37,13 +39,7 @@ import { readNews, waitMsOf, type Look } from './news-read.ts';
 import { isAboutStored } from './stored-siblings.ts';
 import { parseRequestOptions, type KeyRequestOptions } from './request-options.ts';
 
-export interface SiblingExchangeOptions {
-  readonly node: Pick<NodeApi, 'watch' | 'wallNow'>;
-  readonly siblings: SiblingsApi;
-  readonly load: FrontendLoad;
-  readonly bodyLimits: BodyLimits;
-  /** Wall milliseconds, for the expiry of `?ttl=`. */
-  readonly wallNow: () => number;
+export interface SiblingExchangeOptions extends Store, BodyRoom {
   /** Answers with the one value of a key. */
   readonly readPlain: (reply: KeyExchange, target: RequestTarget) => void;
   /** N. */
@@ -69,9 +65,9 @@ export class SiblingExchange {
   /** Answers the request and returns true, if it is for a key that keeps siblings. */
   takes(reply: KeyExchange, target: RequestTarget): boolean {
     const { path, query } = target;
-    if (this.#options.siblings.keys.prefixes.length === 0) return false;
+    if (this.#options.node.siblings.keys.prefixes.length === 0) return false;
     const key = keyIn(path);
-    if (key === undefined || !this.#options.siblings.keys.has(keyBytes(key))) return false;
+    if (key === undefined || !this.#options.node.siblings.keys.has(keyBytes(key))) return false;
     if (isAboutStored(reply)) return false;
     switch (reply.method) {
       case 'GET':
@@ -79,13 +75,9 @@ export class SiblingExchange {
         void this.#get(reply, key, target);
         return true;
       case 'PUT':
-        void this.#put(reply, key, query);
-        return true;
       case 'DELETE':
-        void this.#delete(reply, key, query);
-        return true;
       case 'POST':
-        refuseWrite(reply, refusalOf('?add='), false);
+        this.#write(reply, key, query);
         return true;
       default:
         return false;
@@ -106,7 +98,8 @@ export class SiblingExchange {
 
   /** Waits for news if the client wants that. */
   async #read(reply: KeyExchange, request: KeyRequest): Promise<SiblingsOutcome> {
-    const { siblings, node, load } = this.#options;
+    const { node, load } = this.#options;
+    const { siblings } = node;
     const waitMs = waitMsOf(reply.requestHeaders);
     if (waitMs === 0) return await siblings.read(request);
     const { 'if-none-match': known } = reply.requestHeaders;
@@ -123,39 +116,27 @@ export class SiblingExchange {
     return await readNews(node, request, { waitMs, load, look });
   }
 
-  async #put(reply: KeyExchange, key: Uint8Array, query: string): Promise<void> {
-    const { siblings, load, bodyLimits } = this.#options;
-    let body: IncomingBody | undefined;
-    let sent = false;
+  #write(reply: KeyExchange, key: Uint8Array, query: string): void {
+    const { siblings } = this.#options.node;
+    const { method, requestHeaders: headers } = reply;
     try {
-      const options = this.#optionsOf(reply, query);
-      const context = contextOfWrite(reply.requestHeaders);
-      const contentType = contentTypeOf(reply.requestHeaders) ?? '';
-      if (reply.wholeBody === undefined) body = reply.receiveBody(load, bodyLimits);
-      const value = reply.wholeBody ?? (await body?.read());
-      // A client that went away in the middle of its body has written nothing.
-      if (value === undefined) return;
-      sent = true;
-      const write = { ...options, key, value, contentType, context, client: reply };
-      const outcome = await siblings.write(write);
-      sendWritten(reply, outcome, contextHeader(outcome.context));
+      if (method === 'POST') throw refusalOf('?add=');
+      const request = {
+        ...this.#optionsOf(reply, query),
+        key,
+        context: contextOfWrite(headers),
+        client: reply,
+      };
+      const isPut = method === 'PUT';
+      const contentType = (isPut ? contentTypeOf(headers) : undefined) ?? '';
+      void answerWrite(reply, isPut ? this.#options : undefined, async (value) => {
+        const outcome = await (isPut
+          ? siblings.write({ ...request, value, contentType })
+          : siblings.delete(request));
+        sendWritten(reply, outcome, contextHeader(outcome.context));
+      });
     } catch (error) {
-      refuseWrite(reply, error, sent);
-    } finally {
-      body?.release();
-    }
-  }
-
-  async #delete(reply: KeyExchange, key: Uint8Array, query: string): Promise<void> {
-    let sent = false;
-    try {
-      const options = this.#optionsOf(reply, query);
-      const context = contextOfWrite(reply.requestHeaders);
-      sent = true;
-      const outcome = await this.#options.siblings.delete({ ...options, key, context, client: reply });
-      sendWritten(reply, outcome, contextHeader(outcome.context));
-    } catch (error) {
-      refuseWrite(reply, error, sent);
+      refuseWrite(reply, error, false);
     }
   }
 
@@ -165,7 +146,6 @@ export class SiblingExchange {
   }
 }
 
-/** Undefined for a path without a proper key: the plain handler explains the error. */
 /** Throws `BAD_REQUEST` and others for headers that a write of a sibling can't honour. */
 function contextOfWrite(headers: IncomingHttpHeaders): string | undefined {
   checkWriteHeaders(headers);
@@ -188,18 +168,8 @@ function contextHeader(context: string | undefined): readonly OutgoingHttpHeader
 }
 
 function sendRead(reply: KeyExchange, outcome: SiblingsOutcome): void {
-  const { answered, required } = outcome;
+  if (outcome.kind !== 'found') return sendNoValue(reply, outcome);
   const headers = replicaHeaders(outcome);
-  if (outcome.kind === 'unavailable') {
-    const { code, message } = outcome;
-    return reply.sendError({ code, message, details: { answered, required } }, headers);
-  }
-  if (outcome.kind === 'missing') {
-    return reply.sendError(
-      { code: 'NOT_FOUND', message: 'not found', details: { answered, required } },
-      headers,
-    );
-  }
   const { siblings } = outcome;
   headers.push(...contextHeader(outcome.context));
   const { 'if-match': wanted } = reply.requestHeaders;

@@ -16,7 +16,9 @@ import { keyBytes, keyText } from '../../core/record/key-bytes.ts';
 import type { NodeApi } from '../../replica/node-api.ts';
 import type { Change, HeldValue, KeyChange } from '../../replica/requests/change-request.ts';
 import type { User } from '../access/users.ts';
+import type { Store } from '../carry-out.ts';
 import { clientLimits } from '../client-limits.ts';
+import { agree, type Asker } from './agreed-writes.ts';
 import { checkedInput, wholeNumber } from './checked-input.ts';
 import { dotsOfEntityTags, entityTagOf } from './entity-tag.ts';
 import { errorReplyOf } from './error-reply.ts';
@@ -45,7 +47,7 @@ const change = z.strictObject({
 const body = z.strictObject({ changes: z.array(change).min(1).max(keysMax) });
 type ChangeFields = z.infer<typeof change>;
 
-type Exchange = Pick<KeyExchange, 'requestHeaders' | 'isGone' | 'waitsUntilMs' | 'send' | 'sendError'>;
+type Exchange = Asker & Pick<KeyExchange, 'requestHeaders' | 'send'>;
 
 const target = { path: '/keys', query: '' };
 const noKey = new Uint8Array(0);
@@ -55,7 +57,8 @@ interface Step extends KeyChange {
   readonly hasCondition: boolean;
 }
 
-export function togetherRoute(node: NodeApi, valueBytesMax: number): Route {
+export function togetherRoute(store: Store, valueBytesMax: number): Route {
+  const { node } = store;
   return routeWithBody(
     'POST /keys',
     'user',
@@ -67,10 +70,10 @@ export function togetherRoute(node: NodeApi, valueBytesMax: number): Route {
         node,
         steps.map(({ key }) => key),
       );
-      if (region === undefined) await changeAll(node, reply, steps);
+      if (region === undefined) await changeAll(store, reply, steps);
       else {
         const asked = steps.map(({ key, change: { kind } }) => ({ key, isGone: kind === 'delete' }));
-        await sendHome(node, reply, {
+        await sendHome(store, reply, {
           region,
           target,
           changes: asked,
@@ -84,10 +87,10 @@ export function togetherRoute(node: NodeApi, valueBytesMax: number): Route {
 }
 
 /** Answers such a request of another region. Never rejects. */
-export async function answerTogether(node: NodeApi, exchange: KeyExchange): Promise<void> {
+export async function answerTogether(store: Store, exchange: KeyExchange): Promise<void> {
   try {
     const { changes } = checkedInput(body, JSON.parse(Buffer.from(exchange.wholeBody ?? noKey).toString()));
-    await changeAll(node, exchange, stepsOf(node, exchange, changes));
+    await changeAll(store, exchange, stepsOf(store.node, exchange, changes));
   } catch (error) {
     exchange.refuse(errorReplyOf(error));
   }
@@ -102,50 +105,22 @@ function stepsOf(node: NodeApi, reply: Exchange, changes: readonly ChangeFields[
   return steps;
 }
 
-async function changeAll(node: NodeApi, reply: Exchange, steps: readonly Step[]): Promise<void> {
-  const retryOf = retriesIn(reply);
-  let isDecided = false;
-  const outcome = await node.changeTogether({
+async function changeAll(store: Store, reply: Exchange, steps: readonly Step[]): Promise<void> {
+  const outcome = await agree(store, reply, {
     key: steps[0]?.key ?? noKey,
     keys: steps.map(({ key }) => key),
-    client: reply,
-    retryOf,
-    decide: (held, _, dot) => {
-      isDecided = true;
+    retryOf: retriesIn(reply),
+    decide: (held) => {
       const unmet = steps.find(({ key, isMet }) => !isMet(held(key)));
-      return { changes: unmet === undefined ? steps : [], answer: { dot, unmet: unmet?.key } };
+      return { changes: unmet === undefined ? steps : [], answer: unmet?.key };
     },
   });
-  switch (outcome.kind) {
-    case 'done': {
-      const { dot, unmet } = outcome.answer;
-      if (unmet === undefined) return reply.send(204, versionHeaders(dot, outcome));
-      const name = JSON.stringify(Buffer.from(unmet).toString());
-      const message = `the condition of ${name} does not hold, so nothing was changed`;
-      return reply.sendError({ code: 'CONDITION_FAILED', message, details: { outcome: 'not-applied' } });
-    }
-    case 'repeated':
-      return reply.send(204, ['ETag', entityTagOf(outcome.attempt)]);
-    case 'unknown':
-      return sendUnknown(reply, outcome, outcome.attempts);
-    case 'refused':
-      // A refusal that came before the earlier attempts were looked for says nothing about them.
-      if (!isDecided && retryOf.length > 0) return sendUnknown(reply, outcome, retryOf);
-      return reply.sendError({
-        code: outcome.code,
-        message: outcome.message,
-        details: { outcome: 'not-applied' },
-      });
-  }
-}
-
-function sendUnknown(
-  reply: Exchange,
-  { code, message }: Pick<StoreError, 'code' | 'message'>,
-  attempts: readonly Dot[],
-): void {
-  const retryOf = attempts.length === 0 ? [] : ['X-Retry-Of', attempts.map(entityTagOf).join(', ')];
-  reply.sendError({ code, message, details: { outcome: 'unknown' } }, retryOf);
+  if (outcome === undefined) return;
+  if (outcome.kind === 'repeated') return reply.send(204, ['ETag', entityTagOf(outcome.attempt)]);
+  if (outcome.answer === undefined) return reply.send(204, versionHeaders(outcome.dot, outcome));
+  const name = JSON.stringify(Buffer.from(outcome.answer).toString());
+  const message = `the condition of ${name} does not hold, so nothing was changed`;
+  reply.sendError({ code: 'CONDITION_FAILED', message, details: { outcome: 'not-applied' } });
 }
 
 function retriesIn({ requestHeaders }: Exchange): readonly Dot[] {
@@ -198,8 +173,7 @@ function changeOf(fields: ChangeFields, within: string, nowMs: number): Change {
   return {
     kind: 'put',
     value: typeof bytes === 'string' ? Buffer.from(bytes) : bytes,
-    ...(contentType === undefined ? {} : { contentType }),
-    ...(ttl === undefined ? {} : { expiresAtMs: nowMs + ttl }),
-    ...(expiresAt === undefined ? {} : { expiresAtMs: checkedExpiry(expiresAt, nowMs) }),
+    contentType,
+    expiresAtMs: expiresAt === undefined ? ttl && nowMs + ttl : checkedExpiry(expiresAt, nowMs),
   };
 }

@@ -58,7 +58,6 @@ export function categoriesOf(command: Command): readonly string[] {
 function flagsOf(command: Command): readonly string[] {
   const found = [
     ...command.remarks,
-    command.wait !== undefined && 'blocking',
     command.group === 'pubsub' &&
       (command.isSentAhead === true || command.isSubscribing === true) &&
       'pubsub',

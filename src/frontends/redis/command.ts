@@ -6,11 +6,12 @@
  * follow from this one description.
  */
 
-import type { MaybeParts } from '../../core/parts.ts';
+import type { Parts } from '../../core/parts.ts';
 import type { KeyCell } from './key-cell.ts';
 import type { Outbox } from './messages/outbox.ts';
 import type { Reply } from './reply.ts';
 import type { Session } from './session.ts';
+import type { Want } from './waiting/want.ts';
 
 /** Runs a command. `words[0]` is its name as sent. Throws `CommandError` for a refusal. */
 export type CommandHandler = (session: Session, words: readonly Buffer[]) => Reply | Promise<Reply>;
@@ -37,6 +38,13 @@ export type CommandGroup =
   | 'server'
   | 'transactions';
 
+export interface ElementWords {
+  /** Words of each element. */
+  readonly each: number;
+  /** Where the first element begins; by default behind the key. */
+  readonly from?: (words: readonly Buffer[]) => number;
+}
+
 export interface CommandKeys {
   /** Position of the first key among the words. */
   readonly first: number;
@@ -49,16 +57,30 @@ export interface CommandKeys {
   readonly among?: (words: readonly Buffer[]) => readonly Buffer[];
 }
 
-/** One run of a transaction or script. */
-export interface Step {
+/** The surroundings of a command without keys: any cell of a transaction or script, or a client that sends it alone. */
+export interface Scene {
   /** Wall milliseconds. */
   readonly nowMs: number;
   /** The number of its database. */
   readonly database: number;
-  /** Takes the messages that the step sends. */
+  /** Takes the messages that the command sends. */
   readonly outbox: Outbox;
-  /** Whether a client watches the commands of scripts by `MONITOR`. */
-  readonly isWatched: boolean;
+  /** Absent in a transaction or script. */
+  readonly client?: Session;
+}
+
+/** The kinds of bodies. Each command is defined with one, which runs on whichever way `plan.ts` chooses. */
+export interface Bodies {
+  /** Works on the value of its key. A command on several keys gets the others from the first (`KeyCell.beside`). */
+  readonly onKey: KeyHandler;
+  /** Takes from keys that have something, and may wait for that. Throws `CommandError` for wrong words. */
+  readonly wants: (words: readonly Buffer[]) => Want;
+  /** Runs a script on any cell of its step. */
+  readonly script: (cell: KeyCell, words: readonly Buffer[]) => Parts<Reply>;
+  /** Needs no key and never waits, so it runs in scripts too. */
+  readonly anywhere: (scene: Scene, words: readonly Buffer[]) => Reply;
+  /** Is about the connection, the node, or all keys. */
+  readonly run: CommandHandler;
 }
 
 /** A command with the words that a client sent. */
@@ -67,7 +89,7 @@ export interface Call {
   readonly words: readonly Buffer[];
 }
 
-export interface Command {
+export interface Command extends Partial<Bodies> {
   /** Lower case. */
   readonly name: string;
   /** Number of words, including the name; negative means at least that many. */
@@ -85,43 +107,33 @@ export interface Command {
   readonly keys?: CommandKeys;
   /** The place of the key, where each call has one. */
   readonly keyAt?: number;
-  /** Runs a command that names no key. */
-  readonly run?: CommandHandler;
-  /**
-   * Runs the command on the value of its key. A command on several keys has the cell of the first, and gets
-   * the others from it (`KeyCell.beside`). Absent for a command without keys.
-   */
-  readonly onKey?: KeyHandler;
   /** The keyspace event that `onKey` raises; empty for none. For a write it is the command's name, unless given. */
   readonly event: string;
-  /** Replaces `onKey` where that may take long. Scripts always use `onKey`. */
-  readonly inParts?: (cell: KeyCell, words: readonly Buffer[]) => MaybeParts<Reply>;
+  /** Given where the last words are elements, of which there may be thousands. */
+  readonly elements?: ElementWords;
   /**
    * Fetches the data that the command needs besides its keys, before it runs in any way. Returns undefined if
    * the data is at hand.
    */
   readonly prepare?: (session: Session, words: readonly Buffer[]) => Promise<void> | undefined;
+  /** Another command that scripts get under this name. */
+  readonly inScripts?: Command;
+  /** Waits for its keys, unless it is in a transaction or script. Follows from the remark `blocking`. */
+  readonly isBlocking: boolean;
+  /** Whether this call writes without a look at its keys, so that plain writes do. */
+  readonly isBlind?: (words: readonly Buffer[]) => boolean;
+  /** Deletes its keys. `plainly` needs no agreement, so its count may be off where others write at the same time. */
+  readonly deletes?: 'exactly' | 'plainly';
   /**
-   * For a transaction that names no key: finds a key that a call wants without naming it; undefined if it
-   * wants none.
+   * A call on keys of no common group is a call for each key. Its answer is the sum of theirs, their lists in one, or
+   * that all have succeeded.
    */
-  readonly findKey?: (session: Session, words: readonly Buffer[]) => Promise<Buffer | undefined>;
-  /** Runs a command without keys inside a transaction or script, without waiting; alone too, if it has no `run`. */
-  readonly inStep?: (words: readonly Buffer[], step: Step) => Reply;
-  /** Runs a command about all keys inside a script, on the keys of the script's group. */
-  readonly inGroup?: KeyHandler;
-  /** Runs a blocking command: waits until one of its keys has something. */
-  readonly wait?: CommandHandler;
+  readonly byKey?: 'sum' | 'list' | 'all';
   /**
-   * Runs the command without a step: by plain reads and writes, or key by key. Several keys of one group
-   * always take a step, and so does a call on one key for which `isRepeatable` is false.
+   * A call with this many words is a plain read or write of `words[1]`, which goes from the connection straight to the
+   * store.
    */
-  readonly apart?: CommandHandler;
-  /**
-   * A call with this many words is a plain read or write of `words[1]`, which goes to the store
-   * together with others of its turn.
-   */
-  readonly plain?: { readonly words: number; readonly kind: 'read' | 'write' };
+  readonly plainWords?: number;
   /**
    * Calls on one key may start while earlier ones of their connection are under way: the calls that wait then
    * follow together, in their order.
@@ -183,14 +195,4 @@ export function keysOf({ keys }: Pick<Command, 'keys'>, words: readonly Buffer[]
   }
   const last = keys.last < 0 ? words.length + keys.last : keys.last;
   return words.slice(keys.first, last + 1).filter((_, index) => index % keys.step === 0);
-}
-
-/**
- * The key whose order with other requests of the connection matters; undefined when
- * nothing may run beside the request.
- */
-export function orderingKeyOf(command: Command, words: readonly Buffer[]): Buffer | undefined {
-  const { keyAt, isAlone } = command;
-  const [key, ...others] = keyAt === undefined ? keysOf(command, words) : words.slice(keyAt, keyAt + 1);
-  return others.length > 0 || isAlone?.(words) === true ? undefined : key;
 }

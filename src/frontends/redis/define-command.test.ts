@@ -21,6 +21,7 @@ test('the line of a command tells its parts, how many words it takes, and where 
     flags: ['readonly', 'fast'],
     since: '7.0.0',
     remarks: [],
+    isBlocking: false,
     summary: 'What it does.',
   });
   const pairs = { first: 1, last: -1, step: 2 };

@@ -13,6 +13,7 @@ import {
   isOneKey,
   keysToEnd,
   oneKey,
+  type Bodies,
   type Command,
   type CommandFlag,
   type CommandGroup,
@@ -20,8 +21,8 @@ import {
   type KeyHandler,
 } from './command.ts';
 import { optionOf, unknownSubcommand } from './command-words.ts';
-import { inElementParts, type ElementWords } from './element-parts.ts';
 import { arrayReply, simpleReply } from './reply.ts';
+import { takeInStep } from './waiting/want.ts';
 
 /** A version of Redis, such as `7.0.0`. */
 export type Version = `${number}.${number}.${number}`;
@@ -34,20 +35,23 @@ type Flags =
 export type Traits = `${CommandGroup} ${Flags}${Version}${'' | ` ${string}`}`;
 
 /** Facts that the line can't tell. `arity` and `keys` are for calls whose syntax line would mislead. */
-type Options = Partial<
-  Omit<Command, 'name' | 'syntax' | 'flags' | 'group' | 'summary' | 'since' | 'remarks'>
+type Facts = Partial<
+  Omit<
+    Command,
+    keyof Bodies | 'name' | 'syntax' | 'flags' | 'group' | 'summary' | 'since' | 'remarks' | 'isBlocking'
+  >
 >;
-interface Behaviour extends Options {
-  /** Given where the last words are elements, of which there may be thousands. */
-  readonly elements?: ElementWords;
-}
+/** One body, and none of another kind. */
+type Body = {
+  [Kind in keyof Bodies]: Pick<Bodies, Kind> & { [Other in Exclude<keyof Bodies, Kind>]?: never };
+}[keyof Bodies];
 
 /** The command of a line. A function given as `behaviour` is taken as `onKey`. */
 export function defineCommand(
   call: string,
   traits: Traits,
   summary: string,
-  behaviour: Behaviour | KeyHandler,
+  behaviour: (Facts & Body) | KeyHandler,
 ): Command {
   const [name = ''] = call.split(' ', 1);
   const [group, ...others] = traits.split(' ');
@@ -62,22 +66,22 @@ export function defineCommand(
     syntax: call.slice(name.length + 1),
     since: others.at(versionAt) ?? '',
     remarks: others.slice(versionAt + 1),
+    isBlocking: others.includes('blocking'),
     ...(keys === undefined ? {} : { keys }),
   };
-  const { elements, ...given }: Behaviour =
-    typeof behaviour === 'function' ? { onKey: behaviour } : behaviour;
-  const { onKey, apart, isAlone } = given;
+  const given: Facts & Partial<Bodies> = typeof behaviour === 'function' ? { onKey: behaviour } : behaviour;
+  const { wants, isAlone, isBlind, keys: places = keys ?? oneKey } = given;
+  if (wants !== undefined) {
+    const onKey: KeyHandler = (cell, words) => takeInStep(cell, wants(words));
+    return { ...description, event: '', isAlone: () => true, ...given, onKey };
+  }
+  if (given.onKey === undefined) return { ...description, event: '', ...given };
   const isWrite = description.flags.includes('write');
-  const event = onKey !== undefined && isWrite ? name : '';
-  if (onKey === undefined) return { ...description, event, ...given };
-  const { keys: places = keys ?? oneKey } = given;
-  const command = { ...description, event, ...given, onKey, keys: places };
-  const inParts = elements && inElementParts(command, elements);
-  const all = inParts === undefined ? command : { ...command, inParts };
-  if (!isOneKey(places)) return all;
-  // Only writes follow together: the long answers of reads would fill the memory.
-  const followsTogether = isWrite && isAlone === undefined && apart === undefined;
-  return { ...all, keyAt: places.first, followsTogether };
+  const command = { ...description, event: isWrite ? name : '', ...given, keys: places };
+  if (!isOneKey(places)) return command;
+  // Only changes follow together: the long answers of reads would fill the memory.
+  const followsTogether = isWrite && isAlone === undefined && isBlind === undefined;
+  return { ...command, keyAt: places.first, followsTogether };
 }
 
 /** A command with a subcommand before its key, such as `OBJECT` and `XGROUP`. `HELP` has no key. */

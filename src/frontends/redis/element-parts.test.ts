@@ -7,6 +7,7 @@ import { isInParts } from '../../core/parts.ts';
 import { setCommands } from './collections/set-commands.ts';
 import { KeyCell } from './key-cell.ts';
 import { StoppedStep } from './reply.ts';
+import { runOn } from './run-call.ts';
 import { sortedSetCommands } from './collections/sorted-set-commands.ts';
 
 const many = 4_500;
@@ -66,7 +67,7 @@ test('many elements are added in parts, which tell of one event', () => {
       random: () => 0,
       outbox: noOutbox,
     });
-    const work = command?.inParts?.(cell, wordsOf(text));
+    const work = command && runOn(cell, { command, words: wordsOf(text) });
     assert.ok(work !== undefined);
     let parts = 1;
     if (isInParts(work)) while (work.next().done !== true) parts++;

@@ -5,38 +5,32 @@
 
 import type { MaybeParts, Parts } from '../../core/parts.ts';
 import type { Words } from './command-words.ts';
-import type { Command, KeyHandler } from './command.ts';
+import type { Call, KeyHandler } from './command.ts';
 import type { KeyCell } from './key-cell.ts';
 import { CommandError, integerReply, StoppedStep, type Reply } from './reply.ts';
-
-export interface ElementWords {
-  /** Words of each element. */
-  readonly each: number;
-  /** Where the first element begins; by default behind the key. */
-  readonly from?: (words: Words) => number;
-}
 
 /** This many elements of a long collection, in any order, take a tenth of a second. */
 const elementsAtOnce = 4_000;
 
 /** Runs a command on the value of its key, in parts where it names many elements. */
 export function inElementParts(
-  { onKey, event, group }: Pick<Command, 'event' | 'group'> & { readonly onKey: KeyHandler },
-  { each, from: firstIn = () => 2 }: ElementWords,
-): (cell: KeyCell, words: Words) => MaybeParts<Reply> {
-  const run: KeyHandler = (cell, words) => cell.during(event, onKey, words);
-  return (cell, words) => {
-    const from = firstIn(words);
-    const count = (words.length - from) / each;
-    // With an incomplete element, the command itself reports the error.
-    if (count <= elementsAtOnce || !Number.isInteger(count)) return run(cell, words);
-    const head = words.slice(0, from);
-    const parts = Array.from({ length: Math.ceil(count / elementsAtOnce) }, (_, part) => {
-      const start = from + part * each * elementsAtOnce;
-      return [...head, ...words.slice(start, start + each * elementsAtOnce)];
-    });
-    return partByPart(cell, parts, run, group === 'list' ? 'last' : 'sum');
-  };
+  cell: KeyCell,
+  { command, words }: Call,
+  onKey: KeyHandler,
+): MaybeParts<Reply> {
+  const { event, elements = { each: 1 } } = command;
+  const { each, from: firstIn = () => 2 } = elements;
+  const from = firstIn(words);
+  const count = (words.length - from) / each;
+  // With an incomplete element, the command itself reports the error.
+  if (count <= elementsAtOnce || !Number.isInteger(count)) return cell.during(event, onKey, words);
+  const head = words.slice(0, from);
+  const parts = Array.from({ length: Math.ceil(count / elementsAtOnce) }, (_, part) => {
+    const start = from + part * each * elementsAtOnce;
+    return [...head, ...words.slice(start, start + each * elementsAtOnce)];
+  });
+  const run: KeyHandler = (_, part) => cell.during(event, onKey, part);
+  return partByPart(cell, parts, run, command.group === 'list' ? 'last' : 'sum');
 }
 
 /** Counts of elements are added up; for a list, the last length is the answer. */

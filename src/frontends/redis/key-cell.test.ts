@@ -22,7 +22,7 @@ test('a key can be deleted although nobody can read its value, and nothing else 
   for (const look of [
     () => cell.value,
     () => cell.expiresAtMs,
-    () => cell.writtenAtMs,
+    () => cell.dot?.wallMs,
     () => cell.as('hash'),
     () => cell.expireAt(5_000),
   ]) {

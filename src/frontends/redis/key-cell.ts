@@ -9,15 +9,16 @@ import type { MaybeParts } from '../../core/parts.ts';
 import { compareDots, type Dot } from '../../core/record/dot.ts';
 import type { Change, HeldValue } from '../../replica/requests/change-request.ts';
 import {
-  decodeValue,
   longValueOf,
   storedOf,
+  valueIn,
   isEmptyValue,
   type KeyValue,
   type ValueKind,
 } from '../values/key-value.ts';
 import type { Database } from './database.ts';
 import type { ScanPlaces } from './keys/scan-cursor.ts';
+import type { LastRead } from './last-read.ts';
 import type { Outbox } from './messages/outbox.ts';
 import { wrongType, type Reply } from './reply.ts';
 
@@ -39,6 +40,10 @@ export interface StepOfCells {
   readonly isWatched?: boolean;
   /** Absent where there is one key alone. */
   readonly group?: GroupInStep | undefined;
+  /** Whether its changes are dropped: the step only finds out whether there would be any. */
+  readonly isTrial?: boolean;
+  /** Set where commands only read, and so may share a decoded value. */
+  readonly lastRead?: LastRead | undefined;
   /** Finds the cell of another key. Absent where there is one alone, which then stands for all. */
   beside?(key: Buffer, database: number): KeyCell;
 }
@@ -71,11 +76,8 @@ export type Repeated<Answer = Reply> = (cell: KeyCell) => MaybeParts<Answer>;
 type ValueOf<Kind extends ValueKind> = Extract<KeyValue, { readonly kind: Kind }>;
 
 /** The content from which a cell is filled. */
-export type CellContent = Pick<HeldValue, 'value' | 'trees' | 'contentType' | 'expiresAtMs' | 'dot'> & {
-  readonly isVersion?: HeldValue['isVersion'];
-  /** The decoded value, for commands that do not change it. */
-  readonly decoded?: KeyValue;
-};
+export type CellContent = Pick<HeldValue, 'value' | 'trees' | 'contentType' | 'expiresAtMs' | 'dot'> &
+  Partial<Pick<HeldValue, 'isVersion'>>;
 
 const nowhere: CellPlace = { name: Buffer.alloc(0), database: 0 };
 
@@ -128,6 +130,10 @@ export class KeyCell {
     return this.#step.isWatched === true;
   }
 
+  get isTrial(): boolean {
+    return this.#step.isTrial === true;
+  }
+
   /** The other keys that a step may look at; undefined for one on a single key. */
   get group(): GroupInStep | undefined {
     return this.#step.group;
@@ -138,7 +144,7 @@ export class KeyCell {
    * by default. Throws `CommandError` for a key that can't be in the step.
    */
   beside(key: Buffer, database = this.database): KeyCell {
-    if (database === this.database && key.equals(this.name)) return this;
+    if (database === this.database && key.length > 0 && key.equals(this.name)) return this;
     return this.#step.beside?.(key, database) ?? this;
   }
 
@@ -157,14 +163,14 @@ export class KeyCell {
   #read(): void {
     if (this.#isRead) return;
     const held = this.#held;
-    this.#value = held && (held.decoded ?? valueIn(held));
+    this.#value = held && (this.#step.lastRead?.valueOf(this, held) ?? valueIn(held));
     this.#expiresAtMs = held?.expiresAtMs ?? 0;
     this.#isRead = true;
   }
 
-  /** Wall milliseconds of the last write; 0 without one. */
-  get writtenAtMs(): number {
-    return this.#held?.dot.wallMs ?? 0;
+  /** The version that the step found; undefined for a missing key. */
+  get dot(): Dot | undefined {
+    return this.#held?.dot;
   }
 
   get isThere(): boolean {
@@ -278,8 +284,4 @@ export class KeyCell {
       },
     };
   }
-}
-
-function valueIn({ value, trees, contentType }: CellContent): KeyValue {
-  return trees === undefined ? decodeValue({ value, contentType }) : longValueOf({ trees, contentType });
 }

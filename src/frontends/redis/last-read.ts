@@ -6,31 +6,31 @@
  * takes little memory.
  */
 
-import { compareDots } from '../../core/record/dot.ts';
-import { decodeValue } from '../values/key-value.ts';
-import type { CellContent } from './key-cell.ts';
+import { compareDots, type Dot } from '../../core/record/dot.ts';
+import type { HeldValue } from '../../replica/requests/change-request.ts';
+import { valueIn, type KeyValue } from '../values/key-value.ts';
+
+/** A key, by its name in a database. */
+interface Place {
+  readonly name: Buffer;
+  readonly database: number;
+}
 
 export class LastRead {
-  #name = '';
-  #content: CellContent | undefined;
+  #last: (Place & { readonly dot: Dot; readonly value: KeyValue }) | undefined;
 
-  /**
-   * The version of a key with its value decoded. Other callers may get the same object: it must not be
-   * changed.
-   */
-  decode(key: Buffer, version: CellContent): CellContent {
+  /** The decoded value of a key. Other callers may get the same object: it must not be changed. */
+  valueOf(
+    { name, database }: Place,
+    held: Pick<HeldValue, 'value' | 'trees' | 'contentType' | 'dot'>,
+  ): KeyValue {
+    const [last, { dot }] = [this.#last, held];
+    if (last?.database === database && compareDots(last.dot, dot) === 0 && last.name.equals(name))
+      return last.value;
+    const value = valueIn(held);
     // Of a long collection only some pages are read.
-    if (version.trees !== undefined) return version;
-    const { value, contentType, expiresAtMs, dot } = version;
-    const name = key.toString('latin1');
-    if (this.#content !== undefined && this.#name === name && compareDots(this.#content.dot, dot) === 0) {
-      return this.#content;
-    }
-    const content = { value, contentType, expiresAtMs, dot, decoded: decodeValue({ value, contentType }) };
-    if (content.decoded.kind !== 'string') {
-      this.#name = name;
-      this.#content = content;
-    }
-    return content;
+    if (value.kind !== 'string' && held.trees === undefined)
+      this.#last = { name: Buffer.from(name), database, dot, value };
+    return value;
   }
 }

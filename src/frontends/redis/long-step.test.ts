@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
 import { hurryProcessorTime } from '../../../test/support/redis/processor-time.ts';
-import { Unfinished, type Parts } from '../../core/parts.ts';
+import type { Parts } from '../../core/parts.ts';
 import { LongStep } from './long-step.ts';
 
 const at = (counter: number) => (): string => `version ${counter}`;
@@ -15,8 +15,14 @@ function* inParts(name: string, count = 3): Parts<string> {
 
 test('a step goes on where it was while its keys have the same version, and its result stays', () => {
   const step = new LongStep<string>();
-  assert.throws(() => step.goOn(at(1), () => inParts('first')), Unfinished);
-  assert.throws(() => step.goOn(at(1), () => inParts('again')), Unfinished);
+  assert.equal(
+    step.goOn(at(1), () => inParts('first')),
+    'unfinished',
+  );
+  assert.equal(
+    step.goOn(at(1), () => inParts('again')),
+    'unfinished',
+  );
   assert.equal(
     step.goOn(at(1), () => inParts('again')),
     'first',
@@ -55,13 +61,7 @@ test('a step that takes too long ends, and gives back what it has borrowed', (co
     };
     const step = new LongStep<string>();
     assert.throws(() => {
-      for (;;) {
-        try {
-          return step.goOn(versionOf, endless);
-        } catch (error) {
-          if (!(error instanceof Unfinished)) throw error;
-        }
-      }
+      while (step.goOn(versionOf, endless) === 'unfinished') continue;
     }, /has changed nothing/);
     assert.equal(isOver, true);
   }

@@ -5,12 +5,10 @@
  * rests on one version of its keys: with another one it begins anew, and with the same one the result stays as it is.
  */
 
-import type { MaybePromise } from '../../core/maybe-promise.ts';
-import { isInParts, Unfinished, type MaybeParts, type Parts } from '../../core/parts.ts';
+import { isInParts, type MaybeParts, type Parts } from '../../core/parts.ts';
 import { MissingPages } from '../../core/pages/page-tree.ts';
 import { clientLimits } from '../client-limits.ts';
 import { CommandError, StoppedStep } from './reply.ts';
-import type { ServerView } from './session.ts';
 
 /** See `KeysToChange.versionOf`. */
 type VersionOf = () => string | undefined;
@@ -24,10 +22,10 @@ export class LongStep<Result> {
   #usedMs = 0;
 
   /**
-   * Returns the result, if the step comes to its end by now. Otherwise throws `Unfinished` after some milliseconds, and
-   * `StoppedStep` once it has taken too long. Where nobody tells the version, all is done at once.
+   * Returns the result, if the step comes to its end by now. Otherwise returns `unfinished` after some milliseconds, and
+   * throws `StoppedStep` once it has taken too long. Without a version, all is done at once.
    */
-  goOn(versionOf: VersionOf | undefined, begin: () => MaybeParts<Result>): Result {
+  goOn(versionOf: VersionOf | undefined, begin: () => MaybeParts<Result>): Result | 'unfinished' {
     if (versionOf === undefined) {
       this.end();
       return atOnce(begin());
@@ -39,13 +37,12 @@ export class LongStep<Result> {
       this.#versionOf = versionOf;
       if (first.done === true) return (this.#done = { result: first.value }).result;
       this.#parts = work as Parts<Result>;
-      throw new Unfinished();
+      return 'unfinished';
     }
     if (this.#done !== undefined) return this.#done.result;
     try {
-      return (this.#done = { result: this.#nextPart() }).result;
+      return this.#nextPart();
     } catch (error) {
-      if (error instanceof Unfinished) throw error;
       this.end();
       // It has found out with the pages of an earlier look what those of this one lack.
       if (error instanceof MissingPages) return this.goOn(versionOf, begin);
@@ -53,13 +50,13 @@ export class LongStep<Result> {
     }
   }
 
-  #nextPart(): Result {
+  #nextPart(): Result | 'unfinished' {
     const beganMs = processorMs();
     const part = this.#parts?.next();
     this.#usedMs += processorMs() - beganMs;
-    if (part?.done === true) return part.value;
+    if (part?.done === true) return (this.#done = { result: part.value }).result;
     if (this.#usedMs > clientLimits.stepMsMax) throw tookTooLong(clientLimits.stepMsMax);
-    throw new Unfinished();
+    return 'unfinished';
   }
 
   /** Has the next call begin anew. */
@@ -70,26 +67,8 @@ export class LongStep<Result> {
   }
 }
 
-/** The version of what was read. */
-export const unchanged: VersionOf = () => 'read';
-
-/** Looks for a result until it is there, and lets others run in between. */
-export async function untilFinished<Result>(
-  { after }: Pick<ServerView, 'after'>,
-  look: () => MaybePromise<Result>,
-): Promise<Result> {
-  for (;;) {
-    try {
-      return await look();
-    } catch (error) {
-      if (!(error instanceof Unfinished)) throw error;
-      await new Promise<void>((resolve) => after(0, resolve));
-    }
-  }
-}
-
 /** Does all parts without a pause. Throws `StoppedStep` if they take too long. */
-export function atOnce<Result>(work: MaybeParts<Result>): Result {
+function atOnce<Result>(work: MaybeParts<Result>): Result {
   if (!isInParts(work)) return work;
   const untilMs = processorMs() + clientLimits.unpausedMsMax;
   for (;;) {

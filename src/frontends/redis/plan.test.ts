@@ -28,6 +28,7 @@ function clientAt({ areGrouped = false, areTogether = true, isAway = false }: Pl
     server: { transactions: 'all' },
     storedKeyOf: (key: Buffer) => key,
     isFree: () => false,
+    keepsSiblings: () => false,
     areGrouped: () => areGrouped,
     areTogether: () => areTogether,
   } as unknown as Session;
@@ -43,6 +44,12 @@ function shortestCall(command: Command): Call {
   return { command, words };
 }
 
+/** A call with two keys, of a command that takes any number. */
+function withTwoKeys({ command, words }: Call): Call | undefined {
+  const isOpen = /^key (?:\[key|value \[key value) \.\.\.\]$/.test(command.syntax);
+  return isOpen ? { command, words: [...words, ...words.slice(1)] } : undefined;
+}
+
 function planIn(place: Place, call: Call, when?: 'at once'): string {
   const plan = planOf(clientAt(place), call, when);
   return 'line' in plan && plan.line !== undefined ? `${plan.kind} in line` : plan.kind;
@@ -52,15 +59,15 @@ function inTransaction(place: Place, call: Call): string {
   const other = { command: commands.find(({ name }) => name === 'get') ?? call.command, words: [] };
   const keys = ['a', 'b'].map((key) => Buffer.from(key));
   try {
-    return planOfTransaction(clientAt(place), { calls: [call, other], keys, isWatching: false });
+    return planOfTransaction(clientAt(place), { calls: [call, other], keys, isWatching: false }).kind;
   } catch {
     return 'refused';
   }
 }
 
-function inScript({ inStep, inGroup, onKey }: Command): string {
-  if (inStep !== undefined) return 'without key';
-  if (inGroup !== undefined) return 'on its group';
+function inScript({ anywhere, inScripts, onKey }: Command): string {
+  if (anywhere !== undefined) return 'without key';
+  if (inScripts !== undefined) return 'on its group';
   return onKey === undefined ? 'refused' : 'on keys';
 }
 
@@ -71,7 +78,8 @@ test('each command runs as the table of plans says', () => {
     return [
       command.name,
       planIn({}, call),
-      planIn({ areGrouped: true }, call),
+      planIn({}, withTwoKeys(call) ?? call),
+      planIn({ areGrouped: true }, withTwoKeys(call) ?? call),
       planIn({}, call, 'at once'),
       planIn({ isAway: true }, call),
       planIn({ isAway: true }, call, 'at once'),
@@ -83,6 +91,7 @@ test('each command runs as the table of plans says', () => {
   const heads = [
     '',
     'alone',
+    'several keys',
     'keys of a group',
     'at once',
     'far away',

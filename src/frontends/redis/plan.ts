@@ -1,62 +1,74 @@
 /**
  * Decides how calls run, before the store is asked for anything: the one place that tells reads, plain writes, agreed steps, waits
- * and requests for another region apart. `carry-out.ts` does what it says.
+ * and requests for another region apart. `run-call.ts` does what it says.
  */
 
+import type { Way } from '../carry-out.ts';
 import { homeAwayOf } from '../forwarded-content.ts';
-import { keysOf, type Call } from './command.ts';
+import { keysOf, type Bodies, type Call } from './command.ts';
 import { crossSlot } from './reply.ts';
 import type { Session, WatchedKey } from './session.ts';
 import { notTogether } from './step-cells.ts';
 
 export type Plan =
   /** The region that decides on the keys carries the call out. */
-  | { readonly kind: 'home'; readonly region: string }
+  | { readonly kind: 'home'; readonly region: string; readonly mayWait: boolean }
   /** The command has no key: it is about the connection, the node, or all there is. */
   | { readonly kind: 'run' }
-  /** Waits until one of the keys has something. */
-  | { readonly kind: 'wait' }
-  /** Each key by itself, by plain reads and writes where these do. */
-  | { readonly kind: 'apart' }
-  /** Writes the value again with another expiry: every region has a value of its own. */
-  | { readonly kind: 'touch'; readonly key: Buffer }
+  /** Takes from the keys one by one: as soon as one has something, or only what they have now. */
+  | { readonly kind: 'wait' | 'take'; readonly wants: Bodies['wants'] }
+  /** A call for each key, with a plan of its own. */
+  | { readonly kind: 'by key' }
   | StepPlan;
 
+/** One step, on one of the ways to the store. */
 export interface StepPlan {
-  /** Looks at all keys at one moment, or changes them in one step, on which their owners agree. */
-  readonly kind: 'read' | 'change';
+  readonly kind: Way;
   readonly keys: readonly Buffer[];
   /** Changes of one line that wait for each other are one step, and a read waits for them. */
   readonly line?: string | undefined;
 }
 
-const run: Plan = { kind: 'run' };
-const wait: Plan = { kind: 'wait' };
-const apart: Plan = { kind: 'apart' };
-
 /** How a lone call runs. `at once` has it answer without waiting. Throws `CommandError` for words that tell nothing. */
 export function planOf(session: Session, call: Call, when: 'at once' | 'in time' = 'in time'): Plan {
   const { command, words } = call;
+  const { keyAt, wants, byKey } = command;
+  const mayWait = when === 'in time';
   const region = homeOf(session, [call]);
-  if (region !== undefined) return { kind: 'home', region };
-  if (command.wait !== undefined && when === 'in time') return wait;
-  const { keyAt } = command;
+  if (region !== undefined) return { kind: 'home', region, mayWait };
+  if ((command.onKey ?? command.script) === undefined) return { kind: 'run' };
+  if (wants !== undefined && command.isBlocking && mayWait) return { kind: 'wait', wants };
   const keys = keyAt === undefined ? keysOf(command, words) : words.slice(keyAt, keyAt + 1);
+  if (wants !== undefined && !session.areGrouped(keys)) return { kind: 'take', wants };
+  if (byKey !== undefined && words.length > 1 + (command.keys?.step ?? 1) && !session.areGrouped(keys))
+    return { kind: 'by key' };
   const [key] = keys;
-  if (key === undefined || (command.onKey ?? command.inParts) === undefined) return run;
-  if (command.apart !== undefined) {
-    const needsStep =
-      keyAt === undefined ? session.areGrouped(keys) : command.isRepeatable?.(words) === false;
-    if (!needsStep) return apart;
-  }
-  if (command.keepsValue === true && session.isFree(key)) return { kind: 'touch', key };
+  const way = key !== undefined && keys.length === 1 ? plainWayOf(session, call, key) : undefined;
+  if (way !== undefined) return { kind: way, keys };
   if (command.followsTogether === true)
-    return { kind: 'change', keys, line: `key ${key.toString('latin1')}` };
-  const group = command.followsInGroup && session.node.groupOf(session.storedKeyOf(key));
+    return { kind: 'change', keys, line: `key ${key?.toString('latin1')}` };
+  const group = key && command.followsInGroup && session.node.groupOf(session.storedKeyOf(key));
   // Each client has a line of its own, since others may have other rights.
   const line = group && `scripts ${session.id} ${Buffer.from(group).toString('latin1')}`;
   const isReading = command.flags.includes('readonly') || command.isReading?.(words) === true;
-  return { kind: isReading ? 'read' : 'change', keys, line };
+  return { ...stepOn(session, keys, isReading ? 'read' : 'change'), line };
+}
+
+/** The way of a call on one key, if it needs no agreement. */
+function plainWayOf(session: Session, { command, words }: Call, key: Buffer): Way | undefined {
+  const { flags, keyAt, byKey, isBlind, keepsValue, deletes } = command;
+  if (flags.includes('readonly')) return (keyAt ?? byKey) === undefined ? undefined : 'plain read';
+  if (isBlind?.(words) === true) return 'plain write';
+  if (keepsValue === true) return session.isFree(key) ? 'touch' : undefined;
+  if (deletes === undefined || session.areGrouped([key])) return undefined;
+  return deletes === 'plainly' || session.keepsSiblings(key) || session.isFree(key)
+    ? 'plain delete'
+    : undefined;
+}
+
+/** The step for work that may want further keys. One key outside of groups is read plainly until then. */
+export function stepOn(session: Session, keys: readonly Buffer[], way: 'read' | 'change'): StepPlan {
+  return { kind: way === 'read' && keys.length <= 1 && !session.areGrouped(keys) ? 'plain read' : way, keys };
 }
 
 /** The calls of a transaction that wants these keys. */
@@ -73,7 +85,7 @@ export interface CallsOfTransaction {
 export function planOfTransaction(
   session: Session,
   { calls, keys, isWatching }: CallsOfTransaction,
-): 'together' | 'apart' {
+): StepPlan | { readonly kind: 'by call' } {
   const onKeys = calls.filter(({ command }) => command.keys !== undefined);
   const { transactions } = session.server;
   // A step on keys of no common group takes longer than its commands by themselves.
@@ -85,11 +97,16 @@ export function planOfTransaction(
   // A message leaves only if the change takes effect that it is about.
   const isTelling = calls.some(({ command }) => command.isSentAhead === true);
   const isStep = isWatching || isTelling || onKeys.length > 1 || keys.length > 1;
-  if (isStep && !(areCostly && isPlain) && session.areTogether(keys)) return 'together';
+  // Scripts may want keys that they have not named.
+  const areTogether =
+    keys.length === 0 ? onKeys.length > 1 && session.node.takesSteps : session.areTogether(keys);
+  const isReading = !isWatching && calls.every(({ command }) => command.flags.includes('readonly'));
+  if (isStep && !(areCostly && isPlain) && areTogether)
+    return stepOn(session, keys, isReading ? 'read' : 'change');
   if (isWatching) throw notTogether(keys);
   const decisive =
     onKeys.length > 1 && keys.length > 1 ? onKeys.find((call) => !mayRunTwice(call)) : undefined;
-  if (decisive === undefined) return 'apart';
+  if (decisive === undefined) return { kind: 'by call' };
   throw crossSlot(
     `${decisive.command.name.toUpperCase()} depends on what its key holds, and these keys are in no common group. ` +
       'Send it without MULTI, or give keys that belong together one {tag}',
@@ -97,7 +114,7 @@ export function planOfTransaction(
 }
 
 function mayRunTwice({ command, words }: Call): boolean {
-  return command.flags.includes('readonly') || command.isRepeatable?.(words) === true;
+  return command.flags.includes('readonly') || (command.isRepeatable ?? command.isBlind)?.(words) === true;
 }
 
 /**

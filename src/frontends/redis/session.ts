@@ -6,26 +6,25 @@
 
 import { equalBytes } from '../../core/bytes.ts';
 import type { Dot } from '../../core/record/dot.ts';
-import { keyBytes, keyText } from '../../core/record/key-bytes.ts';
+import { keyBytes } from '../../core/record/key-bytes.ts';
 import type { WaitingClient } from '../../replica/requests/admission-gate.ts';
 import type { Random } from '../../ports/random.ts';
 import type { Span } from '../../ports/tracing.ts';
 import { isAllowed, type Access } from '../access/access.ts';
 import type { Permission } from '../access/permission-table.ts';
 import type { User, Users } from '../access/users.ts';
+import type { Store } from '../carry-out.ts';
 import type { NodeApi } from '../../replica/node-api.ts';
-import type { PutRequest, ReadOutcome, WriteOutcome } from '../../replica/requests/request-outcomes.ts';
+import type { ReadOutcome } from '../../replica/requests/request-outcomes.ts';
 import type { CommandError, ProtocolVersion, Reply } from './reply.ts';
 import { storedKeyOf, type Database } from './database.ts';
 import type { ClusterClients } from './cluster/cluster-clients.ts';
 import type { ClusterMember } from './cluster/cluster-slots.ts';
 import type { ClientsOfNodes } from './connection/clients-of-nodes.ts';
 import { currentSpan } from './command-span.ts';
-import { replyOfThrownWrite, replyOfWrite } from './store-replies.ts';
 import { SessionSubscriptions } from './messages/session-subscriptions.ts';
 import type { ScanPlaces } from './keys/scan-cursor.ts';
 import type { LastRead } from './last-read.ts';
-import type { KeyRequests } from './siblings-for-redis.ts';
 import type { EventShares } from './messages/event-shares.ts';
 import type { ClientPause } from './connection/client-pause.ts';
 import type { KeyFollowers } from './tracking/key-followers.ts';
@@ -35,11 +34,8 @@ import type { RecentRates } from './server/recent-rates.ts';
 import type { RequestMemory } from '../recent/request-memory.ts';
 import type { Want } from './waiting/want.ts';
 
-/** The frontend as its commands see it. */
-export interface ServerView extends KeyFollowers {
-  readonly node: NodeApi;
-  /** Reads and writes the keys of the database; each has one value here. */
-  readonly keys: KeyRequests;
+/** The frontend as its commands see it. For its plain reads and writes, each key has one value. */
+export interface ServerView extends Store, KeyFollowers {
   readonly database: Database;
   /** The frontend as other databases show it. */
   readonly databases: { at(index: number): ServerView | undefined };
@@ -62,10 +58,8 @@ export interface ServerView extends KeyFollowers {
    * The address under which this container sees clients on its own machine; undefined outside a container.
    */
   readonly machineHost: string | undefined;
-  /** Wall milliseconds. */
-  readonly wallNow: () => number;
-  /** Calls `callback` after at least so many milliseconds, 2^31 - 1 at most; returns the function that prevents it. */
-  readonly after: (delayMs: number, callback: () => void) => () => void;
+  /** Whether commands may have spans. */
+  readonly isTraced: boolean;
   readonly random: Random;
   readonly startedAtMs: number;
   readonly sessions: ReadonlySet<Session>;
@@ -205,10 +199,6 @@ export class Session implements WaitingClient {
     this.lastCommandAtMs = this.connectedAtMs;
   }
 
-  get keys(): KeyRequests {
-    return this.server.keys;
-  }
-
   /** The address of the client without its port. */
   get host(): string {
     return this.address.replace(/:\d+$/, '');
@@ -317,22 +307,6 @@ export class Session implements WaitingClient {
     return database.index === 0 ? key : storedKeyOf(database, key);
   }
 
-  /** Writes; resolves to `OK` or an error. */
-  put(request: PutRequest): Promise<Reply> {
-    return this.keys.put(request).then((outcome) => {
-      this.tellOfPut(request.key, outcome, request.expiresAtMs);
-      return this.onWritten(outcome, request.key);
-    }, replyOfThrownWrite);
-  }
-
-  /** Raises the keyspace notifications of a plain write. */
-  tellOfPut(key: Uint8Array, { kind }: WriteOutcome, expiresAtMs = 0): void {
-    const { keyEvents, database } = this.server;
-    if (keyEvents.isOn && kind === 'stored') {
-      keyEvents.tell(key, expiresAtMs === 0 ? ['set'] : ['set', 'expire'], database.index);
-    }
-  }
-
   /**
    * The durable copies that every write answered since the last call has; undefined before the first write.
    */
@@ -376,15 +350,6 @@ export class Session implements WaitingClient {
     this.server.monitors.delete(this);
     this.server.tracking.end(this);
   }
-
-  /** Converts the outcome of a write to its reply, and counts it for the next `WAIT`. */
-  readonly onWritten = (outcome: WriteOutcome, key?: Uint8Array): Reply => {
-    if (outcome.kind !== 'refused') {
-      this.countHolders(outcome.acknowledged);
-      if (key !== undefined) this.changed?.set(keyText(keyBytes(this.storedKeyOf(key))), outcome.dot);
-    }
-    return replyOfWrite(outcome);
-  };
 
   /** Takes the durable copies of a write into account for the next `WAIT`. */
   countHolders(acknowledged: number): void {

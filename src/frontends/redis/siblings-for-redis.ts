@@ -6,29 +6,21 @@
  * `newest` it replaces the values that this node reads. All other keys go straight to the node.
  */
 
-import { errorCodeOf, errorMessageOf } from '../../core/errors.ts';
-import { keyBytes, keyOf, keyText } from '../../core/record/key-bytes.ts';
+import { errorMessageOf } from '../../core/errors.ts';
+import { keyBytes, keyOf, keyText, type KeyBytes } from '../../core/record/key-bytes.ts';
 import type { SiblingPrefix } from '../../core/siblings/sibling-keys.ts';
 import type { NodeApi } from '../../replica/node-api.ts';
-import type { PutRequest, ReadOutcome, WriteOutcome } from '../../replica/requests/request-outcomes.ts';
+import type { ReadOutcome, WriteOutcome } from '../../replica/requests/request-outcomes.ts';
 import type {
   ClientRequests,
   KeyRequest,
   ReadRequest,
   WriteRequest,
 } from '../../replica/requests/client-request.ts';
+import { refusalOf } from '../../replica/requests/version-check.ts';
 import type { SiblingsApi } from '../../replica/siblings/siblings-api.ts';
 
-/** The reads and writes of commands. */
-export type KeyRequests = Pick<NodeApi, 'get' | 'put' | 'delete' | 'watch' | 'requests'>;
-
-/** Whether a read was refused because the key has several values. */
-export function hasSeveral(outcome: ReadOutcome): boolean {
-  return outcome.kind === 'unavailable' && outcome.code === 'SIBLINGS';
-}
-
-export class SingleValues implements KeyRequests {
-  readonly requests: ClientRequests;
+export class SingleValues implements ClientRequests {
   readonly #node: NodeApi;
   readonly #siblings: SiblingsApi;
   /** For each key under `newest`, the last write that is under way. */
@@ -37,32 +29,44 @@ export class SingleValues implements KeyRequests {
   constructor(node: NodeApi) {
     this.#node = node;
     this.#siblings = node.siblings;
-    this.requests = {
-      get: (reads) => this.#getTogether(reads),
-      put: (writes) => this.#putTogether(writes),
-      flushAfter: (work) => node.requests.flushAfter(work),
-    };
   }
 
-  async get(request: KeyRequest): Promise<ReadOutcome> {
-    const prefix = this.#siblings.keys.prefixOf(keyBytes(request.key));
-    return prefix === undefined ? await this.#node.get(request) : await this.#read(request, prefix);
+  get(reads: readonly ReadRequest[]): void {
+    const plain = this.#plainOf(reads, (read, prefix) => {
+      const failed = (error: unknown): void =>
+        read.onOutcome({ kind: 'unavailable', ...refusalOf(error), answered: 0, required: 0 });
+      void this.#read(requestOf(read), prefix).then((outcome) => read.onOutcome(outcome), failed);
+    });
+    if (plain.length > 0) this.#node.requests.get(plain);
   }
 
-  async put(request: PutRequest): Promise<WriteOutcome> {
-    const prefix = this.#siblings.keys.prefixOf(keyBytes(request.key));
-    return prefix === undefined ? await this.#node.put(request) : await this.#write(request, prefix);
+  put(writes: readonly WriteRequest[]): void {
+    const plain = this.#plainOf(writes, (write, prefix) => {
+      void this.#write(write, prefix).then((outcome) => write.onOutcome(outcome), failedWrite(write));
+    });
+    if (plain.length > 0) this.#node.requests.put(plain);
   }
 
-  async delete(request: KeyRequest): Promise<WriteOutcome> {
-    const isPlain = !this.#siblings.keys.has(keyBytes(request.key));
-    return isPlain ? await this.#node.delete(request) : await this.#siblings.delete(withoutDots(request));
+  flushAfter(work: () => void): void {
+    this.#node.requests.flushAfter(work);
   }
 
-  watch: NodeApi['watch'] = (...watch) => this.#node.watch(...watch);
+  /** Returns the requests for keys that keep no siblings, and gives the others to `take`. */
+  #plainOf<Request extends KeyBytes>(
+    requests: readonly Request[],
+    take: (request: Request, prefix: SiblingPrefix) => void,
+  ): readonly Request[] {
+    const { keys } = this.#siblings;
+    if (keys.prefixes.length === 0) return requests;
+    return requests.filter((request) => {
+      const prefix = keys.prefixOf(request);
+      if (prefix !== undefined) take(request, prefix);
+      return prefix === undefined;
+    });
+  }
 
-  async #read(request: KeyRequest, { redis }: SiblingPrefix): Promise<ReadOutcome> {
-    const outcome = await this.#siblings.read(withoutDots(request));
+  async #read(request: WithoutDots, { redis }: SiblingPrefix): Promise<ReadOutcome> {
+    const outcome = await this.#siblings.read(request);
     if (outcome.kind === 'missing') return { ...outcome, digest: undefined };
     if (outcome.kind === 'unavailable') return outcome;
     // A long collection, written before the key kept siblings, is the only value.
@@ -79,9 +83,11 @@ export class SingleValues implements KeyRequests {
     return { kind: 'found', version: { ...newest, tombstone: false, checksum: 0 }, answered, required };
   }
 
-  #write(request: PutRequest, { redis }: SiblingPrefix): Promise<WriteOutcome> {
-    const write = withoutDots(request);
-    return redis === 'refuse' ? this.#siblings.write(write) : this.#replace(write);
+  #write(write: WriteRequest, { redis }: SiblingPrefix): Promise<WriteOutcome> {
+    if (write.tombstone === true) return this.#siblings.delete(requestOf(write));
+    const { value, contentType = '', expiresAtMs = 0 } = write;
+    const request = { ...requestOf(write), value, contentType, expiresAtMs };
+    return redis === 'refuse' ? this.#siblings.write(request) : this.#replace(request);
   }
 
   /** Writes one after the other, so that the writes of a pipeline replace each other in their order. */
@@ -101,55 +107,19 @@ export class SingleValues implements KeyRequests {
       if (this.#lines.get(name) === written) this.#lines.delete(name);
     }
   }
-
-  #getTogether(reads: readonly ReadRequest[]): void {
-    if (this.#siblings.keys.prefixes.length === 0) return this.#node.requests.get(reads);
-    const plain: ReadRequest[] = [];
-    for (const read of reads) {
-      const prefix = this.#siblings.keys.prefixOf(read);
-      if (prefix === undefined) plain.push(read);
-      else
-        void this.#read(requestOf(read), prefix).then((outcome) => read.onOutcome(outcome), failedRead(read));
-    }
-    if (plain.length > 0) this.#node.requests.get(plain);
-  }
-
-  #putTogether(writes: readonly WriteRequest[]): void {
-    if (this.#siblings.keys.prefixes.length === 0) return this.#node.requests.put(writes);
-    const plain: WriteRequest[] = [];
-    for (const write of writes) {
-      const prefix = this.#siblings.keys.prefixOf(write);
-      if (prefix === undefined) {
-        plain.push(write);
-        continue;
-      }
-      const { value, contentType = '', expiresAtMs = 0, tombstone } = write;
-      const request = { ...requestOf(write), value, contentType, expiresAtMs };
-      const writing = tombstone === true ? this.delete(request) : this.#write(request, prefix);
-      void writing.then((outcome) => write.onOutcome(outcome), failedWrite(write));
-    }
-    if (plain.length > 0) this.#node.requests.put(plain);
-  }
-}
-
-function requestOf(request: ReadRequest | WriteRequest): KeyRequest {
-  const { options, client } = request;
-  return { ...options, key: keyOf(request), ...(client === undefined ? {} : { client }) };
 }
 
 /** A version's dot says nothing about its siblings. */
-function withoutDots<Request extends KeyRequest>(
-  request: Request,
-): Omit<Request, 'context' | 'writtenAs' | 'onStamped'> {
-  const { context: _context, writtenAs: _writtenAs, onStamped: _onStamped, ...others } = request;
-  return others;
-}
+type WithoutDots = Omit<KeyRequest, 'context' | 'writtenAs' | 'onStamped'>;
 
-function failedRead(read: ReadRequest): (error: unknown) => void {
-  return (error) => {
-    const failure = { code: errorCodeOf(error), message: errorMessageOf(error) };
-    read.onOutcome({ kind: 'unavailable', ...failure, answered: 0, required: 0 });
-  };
+function requestOf(request: ReadRequest | WriteRequest): WithoutDots {
+  const {
+    context: _context,
+    writtenAs: _writtenAs,
+    onStamped: _onStamped,
+    ...options
+  } = request.options ?? {};
+  return { ...options, key: keyOf(request), client: request.client };
 }
 
 function failedWrite(write: WriteRequest): (error: unknown) => void {

@@ -3,19 +3,35 @@
  */
 
 import { compareBytes, equalBytes } from '../../core/bytes.ts';
-import { keyBytes } from '../../core/record/key-bytes.ts';
+import { keyBytes, keyText } from '../../core/record/key-bytes.ts';
 import type { HeldKeys, KeyChange } from '../../replica/requests/change-request.ts';
 import type { User } from '../access/users.ts';
+import type { Way } from '../carry-out.ts';
 import { quotedOf } from './command-words.ts';
 import { storedKeyOf } from './database.ts';
 import { KeyCell, type CellContent, type GroupInStep, type StepOfCells } from './key-cell.ts';
+import type { LastRead } from './last-read.ts';
 import { Outbox } from './messages/outbox.ts';
 import { CommandError, crossSlot } from './reply.ts';
 import { seededRandom } from './seeded-random.ts';
 import { areTogether, type ServerView, type Session } from './session.ts';
 
+/** A `look` is a plain read on which commands are tried: their changes are dropped, and other keys seem empty. */
+export type StepWay = Way | 'look';
+
+/** Ends a run that wants a key which its way has not read. The step may begin again with this key. */
+export class KeyWanted extends Error {
+  readonly key: Buffer;
+
+  constructor(key: Buffer) {
+    super('the step wants another key');
+    this.key = Buffer.from(key);
+  }
+}
+
 /** A step, as all of its runs see it. */
 export interface StepOfClients {
+  readonly way: StepWay;
   /** As the database of the step shows it. */
   readonly server: ServerView;
   /** The first key, by its names in that database and in the store. */
@@ -33,66 +49,71 @@ interface StepCell {
   readonly cell: KeyCell;
 }
 
+const readingWays: ReadonlySet<StepWay> = new Set(['read', 'plain read', 'look', 'no key']);
+
 export class StepCells implements StepOfCells {
   readonly nowMs: number;
+  readonly valueBytesMax: number;
+  readonly treesFromBytes: number;
+  readonly seed: number;
+  readonly isWatched: boolean;
+  readonly isTrial: boolean;
+  readonly lastRead: LastRead | undefined;
   /** The cell of the first key. */
   readonly first: KeyCell;
+  /** Set once a command has used `outbox`. */
+  messages: Outbox | undefined;
   readonly #step: StepOfClients;
+  /** Whether the step can have several keys. */
+  readonly #isTogether: boolean;
   readonly #held: HeldKeys;
   readonly #first: StepCell;
   /** By the text of their keys. A step on one key needs none. */
   #others: Map<string, StepCell> | undefined;
   #random: (() => number) | undefined;
-  #outbox: Outbox | undefined;
 
   /** Throws `CommandError` for a key that can't be of a step. */
   constructor(step: StepOfClients, held: HeldKeys, nowMs: number) {
+    const { server, way } = step;
     this.#step = step;
+    this.#isTogether = way === 'change' || way === 'read';
     this.#held = held;
     this.nowMs = nowMs;
-    this.#first = this.#cellOf(step.stored, step.key, step.server.database.index);
+    this.valueBytesMax = server.valueBytesMax;
+    this.treesFromBytes = server.node.treesFromBytes;
+    this.seed = step.seed;
+    this.isWatched = server.monitors.size > 0;
+    this.isTrial = way === 'look';
+    this.lastRead = way === 'plain read' ? server.lastRead : undefined;
+    this.#first = this.#cellOf(step.stored, step.key, server.database.index);
     this.first = this.#first.cell;
   }
 
-  get valueBytesMax(): number {
-    return this.#step.server.valueBytesMax;
-  }
-
-  get treesFromBytes(): number {
-    return this.#step.server.node.treesFromBytes;
-  }
-
-  get seed(): number {
-    return this.#step.seed;
-  }
-
   get random(): () => number {
-    return (this.#random ??= seededRandom(this.#step.seed));
+    return (this.#random ??= seededRandom(this.seed));
   }
 
   /** Takes messages that all clients of the step may send. */
   get outbox(): Outbox {
     const { server, sessions } = this.#step;
-    return (this.#outbox ??= new Outbox({
+    return (this.messages ??= new Outbox({
       server,
       node: server.node,
       mayUseChannel: (channel) => sessions.every((session) => session.mayUseChannel(channel)),
     }));
   }
 
-  get isWatched(): boolean {
-    return this.#step.server.monitors.size > 0;
-  }
-
   get group(): GroupInStep | undefined {
     const { server } = this.#step;
-    const name = server.node.groupOf(this.#first.stored);
+    const name = this.#isTogether ? server.node.groupOf(this.#first.stored) : undefined;
     return name && { server, name, keysAfter: (after, limit) => this.#keysAfter(after, limit) };
   }
 
   /** The cell of a key, by its name in a database. Throws `CommandError` for a key that can't be of this step. */
   beside(name: Buffer, database: number): KeyCell {
-    const { server } = this.#step;
+    const { server, way } = this.#step;
+    if (way === 'look') return new KeyCell(undefined, this, { name, database });
+    if (!this.#isTogether) throw new KeyWanted(name);
     const view = database === server.database.index ? server : server.databases.at(database);
     if (view === undefined) throw new CommandError('ERR DB index is out of range');
     const stored = storedKeyOf(view.database, name);
@@ -102,22 +123,24 @@ export class StepCells implements StepOfCells {
       throw notTogether([this.#first.stored, stored]);
     const added = this.#cellOf(stored, name, database);
     this.#others ??= new Map();
-    this.#others.set(textOf(stored), added);
+    this.#others.set(keyText(keyBytes(stored)), added);
     return added.cell;
   }
 
   #known(stored: Uint8Array): StepCell | undefined {
-    return equalBytes(stored, this.#first.stored) ? this.#first : this.#others?.get(textOf(stored));
+    return equalBytes(stored, this.#first.stored)
+      ? this.#first
+      : this.#others?.get(keyText(keyBytes(stored)));
   }
 
   #cellOf(stored: Uint8Array, name: Buffer, database: number): StepCell {
-    const { node } = this.#step.server;
-    if (node.siblings.keys.has(keyBytes(stored)))
+    const { server, way } = this.#step;
+    if (this.#isTogether && server.node.siblings.keys.has(keyBytes(stored)))
       throw new CommandError(
         `ERR "${quotedOf(Buffer.from(stored), 128)}" keeps siblings, so it has no one value`,
       );
-    if (!this.#step.server.access.isOpen)
-      this.#check(stored, (user) => user.mayRead(stored) || user.mayWrite(stored));
+    if (!server.access.isOpen && way !== 'no key')
+      this.#check(stored, (user) => user.mayRead(stored) || (!readingWays.has(way) && user.mayWrite(stored)));
     const held: CellContent | undefined = this.#held(stored);
     return { stored, cell: new KeyCell(held, this, { name, database }) };
   }
@@ -129,6 +152,7 @@ export class StepCells implements StepOfCells {
   /** The changes that the store has to make. Throws `CommandError` if a client may not write one of the keys. */
   get changes(): readonly KeyChange[] {
     const changes: KeyChange[] = [];
+    if (readingWays.has(this.#step.way)) return changes;
     const { isOpen } = this.#step.server.access;
     for (const { stored: key, cell } of this.#cells) {
       const { change } = cell;
@@ -139,16 +163,10 @@ export class StepCells implements StepOfCells {
     return changes;
   }
 
-  /** Tells others what has happened to the keys, now that it has taken effect. */
+  /** Raises the events of the keys, now that their changes have taken effect. */
   tellEvents(): void {
-    const { keyEvents } = this.#step.server;
-    if (!keyEvents.isOn) return;
-    for (const { cell } of this.#cells) keyEvents.tell(cell.name, cell.events, cell.database);
-  }
-
-  /** Sends the messages of the run. */
-  sendMessages(): void {
-    this.#outbox?.send();
+    for (const { cell } of this.#cells)
+      this.#step.server.keyEvents.tell(cell.name, cell.events, cell.database);
   }
 
   /** The keys that the step finds, with what it has done to them so far. */
@@ -174,26 +192,17 @@ export class StepCells implements StepOfCells {
     return this.#step.sessions.every((session) => session.mayReadStored(key));
   }
 
+  /** Throws `CommandError` if a client has no such right to a key. */
   #check(key: Uint8Array, isAllowed: (user: User) => boolean): void {
-    for (const session of this.#step.sessions) checkRight(session, key, isAllowed);
+    const { access } = this.#step.server;
+    for (const session of this.#step.sessions) {
+      const user = access.users && session.userOf(access.users);
+      if (access.users === undefined || (user !== undefined && isAllowed(user))) continue;
+      const reason = `"${quotedOf(Buffer.from(key), 128)}" without permission`;
+      access.refused({ user: user?.name, address: session.host, reason });
+      throw new CommandError('NOPERM No permissions to access a key');
+    }
   }
-}
-
-/** Throws `CommandError` if a client has no such right to a key, by its name in the store. */
-export function checkRight(session: Session, key: Uint8Array, isAllowed: (user: User) => boolean): void {
-  const { access } = session.server;
-  const { users } = access;
-  if (users === undefined) return;
-  const user = session.userOf(users);
-  if (user !== undefined && isAllowed(user)) return;
-  const reason = `"${quotedOf(Buffer.from(key), 128)}" without permission`;
-  access.refused({ user: user?.name, address: session.host, reason });
-  throw new CommandError('NOPERM No permissions to access a key');
-}
-
-function textOf(key: Uint8Array): string {
-  const bytes = Buffer.isBuffer(key) ? key : Buffer.from(key.buffer, key.byteOffset, key.length);
-  return bytes.toString('latin1');
 }
 
 /** The refusal of keys that can't be changed in one step. */

@@ -10,7 +10,7 @@
 import { errorCodeOf, errorMessageOf, type ErrorCode } from '../../core/errors.ts';
 import { hasContentType } from '../../core/record/record-value.ts';
 import type { ReadOutcome, WriteOutcome } from '../../replica/requests/request-outcomes.ts';
-import type { ChangeOutcome } from '../../replica/requests/change-request.ts';
+import type { Way } from '../carry-out.ts';
 import { kindOf } from '../values/key-value.ts';
 import {
   CommandError,
@@ -34,9 +34,13 @@ const words: Partial<Readonly<Record<ErrorCode, string>>> = {
   NOT_READY: 'TRYAGAIN',
 };
 
-type FailedWrite = Exclude<WriteOutcome, { readonly kind: 'stored' }>;
-type FoundRead = Extract<ReadOutcome, { readonly kind: 'found' }>;
-type FailedRead = Extract<ReadOutcome, { readonly kind: 'unavailable' }>;
+type Failure =
+  | { readonly kind: 'repeated' }
+  | {
+      readonly kind: 'refused' | 'unknown' | 'unavailable';
+      readonly code: ErrorCode;
+      readonly message: string;
+    };
 
 /** The text of an error with this code and message of the store. */
 export function errorTextOf(code: ErrorCode, message: string): string {
@@ -51,51 +55,36 @@ export function replyOfRead(outcome: ReadOutcome): Reply {
     case 'missing':
       return nullReply;
     case 'unavailable':
-      return replyOfFailedRead(outcome);
+      return replyOfFailure(outcome, 'plain read');
   }
 }
 
 /** Whether a read found a string. A value without a content type always is one, which is cheap to check. */
-export function isString(found: FoundRead): boolean {
+function isString(found: Extract<ReadOutcome, { readonly kind: 'found' }>): boolean {
   if (found.record !== undefined && !hasContentType(found.record)) return true;
   return kindOf(found.version) === 'string';
 }
 
-export function replyOfFailedRead(outcome: FailedRead): Reply {
-  return errorReply(errorTextOf(outcome.code, outcome.message));
-}
-
 export function replyOfWrite(outcome: WriteOutcome): Reply {
-  return outcome.kind === 'stored' ? okReply : replyOfFailedWrite(outcome);
-}
-
-function replyOfFailedWrite(outcome: FailedWrite): Reply {
-  if (outcome.kind === 'refused') return errorReply(errorTextOf(outcome.code, outcome.message));
-  return errorReply(`UNKNOWN outcome unknown: ${outcome.message}`);
+  return outcome.kind === 'stored' ? okReply : replyOfFailure(outcome, 'plain write');
 }
 
 /** Some clients in cluster mode send a request that is answered `TRYAGAIN` again by themselves. */
 const mendedByRetry: ReadonlySet<ErrorCode> = new Set(['QUORUM_NOT_MET', 'NOT_READY']);
 
-/** Whether a read that failed may succeed later. */
-export function isMendedByWaiting(code: ErrorCode): boolean {
-  return mendedByRetry.has(code) || code === 'OVERLOADED';
+/** The error for work that was refused, or whose outcome is unknown. */
+export function replyOfFailure(outcome: Failure, way: Way): ErrorReply {
+  if (outcome.kind === 'repeated') throw new Error('no Redis request names earlier attempts');
+  const { kind, code, message } = outcome;
+  if (kind === 'unknown') return errorReply(`UNKNOWN outcome unknown: ${message}`);
+  return errorReply(
+    way === 'change' && mendedByRetry.has(code) ? `TRYAGAIN ${message}` : errorTextOf(code, message),
+  );
 }
 
-/** The error for a change that was refused, or whose outcome is unknown. */
-export function replyOfFailedChange(
-  outcome: Exclude<ChangeOutcome<unknown>, { readonly kind: 'done' }>,
-): ErrorReply {
-  switch (outcome.kind) {
-    case 'repeated':
-      throw new Error('no Redis request names earlier attempts');
-    case 'unknown':
-      return errorReply(`UNKNOWN outcome unknown: ${outcome.message}`);
-    case 'refused': {
-      const { code, message } = outcome;
-      return errorReply(mendedByRetry.has(code) ? `TRYAGAIN ${message}` : errorTextOf(code, message));
-    }
-  }
+/** Whether nothing was done, and the same request may succeed later. */
+export function isTemporary({ text }: ErrorReply): boolean {
+  return /^(?:TRYAGAIN|BUSY|NOQUORUM) /.test(text);
 }
 
 /** The reply for any error that a handler threw. */
@@ -107,10 +96,4 @@ export function replyOfThrown(error: unknown): ErrorReply {
 /** The reply for an error that a write threw: the node was asked, so the extent of the write is unknown. */
 export function replyOfThrownWrite(error: unknown): Reply {
   return errorReply(`UNKNOWN outcome unknown: ${errorMessageOf(error)}`);
-}
-
-/** The version that a read found, or undefined. Throws `CommandError` when there was no quorum. */
-export function versionOf(outcome: ReadOutcome): FoundRead['version'] | undefined {
-  if (outcome.kind === 'unavailable') throw new CommandError(errorTextOf(outcome.code, outcome.message));
-  return outcome.kind === 'found' ? outcome.version : undefined;
 }

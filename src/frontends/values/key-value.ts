@@ -94,6 +94,12 @@ export function kindOf({
   return decodeCollection({ value, contentType })?.kind ?? 'string';
 }
 
+/** Decodes a value that is stored in either form. */
+export function valueIn(held: StoredValue & { readonly trees?: StoredTrees['trees'] | undefined }): KeyValue {
+  const { trees, contentType } = held;
+  return trees === undefined ? decodeValue(held) : longValueOf({ trees, contentType });
+}
+
 /** A long collection, of which only the needed pages are read. */
 export function longValueOf({ trees, contentType }: StoredTrees): KeyValue {
   const kind = kinds.get(contentType);

@@ -4,7 +4,6 @@
  */
 
 import { errorCodeOf } from '../../core/errors.ts';
-import { Unfinished } from '../../core/parts.ts';
 import type { Dot } from '../../core/record/dot.ts';
 import type { RunPage } from '../../core/record/entry-run.ts';
 import { fateOf, historyAfter, isPlainValue, type Fate } from '../../core/record/history.ts';
@@ -93,18 +92,17 @@ export async function decide(
       const some = count === changes.length ? changes : changes.slice(0, count);
       const running = withPages(pages, () => decideOnce(some, deciding));
       const decided = (running instanceof Promise ? await running : running)?.result;
-      if (clock.monotonicNow() - beganAtMs >= longMsMin) onLong();
+      if (decided === 'unfinished' || clock.monotonicNow() - beganAtMs >= longMsMin) onLong();
       if (decided === undefined) return undefined;
+      if (decided === 'unfinished') {
+        await nextTurn(clock);
+        if (clock.monotonicNow() - beganAtMs > roundMsMax) return decided;
+        continue;
+      }
       problem = problemWithLength(decided, config.valueBytesMax);
       if (problem === undefined && (count === 1 || fitsOneMessage(decided, config.valueBytesMax)))
         return decided;
     } catch (error) {
-      if (error instanceof Unfinished) {
-        onLong();
-        await nextTurn(clock);
-        if (clock.monotonicNow() - beganAtMs > roundMsMax) return 'unfinished';
-        continue;
-      }
       // The changes write more pages than a version can name.
       if (errorCodeOf(error) !== 'VALUE_TOO_LARGE') throw error;
       problem = refusalOf(error);
@@ -125,7 +123,7 @@ function longestOf(parts: readonly Part[]): number {
 
 type States = ReadonlyMap<string, KeyState>;
 
-function decideOnce(changes: readonly PendingChange[], deciding: Deciding): Decided {
+function decideOnce(changes: readonly PendingChange[], deciding: Deciding): Decided | 'unfinished' {
   const { nodeContext, dot } = deciding;
   const nowMs = nodeContext.clock.wallNow();
   const states = new Map<string, KeyState>();
@@ -136,19 +134,19 @@ function decideOnce(changes: readonly PendingChange[], deciding: Deciding): Deci
   for (const change of changes) {
     const own = { wallMs: dot.wallMs, counter: ++counter, actor: dot.actor };
     const changed: NamedKey[] = [];
-    let outcome = earlierOutcome(change, states);
+    let outcome: ReturnType<typeof apply> = earlierOutcome(change, states);
     try {
       if (outcome !== undefined) change.wanted = [];
       outcome ??= apply(change, { states, nowMs, dot: own, changed }, deciding);
     } catch (error) {
-      if (error instanceof Unfinished && change.wanted.length === 0) {
-        // A long decision can go on only from stored versions, so it is first in the next round.
-        if (decided.length > 0) break;
-        throw error;
-      }
       outcome = { kind: 'refused', ...refusalOf(error) };
     }
     if (outcome === undefined || change.wanted.length > 0) continue;
+    if (outcome === 'unfinished') {
+      // A long decision can go on only from stored versions, so it is first in the next round.
+      if (decided.length > 0) break;
+      return outcome;
+    }
     for (const { name } of change.records) stateOf(states, name).isUsed = true;
     decided.push({ change, outcome, changed });
   }
@@ -217,7 +215,7 @@ function apply(
   change: PendingChange,
   { states, nowMs, dot, changed }: Applying,
   { nodeContext, required }: Deciding,
-): Outcome | undefined {
+): Outcome | 'unfinished' | undefined {
   const { request } = change;
   if (nodeContext.nodeClock.nextMs > (request.client?.waitsUntilMs ?? Infinity)) {
     change.wanted = [];
@@ -232,7 +230,10 @@ function apply(
   held.versionOf = (): string | undefined => (areStored ? versionOf(own, nowMs) : undefined);
   const only = own.length === 1 ? own[0] : undefined;
   const onNothing = only?.isUnreadable === true ? request.decide(() => undefined, nowMs, dot) : undefined;
-  const { changes, answer } = request.decide(held, nowMs, dot);
+  if (onNothing === 'unfinished') return onNothing;
+  const run = request.decide(held, nowMs, dot);
+  if (run === 'unfinished') return run;
+  const { changes, answer } = run;
   if (onNothing !== undefined) checkBlind(changes, onNothing.changes);
   for (const { key } of changes) change.recordOf(key);
   if (change.wanted.length > 0) return undefined;

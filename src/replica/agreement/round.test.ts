@@ -7,7 +7,6 @@ import { jointOwners } from '../../core/quorum.ts';
 import { SiblingKeys } from '../../core/siblings/sibling-keys.ts';
 import { defaultTiming, type NodeId } from '../../core/config.ts';
 import { crc32 } from '../../core/crc32.ts';
-import { Unfinished } from '../../core/parts.ts';
 import { historyAfter } from '../../core/record/history.ts';
 import { noPages, PageTree } from '../../core/pages/page-tree.ts';
 import { encodeRecord, type StoredRecord } from '../../core/record/record.ts';
@@ -382,13 +381,13 @@ function inParts(
   let [base, left] = ['', 0];
   const long = {
     begun: 0,
-    decide: (held: HeldValue | undefined): Decision<number> => {
+    decide: (held: HeldValue | undefined): Decision<number> | 'unfinished' => {
       const value = new TextDecoder().decode(held?.value);
       if (long.begun === 0 || base !== value) [base, left, long.begun] = [value, parts, long.begun + 1];
       if (left === 0) return addOne(held);
       left--;
       clock.sleepThrough(50);
-      throw new Unfinished();
+      return 'unfinished';
     },
   };
   return long;

@@ -14,7 +14,6 @@ import {
   type Stage,
 } from '../../../test/support/replica/stage-harness-contract.ts';
 import { recordOf } from '../../../test/support/storage/store-contract-records.ts';
-import { Unfinished } from '../../core/parts.ts';
 import { tokenOf } from '../../core/ring/token.ts';
 import { sleep } from '../../ports/clock.ts';
 import { storeWith } from '../../sim/store-with.ts';
@@ -125,7 +124,7 @@ test('a change that takes some turns of the event loop to decide needs no claim'
     const outcome = await node(1).change({
       key,
       decide: () => {
-        if (--parts > 0) throw new Unfinished();
+        if (--parts > 0) return 'unfinished';
         return { change: { kind: 'put', value: bytes('done') }, answer: 'all' };
       },
     });

@@ -15,6 +15,7 @@ import type {
   Change,
   ChangeOutcome,
   ChangeTogetherRequest,
+  DecisionOnKeys,
   HeldKeys,
   KeyChange,
 } from '../requests/change-request.ts';
@@ -110,11 +111,7 @@ function copyOf(write: WriteRequest): WriteRequest {
   return { ...keyBytes(copyOfKey(keyOf(write))), ...asked };
 }
 
-function decisionOn(
-  held: HeldKeys,
-  writes: readonly WriteRequest[],
-  dot: Dot,
-): ReturnType<ChangeTogetherRequest<Dots>['decide']> {
+function decisionOn(held: HeldKeys, writes: readonly WriteRequest[], dot: Dot): DecisionOnKeys<Dots> {
   const last = new Map<string, KeyChange & { readonly write: WriteRequest }>();
   const dots = new Map<WriteRequest, Dot>();
   for (const write of writes) {

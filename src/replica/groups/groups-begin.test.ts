@@ -198,7 +198,7 @@ test('keys of groups are out of reach until a new cluster has begun', async () =
   });
   const key = bytes('{m}1');
   const outcomes = [
-    await groups.change({ key, decide: () => ({ change: { kind: 'delete' }, answer: undefined }) }),
+    await groups.changeTogether({ key, decide: () => ({ changes: [], answer: undefined }) }),
     await groups.readTogether({ key }),
     await new Promise<WriteOutcome>((resolve) => groups.requests.put([deleteFor({ key }, resolve)])),
     await new Promise<ReadOutcome>((resolve) => groups.requests.get([readFor({ key }, resolve)])),

@@ -10,7 +10,13 @@ import type { GroupKeys } from '../../core/groups/group-keys.ts';
 import { pageLimits } from '../../core/pages/page-tree.ts';
 import type { Dot } from '../../core/record/dot.ts';
 import { keyBytes, keyText } from '../../core/record/key-bytes.ts';
-import type { HeldValue, KeyChange, KeysToChange } from '../requests/change-request.ts';
+import {
+  isAnyChange,
+  type DecisionOnKeys,
+  type HeldValue,
+  type KeyChange,
+  type KeysToChange,
+} from '../requests/change-request.ts';
 import { problemWithChange, type Refusal } from '../requests/version-check.ts';
 import { GroupTree } from './group-tree.ts';
 import { OutsideDoubts, type OutsideKeys } from './outside-keys.ts';
@@ -26,6 +32,12 @@ export interface Groups {
   readonly groupOf: (key: Uint8Array) => Uint8Array | undefined;
   readonly config: () => Pick<NodeConfig, 'valueBytesMax' | 'pageLimits'>;
   readonly outside: Pick<OutsideKeys, 'takeIn'>;
+}
+
+/** The answer of a request. If its key is in a group, it has the version too, which is not that of the record. */
+export interface Told<Answer> {
+  readonly answer: Answer;
+  readonly dot?: Dot | undefined;
 }
 
 /** The part of a group that lasts over all runs of a request. */
@@ -134,8 +146,14 @@ export class KeysInRecords {
     return value;
   }
 
-  /** Turns changes of keys into changes of their records. Throws for a value that no key of a group may have. */
-  changesOf(changes: readonly KeyChange[], dot: Dot): readonly KeyChange[] {
+  /** Turns a decision on keys into one on their records. Throws for a value that no key of a group may have. */
+  translate<Answer>({ changes, answer }: DecisionOnKeys<Answer>, dot: Dot): DecisionOnKeys<Told<Answer>> {
+    const { key, group } = this.#request;
+    const told = group && { answer, dot: isAnyChange(changes) ? dot : this.#held(key)?.dot };
+    return { changes: this.#changesOf(changes, dot), answer: told ?? { answer } };
+  }
+
+  #changesOf(changes: readonly KeyChange[], dot: Dot): readonly KeyChange[] {
     const request = this.#request;
     const groups = changes.map(({ key }) => request.groupOf(key));
     if (request.group === undefined && !request.hasOthers) return changes;

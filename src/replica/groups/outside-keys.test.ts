@@ -28,7 +28,9 @@ test('a slow attempt to take in a key puts no old value back', async () => {
     const wallMs = isGroup && request.isLatest !== true && !isTakenIn ? 500 : 2_000;
     const dot = { wallMs, counter: ++counter, actor: 'n1.a' };
     const lying = outside.kind === 'found' ? heldValueOf(outside.record, 5) : undefined;
-    const { change: made, answer } = request.decide(isGroup ? held : lying, 5, dot);
+    const run = request.decide(isGroup ? held : lying, 5, dot);
+    assert.ok(run !== 'unfinished');
+    const { change: made, answer } = run;
     if (!isGroup && made.kind === 'delete') outside = { kind: 'missing', digest: undefined, ...asked };
     else if (made.kind === 'put-trees') {
       const { trees, contentType } = made;
@@ -48,8 +50,10 @@ test('a slow attempt to take in a key puts no old value back', async () => {
     change({
       ...request,
       decide: (value, ...now) => {
-        const { changes, answer } = request.decide(() => value, ...now);
-        return { change: changes[0]?.change ?? { kind: 'keep' }, answer };
+        const run = request.decide(() => value, ...now);
+        return run === 'unfinished'
+          ? run
+          : { change: run.changes[0]?.change ?? { kind: 'keep' }, answer: run.answer };
       },
     });
   const records = { changeRecords, pagesOf: () => undefined, wallNow: () => 5 } as unknown as RecordRequests;

@@ -13,11 +13,11 @@ import type { Dot } from '../../core/record/dot.ts';
 import { copyOf, keyBytes, keyText, type KeyBytes } from '../../core/record/key-bytes.ts';
 import type { CancelTimer, Clock } from '../../ports/clock.ts';
 import type {
-  Change,
   ChangeOutcome,
   ChangeTogetherRequest,
   HeldKeys,
   HeldValue,
+  KeyChange,
   KeysToChange,
 } from '../requests/change-request.ts';
 import {
@@ -185,7 +185,7 @@ export class KeyNews {
       ...request,
       decide: (held, ...others) => {
         const decision = request.decide(uses.noting(held), ...others);
-        changed = decision.changes.flatMap(({ key, change }) => changedBy(key, change));
+        if (decision !== 'unfinished') changed = decision.changes.flatMap(changedBy);
         return decision;
       },
     });
@@ -335,7 +335,7 @@ function notingUse(read: ReadRequest, usedKeys: UsedKeysListener): ReadRequest {
   });
 }
 
-function changedBy(key: Uint8Array, change: Change): readonly Changed[] {
+function changedBy({ key, change }: KeyChange): readonly Changed[] {
   if (change.kind === 'keep') return [];
   return [[keyText(keyBytes(key)), change.kind === 'delete' ? null : (change.expiresAtMs ?? 0)]];
 }

@@ -76,7 +76,7 @@ export class RegionSending {
    */
   async reach(
     reads: Pick<ClientRequests, 'get'>,
-    { key, timeoutMs }: { readonly key: Uint8Array; readonly timeoutMs?: number },
+    { key, timeoutMs }: { readonly key: Uint8Array; readonly timeoutMs?: number | undefined },
   ): Promise<Refusal | undefined> {
     const { clock, config } = this.#options.nodeContext;
     const untilMs = clock.monotonicNow() + (timeoutMs ?? config.timing.requestTimeoutMs);

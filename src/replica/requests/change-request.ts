@@ -2,10 +2,7 @@
  * A change that the owners of a key agree on. It depends on the value that they hold, and no other write comes in
  * between.
  *
- * The coordinator runs `decide` on the newest value that a majority of the owners granted, and writes the
- * result. If the owners turn out to hold something else by then, it runs `decide` again: only the last run
- * counts. So `decide` must depend on its arguments alone, and change nothing outside. If it would take long, it throws
- * `Unfinished` every few milliseconds, and is called again.
+ * The coordinator runs `decide` on the newest value that a majority of the owners granted, and writes the result.
  */
 
 import type { ErrorCode } from '../../core/errors.ts';
@@ -45,8 +42,8 @@ export type Change =
   | {
       readonly kind: 'put';
       readonly value: Uint8Array;
-      readonly contentType?: string;
-      readonly expiresAtMs?: number;
+      readonly contentType?: string | undefined;
+      readonly expiresAtMs?: number | undefined;
       readonly written?: HlcTime | undefined;
     }
   /** The value is a long collection. See `NodeApi.treesFromBytes`. */
@@ -54,11 +51,21 @@ export type Change =
       readonly kind: 'put-trees';
       readonly trees: readonly PageTree[];
       readonly contentType: string;
-      readonly expiresAtMs?: number;
+      readonly expiresAtMs?: number | undefined;
       readonly written?: HlcTime | undefined;
     }
   /** `written` tells when a value, or this delete, was first written, if that was before. */
   | { readonly kind: 'delete'; readonly written?: HlcTime | undefined };
+
+/**
+ * Decides on what the owners hold. It may run many times, and only the last run counts: so it must depend on its arguments
+ * alone, and change nothing outside. A run means nothing if the owners turn out to hold something else, if it looks up a key
+ * that is not in the step yet, or if it lacks pages of a tree. One that would take long returns `unfinished` every few
+ * milliseconds, and is run again.
+ *
+ * `nowMs` is the wall time that decides whether values have expired, and `dot` the version that the change makes.
+ */
+export type RepeatedDecision<Held, Result> = (held: Held, nowMs: number, dot: Dot) => Result | 'unfinished';
 
 export interface Decision<Answer> {
   readonly change: Change;
@@ -68,12 +75,11 @@ export interface Decision<Answer> {
 
 export interface ChangeRequest<Answer> extends Pick<RequestOptions, 'timeoutMs' | 'client'> {
   readonly key: Uint8Array;
-  /** `nowMs` is the wall time that decides whether values have expired, and `dot` the version that the change makes. */
-  readonly decide: (held: HeldValue | undefined, nowMs: number, dot: Dot) => Decision<Answer>;
+  readonly decide: RepeatedDecision<HeldValue | undefined, Decision<Answer>>;
   /**
    * Attempts of earlier requests for the same change. If one of them took effect, this request does nothing.
    */
-  readonly retryOf?: readonly Dot[];
+  readonly retryOf?: readonly Dot[] | undefined;
   /** True if the new version must be later than all that this node has seen, of any key. By default only the key's own count. */
   readonly isLatest?: boolean;
   /**
@@ -94,7 +100,7 @@ export interface HeldKeys {
   /** The value of a key; undefined for one without. */
   (key: Uint8Array): HeldValue | undefined;
   /** Up to `limit` keys of the group in their order, from the first one behind `after` on. Absent for a single key. */
-  readonly keysAfter?: (after: Uint8Array | undefined, limit: number) => readonly Uint8Array[];
+  readonly keysAfter?: ((after: Uint8Array | undefined, limit: number) => readonly Uint8Array[]) | undefined;
 }
 
 /** The values of several keys, for a decision that changes them. */
@@ -106,24 +112,22 @@ export interface KeysToChange extends HeldKeys {
   readonly versionOf?: (() => string | undefined) | undefined;
 }
 
+/** The result of a run on several keys. Each key may have one change. */
+export interface DecisionOnKeys<Answer> {
+  readonly changes: readonly KeyChange[];
+  readonly answer: Answer;
+}
+
 /** A change of several keys, which takes effect in one step. */
 export interface ChangeTogetherRequest<Answer>
   extends
     Pick<RequestOptions, 'timeoutMs' | 'client'>,
     Pick<ChangeRequest<Answer>, 'retryOf' | 'patienceMs' | 'isLatest'> {
-  /** Some key of the step. */
+  /** The first key of the step, of which the outcome tells. */
   readonly key: Uint8Array;
   /** Further keys of the step, as far as they are known. Keys of one group are quickest. */
   readonly keys?: readonly Uint8Array[] | undefined;
-  /**
-   * Like `ChangeRequest.decide`. Each key may have one change. If it looks up a key that is not in the step yet, its result
-   * is dropped, and it runs again with that key added.
-   */
-  readonly decide: (
-    held: KeysToChange,
-    nowMs: number,
-    dot: Dot,
-  ) => { readonly changes: readonly KeyChange[]; readonly answer: Answer };
+  readonly decide: RepeatedDecision<KeysToChange, DecisionOnKeys<Answer>>;
 }
 
 /** A change of one key, as one of any number. */
@@ -132,10 +136,15 @@ export function ofOneKey<Answer>(request: ChangeRequest<Answer>): ChangeTogether
   return {
     ...request,
     decide: (held, nowMs, dot) => {
-      const { change, answer } = decide(held(key), nowMs, dot);
-      return { changes: [{ key, change }], answer };
+      const run = decide(held(key), nowMs, dot);
+      return run === 'unfinished' ? run : { changes: [{ key, change: run.change }], answer: run.answer };
     },
   };
+}
+
+/** Whether a decision writes anything. */
+export function isAnyChange(changes: readonly KeyChange[]): boolean {
+  return changes.some(({ change }) => change.kind !== 'keep');
 }
 
 export type ChangeOutcome<Answer> =
@@ -143,7 +152,7 @@ export type ChangeOutcome<Answer> =
       /** The answer holds: the change is durable, or there was none to make. */
       readonly kind: 'done';
       readonly answer: Answer;
-      /** The key's current version, which may be a tombstone; undefined if it has none. */
+      /** The version of the changed keys. Without a change that of the key, which may be a tombstone, or none. */
       readonly dot: Dot | undefined;
       readonly acknowledged: number;
       readonly required: number;

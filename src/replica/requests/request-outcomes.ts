@@ -15,22 +15,22 @@ import type { WaitingClient } from './admission-gate.ts';
 
 /** Per-request overrides of the configured quorum; `r` and `w` between 1 and N. */
 export interface RequestOptions {
-  readonly r?: number;
+  readonly r?: number | undefined;
   readonly w?: number;
   /** Under `strict` only owners count; under `sloppy` also nodes that keep a hint for one. */
   readonly quorumMode?: NodeConfig['quorumMode'];
-  readonly timeoutMs?: number;
+  readonly timeoutMs?: number | undefined;
   /** The newest version of this key that the client has seen: its write is stamped later. */
-  readonly context?: Dot;
+  readonly context?: Dot | undefined;
   /**
    * The version under which this content was written before, here or in another cluster. The write is stamped as of some
    * seconds ago, and loses against all later writes (core/record/former-dot.ts). `context` is the version that it replaces.
    */
-  readonly writtenAs?: Dot;
+  readonly writtenAs?: Dot | undefined;
   /** Called with the dot of a write before its value is encoded, which may still be changed then. */
   readonly onStamped?: (dot: Dot) => void;
   /** The client that waits for the answer. If it leaves while its request waits, the request is dropped. */
-  readonly client?: WaitingClient;
+  readonly client?: WaitingClient | undefined;
   /** Reads the record under this name, even if the key's value lies in the record of its group. */
   readonly ofRecord?: true;
 }
@@ -39,9 +39,9 @@ export interface PutRequest extends RequestOptions {
   readonly key: Uint8Array;
   /** Must not change after the call. */
   readonly value: Uint8Array;
-  readonly contentType?: string;
+  readonly contentType?: string | undefined;
   /** Wall milliseconds from which the version counts as deleted. */
-  readonly expiresAtMs?: number;
+  readonly expiresAtMs?: number | undefined;
 }
 
 export type WriteOutcome =

@@ -11,7 +11,6 @@ import {
   textOf,
   type Stage,
 } from '../../../test/support/replica/stage-harness-contract.ts';
-import { Unfinished } from '../../core/parts.ts';
 import { keyBytes } from '../../core/record/key-bytes.ts';
 import { decodeLedger, isLedger, ledgerKey } from '../../core/steps/ledger.ts';
 import { sleep } from '../../ports/clock.ts';
@@ -331,7 +330,7 @@ test('a decision that asks for a further key once, and then repeats its result, 
     const long = node(1).changeTogether({
       key: first,
       decide: () => {
-        if (--parts > 0) throw new Unfinished();
+        if (--parts > 0) return 'unfinished';
         return { changes: [], answer: undefined };
       },
     });

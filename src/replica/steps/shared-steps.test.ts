@@ -5,7 +5,6 @@ import { test } from 'node:test';
 
 import { bytes, playOnStage, second, textOf } from '../../../test/support/replica/stage-harness-contract.ts';
 import { compareDots, formatDot } from '../../core/record/dot.ts';
-import { Unfinished } from '../../core/parts.ts';
 import { isLedger } from '../../core/steps/ledger.ts';
 import { sleep } from '../../ports/clock.ts';
 import { storeWith } from '../../sim/store-with.ts';
@@ -135,7 +134,7 @@ test('a decision that takes long goes on while others want its keys, and they wa
           begun++;
           untilMs = node(1).wallNow() + 450;
         }
-        if (node(1).wallNow() < untilMs) throw new Unfinished();
+        if (node(1).wallNow() < untilMs) return 'unfinished';
         return { changes: [{ key: bytes('x'), change: { kind: 'put', value: bytes('L') } }], answer: '' };
       },
     });

@@ -4,6 +4,7 @@ import { GroupKeys } from '../../../src/core/groups/group-keys.ts';
 import { GroupedKeys } from '../../../src/replica/groups/grouped-keys.ts';
 import { keyBytes } from '../../../src/core/record/key-bytes.ts';
 import type { NodeApi } from '../../../src/replica/node-api.ts';
+import { ofOneKey } from '../../../src/replica/requests/change-request.ts';
 import { deleteFor, readFor, writeFor } from '../../../src/replica/requests/client-request.ts';
 import type { MemoryNode } from './memory-node.ts';
 
@@ -27,7 +28,7 @@ export function withGroups(node: MemoryNode, names: readonly string[]): NodeApi 
     get: (request) => new Promise((resolve) => requests.get([readFor(request, resolve)])),
     put: (request) => new Promise((resolve) => requests.put([writeFor(request, resolve)])),
     delete: (request) => new Promise((resolve) => requests.put([deleteFor(request, resolve)])),
-    change: (request) => grouped.change(request),
+    change: (request) => grouped.changeTogether(ofOneKey(request)),
     changeTogether: (request) => grouped.changeTogether(request),
     readTogether: (request) => grouped.readTogether(request),
     groupOf: (key) => grouped.groupOf(keyBytes(key)),

@@ -5,7 +5,6 @@
  */
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { Unfinished } from '../../../src/core/parts.ts';
 import { crc32 } from '../../../src/core/crc32.ts';
 import { Durations } from '../../../src/core/durations.ts';
 import { compareTokens, tokenOf, type Token } from '../../../src/core/ring/token.ts';
@@ -277,7 +276,7 @@ export class MemoryNode implements NodeApi {
   }
 
   pagesOf(outcome: ReadOutcome): TreePages | undefined {
-    return outcome.kind === 'found' ? this.pagesOfRecord(outcome.record) : undefined;
+    return outcome.kind === 'found' ? (outcome.pages ?? this.pagesOfRecord(outcome.record)) : undefined;
   }
 
   pagesOfRecord(record: StoredRecord | undefined): TreePages | undefined {
@@ -563,13 +562,9 @@ function cursor(text: string): ScanCursor {
   return text as ScanCursor;
 }
 
-async function finished<Result>(run: () => Result): Promise<Result> {
-  for (;;) {
-    try {
-      return run();
-    } catch (error) {
-      if (!(error instanceof Unfinished)) throw error;
-      await nextTurn();
-    }
+async function finished<Result>(run: () => Result | 'unfinished'): Promise<Result> {
+  for (; ; await nextTurn()) {
+    const result = run();
+    if (result !== 'unfinished') return result;
   }
 }

@@ -101,13 +101,16 @@ export class CommandKeys {
     words: readonly Buffer[],
     held: Held | undefined,
   ): { readonly change: Change; readonly reply: string } {
-    const cell = new KeyCell(held, {
-      nowMs: this.nowMs,
-      valueBytesMax: this.valueBytesMax,
+    const { nowMs, valueBytesMax } = this;
+    const step = {
+      nowMs,
+      valueBytesMax,
       treesFromBytes: this.#treesFromBytes,
       random: seededRandom(this.#seed),
       outbox: noOutbox,
-    });
+    };
+    const [name = Buffer.alloc(0)] = keysOf(command, words);
+    const cell = new KeyCell(held, step, { name, database: 0 });
     try {
       if (!takesWords(command, words.length)) throw wrongArguments(command.name);
       const reply = this.#encoded(command.onKey?.(cell, words) ?? { kind: 'null' });

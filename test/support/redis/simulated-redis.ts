@@ -1,30 +1,19 @@
 /** Redis clients of a simulated cluster: their commands run as they do behind a connection, without sockets. */
 
 import { Access } from '../../../src/frontends/access/access.ts';
-import { ClusterClients } from '../../../src/frontends/redis/cluster/cluster-clients.ts';
 import { keysOf } from '../../../src/frontends/redis/command.ts';
 import { commandOf } from '../../../src/frontends/redis/command-table.ts';
-import { answerAboutClients } from '../../../src/frontends/redis/connection/client-commands.ts';
-import { ClientsOfNodes } from '../../../src/frontends/redis/connection/clients-of-nodes.ts';
-import { DatabaseViews } from '../../../src/frontends/redis/databases.ts';
-import { firstDatabase } from '../../../src/frontends/redis/database.ts';
-import { carryOut } from '../../../src/frontends/redis/carry-out.ts';
+import { runCall } from '../../../src/frontends/redis/run-call.ts';
+import { RequestGathering } from '../../../src/frontends/request-gathering.ts';
 import { serveDistantCalls } from '../../../src/frontends/redis/home/served-calls.ts';
-import { ScanPlaces } from '../../../src/frontends/redis/keys/scan-cursor.ts';
-import { LastRead } from '../../../src/frontends/redis/last-read.ts';
 import { ReplyEncoder } from '../../../src/frontends/redis/protocol/reply-encoder.ts';
 import type { Reply } from '../../../src/frontends/redis/reply.ts';
-import { figuresFromZero } from '../../../src/frontends/redis/redis-server.ts';
-import { Monitors } from '../../../src/frontends/redis/server/monitors.ts';
-import { EventShares } from '../../../src/frontends/redis/messages/event-shares.ts';
+import { figuresFromZero, serverOf } from '../../../src/frontends/redis/redis-server.ts';
 import { ClientPause } from '../../../src/frontends/redis/connection/client-pause.ts';
-import { keyFollowersOf } from '../../../src/frontends/redis/tracking/key-followers.ts';
-import { requestMemoryOf } from '../../../src/frontends/recent/request-memory.ts';
 import { Session, type ServerView } from '../../../src/frontends/redis/session.ts';
 import { SingleValues } from '../../../src/frontends/redis/siblings-for-redis.ts';
 import { replyOfThrown } from '../../../src/frontends/redis/store-replies.ts';
 import { trackedCallOf } from '../../../src/frontends/redis/tracking/tracking-commands.ts';
-import { WaitingClients } from '../../../src/frontends/redis/waiting/waiting-clients.ts';
 import type { NodeApi } from '../../../src/replica/node-api.ts';
 import type { World } from '../../../src/sim/kernel/simulation.ts';
 import type { SimNode } from '../../../src/sim/sim-node.ts';
@@ -58,54 +47,26 @@ export class SimulatedRedis {
 
   #serverOf(node: NodeApi, scope: NonNullable<SimNode['scope']>): ServerView {
     const { scheduler, random } = this.#world;
-    const access = new Access({ observer, now: () => 0 });
-    const sessions = new Set<Session>();
     const wallNow = (): number => node.wallNow();
     const after = (delayMs: number, callback: () => void): (() => void) =>
       scheduler.after(Math.ceil(delayMs * 1_000), () => scope.enter(callback));
-    const server: ServerView = {
-      node,
-      keys: new SingleValues(node),
+    const gathering = new RequestGathering(new SingleValues(node), (send) => after(0, send));
+    const config = {
       version: '',
       valueBytesMax: 1 << 20,
-      access,
-      mayFlush: false,
-      transactions: 'all',
+      access: new Access({ observer, now: () => 0 }),
       get members() {
         const ids = [node.id, ...node.peers().map(({ id }) => id)].toSorted();
         return ids.map((id) => ({ ids: [id], host: id, port: 1 }));
       },
-      machineHost: undefined,
-      wallNow,
-      after,
-      random: random.fork('redis'),
-      startedAtMs: 0,
-      sessions,
-      figures: figuresFromZero(),
-      lastRead: new LastRead(),
-      scanPlaces: new ScanPlaces(),
-      waitingClients: new WaitingClients(),
-      memory: requestMemoryOf(node),
-      pause: new ClientPause({ after, wallNow }, () => {}),
-      ...keyFollowersOf({ node, sessions, access, wallNow, after }),
-      monitors: new Monitors(),
-      database: firstDatabase,
-      get clusterClients() {
-        return clusterClients;
-      },
-      get eventShares() {
-        return eventShares;
-      },
-      get clientsOfNodes() {
-        return clientsOfNodes;
-      },
-      get databases() {
-        return new DatabaseViews(server);
-      },
     };
-    const clusterClients = new ClusterClients(server);
-    const eventShares = new EventShares(server);
-    const clientsOfNodes = new ClientsOfNodes(server, (words) => answerAboutClients(server, words));
+    const server = serverOf({ node, gathering, wallNow, after }, config, {
+      observer,
+      random: random.fork('redis'),
+      sessions: new Set(),
+      figures: figuresFromZero(),
+      pause: new ClientPause({ after, wallNow }, () => {}),
+    });
     void server.keyEvents.follow();
     serveDistantCalls(server);
     return server;
@@ -148,7 +109,7 @@ export class SimulatedRedisClient {
     if (transaction !== undefined) return transaction.add(call, { bytes: 0, bytesMax: 0 });
     const [key] = keysOf(command, words);
     if (key !== undefined) server.clusterClients.noteKey(this.session, key);
-    return await server.tracking.run(this.session, trackedCallOf(call), () => carryOut(this.session, call));
+    return await server.tracking.run(this.session, trackedCallOf(call), () => runCall(this.session, call));
   }
 
   /** Closes the connection. The node hears of it unless it stands still. */

@@ -26,7 +26,7 @@ import {
 import type { ServerView, Session } from '../session.ts';
 import type { AnswerAboutClients } from './clients-of-nodes.ts';
 import { redirectOf, setCaching, track, trackingInfo } from '../tracking/tracking-commands.ts';
-import { nothingTaken } from '../waiting/waiting-clients.ts';
+import { nothingTaken } from '../waiting/want.ts';
 import { integerIn } from '../../values/whole-number.ts';
 
 const unblocked = errorReply('UNBLOCKED client unblocked via CLIENT UNBLOCK');

@@ -2,8 +2,8 @@
  * Commands on the connection itself, which need no key: `PING`, `HELLO`, `SELECT`, `QUIT` and others.
  */
 
-import type { Command, Step } from '../command.ts';
-import { optionOf, quotedOf, type Words } from '../command-words.ts';
+import type { Command, Scene } from '../command.ts';
+import { optionOf, quotedOf, wrongArguments, type Words } from '../command-words.ts';
 import { defineCommand } from '../define-command.ts';
 import { integerOf } from '../numbers.ts';
 import {
@@ -28,18 +28,10 @@ export const connectionCommands: readonly Command[] = [
     'ping [message]',
     'connection fast 1.0.0 request_policy:all_shards response_policy:all_succeeded',
     '`PONG`, or the message.',
-    {
-      run: (session, words) => {
-        const pinged = ping(words);
-        if (!session.isListeningOnly) return pinged;
-        // In the form of a message, which is all that such a client expects.
-        return arrayReply([textReply('pong'), pinged === pong ? textReply('') : pinged]);
-      },
-      inStep: ping,
-    },
+    { anywhere: ping },
   ),
   defineCommand('echo message', 'connection fast loading stale 1.0.0', 'The message.', {
-    inStep: (words) => ({ kind: 'bulk', value: words[1] ?? Buffer.alloc(0) }),
+    anywhere: (_scene, words) => ({ kind: 'bulk', value: words[1] ?? Buffer.alloc(0) }),
   }),
   defineCommand(
     'hello [protover [AUTH username password] [SETNAME clientname]]',
@@ -51,7 +43,7 @@ export const connectionCommands: readonly Command[] = [
     'select index',
     'connection fast loading stale 1.0.0',
     'Goes on in another database, 0 to 15.',
-    { needsConnection: true, run: select, inStep: selectAgain },
+    { needsConnection: true, anywhere: select },
   ),
   defineCommand(
     'quit',
@@ -80,26 +72,25 @@ export const connectionCommands: readonly Command[] = [
   ),
 ];
 
-function ping(words: Words): Reply {
-  if (words.length > 2) throw new CommandError("ERR wrong number of arguments for 'ping' command");
-  const message = words[1];
-  return message === undefined ? pong : { kind: 'bulk', value: message };
+function ping({ client }: Scene, words: Words): Reply {
+  if (words.length > 2) throw wrongArguments('ping');
+  const message: Reply | undefined = words[1] && { kind: 'bulk', value: words[1] };
+  // In the form of a message, which is all that such a client expects.
+  if (client?.isListeningOnly === true) return arrayReply([textReply('pong'), message ?? textReply('')]);
+  return message ?? pong;
 }
 
-function select(session: Session, words: Words): Reply {
-  const server = session.server.databases.at(integerOf(words[1]));
+function select({ client, database }: Scene, words: Words): Reply {
+  const index = integerOf(words[1]);
+  if (index === database) return okReply;
+  if (client === undefined)
+    throw new CommandError('ERR SELECT is not possible in transactions and scripts; send it before');
+  const server = client.server.databases.at(index);
   if (server === undefined) throw new CommandError('ERR DB index is out of range');
-  if (session.watched !== undefined && server !== session.server) {
+  if (client.watched !== undefined)
     throw new CommandError('ERR SELECT between WATCH and EXEC is not supported');
-  }
-  session.server = server;
+  client.server = server;
   return okReply;
-}
-
-/** A transaction or script works on one key, in one database. */
-function selectAgain(words: Words, { database }: Step): Reply {
-  if (integerOf(words[1]) === database) return okReply;
-  throw new CommandError('ERR SELECT is not possible in transactions and scripts; send it before');
 }
 
 function hello(session: Session, words: Words): Reply | Promise<Reply> {

@@ -8,9 +8,9 @@ import { refusalOfCall } from '../command-admission.ts';
 import { commandOf } from '../command-table.ts';
 import type { Call } from '../command.ts';
 import { optionOf } from '../command-words.ts';
-import { carryOut } from '../carry-out.ts';
 import { jsonOfReply } from '../protocol/reply-json.ts';
 import { CommandError, errorReply, type Reply } from '../reply.ts';
+import { runAmongOthers } from '../run-call.ts';
 import { Session, type ServerView } from '../session.ts';
 import { replyOfThrown } from '../store-replies.ts';
 import { Transaction } from '../transactions/transaction.ts';
@@ -23,7 +23,7 @@ export async function runLoneCalls(server: ServerView, request: CallsByHttp): Pr
   const session = new Session({ id: 0, server, address: `${address}:0`, localAddress: '' });
   session.user = user;
   session.libraryName = client;
-  if (areTogether) return [jsonOfReply(await answered(() => runTogether(session, calls)))];
+  if (areTogether) return [jsonOfReply(await runTogether(session, calls).catch(replyOfThrown))];
   const running = calls.map((words) => ({ words, run: () => runOne(session, words) }));
   return (await new CallsAside(session, tooLong).run(running)).map(jsonOfReply);
 }
@@ -32,20 +32,12 @@ const tooLong = errorReply(
   'ERR it was carried out, but the replies to one request are too long together: send fewer commands at once',
 );
 
-async function answered(run: () => Promise<Reply>): Promise<Reply> {
-  try {
-    return await run();
-  } catch (error) {
-    return replyOfThrown(error);
-  }
-}
-
 async function runOne(session: Session, words: readonly Buffer[]): Promise<Reply> {
   const call = callOf(session, words);
   if ('reply' in call) return call.reply;
   const { command } = call;
   const beganAtMs = performance.now();
-  const reply = await answered(async () => await carryOut(session, call, 'at once'));
+  const reply = await runAmongOthers(session, call);
   const tookMs = performance.now() - beganAtMs;
   const isWrite = command.flags.includes('write');
   noteCall(session, { reply, tookMs, token: undefined, isWrite, call: () => call });

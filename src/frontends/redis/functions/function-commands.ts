@@ -48,8 +48,10 @@ export function functionCommands(runner: ScriptRunner): readonly Command[] {
       runner.prepare();
       found.set(words, await librariesOf(session).current(session.server));
     };
+    const functionOf = (words: Words): LibraryFunction | undefined =>
+      functionIn(found.get(words) ?? new Map(), textOf(words[1]).toLowerCase());
     const callOf = (words: Words): ScriptCall => {
-      const wanted = functionIn(found.get(words) ?? new Map(), textOf(words[1]).toLowerCase());
+      const wanted = functionOf(words);
       if (wanted === undefined) throw refusal('Function not found');
       const count = integerIn(words[2]);
       if (count === undefined) throw refusal('Bad number of keys provided');
@@ -63,7 +65,8 @@ export function functionCommands(runner: ScriptRunner): readonly Command[] {
         // Later requests would overtake the call while it asks for the libraries.
         isAlone: () => true,
         prepare,
-        ...runningScripts(runner, callOf),
+        isReading: (words) => functionOf(words)?.script.isReadOnly === true,
+        script: runningScripts(runner, callOf),
       },
     );
   }

@@ -1,21 +1,20 @@
 /** Loads libraries: a script runs the code of one, and lists the functions that it registers or calls one of them. */
 
 import type { Parts } from '../../../core/parts.ts';
+import { KeyCell, type StepOfCells } from '../key-cell.ts';
 import { Outbox } from '../messages/outbox.ts';
 import { StoppedStep, type Reply } from '../reply.ts';
 import type { Script } from '../scripts/script-cache.ts';
-import type { ScriptScene } from '../scripts/script-machine.ts';
 import type { ScriptRunner } from '../scripts/script-runner.ts';
 import { libraryNameOf, type Library, type LibraryFunction } from './library.ts';
 import { refusal } from '../scripts/script-header.ts';
 
 const beginning = Buffer.from('return _LIBRARY(function(...)');
 /** While it loads, a library can't reach any key or send a message. */
-const scene: ScriptScene = {
+const nowhere: StepOfCells = {
   nowMs: 0,
-  database: 0,
-  seed: 0,
-  isWatched: false,
+  valueBytesMax: 0,
+  random: () => 0,
   outbox: new Outbox({
     mayUseChannel: () => false,
     node: { messages: { publish: () => Promise.resolve(0), reachHere: () => 0 } },
@@ -27,7 +26,9 @@ export function loadLibrary(code: Buffer, runner: ScriptRunner): Library {
   const name = libraryNameOf(code);
   runner.check({ source: code, kind: 'function' });
   const script = scriptOf(code, { sha: name, isReadOnly: true }, ')');
-  const listed = resultOf(runner.run({ script, keys: [], args: [], isReadOnly: true }, scene));
+  const listed = resultOf(
+    runner.run({ script, keys: [], args: [], isReadOnly: true }, new KeyCell(undefined, nowhere)),
+  );
   if (listed.kind === 'error') throw refusal(listed.text.replace(/^ERR /, ''));
   const functions = itemsOf(listed).map((each) => functionOf(code, itemsOf(each)));
   if (functions.length === 0) throw refusal('No functions registered');

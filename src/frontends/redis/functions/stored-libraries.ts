@@ -6,15 +6,14 @@
  * acknowledged. Calls that come together share the question.
  */
 
-import { changeFor } from '../agreed-step.ts';
 import { textOf } from '../collections/elements.ts';
 import { keptPrefix } from '../database.ts';
 import type { Collection } from '../../values/collection-codec.ts';
 import { Hash } from '../../values/collections/hash.ts';
 import type { KeyCell } from '../key-cell.ts';
-import { CommandError, okReply, type Reply } from '../reply.ts';
-import { readFor } from '../read-step.ts';
+import { CommandError, nullReply, okReply, type Reply } from '../reply.ts';
 import type { ServerView } from '../session.ts';
+import { runStep } from '../step.ts';
 import type { Libraries, Library } from './library.ts';
 import { inFirstDatabase } from '../databases.ts';
 
@@ -70,16 +69,14 @@ export class StoredLibraries {
       const { stamp, libraries } = await this.#lookAgain(server);
       const wanted = edit(libraries);
       checkSize(wanted);
-      let isOutdated = false;
-      const reply = await changeFor([], inFirstDatabase(server), {
-        key: storedLibrariesKey,
-        steps: (cell) => {
-          isOutdated = stampIn(cell) !== stamp;
-          if (!isOutdated) put(cell, wanted);
-          return okReply;
-        },
+      const work = (cell: KeyCell): Reply => (stampIn(cell) === stamp ? put(cell, wanted) : nullReply);
+      const reply = await runStep(inFirstDatabase(server), [], {
+        way: 'change',
+        keys: [storedLibrariesKey],
+        work,
       });
-      if (!isOutdated) return reply;
+      // Otherwise another client has changed the libraries meanwhile.
+      if (reply !== nullReply) return reply;
     }
   }
 
@@ -96,16 +93,17 @@ export class StoredLibraries {
 
   async #lookAt(server: ServerView): Promise<Shelf> {
     const known = this.#known;
-    let fields: ReadonlyMap<string, string> | undefined;
-    let stamp: string | undefined;
-    await readFor([], inFirstDatabase(server), {
-      key: storedLibrariesKey,
-      steps: (cell) => {
-        stamp = stampIn(cell);
-        fields = stamp === known.stamp ? undefined : new Map(cell.as('hash'));
-        return okReply;
-      },
+    const work = (cell: KeyCell) => {
+      const stamp = stampIn(cell);
+      return { stamp, fields: stamp === known.stamp ? undefined : new Map(cell.as('hash')) };
+    };
+    const found = await runStep(inFirstDatabase(server), [], {
+      way: 'look',
+      keys: [storedLibrariesKey],
+      work,
     });
+    if ('kind' in found) throw new CommandError(found.text);
+    const { stamp, fields } = found;
     if (fields === undefined) return known;
     const libraries = new Map<string, Library>();
     for (const [name, text] of fields) {
@@ -139,14 +137,12 @@ function stampIn(cell: KeyCell): string | undefined {
   return cell.as('hash')?.get(stampName);
 }
 
-function put(cell: KeyCell, libraries: Libraries): void {
-  if (libraries.size === 0) {
-    if (cell.isThere) cell.delete();
-    return;
-  }
+function put(cell: KeyCell, libraries: Libraries): Reply {
   const fields = new Hash().set(stampName, `${cell.nowMs} ${cell.random()}`);
   for (const { name, code } of libraries.values()) fields.set(name, textOf(code));
-  cell.put(fields);
+  if (libraries.size > 0) cell.put(fields);
+  else if (cell.isThere) cell.delete();
+  return okReply;
 }
 
 function checkSize(libraries: Libraries): void {

@@ -44,7 +44,7 @@ export function sendCall(session: Session, region: string, call: Call): Promise<
  * homes of every release answer at once.
  */
 export async function sendCallAtOnce(session: Session, region: string, call: Call): Promise<Reply> {
-  if (call.command.wait === undefined) return await sendCall(session, region, call);
+  if (!call.command.isBlocking) return await sendCall(session, region, call);
   const reply = await sendTransaction(session, { region, calls: [call], watched: [] });
   // An error in place of the array refuses the whole transaction.
   return reply.kind === 'encoded' ? replyOfBytes(reply.value.subarray(arrayOfOne.length)) : reply;
@@ -106,7 +106,7 @@ class SentSteps {
 
 /** Whether a step waits for its keys. */
 function mayWait({ calls: [call], watched }: SentStep): boolean {
-  return watched === undefined && call?.command.wait !== undefined;
+  return watched === undefined && call?.command.isBlocking === true;
 }
 
 function sendSteps(session: Session, steps: readonly SentStep[]): Promise<readonly Reply[]> {

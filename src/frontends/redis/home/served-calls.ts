@@ -12,14 +12,13 @@ import type { Access } from '../../access/access.ts';
 import { Users } from '../../access/users.ts';
 import { regionLimits } from '../../../replica/regions/region-limits.ts';
 import { packed, unpacked } from '../../forwarded-content.ts';
-import { carryOut } from '../carry-out.ts';
 import type { Call } from '../command.ts';
 import { commandOf } from '../command-table.ts';
 import { CallsAside, type CallAside } from '../connection/calls-aside.ts';
 import { DatabaseViews } from '../databases.ts';
-import { LastRead } from '../last-read.ts';
 import { ReplyEncoder } from '../protocol/reply-encoder.ts';
 import { CommandError, errorReply, replyBytesOf, type Reply } from '../reply.ts';
+import { runCall } from '../run-call.ts';
 import { Session, type ServerView } from '../session.ts';
 import { Transaction } from '../transactions/transaction.ts';
 import { WaitingClients } from '../waiting/waiting-clients.ts';
@@ -76,7 +75,6 @@ function viewWith(server: ServerView, access: Access): ServerView {
   const own = (value: unknown): PropertyDescriptor => ({ value, writable: true, enumerable: true });
   const view = Object.create(server, {
     access: own(access),
-    lastRead: own(new LastRead()),
     waitingClients: own(new WaitingClients()),
   }) as ServerView;
   return Object.defineProperty(view, 'databases', own(new DatabaseViews(view)));
@@ -119,7 +117,7 @@ function callsIn(session: Session, { steps, database }: CallsHead, words: Words)
     const callOf = (call: Words): Call => ({ command: commandOf(call), words: call });
     if (watched === undefined) {
       const [call = []] = calls;
-      return { words: call, run: async () => await carryOut(session, callOf(call)) };
+      return { words: call, run: async () => await runCall(session, callOf(call)) };
     }
     const seen = watched.map((dot, index) => ({ key: keys[index] ?? none, dot: parseDot(dot ?? '') }));
     const run = async (): Promise<Reply> => {

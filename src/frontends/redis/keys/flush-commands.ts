@@ -9,14 +9,18 @@
 
 import { clientLimits } from '../../client-limits.ts';
 import { readsAsDeleted } from '../../../core/record/record.ts';
+import type { KeyEntry } from '../../../replica/requests/request-outcomes.ts';
 import type { Command } from '../command.ts';
 import { optionOf, syntaxError } from '../command-words.ts';
 import { defineCommand } from '../define-command.ts';
 import { CommandError, okReply, type Reply } from '../reply.ts';
 import { keptPrefix } from '../database.ts';
+import { inFirstDatabase } from '../databases.ts';
+import type { KeyCell } from '../key-cell.ts';
 import { pagesOf } from './scan-commands.ts';
 import type { Session } from '../session.ts';
-import { deleteTogether } from '../several-keys.ts';
+import { forEachKey } from '../several-keys.ts';
+import { runStep } from '../step.ts';
 import { replyOfThrown } from '../store-replies.ts';
 
 export const flushCommands: readonly Command[] = [
@@ -46,7 +50,7 @@ async function flush(session: Session, words: readonly Buffer[], name: string): 
         'nodes.json and restart the nodes',
     );
   }
-  const { access, database, databases } = session.server;
+  const { access, database } = session.server;
   const isAll = name === 'FLUSHALL';
   const user = access.users && session.userOf(access.users)?.name;
   access.asked({
@@ -55,6 +59,13 @@ async function flush(session: Session, words: readonly Buffer[], name: string): 
     act: `${name}, which deletes all keys${isAll ? '' : ` of database ${database.index}`}`,
   });
   let deleted = 0;
+  const server = isAll ? inFirstDatabase(session.server) : session.server;
+  const deleteKey = async ({ key, digest }: KeyEntry): Promise<void> => {
+    const wanted = { keys: [Buffer.from(key)], options: { context: digest.dot }, work: deleteOn };
+    const reply = await runStep(server, [session], { way: 'plain write', ...wanted });
+    if (reply.kind === 'error') throw new CommandError(reply.text);
+    deleted++;
+  };
   try {
     for await (const entries of pagesOf(session, { of: isAll ? 'all' : 'database' })) {
       const nowMs = session.server.wallNow();
@@ -64,22 +75,16 @@ async function flush(session: Session, words: readonly Buffer[], name: string): 
           !(isAll && Buffer.from(key.subarray(0, keptPrefix.length)).equals(keptPrefix)),
       );
       // A pipeline's worth at a time, so that other clients get their turn.
-      for (let first = 0; first < living.length; first += clientLimits.clientPipelineMax) {
-        const batch = living.slice(first, first + clientLimits.clientPipelineMax);
-        const replies = await deleteTogether(
-          session,
-          batch.map(({ key, digest }) => ({ key, context: digest.dot, client: session })),
-          isAll ? databases.at(0)?.keys : undefined,
-        );
-        const failure = replies.find((reply) => reply.kind === 'error');
-        deleted += replies.filter((reply) => reply.kind !== 'error').length;
-        if (failure?.kind === 'error') throw new CommandError(failure.text);
-      }
+      await forEachKey(living, deleteKey, () => clientLimits.clientPipelineMax);
     }
   } catch (error) {
-    const reply = replyOfThrown(error);
-    const reason = reply.kind === 'error' ? reply.text : '';
-    throw new CommandError(`${reason} (${deleted} keys are deleted; send ${name} again to go on)`);
+    const { text } = replyOfThrown(error);
+    throw new CommandError(`${text} (${deleted} keys are deleted; send ${name} again to go on)`);
   }
+  return okReply;
+}
+
+function deleteOn(cell: KeyCell): Reply {
+  cell.delete();
   return okReply;
 }

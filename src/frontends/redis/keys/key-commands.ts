@@ -12,13 +12,8 @@ import { defineCommand, defineSubcommandsOnKey, type Version } from '../define-c
 import type { KeyCell } from '../key-cell.ts';
 import { storedBytesOf } from '../../values/key-value.ts';
 import { integerOf } from '../numbers.ts';
-import { changeKey } from '../agreed-step.ts';
 import { CommandError, integerReply, nullReply, simpleReply, textReply, type Reply } from '../reply.ts';
-import type { Session } from '../session.ts';
-import { hasSeveral } from '../siblings-for-redis.ts';
-import { distinct, forEachKey } from '../several-keys.ts';
 import { encodingOf } from './value-encoding.ts';
-import { replyOfThrownWrite, versionOf } from '../store-replies.ts';
 
 /** Bytes that a key takes beside itself and its value: the rest of its record, and its place in the index. */
 const overheadBytes = 100;
@@ -26,12 +21,12 @@ const overheadBytes = 100;
 const summed = 'request_policy:multi_shard response_policy:agg_sum';
 
 export const keyCommands: readonly Command[] = [
-  deleting('del', 'Deletes keys; answers how many of them there were.', '1.0.0', deleteExactly),
+  deleting('del', 'Deletes keys; answers how many of them there were.', '1.0.0', 'exactly'),
   deleting(
     'unlink',
     'Deletes keys by plain writes; the count may be off where others write at the same time.',
     '4.0.0',
-    deletePlainly,
+    'plainly',
   ),
   counting('exists', 'How many of the keys there are; one that is given twice counts twice.', '1.0.0'),
   counting('touch', 'The same as EXISTS: a read touches nothing.', '3.2.1'),
@@ -55,23 +50,14 @@ export const keyCommands: readonly Command[] = [
   ),
 ];
 
-/** Deletes a key and tells whether it was there. Throws `CommandError` if the delete fails. */
-type Deletion = (session: Session, key: Buffer) => Promise<boolean>;
-
-function deleting(name: string, summary: string, since: Version, deletion: Deletion): Command {
+function deleting(name: string, summary: string, since: Version, deletes: 'exactly' | 'plainly'): Command {
   return defineCommand(`${name} key [key ...]`, `generic write ${since} ${summed}`, summary, {
     event: 'del',
     isRepeatable: () => true,
-    apart: async (session, words) => {
-      const deleted = await forEachKey(distinct(words.slice(1)), (key) => deletion(session, key));
-      return integerReply(deleted.filter(Boolean).length);
-    },
-    onKey: deleteKeys,
+    deletes,
+    byKey: 'sum',
+    onKey: (cell, words) => integerReply(words.slice(1).filter((key) => deleteKey(cell.beside(key))).length),
   });
-}
-
-function deleteKeys(cell: KeyCell, words: Words): Reply {
-  return integerReply(distinct(words.slice(1)).filter((key) => deleteKey(cell.beside(key))).length);
 }
 
 /** Returns whether there was such a key. */
@@ -81,44 +67,11 @@ function deleteKey(cell: KeyCell): boolean {
   return isThere;
 }
 
-async function deleteExactly(session: Session, key: Buffer): Promise<boolean> {
-  if (session.keepsSiblings(key) || session.isFree(key)) return await deletePlainly(session, key);
-  const reply = await changeKey(session, key, (cell) => integerReply(deleteKey(cell) ? 1 : 0));
-  if (reply.kind === 'error') throw new CommandError(reply.text);
-  return reply.kind === 'integer' && reply.value === 1;
-}
-
-async function deletePlainly(session: Session, key: Buffer): Promise<boolean> {
-  const outcome = await session.keys.get({ key });
-  // Several values are deleted together.
-  const isSeveral = hasSeveral(outcome);
-  const version = isSeveral ? undefined : versionOf(outcome);
-  // The delete wins over the version that was read, even if clocks are wrong.
-  const context = version?.dot ?? (outcome.kind === 'missing' ? outcome.digest?.dot : undefined);
-  const request = { key, client: session, ...(context === undefined ? {} : { context }) };
-  const reply = await session.keys
-    .delete(request)
-    .then((outcome) => session.onWritten(outcome, key), replyOfThrownWrite);
-  if (reply.kind === 'error') throw new CommandError(reply.text);
-  const wasThere = isSeveral || version !== undefined;
-  const { keyEvents, database } = session.server;
-  if (wasThere) keyEvents.tell(key, ['del'], database.index);
-  return wasThere;
-}
-
 function counting(name: string, summary: string, since: Version): Command {
   return defineCommand(`${name} key [key ...]`, `generic readonly fast ${since} ${summed}`, summary, {
-    apart: countKeys,
+    byKey: 'sum',
     onKey: (cell, words) => integerReply(words.slice(1).filter((key) => cell.beside(key).isThere).length),
   });
-}
-
-async function countKeys(session: Session, words: Words): Promise<Reply> {
-  const found = await forEachKey(
-    words.slice(1),
-    async (key) => versionOf(await session.keys.get({ key })) !== undefined,
-  );
-  return integerReply(found.filter(Boolean).length);
 }
 
 function objectOnKey(cell: KeyCell, words: Words): Reply {
@@ -131,7 +84,7 @@ function objectOnKey(cell: KeyCell, words: Words): Reply {
     case 'encoding':
       return textReply(encodingOf(cell.value));
     case 'idletime':
-      return integerReply(Math.max(0, Math.floor((cell.nowMs - cell.writtenAtMs) / 1_000)));
+      return integerReply(Math.max(0, Math.floor((cell.nowMs - (cell.dot?.wallMs ?? 0)) / 1_000)));
     case 'refcount':
       return integerReply(1);
     default:

@@ -30,21 +30,31 @@ import { matchesGlob } from '../../../core/glob.ts';
 import { arrayReply, CommandError, integerReply, nullReply, textReply, type Reply } from '../reply.ts';
 import { slotOf } from '../cluster/cluster-slots.ts';
 import { cursorOf, isAfter, tokenOfCursor } from './scan-cursor.ts';
-import { hasSeveral } from '../siblings-for-redis.ts';
 import type { Session } from '../session.ts';
-import { kindOf } from '../../values/key-value.ts';
 import { forEachKey } from '../several-keys.ts';
-import { errorTextOf, versionOf } from '../store-replies.ts';
+import { runStep } from '../step.ts';
+import { errorTextOf } from '../store-replies.ts';
 
 const defaultCount = 10;
 const firstToken: Token = { high: 0, low: 0 };
 
+const scanLine = 'scan cursor [MATCH pattern] [COUNT count] [TYPE type]';
+const scanOfGroup = defineCommand(
+  scanLine,
+  'generic readonly 2.8.0',
+  'One page of the keys in the group of a script.',
+  {
+    keys: { first: 0, last: 0, step: 0, among: () => [] },
+    onKey: scanGroup,
+  },
+);
+
 export const scanCommands: readonly Command[] = [
   defineCommand(
-    'scan cursor [MATCH pattern] [COUNT count] [TYPE type]',
+    scanLine,
     'generic readonly 2.8.0 request_policy:special response_policy:special nondeterministic_output',
     'One page of the keys: about COUNT are looked at, 1,000 at most, and those that match returned.',
-    { run: scan, inGroup: scanGroup },
+    { run: scan, inScripts: scanOfGroup },
   ),
   defineCommand(
     'keys pattern',
@@ -89,7 +99,7 @@ async function scan(session: Session, words: Words): Promise<Reply> {
   return arrayReply([textReply(scanPlaces.cursorOf(next)), keysReply(ofType)]);
 }
 
-/** `scan` over the keys of a script's group. Throws `CommandError` if the script has no group. */
+/** Throws `CommandError` if the script has no group. */
 function scanGroup(cell: KeyCell, words: Words): Reply {
   const { group } = cell;
   if (group === undefined)
@@ -357,10 +367,11 @@ async function keysOfType(
   type: string,
 ): Promise<readonly Uint8Array[]> {
   const types = await forEachKey(keys, async (key) => {
-    const outcome = await session.keys.get({ key, client: session });
-    if (hasSeveral(outcome)) return 'string';
-    const version = versionOf(outcome);
-    return version === undefined ? undefined : kindOf(version);
+    const work = (cell: KeyCell) => ({ type: cell.value?.kind });
+    const found = await runStep(session.server, [session], { way: 'look', keys: [Buffer.from(key)], work });
+    if (!('kind' in found)) return found.type;
+    if (found.text.startsWith('SIBLINGS ')) return 'string';
+    throw new CommandError(found.text);
   });
   return keys.filter((_, index) => types[index] === type);
 }

@@ -5,7 +5,7 @@
  * of other channels.
  */
 
-import type { ChannelMessage, SubscriptionKind } from '../../../protocol/channel-messages.ts';
+import type { SubscriptionKind } from '../../../protocol/channel-messages.ts';
 import { clientLimits } from '../../client-limits.ts';
 import type { Command } from '../command.ts';
 import { optionOf, unknownSubcommand, wrongArguments, type Words } from '../command-words.ts';
@@ -22,6 +22,7 @@ import {
 import type { Session } from '../session.ts';
 import { replyOfThrown } from '../store-replies.ts';
 
+const none = Buffer.alloc(0);
 const pubsubSyntax =
   'CHANNELS [pattern] | NUMSUB [channel ...] | NUMPAT | SHARDCHANNELS [pattern] | SHARDNUMSUB [shardchannel ...]';
 
@@ -56,25 +57,16 @@ function publishing(
   summary: string,
   { since, isSharded }: { readonly since: Version; readonly isSharded: boolean },
 ): Command {
-  const messageOf = ([, channel, content]: Words): ChannelMessage => ({
-    channel: channel ?? Buffer.alloc(0),
-    content: content ?? Buffer.alloc(0),
-    isSharded,
-  });
   return defineCommand(
     `${name} ${isSharded ? 'shardchannel' : 'channel'} message`,
     `pubsub fast loading stale ${since}`,
     summary,
     {
       isSentAhead: true,
-      run: (session, words) => {
-        const message = messageOf(words);
-        if (!session.mayUseChannel(message.channel)) throw noPermission(session, name);
-        return session.node.messages.publish(message).then(integerReply);
-      },
-      inStep: (words, { outbox }) => {
+      anywhere: ({ client, outbox }, [, channel = none, content = none]) => {
+        if (client?.mayUseChannel(channel) === false) throw noPermission(client, name);
         try {
-          return integerReply(outbox.add(messageOf(words)));
+          return integerReply(outbox.add({ channel, content, isSharded }));
         } catch (error) {
           return replyOfThrown(error);
         }
@@ -128,8 +120,8 @@ function unsubscribing(name: string, kind: SubscriptionKind, summary: string, si
           subscriptions.remove(kind, channel);
           return confirmation(name, channel, countBeside(subscriptions, kind));
         });
-        const none = confirmation(name, undefined, countBeside(subscriptions, kind));
-        return { kind: 'several', replies: replies.length === 0 ? [none] : replies };
+        const ofNone = confirmation(name, undefined, countBeside(subscriptions, kind));
+        return { kind: 'several', replies: replies.length === 0 ? [ofNone] : replies };
       },
     },
   );

@@ -21,8 +21,8 @@ const callsMax = 1_000;
 
 export class Outbox {
   readonly #session: Publisher;
-  #waiting: ChannelMessage[] = [];
-  #calls: string[] = [];
+  readonly #waiting: ChannelMessage[] = [];
+  readonly #calls: string[] = [];
 
   constructor(session: Publisher) {
     this.#session = session;
@@ -45,15 +45,10 @@ export class Outbox {
     if (this.#calls.length < callsMax) this.#calls.push(callText(words));
   }
 
-  send(): void {
+  /** Returns for each message the number of subscribers that it reaches. */
+  send(): readonly Promise<number>[] {
     const { server } = this.#session;
     for (const call of this.#calls) server?.monitors.tell({ server, address: 'lua' }, call);
-    for (const message of this.#waiting) void this.#session.node.messages.publish(message);
-    this.clear();
-  }
-
-  clear(): void {
-    this.#waiting = [];
-    this.#calls = [];
+    return this.#waiting.map((message) => this.#session.node.messages.publish(message));
   }
 }

@@ -66,7 +66,7 @@ export function scriptCommands(runner: ScriptRunner): readonly Command[] {
       // The next request would overtake the call while its script is fetched.
       isAlone: isUnknown,
       prepare,
-      ...runningScripts(runner, callOf),
+      script: runningScripts(runner, callOf),
     });
   }
 

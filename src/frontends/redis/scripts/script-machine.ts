@@ -5,8 +5,8 @@
 
 import { createHash } from 'node:crypto';
 import type { Parts } from '../../../core/parts.ts';
-import { keysOf, type Command, type Step } from '../command.ts';
-import { KeyCell } from '../key-cell.ts';
+import { keysOf, type Command } from '../command.ts';
+import type { KeyCell } from '../key-cell.ts';
 import { doubleText } from '../numbers.ts';
 import { CommandError, errorReply, type ProtocolVersion, type Reply } from '../reply.ts';
 import { bitOperations } from './bit-operations.ts';
@@ -27,22 +27,6 @@ export interface ScriptCall {
   readonly args: readonly Buffer[];
   /** Whether commands that write are refused. */
   readonly isReadOnly: boolean;
-}
-
-/** The surroundings of a script: any cell of its step, or something like it for a script that was given no key. */
-export interface ScriptScene extends Step {
-  /** Differs for each request, and stays the same when its script runs again. */
-  readonly seed: number;
-}
-
-/** Ends a script that was given no key, but wants one. The script may begin again with this key. */
-export class KeyWanted extends Error {
-  readonly key: Buffer;
-
-  constructor(key: Buffer) {
-    super('the script wants a key');
-    this.key = key;
-  }
 }
 
 /** How a machine gets a script. */
@@ -74,7 +58,7 @@ const bytecodeMark = 0x1b;
 export class ScriptMachine {
   readonly #commandOf: FindCommand;
   readonly lua: LuaMachine;
-  #running: { readonly call: ScriptCall; readonly scene: ScriptScene } | undefined;
+  #running: { readonly call: ScriptCall; readonly cell: KeyCell } | undefined;
   #protocol: ProtocolVersion = 2;
   readonly #json = new JsonLibrary();
 
@@ -109,11 +93,11 @@ export class ScriptMachine {
   }
 
   /** Runs a script. Throws `CommandError` if it did not come to its end. */
-  *run(call: ScriptCall, scene: ScriptScene, script: LoadableScript): Parts<Reply> {
-    this.#running = { call, scene };
+  *run(call: ScriptCall, cell: KeyCell, script: LoadableScript): Parts<Reply> {
+    this.#running = { call, cell };
     this.#protocol = 2;
     this.#json.settings = { ...jsonDefaults };
-    ending(() => this.#begin(call, scene, script));
+    ending(() => this.#begin(call, cell, script));
     for (;;) {
       const code = ending(() => this.lua.resume());
       if (code !== 'paused') return ending(() => this.#replyAfter(code, call.script));
@@ -121,7 +105,7 @@ export class ScriptMachine {
     }
   }
 
-  #begin({ keys, args }: ScriptCall, { seed }: ScriptScene, { compiled, memory }: LoadableScript): void {
+  #begin({ keys, args }: ScriptCall, { seed }: KeyCell, { compiled, memory }: LoadableScript): void {
     const stack = this.lua.start(memory);
     if (memory === undefined) this.#load(compiled);
     stack.pushCopy(randomSeed);
@@ -190,7 +174,8 @@ export class ScriptMachine {
   /** Finds a command, with the shorter errors that a script gets. */
   #commandIn(words: readonly Buffer[]): Command {
     try {
-      return this.#commandOf(words);
+      const command = this.#commandOf(words);
+      return command.inScripts ?? command;
     } catch (error) {
       const { message } = error as Error;
       if (message.startsWith('ERR unknown command')) {
@@ -206,28 +191,21 @@ export class ScriptMachine {
   /** Runs a command on the cell. Throws `CommandError` for a refusal. */
   #replyTo(words: readonly Buffer[]): Reply {
     if (this.#running === undefined) throw new Error('no script is running');
-    const { call, scene } = this.#running;
-    const cell = scene instanceof KeyCell ? scene : undefined;
+    const { call, cell } = this.#running;
     const command = this.#commandIn(words);
     // A message is a change, too.
     const isChange = command.flags.includes('write') || command.isSentAhead === true;
     if (call.isReadOnly && isChange) {
       throw new CommandError('ERR Write commands are not allowed from read-only scripts.');
     }
-    if (scene.isWatched) scene.outbox.noteCall(words);
-    const { inStep, inGroup, onKey, event, keyAt } = command;
-    if (inStep !== undefined) return inStep(words, scene);
-    if (inGroup !== undefined && cell !== undefined) return inGroup(cell, words);
+    if (cell.isWatched) cell.outbox.noteCall(words);
+    const { anywhere, onKey, event, keyAt } = command;
+    if (anywhere !== undefined) return anywhere(cell, words);
     if (onKey === undefined) throw new CommandError('ERR This Redis command is not allowed from script');
-    // Most calls are of this kind, and there are dozens in a script.
+    // Most calls have one key, and there are dozens in a script.
     const onlyKey = keyAt === undefined ? undefined : words[keyAt];
-    if (onlyKey !== undefined && cell !== undefined) return cell.beside(onlyKey).during(event, onKey, words);
-    const keys = keysOf(command, words);
-    if (cell !== undefined) return cell.firstOf(keys).during(event, onKey, words);
-    const [key] = keys;
-    if (key !== undefined) throw new KeyWanted(Buffer.from(key));
-    const name = command.name.toUpperCase();
-    throw new CommandError(`ERR the script was given no key for ${name} to work on`);
+    const first = onlyKey === undefined ? cell.firstOf(keysOf(command, words)) : cell.beside(onlyKey);
+    return first.during(event, onKey, words);
   }
 }
 

@@ -1,5 +1,5 @@
 /**
- * Runs scripts on keys, or on none.
+ * Runs scripts on the cells of a step.
  *
  * A script that fails keeps its changes so far, as in Redis; a script that is stopped for its time or memory
  * changes nothing. While a long one pauses, others run in machines of their own.
@@ -7,6 +7,7 @@
 
 import type { Parts } from '../../../core/parts.ts';
 import { clientLimits } from '../../client-limits.ts';
+import type { KeyCell } from '../key-cell.ts';
 import { CommandError, StoppedStep, type Reply } from '../reply.ts';
 import type { KeptMemory } from './lua-machine.ts';
 import type { Script } from './script-cache.ts';
@@ -15,7 +16,6 @@ import {
   type FindCommand,
   type LoadableScript,
   type ScriptCall,
-  type ScriptScene,
   type ScriptText,
 } from './script-machine.ts';
 
@@ -65,13 +65,13 @@ export class ScriptRunner {
    * Runs a script, which does the same each time that it runs on the same value with the same random numbers. Throws
    * `StoppedStep` if it did not come to its end.
    */
-  *run(call: ScriptCall, scene: ScriptScene): Parts<Reply> {
+  *run(call: ScriptCall, cell: KeyCell): Parts<Reply> {
     const machine = this.#take();
     const running = { call, beganMs: performance.now() };
     this.#running.add(running);
     try {
       if (this.#killed.has(call)) throw killed();
-      const work = machine.run(call, scene, this.#contentOf(call.script, machine));
+      const work = machine.run(call, cell, this.#contentOf(call.script, machine));
       for (;;) {
         const part = work.next();
         if (part.done === true) return part.value;

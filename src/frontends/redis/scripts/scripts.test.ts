@@ -160,9 +160,12 @@ test('each request has random numbers of its own, and keeps them when its round 
     assert.notEqual(await harness.ask(...call), await harness.ask(...call), call.join(' '));
   }
   const [change] = harness.node.changes;
-  const { answer } = change?.decide(() => undefined, 0, someDot) ?? {};
-  assert.ok(answer !== undefined);
-  assert.deepEqual(change?.decide(() => undefined, 1, someDot).answer, answer);
+  const run = change?.decide(() => undefined, 0, someDot);
+  assert.ok(run !== undefined && run !== 'unfinished');
+  assert.deepEqual(
+    change?.decide(() => undefined, 1, someDot),
+    run,
+  );
 });
 
 test('a node forgets the scripts that were used longest ago', () => {

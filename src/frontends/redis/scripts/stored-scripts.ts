@@ -7,15 +7,14 @@
  */
 
 import { clientLimits } from '../../client-limits.ts';
-import { changeFor } from '../agreed-step.ts';
 import { Hash } from '../../values/collections/hash.ts';
 import type { Repeated } from '../key-cell.ts';
 import { elementReply, textOf } from '../collections/elements.ts';
 import { chooseOne } from '../collections/random-elements.ts';
 import { keptPrefix } from '../database.ts';
 import { arrayReply, okReply, type Reply } from '../reply.ts';
-import { readFor } from '../read-step.ts';
 import type { ServerView } from '../session.ts';
+import { runStep } from '../step.ts';
 import { replyOfThrown } from '../store-replies.ts';
 import type { Script } from './script-cache.ts';
 import { inFirstDatabase } from '../databases.ts';
@@ -34,7 +33,7 @@ export async function storeScript(
 ): Promise<void> {
   if (source.length > clientLimits.storedScriptBytesMax) return;
   if ((await findScripts(server, [sha])).length > 0) return;
-  const reply = await change(server, (cell) => {
+  const reply = await onScripts(server, 'change', (cell) => {
     const fields = cell.as('hash') ?? new Hash();
     if (fields.has(sha)) return okReply;
     if (fields.size >= clientLimits.scriptsCachedMax) fields.delete(chooseOne(cell, fields.elements)[0]);
@@ -52,25 +51,22 @@ export async function storeScript(
  * again.
  */
 export async function findScripts(server: ServerView, shas: readonly string[]): Promise<readonly Buffer[]> {
-  const steps: Repeated = (cell) => {
+  const found = await onScripts(server, 'look', (cell) => {
     const fields = cell.as('hash');
     return arrayReply(shas.map((sha) => elementReply(fields?.get(sha))));
-  };
-  const found = await readFor([], inFirstDatabase(server), { key: storedScriptsKey, steps }).catch(
-    replyOfThrown,
-  );
+  });
   const texts = found.kind === 'array' ? found.items : [];
   return texts.flatMap((text) => (text.kind === 'text' ? [Buffer.from(text.text, 'latin1')] : []));
 }
 
 /** Deletes all stored scripts; answers `OK` or an error. */
 export function forgetScripts(server: ServerView): Promise<Reply> {
-  return change(server, (cell) => {
+  return onScripts(server, 'change', (cell) => {
     if (cell.isThere) cell.delete();
     return okReply;
   });
 }
 
-function change(server: ServerView, steps: Repeated): Promise<Reply> {
-  return changeFor([], inFirstDatabase(server), { key: storedScriptsKey, steps }).catch(replyOfThrown);
+function onScripts(server: ServerView, way: 'look' | 'change', work: Repeated): Promise<Reply> {
+  return runStep(inFirstDatabase(server), [], { way, keys: [storedScriptsKey], work }).catch(replyOfThrown);
 }

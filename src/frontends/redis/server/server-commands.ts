@@ -115,7 +115,7 @@ export const serverCommands: readonly Command[] = [
     'time',
     'server fast loading stale 2.6.0 nondeterministic_output',
     "This node's wall clock: seconds and microseconds.",
-    { inStep: (_words, { nowMs }) => timeReply(nowMs) },
+    { anywhere: ({ nowMs }) => timeReply(nowMs) },
   ),
   defineCommand(
     'role',

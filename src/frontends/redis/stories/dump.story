@@ -67,7 +67,7 @@ EXISTS t
     :0
 RANDOMKEY
     $2
-    ss
+    is
 ROLE
     *3
     $6

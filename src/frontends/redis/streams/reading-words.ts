@@ -9,12 +9,6 @@ import { integerIn } from '../../values/whole-number.ts';
 
 const { streamEntriesAtOnce, streamEntriesMax, streamReadBytesMax } = clientLimits;
 
-/** One stream of a call, and the id behind which it is read, as it was sent. */
-export interface AskedStream {
-  readonly key: Buffer;
-  readonly id: Buffer;
-}
-
 /** The most that a reader gets of one stream; one entry in any case. */
 export interface ReadRoom {
   readonly count: number;
@@ -22,7 +16,9 @@ export interface ReadRoom {
 }
 
 export interface Reading extends ReadRoom {
-  readonly streams: readonly AskedStream[];
+  readonly keys: Words;
+  /** For each stream the id behind which it is read, as it was sent. */
+  readonly ids: Words;
   /** Undefined for a call that does not wait; 0 for ever. */
   readonly timeoutMs: number | undefined;
 }
@@ -57,7 +53,7 @@ function streamsAt(words: Words): number {
 }
 
 export function readingOf(words: Words): Reading {
-  return { ...wordsOf(words, 'xread') };
+  return wordsOf(words, 'xread');
 }
 
 export function groupReadingOf(words: Words): GroupReading {
@@ -93,8 +89,8 @@ function wordsOf(
       isPending = false;
     } else if (option === 'streams' && next !== undefined) {
       const streams = streamsOf(words.slice(index + 1));
-      const bytesMax = Math.floor(streamReadBytesMax / streams.length);
-      return { streams, count: countOf(count), bytesMax, timeoutMs, isPending, ...names };
+      const bytesMax = Math.floor(streamReadBytesMax / streams.keys.length);
+      return { ...streams, count: countOf(count), bytesMax, timeoutMs, isPending, ...names };
     } else throw syntaxError();
   }
   throw syntaxError();
@@ -104,14 +100,14 @@ function countOf(asked: number): number {
   return asked > 0 ? Math.min(asked, streamEntriesMax) : streamEntriesAtOnce;
 }
 
-function streamsOf(words: Words): readonly AskedStream[] {
+function streamsOf(words: Words): Pick<Reading, 'keys' | 'ids'> {
   if (words.length % 2 !== 0) {
     throw new CommandError(
       "ERR Unbalanced XREAD list of streams: for each stream key an ID or '$' must be specified.",
     );
   }
   const half = words.length / 2;
-  return words.slice(0, half).map((key, index) => ({ key, id: words[half + index] ?? key }));
+  return { keys: words.slice(0, half), ids: words.slice(half) };
 }
 
 function onlyForGroups(option: string): CommandError {

@@ -4,6 +4,7 @@ import assert from 'node:assert/strict';
 import { tooFewAnswered } from '../../../../test/support/frontends/memory-node.ts';
 import { test, type TestContext } from 'node:test';
 import { accessWith } from '../../../../test/support/access/known-users.ts';
+import { openPromise } from '../../../core/open-promise.ts';
 import { wordsOf } from '../../../../test/support/redis/command-keys.ts';
 import {
   ask,
@@ -185,4 +186,28 @@ test('each reader finds its own beginning, also if its first look had to be repe
   await ask(writer, 'XADD door 2-0 state closed');
   const closed = [['door', [['2-0', ['state', 'closed']]]]];
   assert.deepEqual([await next(clients[0]), await next(clients[1])], [closed, closed]);
+});
+
+test('a consumer is not judged by a read that began before it came', async (context) => {
+  const harness = await start(context);
+  const { node } = harness;
+  const writer = await harness.connect();
+  await ask(writer, 'XADD door 1-0 state open');
+  const before = await node.get({ key: Buffer.from('door') });
+  const slowRead = openPromise<typeof before>();
+  node.read = () => {
+    node.read = undefined;
+    return slowRead.promise;
+  };
+  const comeAndWait = async (request: string, waiting: number): Promise<RawRedisClient> => {
+    const client = await harness.connect();
+    client.send(multibulk(...wordsOf(request)));
+    while (!String(await ask(writer, 'INFO clients')).includes(`blocked_clients:${waiting}\r\n`));
+    return client;
+  };
+  await comeAndWait('XREAD BLOCK 0 STREAMS door $', 1);
+  assert.equal(await ask(writer, 'XGROUP CREATE door g 0'), 'OK');
+  const consumer = await comeAndWait('XREADGROUP GROUP g ada BLOCK 0 STREAMS door >', 2);
+  slowRead.resolve(before);
+  assert.deepEqual(await next(consumer), [['door', [['1-0', ['state', 'open']]]]]);
 });

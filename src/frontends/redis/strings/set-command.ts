@@ -17,7 +17,6 @@ import {
 import { defineCommand } from '../define-command.ts';
 import type { KeyCell } from '../key-cell.ts';
 import { nullReply, okReply, type Reply } from '../reply.ts';
-import type { Session } from '../session.ts';
 import { setString, stringReply } from './string-cell.ts';
 
 interface SetOptions {
@@ -37,22 +36,16 @@ export const setCommand: Command = defineCommand(
   'Sets the value of a key, durable on W replicas.',
   {
     isAlone: (words) => words.length > 3 && words.slice(3).some((word) => optionOf(word) === 'get'),
-    isRepeatable: (words) => isBlind(optionsOf(words)),
-    plain: { words: 3, kind: 'write' },
-    apart: set,
-    onKey: setOnKey,
+    isBlind: (words) => isBlind(optionsOf(words)),
+    plainWords: 3,
+    onKey: set,
   },
 );
 
-function set(session: Session, words: Words): Promise<Reply> {
-  const [, key = none, value = none] = words;
-  const expiresAtMs = expiresAtMsOf(optionsOf(words), session.server.wallNow());
-  return session.put({ key, value, expiresAtMs, client: session });
-}
-
-function setOnKey(cell: KeyCell, words: Words): Reply {
+function set(cell: KeyCell, words: Words): Reply {
   const options = optionsOf(words);
-  const expiresAtMs = expiresAtMsOf(options, cell.nowMs);
+  const { expiry } = options;
+  const expiresAtMs = expiry && expiryOf(expiry.option, expiry.amount, { nowMs: cell.nowMs, command: 'set' });
   const old = options.wantsOld ? stringReply(cell) : undefined;
   if (options.condition !== undefined && !isMet(options.condition, cell)) return old ?? nullReply;
   setString(cell, words[2], options.keepsExpiry ? cell.expiresAtMs : expiresAtMs);
@@ -74,11 +67,6 @@ function isMet({ name, value }: NonNullable<SetOptions['condition']>, cell: KeyC
 export function holds(cell: KeyCell, value: Buffer): boolean {
   const held = cell.as('string');
   return held !== undefined && value.equals(held.bytes);
-}
-
-/** 0 for never. */
-function expiresAtMsOf({ expiry }: SetOptions, nowMs: number): number {
-  return expiry === undefined ? 0 : expiryOf(expiry.option, expiry.amount, { nowMs, command: 'set' });
 }
 
 function optionsOf(words: Words): SetOptions {

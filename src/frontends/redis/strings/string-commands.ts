@@ -1,7 +1,5 @@
 /** Commands on whole values, beside `SET`: `GET`, `SETNX`, `GETDEL`, `MGET` and others. */
 
-import { clientLimits } from '../../client-limits.ts';
-import type { PutRequest } from '../../../replica/requests/request-outcomes.ts';
 import { type Command } from '../command.ts';
 import {
   expiryOf,
@@ -13,28 +11,15 @@ import {
 } from '../command-words.ts';
 import { defineCommand, type Version } from '../define-command.ts';
 import type { KeyCell } from '../key-cell.ts';
-import {
-  arrayReply,
-  CommandError,
-  integerReply,
-  nullReply,
-  okReply,
-  replyBytesOf,
-  type Reply,
-} from '../reply.ts';
-import { replyOfRead } from '../store-replies.ts';
-import { keysAtOnce, readTogether, writeTogether } from '../several-keys.ts';
-import type { Session } from '../session.ts';
+import { arrayReply, integerReply, nullReply, okReply, type Reply } from '../reply.ts';
 import { holds, setCommand } from './set-command.ts';
 import { setString, stringReply } from './string-cell.ts';
-import { sizeText } from '../../../core/size-text.ts';
 
 const none: Buffer = Buffer.alloc(0);
 
 export const stringCommands: readonly Command[] = [
   defineCommand('get key', 'string readonly fast 1.0.0', 'The value of a key, by R replicas.', {
-    plain: { words: 2, kind: 'read' },
-    apart: (session, words) => session.keys.get({ key: words[1] ?? none, client: session }).then(replyOfRead),
+    plainWords: 2,
     onKey: stringReply,
   }),
   setCommand,
@@ -92,37 +77,26 @@ export const stringCommands: readonly Command[] = [
     'mget key [key ...]',
     'string readonly fast 1.0.0 request_policy:multi_shard',
     'The values of several keys, at one moment if they are of one group.',
-    {
-      isAlone: () => true,
-      apart: getSeveral,
-      onKey: getTogether,
-    },
+    { isAlone: () => true, byKey: 'list', onKey: getSeveral },
   ),
   defineCommand(
     'mset key value [key value ...]',
     'string write 1.0.1 denyoom request_policy:multi_shard response_policy:all_succeeded',
     'Sets several keys, in one step if they are of one group. Otherwise others may see some of them before the rest.',
-    { event: 'set', isAlone: () => true, isRepeatable: () => true, apart: setSeveral, onKey: setTogether },
+    { event: 'set', isAlone: () => true, isBlind: () => true, byKey: 'all', onKey: setSeveral },
   ),
 ];
 
 function expiringSet(name: string, option: 'ex' | 'px', argument: string, since: Version): Command {
-  const expiresAtMsOf = (words: Words, nowMs: number): number =>
-    expiryOf(option, words[2], { nowMs, command: name });
   return defineCommand(
     `${name} key ${argument} value`,
     `string write ${since} denyoom`,
     `Sets a value that expires after some ${argument}.`,
     {
       event: 'set',
-      isRepeatable: () => true,
-      apart: (session, words) => {
-        const expiresAtMs = expiresAtMsOf(words, session.server.wallNow());
-        return session.put({ key: words[1] ?? none, value: words[3] ?? none, expiresAtMs, client: session });
-      },
+      isBlind: () => true,
       onKey: (cell, words) => {
-        const expiresAtMs = expiresAtMsOf(words, cell.nowMs);
-        setString(cell, words[3], expiresAtMs);
+        setString(cell, words[3], expiryOf(option, words[2], { nowMs: cell.nowMs, command: name }));
         return okReply;
       },
     },
@@ -161,55 +135,7 @@ function deleteIf(cell: KeyCell, words: Words): Reply {
   return integerReply(isThere && isMet ? 1 : 0);
 }
 
-async function getSeveral(session: Session, words: Words): Promise<Reply> {
-  const bytesMax = clientLimits.clientOutputBytesMax;
-  let bytes = 0;
-  const values: Reply[] = [];
-  for (let first = 1; first < words.length;) {
-    const count = keysAtOnce(first - 1, bytes);
-    const replies = await readTogether(session, words.slice(first, first + count), bytesMax - bytes);
-    if (replies === undefined) {
-      throw new CommandError(
-        `ERR the values have more than ${sizeText(bytesMax)} together; ask for fewer keys at once`,
-      );
-    }
-    for (const reply of replies) {
-      if (reply.kind === 'error') throw new CommandError(reply.text);
-      bytes += replyBytesOf(reply);
-      values.push(reply);
-    }
-    first += count;
-  }
-  return arrayReply(values);
-}
-
-/** Sets as many keys at a time as a pipeline has: a node refuses thousands at once. Stops at a failure. */
-async function setSeveral(session: Session, words: Words): Promise<Reply> {
-  checkPairs(words);
-  const pairs: PutRequest[] = [];
-  const position = new Map<string, number>();
-  for (let index = 1; index < words.length; index += 2) {
-    const key = words[index] ?? none;
-    const name = key.toString('latin1');
-    // The last value of a repeated key counts, whichever write would be faster.
-    const at = position.get(name) ?? pairs.length;
-    position.set(name, at);
-    pairs[at] = { key, value: words[index + 1] ?? none, client: session };
-  }
-  let known = 0;
-  for (let first = 0; first < pairs.length; first += clientLimits.clientPipelineMax) {
-    const replies = await writeTogether(session, pairs.slice(first, first + clientLimits.clientPipelineMax));
-    const failures = replies.filter((reply) => reply.kind === 'error');
-    known += replies.length - failures.length;
-    const [worst] = failures.toSorted((left, right) => rank(left) - rank(right));
-    if (worst?.kind === 'error') {
-      throw new CommandError(`${worst.text} (${known} of ${pairs.length} keys are known to be set)`);
-    }
-  }
-  return okReply;
-}
-
-function getTogether(cell: KeyCell, words: Words): Reply {
+function getSeveral(cell: KeyCell, words: Words): Reply {
   const values = words.slice(1).map((key) => {
     const each = cell.beside(key);
     return each.value?.kind === 'string' ? stringReply(each) : nullReply;
@@ -217,20 +143,11 @@ function getTogether(cell: KeyCell, words: Words): Reply {
   return arrayReply(values);
 }
 
-function setTogether(cell: KeyCell, words: Words): Reply {
-  checkPairs(words);
+function setSeveral(cell: KeyCell, words: Words): Reply {
+  if (words.length % 2 === 0) throw wrongArguments('mset');
   for (let index = 1; index < words.length; index += 2) {
     const each = cell.beside(words[index] ?? none);
     each.during('set', () => setString(each, words[index + 1]));
   }
   return okReply;
-}
-
-/** An unknown outcome comes first: it makes the whole command's outcome unknown. */
-function rank(reply: Reply): number {
-  return reply.kind === 'error' && reply.text.startsWith('UNKNOWN') ? 0 : 1;
-}
-
-function checkPairs(words: Words): void {
-  if (words.length % 2 === 0) throw wrongArguments('mset');
 }

@@ -63,7 +63,7 @@ test('with BCAST a client hears of all keys that it may read, and of its own cha
     };
     assert.equal(await reader.ask('CLIENT TRACKING ON BCAST'), 'OK');
     assert.deepEqual(await toldOf(writer), ['cart/1', 'shared/1', 'cart/{group}']);
-    assert.deepEqual(await toldOf(reader), ['cart/1', 'shared/1', 'cart/{group}']);
+    assert.deepEqual(await toldOf(reader), ['cart/1', 'cart/{group}']);
     assert.equal(await reader.ask('CLIENT TRACKING ON BCAST PREFIX cart/ NOLOOP'), 'OK');
     assert.deepEqual(await toldOf(writer), ['cart/1', 'cart/{group}']);
     assert.deepEqual(await toldOf(reader), []);

@@ -6,7 +6,7 @@ import { CommandError, okReply, type Reply } from '../reply.ts';
 import type { OpenTransaction, Session } from '../session.ts';
 import { distinct, forEachKey } from '../several-keys.ts';
 import { notTogether } from '../step-cells.ts';
-import { versionOf } from '../store-replies.ts';
+import { runStep } from '../step.ts';
 import { Transaction } from './transaction.ts';
 
 export const transactionCommands: readonly Command[] = [
@@ -87,10 +87,15 @@ async function watch(session: Session, words: readonly Buffer[]): Promise<Reply>
     session.watched = refusal;
     throw refusal;
   }
-  const added = await forEachKey(keys.slice(watched.length), async (key) => ({
-    key,
-    dot: versionOf(await session.keys.get({ key, client: session }))?.dot,
-  }));
+  const added = await forEachKey(keys.slice(watched.length), async (key) => {
+    const seen = await runStep(session.server, [session], {
+      way: 'look',
+      keys: [key],
+      work: ({ dot }) => ({ key, dot }),
+    });
+    if ('kind' in seen) throw new CommandError(seen.text);
+    return seen;
+  });
   session.watched = [...watched, ...added];
   return okReply;
 }

@@ -1,11 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { clientLimits } from '../../client-limits.ts';
-import { commandOf } from '../command-table.ts';
-import type { Reply } from '../reply.ts';
-import type { Session } from '../session.ts';
 import { hurryProcessorTime } from '../../../../test/support/redis/processor-time.ts';
-import { Transaction } from './transaction.ts';
 import {
   ask,
   multibulk,
@@ -121,23 +117,21 @@ test('other clients are answered while a long transaction runs', async (context)
   assert.equal(await harness.ask('GET', 'n'), '$4\r\n2000\r\n');
 });
 
-test('a batch reads no further once its replies are long, and still writes', async () => {
-  const value = Buffer.alloc(clientLimits.clientOutputBytesMax);
-  const apart = (): Reply => ({ kind: 'bulk', value });
-  const transaction = new Transaction();
-  for (const call of ['GET a', 'GET b', 'GET a', 'SET c 1']) {
-    const words = call.split(' ').map((word) => Buffer.from(word));
-    transaction.add({ command: { ...commandOf(words), apart }, words }, { bytes: 0, bytesMax: 0 });
-  }
-  const server = { transactions: 'all', access: { users: undefined } };
-  const node = { members: { regions: { home: { isAway: false } } } };
-  const session = { server, node, areTogether: () => false } as unknown as Session;
-  const reply = await transaction.run(session, undefined);
-  assert.ok(reply.kind === 'array');
-  assert.deepEqual(
-    reply.items.map(({ kind }) => kind),
-    ['bulk', 'bulk', 'error', 'bulk'],
+test('a batch reads no further once its replies are long, and still writes', async (context) => {
+  const harness = await startRedisHarness(context, { transactions: 'batch' });
+  const { node } = harness;
+  await node.put({ key: Buffer.from('a'), value: Buffer.alloc(clientLimits.clientOutputBytesMax / 2 + 1) });
+  const calls = ['GET a', 'GET a', 'GET a', 'SET c 1'].map((call) =>
+    call.split(' ').map((word) => Buffer.from(word)),
   );
+  const [replies] = await harness.frontend.byHttp.run({
+    calls,
+    areTogether: true,
+    user: undefined,
+    address: 'here',
+  });
+  assert.match(JSON.stringify((replies as unknown[]).slice(2)), /ERR the replies before this one.*OK/);
+  assert.equal(node.gets.length, 2);
 });
 
 test('a transaction that only reads sees all keys of the group that its scripts want', async (context) => {

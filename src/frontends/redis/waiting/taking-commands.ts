@@ -8,7 +8,6 @@
 
 import { keysOf, twoKeys, countedFrom, type Command, type CommandKeys } from '../command.ts';
 import { optionOf, syntaxError, type Words } from '../command-words.ts';
-import { changeKey } from '../agreed-step.ts';
 import { elementReply } from '../collections/elements.ts';
 import { addItems, takeItems, type End } from '../collections/list.ts';
 import { countOf } from '../collections/positions.ts';
@@ -17,12 +16,9 @@ import { defineCommand, type Traits } from '../define-command.ts';
 import type { KeyCell } from '../key-cell.ts';
 import { doubleOf } from '../numbers.ts';
 import { arrayReply, CommandError, nullReply, type Reply } from '../reply.ts';
-import type { Session } from '../session.ts';
-import { notTogether } from '../step-cells.ts';
-import { nothingTaken, orEndWait } from './waiting-clients.ts';
-import type { Taken, Want } from './want.ts';
+import { orEndWait, type Taken } from './want.ts';
 
-type Take = Want['take'];
+type Take = (cell: KeyCell) => Taken | undefined;
 
 const manyKeys: CommandKeys = { first: 1, last: -2, step: 1 };
 
@@ -32,17 +28,17 @@ export const takingCommands: readonly Command[] = [
     keys: countedFrom(1),
     takeOf: (words) => someItems(words, 1),
   }),
-  waiting('blpop key [key ...] timeout', 'list write 2.0.0 noscript', {
+  taking('blpop key [key ...] timeout', 'list write 2.0.0 noscript blocking', {
     summary: 'Removes the first item of the first list that has one, or waits for one.',
     keys: manyKeys,
     takeOf: () => oneItem('head'),
   }),
-  waiting('brpop key [key ...] timeout', 'list write 2.0.0 noscript', {
+  taking('brpop key [key ...] timeout', 'list write 2.0.0 noscript blocking', {
     summary: 'The same with the last item.',
     keys: manyKeys,
     takeOf: () => oneItem('tail'),
   }),
-  waiting('blmpop timeout numkeys key [key ...] <LEFT | RIGHT> [COUNT count]', 'list write 7.0.0', {
+  taking('blmpop timeout numkeys key [key ...] <LEFT | RIGHT> [COUNT count]', 'list write 7.0.0 blocking', {
     summary: 'The same as LMPOP, but waits for items.',
     keys: countedFrom(2),
     takeOf: (words) => someItems(words, 2),
@@ -52,16 +48,16 @@ export const takingCommands: readonly Command[] = [
     endOf(words[4]),
   ]),
   turning('rpoplpush source destination', 'list write 1.2.0 denyoom', () => ['tail', 'head']),
-  waiting(
+  taking(
     'blmove source destination <LEFT | RIGHT> <LEFT | RIGHT> timeout',
-    'list write 6.2.0 denyoom noscript',
+    'list write 6.2.0 denyoom noscript blocking',
     {
       summary: 'The same as LMOVE, but waits for an item.',
       keys: twoKeys,
       takeOf: (words) => turn(words, endOf(words[3]), endOf(words[4])),
     },
   ),
-  waiting('brpoplpush source destination timeout', 'list write 2.2.0 denyoom noscript', {
+  taking('brpoplpush source destination timeout', 'list write 2.2.0 denyoom noscript blocking', {
     summary: 'The same as RPOPLPUSH, but waits for an item.',
     keys: twoKeys,
     takeOf: (words) => turn(words, 'tail', 'head'),
@@ -71,22 +67,26 @@ export const takingCommands: readonly Command[] = [
     keys: countedFrom(1),
     takeOf: (words) => someMembers(words, 1),
   }),
-  waiting('bzpopmin key [key ...] timeout', 'sorted-set write fast 5.0.0 noscript', {
+  taking('bzpopmin key [key ...] timeout', 'sorted-set write fast 5.0.0 noscript blocking', {
     summary:
       'Removes the member with the lowest score from the first sorted set that has one, or waits for one.',
     keys: manyKeys,
     takeOf: () => oneMember('min'),
   }),
-  waiting('bzpopmax key [key ...] timeout', 'sorted-set write fast 5.0.0 noscript', {
+  taking('bzpopmax key [key ...] timeout', 'sorted-set write fast 5.0.0 noscript blocking', {
     summary: 'The same with the highest score.',
     keys: manyKeys,
     takeOf: () => oneMember('max'),
   }),
-  waiting('bzmpop timeout numkeys key [key ...] <MIN | MAX> [COUNT count]', 'sorted-set write 7.0.0', {
-    summary: 'The same as ZMPOP, but waits for members.',
-    keys: countedFrom(2),
-    takeOf: (words) => someMembers(words, 2),
-  }),
+  taking(
+    'bzmpop timeout numkeys key [key ...] <MIN | MAX> [COUNT count]',
+    'sorted-set write 7.0.0 blocking',
+    {
+      summary: 'The same as ZMPOP, but waits for members.',
+      keys: countedFrom(2),
+      takeOf: (words) => someMembers(words, 2),
+    },
+  ),
 ];
 
 interface Taking {
@@ -96,41 +96,18 @@ interface Taking {
   readonly takeOf: (words: Words) => Take;
 }
 
-/** A command that answers at once. */
+/** A command that waits if its line names a timeout. */
 function taking(call: string, traits: Traits, { summary, keys, takeOf }: Taking): Command {
+  const timeoutAt = call.endsWith(' timeout') ? -1 : call.includes(' timeout ') ? 1 : undefined;
   return defineCommand(call, traits, summary, {
     keys,
-    isAlone: () => true,
-    apart: (session, words) => takeAtOnce(session, sourcesOf(keys, words), takeOf(words)),
-    onKey: (cell, words) => takeOn(cell, words, { keys, takeOf }),
-  });
-}
-
-/** A command that waits; in transactions and scripts it answers at once. */
-function waiting(call: string, traits: Traits, taken: Taking): Command {
-  const { keys, takeOf } = taken;
-  const timeoutAt = (words: Words): Buffer | undefined =>
-    words[keys.countedAt === undefined ? words.length - 1 : 1];
-  const takeNowOf = (words: Words): Take => {
-    // A wrong timeout is refused even where nothing waits.
-    timeoutMsOf(timeoutAt(words));
-    return takeOf(words);
-  };
-  return {
-    ...taking(call, traits, { ...taken, takeOf: takeNowOf }),
-    wait: async (session, words) => {
-      const timeoutMs = timeoutMsOf(timeoutAt(words));
-      const take = takeOf(words);
-      const wanted = keysOf({ keys }, words);
-      const sibling = wanted.find((key) => session.keepsSiblings(key));
-      if (sibling !== undefined) {
-        throw new CommandError('ERR this key keeps siblings, so it has no one value to take from');
-      }
-      if (keys === twoKeys && !session.areTogether(wanted)) throw notTogether(wanted);
-      const want = { keys: sourcesOf(keys, words), take, alike: () => traits, timeoutMs };
-      return await session.server.waitingClients.take(session, want);
+    wants: (words) => {
+      const timeoutMs = timeoutAt && timeoutMsOf(words.at(timeoutAt));
+      const want = { keys: keysOf({ keys }, words), take: takeOf(words), alike: () => traits, timeoutMs };
+      // A call that moves an item puts it into its second key.
+      return keys === twoKeys ? { ...want, keys: want.keys.slice(0, 1), none: nullReply } : want;
     },
-  };
+  });
 }
 
 /** Moves an item from one end of a list to an end of another. */
@@ -147,34 +124,14 @@ function turning(
   });
 }
 
-async function takeAtOnce(session: Session, keys: readonly Buffer[], take: Take): Promise<Reply> {
-  for (const key of keys) {
-    const reply = await changeKey(session, key, (cell) => take(cell, key)?.reply ?? nothingTaken);
-    if (reply !== nothingTaken) return reply;
-  }
-  return nothingTaken;
-}
-
-/** The keys from which a call takes: a call that moves an item puts it into its second key. */
-function sourcesOf(keys: CommandKeys, words: Words): readonly Buffer[] {
-  return keysOf({ keys }, words).slice(0, keys === twoKeys ? 1 : undefined);
-}
-
-/** Takes from the first key of a call that has something. */
-function takeOn(cell: KeyCell, words: Words, { keys, takeOf }: Pick<Taking, 'keys' | 'takeOf'>): Reply {
-  const take = takeOf(words);
-  for (const key of sourcesOf(keys, words)) {
-    const taken = take(cell.beside(key), key);
-    if (taken !== undefined) return taken.reply;
-  }
-  return keys === twoKeys ? nullReply : nothingTaken;
-}
-
 function oneItem(end: End): Take {
-  return (cell, key) => {
+  return (cell) => {
     const taken = cell.during(popOf(end), () => takeItems(cell, 1, end));
     return (
-      taken && { reply: arrayReply([named(key), ...taken.map(elementReply)]), putBack: itemsBack(taken, end) }
+      taken && {
+        reply: arrayReply([named(cell), ...taken.map(elementReply)]),
+        putBack: itemsBack(taken, end),
+      }
     );
   };
 }
@@ -182,14 +139,14 @@ function oneItem(end: End): Take {
 function someItems(words: Words, countedAt: number): Take {
   const [place, count] = placeAndCountOf(words, countedAt);
   const end = endOf(place);
-  return (cell, key) => {
+  return (cell) => {
     const taken = cell.during(popOf(end), () => takeItems(cell, count, end));
-    const reply = arrayReply([named(key), arrayReply((taken ?? []).map(elementReply))]);
+    const reply = arrayReply([named(cell), arrayReply((taken ?? []).map(elementReply))]);
     return taken && { reply, putBack: itemsBack(taken, end) };
   };
 }
 
-function itemsBack(taken: readonly string[], end: End): Taken['putBack'] {
+function itemsBack(taken: readonly string[], end: End): (cell: KeyCell) => void {
   return (cell) => void cell.during(pushOf(end), () => addItems(cell, taken.toReversed(), end));
 }
 
@@ -201,11 +158,7 @@ function pushOf(end: End): string {
   return end === 'head' ? 'lpush' : 'rpush';
 }
 
-function turn(
-  [, , destination = Buffer.alloc(0)]: Words,
-  from: End,
-  to: End,
-): (cell: KeyCell) => Taken | undefined {
+function turn([, , destination = Buffer.alloc(0)]: Words, from: End, to: End): Take {
   return (cell) => {
     const items = cell.as('list');
     if (items === undefined) return undefined;
@@ -235,9 +188,9 @@ function turn(
 }
 
 function oneMember(end: 'min' | 'max'): Take {
-  return (cell, key) => {
+  return (cell) => {
     const taken = cell.during(`zpop${end}`, () => takeMembers(cell, 1, end));
-    const reply = arrayReply([named(key), ...taken.flatMap(scoredReply)]);
+    const reply = arrayReply([named(cell), ...taken.flatMap(scoredReply)]);
     return taken.length === 0 ? undefined : { reply, putBack: membersBack(taken) };
   };
 }
@@ -246,17 +199,17 @@ function someMembers(words: Words, countedAt: number): Take {
   const [place, count] = placeAndCountOf(words, countedAt);
   const end = optionOf(place);
   if (end !== 'min' && end !== 'max') throw syntaxError();
-  return (cell, key) => {
+  return (cell) => {
     const taken = cell.during(`zpop${end}`, () => takeMembers(cell, count, end));
     const members = arrayReply(taken.map((member) => arrayReply(scoredReply(member))));
     return taken.length === 0
       ? undefined
-      : { reply: arrayReply([named(key), members]), putBack: membersBack(taken) };
+      : { reply: arrayReply([named(cell), members]), putBack: membersBack(taken) };
   };
 }
 
 /** A member that has come again meanwhile keeps its new score. */
-function membersBack(taken: ReturnType<typeof takeMembers>): Taken['putBack'] {
+function membersBack(taken: ReturnType<typeof takeMembers>): (cell: KeyCell) => void {
   return (cell) => {
     const scores = scoresOf(cell);
     for (const [member, score] of taken) if (!scores.has(member)) scores.set(member, score);
@@ -264,8 +217,8 @@ function membersBack(taken: ReturnType<typeof takeMembers>): Taken['putBack'] {
   };
 }
 
-function named(key: Buffer): Reply {
-  return { kind: 'bulk', value: Buffer.from(key) };
+function named({ name }: KeyCell): Reply {
+  return { kind: 'bulk', value: Buffer.from(name) };
 }
 
 /** The words behind the keys: the end to take from, and how many. Throws `CommandError`, also for too few keys. */

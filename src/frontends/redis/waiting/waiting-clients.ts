@@ -11,38 +11,18 @@
  */
 
 import { formatDot } from '../../../core/record/dot.ts';
+import type { VersionDigest } from '../../../core/record/record.ts';
 import type { Span } from '../../../ports/tracing.ts';
-import type { ReadOutcome } from '../../../replica/requests/request-outcomes.ts';
-import { withPages } from '../../../replica/pages/tree-pages.ts';
 import { clientLimits } from '../../client-limits.ts';
-import { changeFor } from '../agreed-step.ts';
-import { withinSpan } from '../command-span.ts';
-import { KeyCell, type CellContent, type Repeated } from '../key-cell.ts';
-import { Outbox } from '../messages/outbox.ts';
-import { contentOf, restIsAway } from '../read-step.ts';
+import { storedKeyOf } from '../database.ts';
+import type { KeyCell, Repeated } from '../key-cell.ts';
 import { turnMsMax } from '../redis-limits.ts';
 import { CommandError, errorReply, type ErrorReply, type Reply } from '../reply.ts';
 import type { ServerView, Session, SessionWaiter } from '../session.ts';
-import { distinct } from '../several-keys.ts';
-import { isMendedByWaiting, replyOfFailedRead, replyOfThrown } from '../store-replies.ts';
-import type { Taken, Want } from './want.ts';
+import { runStep, type WantedStep } from '../step.ts';
+import { isTemporary, replyOfThrown } from '../store-replies.ts';
+import { nothingTaken, WaitIsOver, type Taken, type Want } from './want.ts';
 
-/** An error that ends a client's wait, even after its first look. */
-export class WaitIsOver extends CommandError {}
-
-/**
- * Runs a check whose failure no change of the key would mend: its error ends the wait, however late it shows.
- */
-export function orEndWait<Result>(look: () => Result): Result {
-  try {
-    return look();
-  } catch (error) {
-    throw error instanceof CommandError ? new WaitIsOver(error.message, 'latin1') : error;
-  }
-}
-
-/** The answer to a client that waited in vain. */
-export const nothingTaken: Reply = { kind: 'null-array' };
 /**
  * The client has left before its wait was over. If it still listens, it sees its connection end, and may wait
  * on a new connection.
@@ -57,9 +37,8 @@ export class Waiter implements SessionWaiter {
   readonly session: Session;
   readonly want: Want;
   readonly span: Span | undefined;
-  readonly lines = new Set<Line>();
-  /** The line that makes its first look for this client: only then is a key of another type an error. */
-  entering: Line | undefined;
+  /** Its lines, with the places of their keys in its want. */
+  readonly lines = new Map<Line, number>();
   /** A line is taking something for this client, and other lines skip the client. */
   isBusy = false;
   readonly passedOver = new Set<Line>();
@@ -90,7 +69,7 @@ export class Waiter implements SessionWaiter {
     this.#isAnswered = true;
     this.cancelTimer();
     this.session.waiter = undefined;
-    for (const line of this.lines) line.leave(this);
+    for (const line of this.lines.keys()) line.leave(this);
     this.#settle(reply);
   }
 
@@ -147,9 +126,12 @@ class Line {
   readonly #server: ServerView;
   readonly #onEmpty: () => void;
   readonly #waiters = new Set<Waiter>();
-  /** The version that was seen last; only the clients in `#unseen` have yet to try it. */
+  /** The version that was seen last; only new clients have yet to try it. */
   #seen: string | undefined;
-  readonly #unseen = new Set<Waiter>();
+  /** New clients that came after the last look began. Its read may lack a write that they have seen acknowledged. */
+  readonly #arrived = new Set<Waiter>();
+  /** New clients at their first look: only then is a key of another type an error. */
+  readonly #entering = new Set<Waiter>();
   /** The look that is under way or was the last one, and the one that follows. */
   #current = Promise.resolve();
   #next: Promise<void> | undefined;
@@ -162,23 +144,21 @@ class Line {
     this.#onEmpty = onEmpty;
   }
 
-  join(waiter: Waiter): void {
+  /** Takes a new client, and looks at the key for it. */
+  join(waiter: Waiter, at: number): Promise<void> {
     this.#waiters.add(waiter);
-    waiter.lines.add(this);
+    this.#arrived.add(waiter);
+    waiter.lines.set(this, at);
+    return this.look();
   }
 
   leave(waiter: Waiter): void {
-    this.#unseen.delete(waiter);
+    this.#arrived.delete(waiter);
+    this.#entering.delete(waiter);
     if (!this.#waiters.delete(waiter) || this.#waiters.size > 0) return;
     this.#endWatch?.();
     this.#cancelRetry?.();
     this.#onEmpty();
-  }
-
-  /** Looks at the key for a client that is new here. */
-  lookFor(waiter: Waiter): Promise<void> {
-    this.#unseen.add(waiter);
-    return this.look();
   }
 
   /** Looks at the key for all clients, even if the version is the same. */
@@ -203,40 +183,41 @@ class Line {
     if (this.#waiters.size === 0) return;
     this.#cancelRetry?.();
     this.#cancelRetry = undefined;
-    const outcome = await this.#server.keys.get({ key: this.key, quorumMode: 'strict' });
-    if (outcome.kind === 'unavailable') {
-      return this.#fail(replyOfFailedRead(outcome), isMendedByWaiting(outcome.code));
-    }
+    const server = this.#server;
+    for (const waiter of this.#arrived) this.#entering.add(waiter);
+    this.#arrived.clear();
+    let known: VersionDigest | undefined;
+    let asking = this.#entering;
+    const found = await runStep(server, [], {
+      way: 'look',
+      keys: [this.key],
+      options: { quorumMode: 'strict' },
+      onRead: (read) => {
+        if (read.kind === 'unavailable') return;
+        known = read.kind === 'found' ? read.version : read.digest;
+        const version = `${read.kind} ${known === undefined ? '' : formatDot(known.dot)}`;
+        if (version !== this.#seen) asking = this.#waiters;
+        this.#seen = version;
+      },
+      work: (cell) =>
+        this.#findIn(
+          cell,
+          [...asking].filter((waiter) => !this.#arrived.has(waiter) && this.#isFree(waiter)),
+        ),
+    });
+    if ('kind' in found) return this.#fail(found, isTemporary(found));
     this.problem = undefined;
-    const known = outcome.kind === 'found' ? outcome.version : outcome.digest;
-    const version = `${outcome.kind} ${known === undefined ? '' : formatDot(known.dot)}`;
-    const asking = version === this.#seen ? [...this.#unseen] : [...this.#waiters];
-    this.#seen = version;
-    this.#unseen.clear();
-    const found = await this.#findFor(asking, outcome);
-    if (found === undefined) return this.#fail(restIsAway().reply, true);
     for (const [waiter, reply] of found.answers) waiter.end(reply);
     // Another line may have been quicker.
     const turn = found.turn.filter((waiter) => this.#isFree(waiter));
     if (turn.length > 0) await this.#give(turn);
+    this.#entering.clear();
     if (this.#waiters.size === 0) return;
-    this.#endWatch ??= this.#server.keys.watch(this.key, known, () => void this.look());
-  }
-
-  /**
-   * Finds the clients that would get an element or an error. Undefined if a part of the value can't be had.
-   */
-  async #findFor(
-    asking: readonly Waiter[],
-    outcome: Exclude<ReadOutcome, { readonly kind: 'unavailable' }>,
-  ): Promise<Found | undefined> {
-    const isThere = outcome.kind === 'found';
-    const pages = this.#server.node.pagesOf(outcome);
-    const found = await withPages(pages, () => {
-      const free = asking.filter((waiter) => this.#isFree(waiter));
-      return this.#findIn(free, isThere ? contentOf(outcome.version, pages) : undefined);
-    });
-    return found?.result;
+    this.#endWatch ??= server.node.watch(
+      storedKeyOf(server.database, this.key),
+      known,
+      () => void this.look(),
+    );
   }
 
   #isFree(waiter: Waiter): boolean {
@@ -244,19 +225,15 @@ class Line {
     return waiter.isOpen && !waiter.isBusy;
   }
 
-  #findIn(asking: readonly Waiter[], content: CellContent | undefined): Found {
+  /** Finds the clients that would get an element or an error. */
+  #findIn(cell: KeyCell, asking: readonly Waiter[]): Found {
     const answers = new Map<Waiter, Reply>();
-    const [anyone] = asking;
-    if (anyone === undefined) return { answers, turn: [] };
-    const { valueBytesMax, wallNow } = this.#server;
-    const outbox = new Outbox(anyone.session);
-    const cell = new KeyCell(content, { nowMs: wallNow(), valueBytesMax, random: () => 0, outbox });
     /** The result for the first client of each kind. */
     const known = new Map<string, Taken | undefined>();
     const tryFor = (waiter: Waiter): Taken | undefined => {
+      const name = waiter.want.alike(waiter.lines.get(this) ?? 0);
       // Only a new client is told of a key of another type.
-      if (waiter.entering === this) return this.#takeFor(waiter, cell);
-      const name = waiter.want.alike(this.key);
+      if (this.#entering.has(waiter) || name === undefined) return this.#takeFor(waiter, cell);
       if (!known.has(name)) known.set(name, this.#takeFor(waiter, cell));
       return known.get(name);
     };
@@ -290,13 +267,13 @@ class Line {
   }
 
   #takeFor(waiter: Waiter, cell: KeyCell): Taken | undefined {
+    const isNew = this.#entering.has(waiter);
     try {
-      return waiter.want.take(cell, this.key);
+      return waiter.want.take(cell, waiter.lines.get(this) ?? 0, isNew ? 'first' : 'later');
     } catch (error) {
       if (!(error instanceof CommandError)) throw error;
       // A client that waits already goes on until the key is of the right type.
-      const isOver = waiter.entering === this || error instanceof WaitIsOver;
-      return isOver ? { reply: error.reply, putBack: () => undefined } : undefined;
+      return isNew || error instanceof WaitIsOver ? { reply: error.reply } : undefined;
     }
   }
 
@@ -320,7 +297,7 @@ class Line {
     };
     const sessions = turn.map(({ session }) => session);
     const span = turn.find((waiter) => waiter.span !== undefined)?.span;
-    const outcome = await withinSpan(span, () => this.#change(sessions, give)).catch(replyOfThrown);
+    const outcome = await this.#change(sessions, { work: give, span }).catch(replyOfThrown);
     const { taken, expiresAtMs } = 'kind' in outcome ? nothingGiven : outcome;
     const problem = 'kind' in outcome ? outcome : undefined;
     const isUnknown = problem?.text.startsWith('UNKNOWN') === true;
@@ -335,15 +312,18 @@ class Line {
       } else waiter.answer(given.reply);
     }
     if (lost.length > 0) await this.#putBack(lost, expiresAtMs);
-    if (problem !== undefined) this.#fail(problem, isUnknown || isTemporary(problem.text));
+    if (problem !== undefined) this.#fail(problem, isUnknown || isTemporary(problem));
     // There may be something left for others.
     else if (taken.size > 0 || turn.every(({ isAnswered }) => isAnswered)) void this.lookAnew();
   }
 
   /** Runs a change with extra patience, so that a taken element is never lost while its client is there. */
-  #change<Answer>(sessions: readonly Session[], steps: Repeated<Answer>): Promise<Answer | ErrorReply> {
+  #change<Answer>(
+    sessions: readonly Session[],
+    wanted: Pick<WantedStep<Answer>, 'work' | 'span'>,
+  ): Promise<Answer | ErrorReply> {
     const patienceMs = clientLimits.redisTakenPatienceMs;
-    return changeFor(sessions, this.#server, { key: this.key, steps, patienceMs });
+    return runStep(this.#server, sessions, { ...wanted, way: 'change', keys: [this.key], patienceMs });
   }
 
   /**
@@ -351,31 +331,26 @@ class Line {
    * recreates gets its old expiry.
    */
   async #putBack(lost: readonly Taken[], expiresAtMs: number): Promise<void> {
-    const steps = (cell: KeyCell): Reply => {
+    const work = (cell: KeyCell): Reply => {
       const { isThere } = cell;
-      for (const { putBack } of lost.toReversed()) putBack(cell);
+      for (const { putBack } of lost.toReversed()) putBack?.(cell);
       if (!isThere) cell.expireAt(expiresAtMs);
       return nothingTaken;
     };
-    const outcome = await this.#change([], steps);
-    if (outcome.kind !== 'error' || !isTemporary(outcome.text)) return;
+    const outcome = await this.#change([], { work });
+    if (outcome.kind !== 'error' || !isTemporary(outcome)) return;
     this.#server.after(clientLimits.redisWaitRetryMs, () => void this.#putBack(lost, expiresAtMs));
   }
 
   /** Looks again later if that may help. Otherwise all waiting clients get the error. */
-  #fail(problem: Reply, isTemporary: boolean): void {
+  #fail(problem: Reply, mayPass: boolean): void {
     this.problem = problem;
     this.#seen = undefined;
-    if (!isTemporary) for (const waiter of [...this.#waiters]) waiter.end(problem);
+    if (!mayPass) for (const waiter of [...this.#waiters]) waiter.end(problem);
     else if (this.#waiters.size > 0) {
       this.#cancelRetry ??= this.#server.after(clientLimits.redisWaitRetryMs, () => void this.look());
     }
   }
-}
-
-/** Whether nothing was done, and a retry may succeed later. */
-function isTemporary(error: string): boolean {
-  return /^(?:TRYAGAIN|BUSY) /.test(error);
 }
 
 export class WaitingClients {
@@ -394,16 +369,13 @@ export class WaitingClients {
   }
 
   async #wait(waiter: Waiter): Promise<void> {
-    const { keys, timeoutMs } = waiter.want;
+    const { keys, timeoutMs = 0 } = waiter.want;
     const { server } = waiter.session;
     const { wallNow } = server;
     const beganAtMs = wallNow();
-    for (const key of distinct(keys)) {
+    for (const [at, key] of keys.entries()) {
       const line = this.#lineOf(key, server);
-      line.join(waiter);
-      waiter.entering = line;
-      await line.lookFor(waiter);
-      waiter.entering = undefined;
+      if (!waiter.lines.has(line)) await line.join(waiter, at);
       if (waiter.isAnswered) return;
     }
     if (timeoutMs === 0) return;
@@ -420,7 +392,7 @@ export class WaitingClients {
   }
 
   async #timeOut(waiter: Waiter): Promise<void> {
-    const lines = [...waiter.lines];
+    const lines = [...waiter.lines.keys()];
     for (const line of lines) await line.look();
     const failed = lines.find((line) => line.problem !== undefined);
     waiter.end(failed?.problem ?? nothingTaken);

@@ -1,0 +1,89 @@
+/** Runs a call as its plan says (`plan.ts`): here or in another region, in one step, or in one for each key. */
+
+import type { MaybeParts } from '../../core/parts.ts';
+import type { Call } from './command.ts';
+import { inElementParts } from './element-parts.ts';
+import { sendCall, sendCallAtOnce } from './home/sent-calls.ts';
+import type { KeyCell, Repeated } from './key-cell.ts';
+import { Outbox } from './messages/outbox.ts';
+import { planOf, stepOn, type Plan, type StepPlan } from './plan.ts';
+import { CommandError, integerReply, nullReply, type Reply } from './reply.ts';
+import type { Session } from './session.ts';
+import { runByKey } from './several-keys.ts';
+import { KeyWanted } from './step-cells.ts';
+import { changeInLine, isBusy } from './step-lines.ts';
+import { runStep } from './step.ts';
+import { replyOfThrown } from './store-replies.ts';
+import { takeAtOnce, takeOrWait } from './waiting/take-by-key.ts';
+
+/** `at once` has a blocking command answer without waiting. Throws `CommandError` and `StoreError`. */
+export function runCall(session: Session, call: Call, when?: 'at once'): Reply | Promise<Reply> {
+  const plan = planOf(session, call, when);
+  const preparing = plan.kind === 'home' ? undefined : call.command.prepare?.(session, call.words);
+  // A script that was fetched may turn out to only read.
+  return (
+    preparing?.then(() => follow(session, call, planOf(session, call, when))) ?? follow(session, call, plan)
+  );
+}
+
+/** `runCall` for a call among others, whose error is its own reply. */
+export async function runAmongOthers(session: Session, call: Call): Promise<Reply> {
+  try {
+    return await runCall(session, call, 'at once');
+  } catch (error) {
+    return replyOfThrown(error);
+  }
+}
+
+function follow(session: Session, call: Call, plan: Plan): Reply | Promise<Reply> {
+  const { command, words } = call;
+  switch (plan.kind) {
+    case 'home':
+      return (plan.mayWait ? sendCall : sendCallAtOnce)(session, plan.region, call);
+    case 'run':
+      return command.run?.(session, words) ?? runAlone(session, call);
+    case 'wait':
+      return takeOrWait(session, call, plan.wants(words));
+    case 'take':
+      return takeAtOnce(session, plan.wants(words));
+    case 'by key':
+      return runByKey(call, (one) => runAmongOthers(session, one));
+    default: {
+      const { keys } = plan;
+      return runPlanned(session, plan, (cell) => runOn(keys.length > 1 ? cell.firstOf(keys) : cell, call));
+    }
+  }
+}
+
+/** Runs the work of a call or a transaction in one step. Work that wants a key which it has not named begins again. */
+export function runPlanned(session: Session, plan: StepPlan, work: Repeated): Promise<Reply> {
+  const { kind: way, keys, line } = plan;
+  const { server } = session;
+  if (line !== undefined && (way === 'change' || isBusy(server, line)))
+    return changeInLine(session, line, { keys, work });
+  const running = runStep(server, [session], { way, keys, work });
+  if (way === 'change' && keys.length > 0) return running;
+  return running.catch((error: unknown) => {
+    if (!(error instanceof KeyWanted)) throw error;
+    return runPlanned(session, stepOn(session, [...keys, error.key], way === 'change' ? way : 'read'), work);
+  });
+}
+
+/** Runs a command on the cell of its first key. */
+export function runOn(cell: KeyCell, call: Call): MaybeParts<Reply> {
+  const { command, words } = call;
+  const { onKey, event, elements, script, anywhere, name } = command;
+  if (onKey !== undefined)
+    return elements ? inElementParts(cell, call, onKey) : cell.during(event, onKey, words);
+  const work = script ?? anywhere;
+  if (work === undefined) throw new CommandError(`ERR ${name} works only alone`);
+  return work(cell, words);
+}
+
+/** Runs a command that could be in a step, without one. Its message leaves at once, so all nodes can count its receivers. */
+function runAlone(client: Session, { command, words }: Call): Reply | Promise<Reply> {
+  const { wallNow, database } = client.server;
+  const outbox = new Outbox(client);
+  const reply = command.anywhere?.({ nowMs: wallNow(), database: database.index, outbox, client }, words);
+  return outbox.send()[0]?.then(integerReply) ?? reply ?? nullReply;
+}

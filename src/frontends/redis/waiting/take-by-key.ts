@@ -1,0 +1,52 @@
+/** Takes for a client from keys of no common group, in a step for each key, and has it wait if none has anything. */
+
+import { keysOf, type Call } from '../command.ts';
+import { CommandError, type Reply } from '../reply.ts';
+import type { Session } from '../session.ts';
+import { forEachKey } from '../several-keys.ts';
+import { notTogether, type StepWay } from '../step-cells.ts';
+import { runStep } from '../step.ts';
+import { nothingTaken, replyOfTaken, type Want } from './want.ts';
+
+/** Resolves once one of the keys had something for the client, or its time is over. Throws `CommandError`. */
+export async function takeOrWait(session: Session, { command, words }: Call, want: Want): Promise<Reply> {
+  if (want.timeoutMs === undefined) return await takeAtOnce(session, want);
+  const keys = keysOf(command, words);
+  if (want.isReading !== true && keys.some((key) => session.keepsSiblings(key))) {
+    throw new CommandError('ERR this key keeps siblings, so it has no one value to take from');
+  }
+  // An item that moves changes both its keys.
+  if (keys.length > want.keys.length && !session.areTogether(keys)) throw notTogether(keys);
+  // A client that has waited gets the part of one key only.
+  const reply = want.join !== undefined && keys.length > 1 ? await takeAtOnce(session, want) : nothingTaken;
+  return reply === nothingTaken ? await session.server.waitingClients.take(session, want) : reply;
+}
+
+export async function takeAtOnce(session: Session, want: Want): Promise<Reply> {
+  const take = (way: StepWay, [at, key]: readonly [number, Buffer]): Promise<Reply> =>
+    runStep(session.server, [session], {
+      way,
+      keys: [key],
+      work: (cell) => want.take(cell, at, 'first')?.reply ?? nothingTaken,
+    });
+  let places = [...want.keys.entries()];
+  if (want.join !== undefined) {
+    // An error at any key shows before another key has changed, and an empty key is not changed at all.
+    const found = await forEachKey(places, (place) =>
+      take(want.isReading === true ? 'plain read' : 'look', place),
+    );
+    const parts = found.filter((reply) => reply !== nothingTaken);
+    const error = parts.find(({ kind }) => kind === 'error');
+    if (error !== undefined || want.isReading === true) return error ?? replyOfTaken(want, parts);
+    places = places.filter(([at]) => found[at] !== nothingTaken);
+  }
+  const replies: Reply[] = [];
+  for (const place of places) {
+    const reply = await take('change', place);
+    // After an error, the parts of other keys still belong to this client.
+    if (reply.kind === 'error' && replies.length === 0) return reply;
+    if (reply.kind !== 'error' && reply !== nothingTaken) replies.push(reply);
+    if (replies.length > 0 && want.join === undefined) break;
+  }
+  return replyOfTaken(want, replies);
+}
