@@ -8,7 +8,7 @@ import type { Observer } from '../../ports/observer.ts';
 import { clientLimits } from '../client-limits.ts';
 import { sourceOf } from './failure-count.ts';
 import { PasswordCheck, type Credentials, type Login } from './password-check.ts';
-import type { Permission } from './permission-table.ts';
+import type { Permission } from './permission.ts';
 import type { User, Users } from './users.ts';
 
 export interface AccessOptions {

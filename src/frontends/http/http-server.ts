@@ -10,7 +10,7 @@
 import type { Server } from 'node:http';
 import type { Socket } from 'node:net';
 import { Access } from '../access/access.ts';
-import { permissionForKey } from '../access/permission-table.ts';
+import { permissionForKey } from '../access/permission.ts';
 import type { User } from '../access/users.ts';
 import type { CommandsByHttp } from '../calls-by-http.ts';
 import { storeOf, type Store } from '../carry-out.ts';

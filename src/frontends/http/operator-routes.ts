@@ -6,7 +6,7 @@
 
 import { badRequest, StoreError } from '../../core/errors.ts';
 import type { Access } from '../access/access.ts';
-import type { Permission } from '../access/permission-table.ts';
+import type { Permission } from '../access/permission.ts';
 import type { Store } from '../carry-out.ts';
 import { clientLimits } from '../client-limits.ts';
 import type { Observer } from '../../ports/observer.ts';

@@ -6,7 +6,7 @@ import fc from 'fast-check';
 import { accessWith, usersWith } from '../../../test/support/access/known-users.ts';
 import { startHarness, type Harness, type Reply } from '../../../test/support/frontends/test-harness.ts';
 import { textOfToken, tokenOf } from '../../core/ring/token.ts';
-import { permissionForKey } from '../access/permission-table.ts';
+import { permissionForKey } from '../access/permission.ts';
 import type { CopiesOfStore } from './backup-routes.ts';
 
 const rights = {

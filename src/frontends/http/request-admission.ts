@@ -10,7 +10,7 @@
 
 import { isAllowed, type Access } from '../access/access.ts';
 import { textOfSecret, type Credentials, type Login } from '../access/password-check.ts';
-import type { Permission } from '../access/permission-table.ts';
+import type { Permission } from '../access/permission.ts';
 import type { User, Users } from '../access/users.ts';
 import { isRedisPath, refuseUndone, type ErrorReply } from './error-reply.ts';
 import type { KeyExchange } from './key-exchange.ts';

@@ -7,7 +7,7 @@
 
 import type { OutgoingHttpHeader } from 'node:http';
 import type * as z from 'zod';
-import type { Permission } from '../access/permission-table.ts';
+import type { Permission } from '../access/permission.ts';
 import type { ClientReply } from './client-reply.ts';
 
 /** The arguments of a handler. */

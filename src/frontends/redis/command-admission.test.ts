@@ -12,10 +12,9 @@ import {
   type RedisHarness,
 } from '../../../test/support/redis/test-harness.ts';
 import { tokenHashOf } from '../access/password-hash.ts';
-import { decidedCommands, permissionOfCommand } from '../access/permission-table.ts';
 import { Users } from '../access/users.ts';
 import { refusalOfCall } from './command-admission.ts';
-import { keysOf, type Command } from './command.ts';
+import { keysOf, permissionOf, type Command } from './command.ts';
 import { commands } from './command-table.ts';
 import { Session, type ServerView } from './session.ts';
 
@@ -95,8 +94,8 @@ test('no command answers without the permission of its row', async (context) => 
       client.send(multibulk(...words));
       const reply = await client.reply();
 
-      const permission = permissionOfCommand(command, Buffer.from(words[1] ?? ''));
-      assert.ok(permission !== undefined, `${command.name} has no row`);
+      const permission = permissionOf(command, Buffer.from(words[1] ?? ''));
+      assert.ok(permission !== undefined, `${command.name} names no permission`);
       if (permission === 'none') return;
       const named = [
         ...keysOf(
@@ -132,14 +131,17 @@ test('no command answers without the permission of its row', async (context) => 
   await fc.assert(property, { numRuns: 1_000 });
 });
 
-test('somebody has decided on the permission of every command, and of no other', () => {
-  const undecided = commands.filter((command) => permissionOfCommand(command, undefined) === undefined);
-  assert.deepEqual(undecided, []);
-  const names = new Set(commands.map(({ name }) => name));
+test('every command has a permission, and each subcommand that has its own is in the line', () => {
   assert.deepEqual(
-    decidedCommands.filter((name) => !names.has(name.replace(/\|.*/, ''))),
+    commands.filter((command) => permissionOf(command) === undefined),
     [],
   );
+  for (const { name, syntax, permissions } of commands) {
+    for (const [subcommand, permission] of permissions) {
+      assert.match(permission, /^(?:none|user|read|script|monitor|admin)$/, name);
+      assert.ok(syntax.includes(subcommand.toUpperCase()), `${name} ${subcommand}`);
+    }
+  }
 });
 
 test('a reader cannot hold up the node with scripts, nor take those of others away', async (context) => {
@@ -187,7 +189,7 @@ test('scripts of other nodes run with the rights of whoever names them, and only
   assert.equal(await ops(`HEXISTS @db0/scripts ${loaded}`), ':1\r\n', 'it is stored for all nodes');
 });
 
-test('a command without a row is refused even to an admin', () => {
+test('a command that names no permission is refused even to an admin', () => {
   const { access } = accessWith(rights);
   const { users } = access;
   const known = commands.find(({ name }) => name === 'ping');
@@ -197,7 +199,7 @@ test('a command without a row is refused even to an admin', () => {
   session.user = users.named('ops');
   const words = ['x', 'a'].map((word) => Buffer.from(word));
   assert.equal(refusalOfCall(session, { command: known, words }), undefined);
-  const refusal = refusalOfCall(session, { command: { ...known, name: 'brandnew' }, words });
+  const refusal = refusalOfCall(session, { command: { ...known, permissions: new Map() }, words });
   assert.match(JSON.stringify(refusal), /NOPERM/);
 });
 

@@ -1,8 +1,7 @@
 /** Tells whether a connection may send a command, where there are users. The answers are those of Redis. */
 
 import { isAllowed } from '../access/access.ts';
-import { permissionOfCommand } from '../access/permission-table.ts';
-import { keysOf, type Call } from './command.ts';
+import { keysOf, permissionOf, type Call } from './command.ts';
 import { errorReply, type Reply } from './reply.ts';
 import type { Session } from './session.ts';
 
@@ -14,7 +13,7 @@ export function refusalOfCall(session: Session, { command, words }: Call): Reply
   const { users } = access;
   if (users === undefined) return undefined;
   const { name } = command;
-  const permission = permissionOfCommand(command, words[1]);
+  const permission = permissionOf(command, words[1]);
   if (permission === 'none') return undefined;
   const user = session.userOf(users);
   if (user === undefined) {

@@ -6,7 +6,6 @@
  * `@category`, which replaces that of the group unless it only warns.
  */
 
-import { permissionOfCommand } from '../access/permission-table.ts';
 import { argumentsOf } from './call-arguments.ts';
 import type { Command, CommandGroup, CommandKeys } from './command.ts';
 import { arrayReply, integerReply, mapReply, simpleReply, textReply, type Reply } from './reply.ts';
@@ -33,9 +32,13 @@ export const categories = (
   'dangerous connection transaction scripting'
 ).split(' ');
 
-/** Whether `COMMAND` knows what to do with a remark. */
+/** Whether a word means something as a remark. */
 export function isRemark(word: string): boolean {
-  return reportedFlags.includes(word) || tip.test(word) || categories.some((name) => word === `@${name}`);
+  return (
+    [...reportedFlags, 'secret', 'while_listening'].includes(word) ||
+    tip.test(word) ||
+    categories.some((name) => word === `@${name}`)
+  );
 }
 
 export function categoriesOf(command: Command): readonly string[] {
@@ -61,7 +64,7 @@ function flagsOf(command: Command): readonly string[] {
     command.group === 'pubsub' &&
       (command.isSentAhead === true || command.isSubscribing === true) &&
       'pubsub',
-    permissionOfCommand(command, undefined) === 'none' && 'no_auth',
+    command.permissions.get('') === 'none' && 'no_auth',
   ];
   return [...new Set([...command.flags, ...reportedFlags.filter((flag) => found.includes(flag))])];
 }

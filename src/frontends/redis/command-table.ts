@@ -4,7 +4,7 @@ import { aclCommands } from './connection/acl-commands.ts';
 import { clientCommands } from './connection/client-commands.ts';
 import { type Command, keysOf } from './command.ts';
 import { categoriesOf, docsOf, infoOf } from './command-description.ts';
-import { optionOf, quotedOf, syntaxError, unknownSubcommand, wrongArguments } from './command-words.ts';
+import { optionOf, quotedOf, syntaxError, wrongArguments } from './command-words.ts';
 import { defineCommand } from './define-command.ts';
 import { hashCommands } from './collections/hash-commands.ts';
 import { sortedSetCommands } from './collections/sorted-set-commands.ts';
@@ -27,7 +27,6 @@ import {
   integerReply,
   mapReply,
   nullReply,
-  simpleReply,
   textReply,
   type Reply,
 } from './reply.ts';
@@ -52,13 +51,33 @@ import { sortedSetAlgebraCommands } from './together/sorted-set-algebra-commands
 import { stringAlgebraCommands } from './together/string-algebra-commands.ts';
 import { transactionCommands } from './transactions/transaction-commands.ts';
 import { takingCommands } from './waiting/taking-commands.ts';
+import type { Session } from './session.ts';
+import { bySubcommand } from './subcommands.ts';
 
-const describing: Command = defineCommand(
+const describingCall =
   'command [COUNT | LIST [FILTERBY <MODULE module | ACLCAT category | PATTERN pattern>] | INFO [name ...] | DOCS [name ...] | ' +
-    'GETKEYS command [argument ...]]',
-  'server loading stale 2.8.13 @connection nondeterministic_output_order',
+  'GETKEYS command [argument ...]]';
+const describeSome = bySubcommand<Session, Reply>(describingCall, {
+  count: () => integerReply(commands.length),
+  list: (_session, words) => arrayReply(listed(words).map((command) => textReply(command.name))),
+  info: (_session, words) =>
+    arrayReply(named(words).map((command) => (command ? infoOf(command) : nullReply))),
+  docs: (_session, words) =>
+    mapReply(
+      Object.fromEntries(
+        named(words).flatMap((command) => (command ? [[command.name, docsOf(command)]] : [])),
+      ),
+    ),
+  getkeys: (_session, words) => arrayReply(keysIn(words.slice(2)).map((value) => ({ kind: 'bulk', value }))),
+});
+const describing: Command = defineCommand(
+  describingCall,
+  'server loading stale 2.8.13 @connection nondeterministic_output_order needs:user',
   'The commands there are, as data.',
-  { run: (_session, words) => describeCommands(words) },
+  {
+    run: (session, words) =>
+      words.length === 1 ? arrayReply(commands.map(infoOf)) : describeSome(session, words),
+  },
 );
 
 const scripts = new ScriptRunner((words) => commandOf(words));
@@ -152,37 +171,9 @@ function unknownCommand(words: readonly Buffer[]): CommandError {
   return new CommandError(text, 'latin1');
 }
 
-function describeCommands(words: readonly Buffer[]): Reply {
-  const names = words.slice(2).map(optionOf);
-  const subcommand = optionOf(words[1]);
-  switch (subcommand) {
-    case '':
-      if (words.length > 1) throw unknownSubcommand(words);
-      return arrayReply(commands.map(infoOf));
-    case 'count':
-      if (names.length > 0) throw wrongArguments('command|count');
-      return integerReply(commands.length);
-    case 'list':
-      return arrayReply(listed(words).map((command) => textReply(command.name)));
-    case 'info':
-      if (names.length === 0) return arrayReply(commands.map(infoOf));
-      return arrayReply(names.map((name) => mapCommand(name, infoOf) ?? nullReply));
-    case 'docs': {
-      const chosen = names.length === 0 ? commands : names.flatMap((name) => byName.get(name) ?? []);
-      return mapReply(Object.fromEntries(chosen.map((command) => [command.name, docsOf(command)])));
-    }
-    case 'getkeys':
-      return arrayReply(keysIn(words.slice(2)).map((value) => ({ kind: 'bulk', value })));
-    case 'help':
-      return arrayReply([simpleReply(`COMMAND ${describing.syntax}`)]);
-    default:
-      throw unknownSubcommand(words);
-  }
-}
-
-function mapCommand(name: string, map: (command: Command) => Reply): Reply | undefined {
-  const command = byName.get(name);
-  return command === undefined ? undefined : map(command);
+/** The commands that a call names behind its subcommand; all if it names none. */
+function named(words: readonly Buffer[]): readonly (Command | undefined)[] {
+  return words.length === 2 ? commands : words.slice(2).map((name) => byName.get(optionOf(name)));
 }
 
 /** The commands that `COMMAND LIST` returns. */

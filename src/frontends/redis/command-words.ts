@@ -16,12 +16,6 @@ export function quotedOf(word: Buffer | undefined, bytesMax: number): string {
   return word?.toString('latin1', 0, bytesMax).replace(/\0[^]*/, '') ?? '';
 }
 
-/** The error of Redis for an unknown subcommand. */
-export function unknownSubcommand(words: readonly Buffer[]): CommandError {
-  const name = optionOf(words[0]).toUpperCase();
-  return new CommandError(`ERR unknown subcommand '${quotedOf(words[1], 128)}'. Try ${name} HELP.`, 'latin1');
-}
-
 export function wrongArguments(name: string): CommandError {
   return new CommandError(`ERR wrong number of arguments for '${name}' command`);
 }

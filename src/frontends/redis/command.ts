@@ -7,6 +7,7 @@
  */
 
 import type { Parts } from '../../core/parts.ts';
+import type { Permission } from '../access/permission.ts';
 import type { KeyCell } from './key-cell.ts';
 import type { Outbox } from './messages/outbox.ts';
 import type { Reply } from './reply.ts';
@@ -101,8 +102,13 @@ export interface Command extends Partial<Bodies> {
   readonly syntax: string;
   /** Version of Redis that this command follows. */
   readonly since: string;
-  /** Flags, `@categories` and tips that `COMMAND` reports and nothing else reads (`command-description.ts`). */
+  /**
+   * Flags, `@categories` and tips that `COMMAND` reports (`command-description.ts`). Also `secret` if the words may have a
+   * password, and `while_listening` if a subscriber in RESP2 may send it.
+   */
   readonly remarks: readonly string[];
+  /** The permissions that its line names: by subcommand, and under the empty name for all other calls. */
+  readonly permissions: ReadonlyMap<string, Permission>;
   /** Undefined for a command without keys. */
   readonly keys?: CommandKeys;
   /** The place of the key, where each call has one. */
@@ -195,4 +201,17 @@ export function keysOf({ keys }: Pick<Command, 'keys'>, words: readonly Buffer[]
   }
   const last = keys.last < 0 ? words.length + keys.last : keys.last;
   return words.slice(keys.first, last + 1).filter((_, index) => index % keys.step === 0);
+}
+
+/** The permission for a call, by its first argument if that matters. Undefined if its command names neither one nor a key. */
+export function permissionOf(
+  { permissions, keys, flags }: Command,
+  argument?: Buffer,
+): Permission | undefined {
+  const own =
+    permissions.size > 1
+      ? permissions.get(argument?.toString('latin1', 0, 64).toLowerCase() ?? '')
+      : undefined;
+  const ofKeys = flags.includes('write') ? 'write' : flags.includes('readonly') ? 'read' : undefined;
+  return own ?? permissions.get('') ?? (keys && ofKeys);
 }

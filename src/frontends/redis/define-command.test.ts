@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { countedFrom, keysToEnd, oneKey } from './command.ts';
+import { countedFrom, keysToEnd, oneKey, permissionOf } from './command.ts';
 import { isRemark } from './command-description.ts';
 import { commands } from './command-table.ts';
 import { defineCommand } from './define-command.ts';
@@ -21,6 +21,7 @@ test('the line of a command tells its parts, how many words it takes, and where 
     flags: ['readonly', 'fast'],
     since: '7.0.0',
     remarks: [],
+    permissions: new Map(),
     isBlocking: false,
     summary: 'What it does.',
   });
@@ -48,8 +49,18 @@ test('remarks follow the version, and COMMAND knows every one in use', () => {
   assert.deepEqual(unknown, []);
 });
 
-test('a wrong group, flag or version is an error of types', () => {
+test('the line names the permission of a command, and of single subcommands', () => {
+  const traits = 'server 7.0.0 needs:user needs:admin=kill,pause';
+  const command = defineCommand('a ID | KILL | PAUSE', traits, '', { run: () => okReply });
+  const needed = ['id', 'KILL', 'pause', ''].map((word) => permissionOf(command, Buffer.from(word)));
+  assert.deepEqual([needed, command.remarks], [['user', 'admin', 'admin', 'user'], []]);
+  assert.equal(permissionOf(defined('time')), undefined);
+});
+
+test('a wrong group, flag or version, or a second body, is an error of types', () => {
   const behaviour = { run: () => okReply };
+  // @ts-expect-error A command has one body.
+  defineCommand('a key', 'string fast 7.0.0', '', { ...behaviour, onKey: () => okReply });
   // @ts-expect-error There is no such group.
   defineCommand('a', 'strings fast 7.0.0', '', behaviour);
   // @ts-expect-error There is no such flag.

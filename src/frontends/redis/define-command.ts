@@ -4,10 +4,14 @@
  *   defineCommand('hlen key', 'hash readonly fast 2.0.0', 'How many fields there are.', (cell) => …)
  *
  * First comes the call as documentation shows it, then the group, the flags and the version of Redis that the command
- * follows. The call tells the number of words and where the keys are. The permission follows from keys and flags
- * (`access/permission-table.ts`). Remarks for `COMMAND` may follow the version: `'hash write fast 2.0.0 denyoom'`.
+ * follows. The call tells the number of words and where the keys are. Remarks may follow the version:
+ * `'hash write fast 2.0.0 denyoom'`.
+ *
+ * A command on keys needs the right to read or write them. Any other names its permission, or is refused to every user:
+ * `needs:user`, and for single subcommands `needs:admin=kill,pause`.
  */
 
+import type { Permission } from '../access/permission.ts';
 import {
   countedFrom,
   isOneKey,
@@ -20,8 +24,6 @@ import {
   type CommandKeys,
   type KeyHandler,
 } from './command.ts';
-import { optionOf, unknownSubcommand } from './command-words.ts';
-import { arrayReply, simpleReply } from './reply.ts';
 import { takeInStep } from './waiting/want.ts';
 
 /** A version of Redis, such as `7.0.0`. */
@@ -38,7 +40,16 @@ export type Traits = `${CommandGroup} ${Flags}${Version}${'' | ` ${string}`}`;
 type Facts = Partial<
   Omit<
     Command,
-    keyof Bodies | 'name' | 'syntax' | 'flags' | 'group' | 'summary' | 'since' | 'remarks' | 'isBlocking'
+    | keyof Bodies
+    | 'name'
+    | 'syntax'
+    | 'flags'
+    | 'group'
+    | 'summary'
+    | 'since'
+    | 'remarks'
+    | 'isBlocking'
+    | 'permissions'
   >
 >;
 /** One body, and none of another kind. */
@@ -65,7 +76,8 @@ export function defineCommand(
     summary,
     syntax: call.slice(name.length + 1),
     since: others.at(versionAt) ?? '',
-    remarks: others.slice(versionAt + 1),
+    remarks: others.slice(versionAt + 1).filter((word) => !word.startsWith('needs:')),
+    permissions: new Map(others.flatMap(permissionsIn)),
     isBlocking: others.includes('blocking'),
     ...(keys === undefined ? {} : { keys }),
   };
@@ -84,25 +96,15 @@ export function defineCommand(
   return { ...command, keyAt: places.first, followsTogether };
 }
 
-/** A command with a subcommand before its key, such as `OBJECT` and `XGROUP`. `HELP` has no key. */
-export function defineSubcommandsOnKey(
-  call: string,
-  traits: Traits,
-  summary: string,
-  onKey: KeyHandler,
-): Command {
-  return defineCommand(call, traits, summary, {
-    keys: { first: 2, last: 2, step: 1 },
-    onKey: (cell, words) => {
-      if (words.length > 2) return onKey(cell, words);
-      if (optionOf(words[1]) !== 'help') throw unknownSubcommand(words);
-      return arrayReply([simpleReply(call.replace(/^\S+/, (name) => name.toUpperCase()))]);
-    },
-  });
+function permissionsIn(remark: string): readonly (readonly [subcommand: string, Permission])[] {
+  const [, permission, subcommands = ''] = /^needs:(\w+)(?:=(.+))?$/.exec(remark) ?? [];
+  return permission === undefined
+    ? []
+    : subcommands.split(',').map((name) => [name, permission as Permission]);
 }
 
 /** The number of words of a call; negative if further ones may follow. A subcommand knows how many it takes. */
-function arityOfCall(call: string): number {
+export function arityOfCall(call: string): number {
   if (/^\S+ [A-Z]/.test(call)) return -2;
   let needed = call;
   for (let before = ''; before !== needed;) [before, needed] = [needed, needed.replace(/ ?\[[^[\]]*\]/g, '')];

@@ -8,7 +8,7 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { test } from 'node:test';
 import { commands } from './command-table.ts';
-import type { Call, Command } from './command.ts';
+import { permissionOf, type Call, type Command } from './command.ts';
 import { planOf, planOfTransaction } from './plan.ts';
 import type { Session } from './session.ts';
 
@@ -71,6 +71,11 @@ function inScript({ anywhere, inScripts, onKey }: Command): string {
   return onKey === undefined ? 'refused' : 'on keys';
 }
 
+function needsOf(command: Command): string {
+  const own = [...command.permissions].filter(([name]) => name !== '');
+  return [permissionOf(command), ...own.map((row) => row.join(': '))].join(', ');
+}
+
 test('each command runs as the table of plans says', () => {
   const rows = commands.map((command) => {
     const call = shortestCall(command);
@@ -86,6 +91,7 @@ test('each command runs as the table of plans says', () => {
       isOfTransaction ? 'never' : inTransaction({}, call),
       isOfTransaction ? 'never' : inTransaction({ areTogether: false }, call),
       inScript(command),
+      needsOf(command),
     ];
   });
   const heads = [
@@ -99,6 +105,7 @@ test('each command runs as the table of plans says', () => {
     'with GET',
     'beside old nodes',
     'in a script',
+    'needs',
   ];
   const widths = heads.map((_, at) => Math.max(...[heads, ...rows].map((row) => row[at]?.length ?? 0)));
   const table = [heads, ...rows]

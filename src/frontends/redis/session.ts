@@ -11,7 +11,7 @@ import type { WaitingClient } from '../../replica/requests/admission-gate.ts';
 import type { Random } from '../../ports/random.ts';
 import type { Span } from '../../ports/tracing.ts';
 import { isAllowed, type Access } from '../access/access.ts';
-import type { Permission } from '../access/permission-table.ts';
+import type { Permission } from '../access/permission.ts';
 import type { User, Users } from '../access/users.ts';
 import type { Store } from '../carry-out.ts';
 import type { NodeApi } from '../../replica/node-api.ts';

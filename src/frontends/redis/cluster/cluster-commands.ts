@@ -7,7 +7,7 @@ import { createHash } from 'node:crypto';
 import { readsAsDeleted } from '../../../core/record/record.ts';
 import { clientLimits } from '../../client-limits.ts';
 import type { Command } from '../command.ts';
-import { optionOf, quotedOf, unknownSubcommand, wrongArguments, type Words } from '../command-words.ts';
+import { quotedOf, type Words } from '../command-words.ts';
 import { defineCommand } from '../define-command.ts';
 import { pagesOf } from '../keys/scan-commands.ts';
 import { integerOf } from '../numbers.ts';
@@ -17,13 +17,14 @@ import {
   integerReply,
   mapReply,
   okReply,
-  simpleReply,
   textReply,
   type Reply,
 } from '../reply.ts';
 import type { Session } from '../session.ts';
 import { slotCount, slotOf, slotRanges, type ClusterMember, type SlotRange } from './cluster-slots.ts';
+import { bySubcommand } from '../subcommands.ts';
 
+const none = Buffer.alloc(0);
 const syntax =
   'SLOTS | SHARDS | NODES | INFO | MYID | KEYSLOT key | COUNTKEYSINSLOT slot | GETKEYSINSLOT slot count | REPLICAS node-id';
 
@@ -36,13 +37,13 @@ const unaskedClients = { libraries: /^SE\.Redis/, names: /^redisinsight-/ };
 export const clusterCommands: readonly Command[] = [
   defineCommand(
     `cluster ${syntax}`,
-    'cluster loading stale 3.0.0',
+    'cluster loading stale 3.0.0 needs:user',
     'The nodes that are up, for clients in cluster mode. Any node takes any key.',
     { run: cluster },
   ),
   defineCommand(
     'asking',
-    'cluster fast loading stale 3.0.0 @connection',
+    'cluster fast loading stale 3.0.0 @connection needs:user',
     'Changes nothing: every node takes every key.',
     { needsConnection: true, run: () => okReply },
   ),
@@ -51,7 +52,7 @@ export const clusterCommands: readonly Command[] = [
 ];
 
 function readingAt(name: string, summary: string, readsHome: boolean): Command {
-  return defineCommand(name, 'cluster fast loading stale 3.0.0 @connection', summary, {
+  return defineCommand(name, 'cluster fast loading stale 3.0.0 @connection needs:user', summary, {
     run: (session) => {
       session.readsHome = readsHome;
       return okReply;
@@ -59,39 +60,32 @@ function readingAt(name: string, summary: string, readsHome: boolean): Command {
   });
 }
 
-async function cluster(session: Session, words: Words): Promise<Reply> {
+function cluster(session: Session, words: Words): Reply | Promise<Reply> {
   if (unaskedClients.libraries.test(session.libraryName) || unaskedClients.names.test(session.name)) {
     throw new CommandError('ERR This instance has cluster support disabled');
   }
-  const name = optionOf(words[1]);
-  const subcommand = subcommands.get(name);
-  if (subcommand === undefined) throw unknownSubcommand(words);
-  if (words.length !== subcommand.words) throw wrongArguments(`cluster|${name}`);
-  if (/^(?:slots|shards|nodes)$/.test(name)) {
-    const up = new ClusterView(session).nodes.filter(({ isUp }) => isUp);
-    await session.server.clusterClients.tell(session, up);
-  }
-  return await subcommand.run(session, words[2] ?? Buffer.alloc(0), words[3]);
+  return subcommands(session, words);
 }
 
-interface Subcommand {
-  readonly words: number;
-  readonly run: (session: Session, argument: Buffer, other?: Buffer) => Reply | Promise<Reply>;
-}
+const subcommands = bySubcommand<Session, Reply | Promise<Reply>>(`cluster ${syntax}`, {
+  slots: async (session) => arrayReply((await toldView(session)).slots.map(slotsEntry)),
+  shards: async (session) => arrayReply((await toldView(session)).nodes.map(shardEntry)),
+  nodes: async (session) => textReply((await toldView(session)).nodes.map(nodeLine).join('')),
+  info: (session) => textReply(clusterInfo(session)),
+  myid: ({ node }) => textReply(clusterIdOf(node.id)),
+  keyslot: (_session, [, , key = none]) => integerReply(slotOf(key)),
+  countkeysinslot: countKeysInSlot,
+  getkeysinslot: listKeysInSlot,
+  replicas,
+  slaves: replicas,
+});
 
-const subcommands: ReadonlyMap<string, Subcommand> = new Map<string, Subcommand>([
-  ['slots', { words: 2, run: (session) => arrayReply(new ClusterView(session).slots.map(slotsEntry)) }],
-  ['shards', { words: 2, run: (session) => arrayReply(new ClusterView(session).nodes.map(shardEntry)) }],
-  ['nodes', { words: 2, run: (session) => textReply(new ClusterView(session).nodes.map(nodeLine).join('')) }],
-  ['info', { words: 2, run: (session) => textReply(clusterInfo(session)) }],
-  ['myid', { words: 2, run: ({ node }) => textReply(clusterIdOf(node.id)) }],
-  ['keyslot', { words: 3, run: (_session, key) => integerReply(slotOf(key)) }],
-  ['countkeysinslot', { words: 3, run: countKeysInSlot }],
-  ['getkeysinslot', { words: 4, run: listKeysInSlot }],
-  ['replicas', { words: 3, run: replicas }],
-  ['slaves', { words: 3, run: replicas }],
-  ['help', { words: 2, run: () => arrayReply([simpleReply(`CLUSTER ${syntax}`)]) }],
-]);
+/** The view for a client in cluster mode, once the nodes know which of them it is told of. */
+async function toldView(session: Session): Promise<ClusterView> {
+  const up = new ClusterView(session).nodes.filter(({ isUp }) => isUp);
+  await session.server.clusterClients.tell(session, up);
+  return new ClusterView(session);
+}
 
 interface NodeView extends ClusterMember {
   readonly id: string;
@@ -188,19 +182,19 @@ function clusterInfo(session: Session): string {
 }
 
 /** Always empty, since each node is a master. */
-function replicas(session: Session, id: Buffer): Reply {
+function replicas(session: Session, [, , id = none]: Words): Reply {
   const text = id.toString('latin1');
   if (new ClusterView(session).nodes.some((node) => node.id === text)) return arrayReply([]);
   throw new CommandError(`ERR Unknown node ${quotedOf(id, 128)}`, 'latin1');
 }
 
-async function countKeysInSlot(session: Session, word: Buffer): Promise<Reply> {
+async function countKeysInSlot(session: Session, [, , word]: Words): Promise<Reply> {
   const slot = integerOf(word);
   if (slot < 0 || slot >= slotCount) throw new CommandError('ERR Invalid slot');
   return integerReply((await keysInSlot(session, slot)).length);
 }
 
-async function listKeysInSlot(session: Session, word: Buffer, countWord?: Buffer): Promise<Reply> {
+async function listKeysInSlot(session: Session, [, , word, countWord]: Words): Promise<Reply> {
   const [slot, count] = [integerOf(word), integerOf(countWord)];
   if (slot < 0 || slot >= slotCount || count < 0)
     throw new CommandError('ERR Invalid slot or number of keys');

@@ -4,23 +4,15 @@
 
 import { randomBytes } from 'node:crypto';
 import { isAllowed } from '../../access/access.ts';
-import { decidedCommands, permissionOfCommand } from '../../access/permission-table.ts';
-import { defaultUser, User, type UserEntry, type Users } from '../../access/users.ts';
+import { defaultUser, User, type UserEntry } from '../../access/users.ts';
 import type { Command } from '../command.ts';
 import { categories, categoriesOf } from '../command-description.ts';
-import { optionOf, quotedOf, unknownSubcommand, wrongArguments, type Words } from '../command-words.ts';
+import { optionOf, quotedOf, type Words } from '../command-words.ts';
 import { defineCommand } from '../define-command.ts';
 import { integerOf } from '../numbers.ts';
-import {
-  arrayReply,
-  CommandError,
-  mapReply,
-  nullReply,
-  simpleReply,
-  textReply,
-  type Reply,
-} from '../reply.ts';
+import { arrayReply, CommandError, mapReply, nullReply, textReply, type Reply } from '../reply.ts';
 import type { Session } from '../session.ts';
+import { bySubcommand } from '../subcommands.ts';
 
 const syntax = 'WHOAMI | LIST | USERS | GETUSER username | CAT [category] | GENPASS [bits]';
 const passwordBits = { usual: 256, max: 4_096 } as const;
@@ -29,58 +21,37 @@ const everything: UserEntry = { name: defaultUser, read: [], write: [''], isMoni
 
 /** `commands` returns the whole table of commands. */
 export function aclCommands(commands: () => readonly Command[]): readonly Command[] {
-  const run = ({ server, user }: Session, words: Words): Reply => {
-    const subcommand = optionOf(words[1]);
-    const argument = words[2];
-    const takesNone = /^(?:whoami|list|users|help)$/.test(subcommand);
-    if (takesNone ? words.length > 2 : subcommand === 'getuser' && words.length !== 3) {
-      throw wrongArguments(`acl|${subcommand}`);
-    }
-    const users = usersOf(server.access.users);
-    switch (subcommand) {
-      case 'whoami':
-        return textReply(user?.name ?? defaultUser);
-      case 'list':
-        return arrayReply(users.map((entry) => textReply(ruleOf(entry))));
-      case 'users':
-        return arrayReply(users.map(({ name }) => textReply(name)));
-      case 'getuser': {
-        const entry = users.find(({ name }) => name === argument?.toString());
-        return entry === undefined ? nullReply : describe(entry);
-      }
-      case 'cat':
-        if (words.length > 3) throw wrongNumber(subcommand);
-        return arrayReply(listed(commands(), argument).map(textReply));
-      case 'genpass':
-        if (words.length > 3) throw wrongNumber(subcommand);
-        return textReply(newPassword(argument));
-      case 'help':
-        return arrayReply([simpleReply(`ACL ${syntax}`)]);
-      default:
-        if (!/^(?:deluser|dryrun|load|log|save|setuser)$/.test(subcommand)) throw unknownSubcommand(words);
-        throw new CommandError(
-          `ERR ACL ${subcommand.toUpperCase()} is not supported: users are in the nodes file, which ` +
-            '`mini-dynamo user` changes',
-        );
-    }
-  };
+  const run = bySubcommand<Session, Reply>(`acl ${syntax}`, {
+    whoami: ({ user }) => textReply(user?.name ?? defaultUser),
+    list: (session) => arrayReply(usersOf(session).map((entry) => textReply(ruleOf(entry, commands())))),
+    users: (session) => arrayReply(usersOf(session).map(({ name }) => textReply(name))),
+    getuser: (session, words) => {
+      const entry = usersOf(session).find(({ name }) => name === words[2]?.toString());
+      return entry === undefined ? nullReply : describe(entry, commands());
+    },
+    cat: (_session, words) => arrayReply(listed(commands(), words[2]).map(textReply)),
+    genpass: (_session, words) => textReply(newPassword(words[2])),
+    ...Object.fromEntries('deluser dryrun load log save setuser'.split(' ').map((name) => [name, refuse])),
+  });
   return [
     defineCommand(
       `acl ${syntax}`,
-      'connection loading stale 6.0.0',
+      'connection loading stale 6.0.0 needs:user needs:admin=list,users,getuser secret',
       'The users and their rights, as Redis writes them; the categories of commands; a new password.',
       { run },
     ),
   ];
 }
 
-function wrongNumber(subcommand: string): CommandError {
-  const name = subcommand.toUpperCase();
-  return new CommandError(`ERR unknown subcommand or wrong number of arguments for '${name}'. Try ACL HELP.`);
+function refuse(_session: Session, words: Words): never {
+  const name = optionOf(words[1]).toUpperCase();
+  throw new CommandError(
+    `ERR ACL ${name} is not supported: users are in the nodes file, which \`mini-dynamo user\` changes`,
+  );
 }
 
-function usersOf(users: Users | undefined): readonly UserEntry[] {
-  return users?.entries ?? [everything];
+function usersOf({ server }: Session): readonly UserEntry[] {
+  return server.access.users?.entries ?? [everything];
 }
 
 interface Rules {
@@ -91,7 +62,7 @@ interface Rules {
   readonly channels: string;
 }
 
-function rulesOf(entry: UserEntry): Rules {
+function rulesOf(entry: UserEntry, all: readonly Command[]): Rules {
   const { token, read, write, channels = [], isAdmin } = entry;
   const user = new User(entry);
   const rules = (sign: string, prefixes: readonly string[]): string[] =>
@@ -100,41 +71,37 @@ function rulesOf(entry: UserEntry): Rules {
     flags: ['on', ...(user.isForStrangers ? ['nopass'] : [])],
     // Redis' own form is the SHA-256, which only tokens have. Passwords have hashes that are harder to crack.
     passwords: token === undefined ? [] : [Buffer.from(token.slice(8), 'base64').toString('hex')],
-    commands: ['+@all', ...exceptionsOf(user)].join(' '),
+    commands: ['+@all', ...exceptionsOf(user, all)].join(' '),
     keys: [...rules('~', isAdmin ? [''] : write), ...rules('%R~', isAdmin ? [] : read)].join(' '),
     channels: rules('&', isAdmin ? [''] : channels).join(' '),
   };
 }
 
 /**
- * The commands that a user may not send whatever their keys, and then their subcommands that the user may
- * send.
+ * The commands that a user may not send whatever their keys, each before its subcommands that differ from it.
  */
-function exceptionsOf(user: User): readonly string[] {
-  const rules = decidedCommands.map((row) => {
-    const [name = '', subcommand = ''] = row.split('|');
-    const permission = permissionOfCommand({ name, flags: [] }, Buffer.from(subcommand));
-    return `${isAllowed(user, permission, []) ? '+' : '-'}${row}`;
+function exceptionsOf(user: User, commands: readonly Command[]): readonly string[] {
+  return commands.flatMap(({ name, permissions, keys }) => {
+    // Rights to keys are told by their patterns.
+    if (keys !== undefined && !permissions.has('')) return [];
+    const mayUsual = isAllowed(user, permissions.get(''), []);
+    const others = [...permissions].filter(([, needed]) => isAllowed(user, needed, []) !== mayUsual);
+    return [
+      ...(mayUsual ? [] : [`-${name}`]),
+      ...others.map(([sub]) => `${mayUsual ? '-' : '+'}${name}|${sub}`),
+    ];
   });
-  const isRefused = (name: string): boolean => rules.includes(`-${name}`);
-  return [
-    ...rules.filter((rule) => rule.startsWith('-') && !rule.includes('|')),
-    ...rules.filter((rule) => {
-      const [command = '', subcommand] = rule.slice(1).split('|');
-      return subcommand !== undefined && rule.startsWith('-') !== isRefused(command);
-    }),
-  ];
 }
 
-function ruleOf(entry: UserEntry): string {
-  const { flags, passwords, commands, keys, channels } = rulesOf(entry);
+function ruleOf(entry: UserEntry, all: readonly Command[]): string {
+  const { flags, passwords, commands, keys, channels } = rulesOf(entry, all);
   const secrets = passwords.map((hash) => `#${hash}`);
   const rules = [...flags, ...secrets, keys, entry.isAdmin ? '' : 'resetchannels', channels, commands];
   return ['user', entry.name, ...rules].filter((rule) => rule !== '').join(' ');
 }
 
-function describe(entry: UserEntry): Reply {
-  const { flags, passwords, commands, keys, channels } = rulesOf(entry);
+function describe(entry: UserEntry, all: readonly Command[]): Reply {
+  const { flags, passwords, commands, keys, channels } = rulesOf(entry, all);
   return mapReply({
     flags: { kind: 'set', items: flags.map(textReply) },
     passwords: arrayReply(passwords.map(textReply)),

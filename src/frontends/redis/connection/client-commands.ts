@@ -2,24 +2,15 @@
 
 import { defaultUser } from '../../access/users.ts';
 import type { Command } from '../command.ts';
-import {
-  optionOf,
-  quotedOf,
-  syntaxError,
-  unknownSubcommand,
-  wrongArguments,
-  type Words,
-} from '../command-words.ts';
+import { optionOf, quotedOf, syntaxError, wrongArguments, type Words } from '../command-words.ts';
 import { defineCommand } from '../define-command.ts';
 import { integerOf, wholeNumberOf } from '../numbers.ts';
 import {
-  arrayReply,
   CommandError,
   errorReply,
   integerReply,
   nullReply,
   okReply,
-  simpleReply,
   textReply,
   type Reply,
 } from '../reply.ts';
@@ -28,6 +19,7 @@ import type { AnswerAboutClients } from './clients-of-nodes.ts';
 import { redirectOf, setCaching, track, trackingInfo } from '../tracking/tracking-commands.ts';
 import { nothingTaken } from '../waiting/want.ts';
 import { integerIn } from '../../values/whole-number.ts';
+import { bySubcommand } from '../subcommands.ts';
 
 const unblocked = errorReply('UNBLOCKED client unblocked via CLIENT UNBLOCK');
 
@@ -35,70 +27,46 @@ const syntax =
   'ID | GETNAME | SETNAME name | SETINFO LIB-NAME name | SETINFO LIB-VER version | LIST [TYPE type | ID id [id ...]] | INFO | ' +
   'NO-EVICT <ON | OFF> | NO-TOUCH <ON | OFF> | TRACKING <ON | OFF> [REDIRECT id] [PREFIX prefix ...] [BCAST] [OPTIN] [OPTOUT] [NOLOOP] | CACHING <YES | NO> | TRACKINGINFO | GETREDIR | PAUSE milliseconds [WRITE | ALL] | UNPAUSE | REPLY <ON | OFF | SKIP> | UNBLOCK id [TIMEOUT | ERROR] | KILL addr | KILL [ID id] [TYPE type] [USER username] [ADDR addr] [LADDR addr] [SKIPME <YES | NO>]';
 
+const subcommands = bySubcommand<Session, Reply | Promise<Reply>>(`client ${syntax}`, {
+  id: (session) => integerReply(session.id),
+  getname: ({ name }) => (name === '' ? nullReply : textReply(name)),
+  setname: (session, words) => {
+    setClientName(session, words[2] ?? Buffer.alloc(0));
+    return okReply;
+  },
+  setinfo: (session, words) => setLibrary(session, optionOf(words[2]), words[3] ?? Buffer.alloc(0)),
+  list,
+  info: (session) => ({ kind: 'verbatim', text: describe(session) }),
+  'no-evict': accepted,
+  'no-touch': accepted,
+  tracking: track,
+  caching: setCaching,
+  trackinginfo: trackingInfo,
+  reply: setReplies,
+  getredir: (session) => integerReply(redirectOf(session)),
+  unblock: count,
+  kill: count,
+  pause,
+  unpause: ({ server }) => {
+    server.pause.end();
+    return okReply;
+  },
+});
+
 export const clientCommands: readonly Command[] = [
   defineCommand(
     `client ${syntax}`,
-    'connection loading stale 2.4.0',
+    'connection loading stale 2.4.0 needs:user needs:monitor=list needs:admin=unblock,kill,pause,unpause',
     'Who is connected, and what clients say about themselves.',
     { needsConnection: ['tracking', 'caching', 'reply', 'setname', 'setinfo'], run: client },
   ),
 ];
 
-/** Subcommands, with the number of words that each takes after its name. */
-const subcommands: Readonly<
-  Record<
-    string,
-    {
-      readonly min: number;
-      readonly max?: number;
-      readonly run: (session: Session, words: Words) => Reply | Promise<Reply>;
-    }
-  >
-> = {
-  id: { min: 0, run: (session) => integerReply(session.id) },
-  getname: { min: 0, run: ({ name }) => (name === '' ? nullReply : textReply(name)) },
-  setname: {
-    min: 1,
-    run: (session, words) => {
-      setClientName(session, words[2] ?? Buffer.alloc(0));
-      return okReply;
-    },
-  },
-  setinfo: {
-    min: 2,
-    run: (session, words) => setLibrary(session, optionOf(words[2]), words[3] ?? Buffer.alloc(0)),
-  },
-  list: { min: 0, max: Infinity, run: list },
-  info: { min: 0, run: (session) => ({ kind: 'verbatim', text: describe(session) }) },
-  // These settings are accepted, and change nothing.
-  'no-evict': { min: 1, run: accepted },
-  'no-touch': { min: 1, run: accepted },
-  tracking: { min: 1, max: Infinity, run: track },
-  caching: { min: 1, run: setCaching },
-  trackinginfo: { min: 0, run: trackingInfo },
-  reply: { min: 1, run: setReplies },
-  getredir: { min: 0, run: (session) => integerReply(redirectOf(session)) },
-  unblock: { min: 1, max: 2, run: count },
-  kill: { min: 1, max: Infinity, run: count },
-  pause: { min: 1, max: 2, run: pause },
-  unpause: {
-    min: 0,
-    run: ({ server }) => {
-      server.pause.end();
-      return okReply;
-    },
-  },
-};
-
 function client(session: Session, words: Words): Reply | Promise<Reply> {
   const name = optionOf(words[1]);
-  if (name === 'help') return arrayReply([simpleReply(`CLIENT ${syntax}`)]);
-  const subcommand = Object.hasOwn(subcommands, name) ? subcommands[name] : undefined;
-  if (subcommand === undefined) throw unknownSubcommand(words);
-  const { min, max = min, run } = subcommand;
-  if (words.length - 2 < min || words.length - 2 > max) throw wrongArguments(`client|${name}`);
-  session.lastCommand = `client|${name}`;
-  return run(session, words);
+  // `CLIENT LIST` shows the name as a field of a line.
+  if (/^[a-z-]+$/.test(name)) session.lastCommand = `client|${name}`;
+  return subcommands(session, words);
 }
 
 /** Answers `OK` to a setting that changes nothing. */
@@ -159,6 +127,8 @@ async function list(session: Session, words: Words): Promise<Reply> {
 
 /** Answers `KILL` or `UNBLOCK` with the number of clients affected. */
 async function count(session: Session, words: Words): Promise<Reply> {
+  // Each filter of `KILL` is optional, and without any it would end all connections.
+  if (words.length === 2) throw wrongArguments('client|kill');
   const counts = (await answersOfAll(session, words)).map(Number);
   const sum = counts.reduce((left, right) => left + right);
   if (optionOf(words[1]) !== 'kill') return integerReply(sum);

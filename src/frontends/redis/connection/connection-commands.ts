@@ -26,28 +26,28 @@ const pong = simpleReply('PONG');
 export const connectionCommands: readonly Command[] = [
   defineCommand(
     'ping [message]',
-    'connection fast 1.0.0 request_policy:all_shards response_policy:all_succeeded',
+    'connection fast 1.0.0 request_policy:all_shards response_policy:all_succeeded needs:user while_listening',
     '`PONG`, or the message.',
     { anywhere: ping },
   ),
-  defineCommand('echo message', 'connection fast loading stale 1.0.0', 'The message.', {
+  defineCommand('echo message', 'connection fast loading stale 1.0.0 needs:user', 'The message.', {
     anywhere: (_scene, words) => ({ kind: 'bulk', value: words[1] ?? Buffer.alloc(0) }),
   }),
   defineCommand(
     'hello [protover [AUTH username password] [SETNAME clientname]]',
-    'connection fast loading stale 6.0.0 noscript allow_busy',
+    'connection fast loading stale 6.0.0 noscript allow_busy needs:none secret',
     'Chooses RESP2 or RESP3 and tells what this server is.',
     { needsConnection: true, run: hello },
   ),
   defineCommand(
     'select index',
-    'connection fast loading stale 1.0.0',
+    'connection fast loading stale 1.0.0 needs:user',
     'Goes on in another database, 0 to 15.',
     { needsConnection: true, anywhere: select },
   ),
   defineCommand(
     'quit',
-    'connection fast loading stale 1.0.0 noscript allow_busy',
+    'connection fast loading stale 1.0.0 noscript allow_busy needs:none while_listening',
     'Closes the connection once everything before is answered.',
     {
       arity: -1,
@@ -60,7 +60,7 @@ export const connectionCommands: readonly Command[] = [
   ),
   defineCommand(
     'reset',
-    'connection fast loading stale 6.2.0 noscript allow_busy',
+    'connection fast loading stale 6.2.0 noscript allow_busy needs:none while_listening',
     'Makes the connection as it was at its beginning: RESP2, no name.',
     {
       runsInTransaction: true,

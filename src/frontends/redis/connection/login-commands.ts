@@ -11,7 +11,7 @@ import type { Session } from '../session.ts';
 export const loginCommands: readonly Command[] = [
   defineCommand(
     'auth [username] password',
-    'connection fast loading stale 1.0.0 noscript allow_busy',
+    'connection fast loading stale 1.0.0 noscript allow_busy needs:none secret',
     'Logs in as a user; without a name as `default`.',
     {
       needsConnection: true,

@@ -44,7 +44,8 @@ export function noteCall(
 }
 
 /** Notes which client has changed the keys of a call, and also how, if the activity is being watched. */
-export function noteChange(session: Session, { command, words }: Call): void {
+export function noteChange(session: Session, call: Call): void {
+  const { command, words } = call;
   const { activity } = session.server.memory;
   const keys = keysOf(command, words);
   for (const name of keys) {
@@ -52,7 +53,7 @@ export function noteChange(session: Session, { command, words }: Call): void {
     activity.noteWriter(tokenOf(key), session.label);
     if (!activity.isWatching) continue;
     activity.noteChange(key, session.label, () => {
-      const [command = '', ...others] = shownWordsOf(words, shown).map(String);
+      const [command = '', ...others] = shownWordsOf(call, shown).map(String);
       // A user who may read this key must not see words about other keys.
       return keys.length > 1 ? [command] : [command, ...others.filter((_, at) => words[at + 1] !== name)];
     });
@@ -65,7 +66,7 @@ function endedCall(session: Session, { command, words }: Call, tookMs: number): 
     address: session.address,
     client: session.label,
     name: session.name,
-    words: shownWordsOf(words, shown),
+    words: shownWordsOf({ command, words }, shown),
     keys: keysOf(command, words).map((key) => session.storedKeyOf(key)),
     isWrite: command.flags.includes('write'),
     effort: command.effort,

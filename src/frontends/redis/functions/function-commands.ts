@@ -5,7 +5,7 @@ import type { NodeApi } from '../../../replica/node-api.ts';
 import { integerIn } from '../../values/whole-number.ts';
 import { textOf } from '../collections/elements.ts';
 import type { Command } from '../command.ts';
-import { optionOf, quotedOf, unknownSubcommand, wrongArguments, type Words } from '../command-words.ts';
+import { optionOf, quotedOf, type Words } from '../command-words.ts';
 import { defineCommand } from '../define-command.ts';
 import {
   arrayReply,
@@ -20,12 +20,13 @@ import {
 import { callOfScript, countedWords, runningScripts } from '../scripts/script-calls.ts';
 import type { ScriptCall } from '../scripts/script-machine.ts';
 import type { RunningScript, ScriptRunner } from '../scripts/script-runner.ts';
-import type { Session } from '../session.ts';
+import type { ServerView, Session } from '../session.ts';
 import { codesInDump, dumpOfLibraries } from './dumped-libraries.ts';
 import { loadLibrary } from './load-library.ts';
 import { functionIn, libraryNameOf, withLibraries, type Libraries, type LibraryFunction } from './library.ts';
 import { StoredLibraries } from './stored-libraries.ts';
 import { refusal } from '../scripts/script-header.ts';
+import { bySubcommand } from '../subcommands.ts';
 
 const functionSyntax =
   'LOAD [REPLACE] function-code | DELETE library-name | FLUSH [ASYNC | SYNC] | LIST [LIBRARYNAME pattern] [WITHCODE] | STATS | ' +
@@ -59,7 +60,7 @@ export function functionCommands(runner: ScriptRunner): readonly Command[] {
     };
     return defineCommand(
       `${name} function numkeys [key [arg ...]]`,
-      `scripting ${isReadOnly ? 'readonly 7.0.0' : 'write 7.0.0 denyoom'} noscript skip_monitor no_mandatory_keys stale`,
+      `scripting ${isReadOnly ? 'readonly 7.0.0 needs:script' : 'write 7.0.0 denyoom'} noscript skip_monitor no_mandatory_keys stale`,
       summary,
       {
         // Later requests would overtake the call while it asks for the libraries.
@@ -79,111 +80,65 @@ export function functionCommands(runner: ScriptRunner): readonly Command[] {
     calling('fcall_ro', 'Calls a function that only reads.'),
     defineCommand(
       `function ${functionSyntax}`,
-      'scripting stale 7.0.0',
+      'scripting stale 7.0.0 needs:script needs:admin=load,delete,flush,restore,kill',
       'The libraries with the functions that FCALL finds, at all nodes.',
       {
         changesShared: (words) => /^(?:load|delete|flush|restore)$/.test(optionOf(words[1])),
-        run: (session, words) => manage(session, words, { stored: librariesOf(session), runner }),
+        prepare: () => void runner.prepare(),
+        run: (session, words) =>
+          manage({ server: session.server, stored: librariesOf(session), runner }, words),
       },
     ),
   ];
 }
 
 interface Tools {
+  readonly server: ServerView;
   readonly stored: StoredLibraries;
   readonly runner: ScriptRunner;
 }
 
-/** The subcommands, with the number of words that each takes after its name. */
-const subcommands: Readonly<
-  Record<
-    string,
-    {
-      readonly least: number;
-      readonly most: number;
-      readonly run: (session: Session, rest: Words, tools: Tools) => Reply | Promise<Reply>;
-    }
-  >
-> = {
-  load: { least: 1, most: Infinity, run: load },
-  delete: {
-    least: 1,
-    most: 1,
-    run: ({ server }, [name], { stored }) =>
-      stored.change(server, (held) => {
-        const left = new Map(held);
-        if (!left.delete(textOf(name))) throw refusal('Library not found');
-        return left;
-      }),
-  },
-  flush: {
-    least: 0,
-    most: 1,
-    run: ({ server }, [option], { stored }) => {
-      if (!/^(?:sync|async|)$/.test(optionOf(option))) {
-        throw refusal('FUNCTION FLUSH only supports SYNC|ASYNC option');
-      }
-      return stored.change(server, () => new Map());
-    },
-  },
-  list: {
-    least: 0,
-    most: Infinity,
-    run: async ({ server }, rest, { stored }) => list(await stored.current(server), rest),
-  },
-  stats: {
-    least: 0,
-    most: 0,
-    run: async ({ server }, _, { stored, runner }) => {
-      const [running] = runner.running('function');
-      const libraries = await stored.current(server);
-      const functions = [...libraries.values()].flatMap((library) => library.functions);
-      const counts = {
-        libraries_count: integerReply(libraries.size),
-        functions_count: integerReply(functions.length),
-      };
-      return mapReply({
-        running_script: running === undefined ? nullReply : runningReply(running),
-        engines: mapReply({ LUA: mapReply(counts) }),
-      });
-    },
-  },
-  kill: {
-    least: 0,
-    most: 0,
-    run: (_session, _rest, { runner }) => {
-      runner.kill('function');
-      return okReply;
-    },
-  },
-  dump: {
-    least: 0,
-    most: 0,
-    run: async ({ server }, _, { stored }) => ({
-      kind: 'bulk',
-      value: dumpOfLibraries(await stored.current(server)),
+const manage = bySubcommand<Tools, Reply | Promise<Reply>>(`function ${functionSyntax}`, {
+  load,
+  delete: ({ server, stored }, words) =>
+    stored.change(server, (held) => {
+      const left = new Map(held);
+      if (!left.delete(textOf(words[2]))) throw refusal('Library not found');
+      return left;
     }),
+  flush: ({ server, stored }, words) => {
+    if (!/^(?:sync|async|)$/.test(optionOf(words[2])))
+      throw refusal('FUNCTION FLUSH only supports SYNC|ASYNC option');
+    return stored.change(server, () => new Map());
   },
-  restore: { least: 1, most: 2, run: restore },
-  help: { least: 0, most: 0, run: () => arrayReply([simpleReply(`FUNCTION ${functionSyntax}`)]) },
-};
+  list: async ({ server, stored }, words) => list(await stored.current(server), words.slice(2)),
+  stats,
+  kill: ({ runner }) => {
+    runner.kill('function');
+    return okReply;
+  },
+  dump: async ({ server, stored }) => ({
+    kind: 'bulk',
+    value: dumpOfLibraries(await stored.current(server)),
+  }),
+  restore,
+});
 
-function manage(session: Session, words: Words, tools: Tools): Reply | Promise<Reply> {
-  const name = optionOf(words[1]);
-  const subcommand = Object.hasOwn(subcommands, name) ? subcommands[name] : undefined;
-  if (subcommand === undefined) throw unknownSubcommand(words);
-  const rest = words.slice(2);
-  const { least, most, run } = subcommand;
-  if (rest.length < least || (rest.length > most && least === most)) throw wrongArguments(`function|${name}`);
-  if (rest.length > most) {
-    const word = quotedOf(words[1], 128);
-    throw refusal(`unknown subcommand or wrong number of arguments for '${word}'. Try FUNCTION HELP.`);
-  }
-  tools.runner.prepare();
-  return run(session, rest, tools);
+async function stats({ server, stored, runner }: Tools): Promise<Reply> {
+  const [running] = runner.running('function');
+  const libraries = await stored.current(server);
+  const functions = [...libraries.values()].flatMap((library) => library.functions);
+  const counts = {
+    libraries_count: integerReply(libraries.size),
+    functions_count: integerReply(functions.length),
+  };
+  return mapReply({
+    running_script: running === undefined ? nullReply : runningReply(running),
+    engines: mapReply({ LUA: mapReply(counts) }),
+  });
 }
 
-async function load({ server }: Session, rest: Words, { stored, runner }: Tools): Promise<Reply> {
+async function load({ server, stored, runner }: Tools, [, , ...rest]: Words): Promise<Reply> {
   const options = rest.slice(0, -1);
   const unknown = options.find((option) => optionOf(option) !== 'replace');
   if (unknown !== undefined) throw refusal(`Unknown option given: ${quotedOf(unknown, 128)}`);
@@ -199,7 +154,7 @@ async function load({ server }: Session, rest: Words, { stored, runner }: Tools)
   return reply.kind === 'error' ? reply : textReply(name);
 }
 
-async function restore({ server }: Session, [dump, word]: Words, { stored, runner }: Tools): Promise<Reply> {
+async function restore({ server, stored, runner }: Tools, [, , dump, word]: Words): Promise<Reply> {
   const policy = word === undefined ? 'append' : optionOf(word);
   if (!/^(?:append|replace|flush)$/.test(policy)) {
     throw refusal('Wrong restore policy given, value should be either FLUSH, APPEND or REPLACE.');

@@ -34,7 +34,7 @@ export const flushCommands: readonly Command[] = [
 function flushCommand(name: string, summary: string): Command {
   return defineCommand(
     `${name} [ASYNC | SYNC]`,
-    'server write 1.0.0 @dangerous @keyspace request_policy:all_shards response_policy:all_succeeded',
+    'server write 1.0.0 @dangerous @keyspace request_policy:all_shards response_policy:all_succeeded needs:admin',
     summary,
     {
       run: (session, words) => flush(session, words, name.toUpperCase()),

@@ -6,14 +6,15 @@
  * then a plain delete.
  */
 
-import type { Command } from '../command.ts';
-import { optionOf, syntaxError, unknownSubcommand, type Words } from '../command-words.ts';
-import { defineCommand, defineSubcommandsOnKey, type Version } from '../define-command.ts';
+import type { Command, KeyHandler } from '../command.ts';
+import { optionOf, syntaxError, type Words } from '../command-words.ts';
+import { defineCommand, type Version } from '../define-command.ts';
 import type { KeyCell } from '../key-cell.ts';
-import { storedBytesOf } from '../../values/key-value.ts';
+import { storedBytesOf, type KeyValue } from '../../values/key-value.ts';
 import { integerOf } from '../numbers.ts';
-import { CommandError, integerReply, nullReply, simpleReply, textReply, type Reply } from '../reply.ts';
+import { errorReply, integerReply, nullReply, simpleReply, textReply, type Reply } from '../reply.ts';
 import { encodingOf } from './value-encoding.ts';
+import { defineSubcommandsOnKey } from '../subcommands.ts';
 
 /** Bytes that a key takes beside itself and its value: the rest of its record, and its place in the index. */
 const overheadBytes = 100;
@@ -40,13 +41,22 @@ export const keyCommands: readonly Command[] = [
     'object ENCODING key | IDLETIME key | REFCOUNT key | FREQ key',
     'generic readonly 2.2.3',
     'How a value is kept, and the seconds since it was written.',
-    objectOnKey,
+    {
+      encoding: aboutValue((value) => textReply(encodingOf(value))),
+      idletime: aboutValue((_, { nowMs, dot }) =>
+        integerReply(Math.max(0, Math.floor((nowMs - (dot?.wallMs ?? 0)) / 1_000))),
+      ),
+      refcount: aboutValue(() => integerReply(1)),
+      freq: aboutValue(() =>
+        errorReply('ERR An LFU maxmemory policy is not selected, access frequency not tracked.'),
+      ),
+    },
   ),
   defineSubcommandsOnKey(
     'memory USAGE key [SAMPLES count]',
     'generic readonly 4.0.0',
     'About how many bytes a key takes on each of its replicas.',
-    memoryOnKey,
+    { usage: memoryUsage },
   ),
 ];
 
@@ -74,26 +84,12 @@ function counting(name: string, summary: string, since: Version): Command {
   });
 }
 
-function objectOnKey(cell: KeyCell, words: Words): Reply {
-  const subcommand = optionOf(words[1]);
-  if (!/^(?:encoding|idletime|refcount|freq)$/.test(subcommand) || words.length !== 3) {
-    throw unknownSubcommand(words);
-  }
-  if (cell.value === undefined) return nullReply;
-  switch (subcommand) {
-    case 'encoding':
-      return textReply(encodingOf(cell.value));
-    case 'idletime':
-      return integerReply(Math.max(0, Math.floor((cell.nowMs - (cell.dot?.wallMs ?? 0)) / 1_000)));
-    case 'refcount':
-      return integerReply(1);
-    default:
-      throw new CommandError('ERR An LFU maxmemory policy is not selected, access frequency not tracked.');
-  }
+/** Answers null for a missing key. */
+function aboutValue(replyOf: (value: KeyValue, cell: KeyCell) => Reply): KeyHandler {
+  return (cell) => (cell.value === undefined ? nullReply : replyOf(cell.value, cell));
 }
 
-function memoryOnKey(cell: KeyCell, words: Words): Reply {
-  if (optionOf(words[1]) !== 'usage') throw unknownSubcommand(words);
+function memoryUsage(cell: KeyCell, words: Words): Reply {
   const isSampled = words.length === 5 && optionOf(words[3]) === 'samples' && integerOf(words[4]) >= 0;
   if (words.length !== 3 && !isSampled) throw syntaxError();
   if (cell.value === undefined) return nullReply;

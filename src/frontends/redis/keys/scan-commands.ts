@@ -52,19 +52,19 @@ const scanOfGroup = defineCommand(
 export const scanCommands: readonly Command[] = [
   defineCommand(
     scanLine,
-    'generic readonly 2.8.0 request_policy:special response_policy:special nondeterministic_output',
+    'generic readonly 2.8.0 request_policy:special response_policy:special nondeterministic_output needs:user',
     'One page of the keys: about COUNT are looked at, 1,000 at most, and those that match returned.',
     { run: scan, inScripts: scanOfGroup },
   ),
   defineCommand(
     'keys pattern',
-    'generic readonly 1.0.0 @dangerous request_policy:all_shards nondeterministic_output_order',
+    'generic readonly 1.0.0 @dangerous request_policy:all_shards nondeterministic_output_order needs:user',
     'All keys that match; refused where there are many.',
     { effort: 'It reads all keys. SCAN lists them in parts', run: keys },
   ),
   defineCommand(
     'randomkey',
-    'generic readonly 1.0.0 request_policy:all_shards response_policy:special nondeterministic_output',
+    'generic readonly 1.0.0 request_policy:all_shards response_policy:special nondeterministic_output needs:user',
     'Some key, or null where there is none.',
     {
       run: randomKey,
@@ -72,7 +72,7 @@ export const scanCommands: readonly Command[] = [
   ),
   defineCommand(
     'dbsize',
-    'server readonly fast 1.0.0 @keyspace request_policy:all_shards response_policy:agg_sum',
+    'server readonly fast 1.0.0 @keyspace request_policy:all_shards response_policy:agg_sum needs:user',
     'How many keys there are; where there are many, how many this node holds, kept tombstones included.',
     { run: async (session) => integerReply((await countLiving(session)).keys) },
   ),

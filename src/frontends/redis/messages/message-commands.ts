@@ -2,25 +2,17 @@
  * `PUBLISH`, `SUBSCRIBE` and their kin: messages between clients, through any nodes.
  *
  * Every node takes sharded channels (`SSUBSCRIBE`) as it takes every key. Their names are separate from those
- * of other channels.
+ * of other channels. Channels have rights of their own, which these commands look at.
  */
 
 import type { SubscriptionKind } from '../../../protocol/channel-messages.ts';
 import { clientLimits } from '../../client-limits.ts';
-import type { Command } from '../command.ts';
-import { optionOf, unknownSubcommand, wrongArguments, type Words } from '../command-words.ts';
+import type { Command, CommandHandler } from '../command.ts';
 import { defineCommand, type Version } from '../define-command.ts';
-import {
-  arrayReply,
-  CommandError,
-  integerReply,
-  nullReply,
-  simpleReply,
-  textReply,
-  type Reply,
-} from '../reply.ts';
+import { arrayReply, CommandError, integerReply, nullReply, textReply, type Reply } from '../reply.ts';
 import type { Session } from '../session.ts';
 import { replyOfThrown } from '../store-replies.ts';
+import { bySubcommand } from '../subcommands.ts';
 
 const none = Buffer.alloc(0);
 const pubsubSyntax =
@@ -46,9 +38,17 @@ export const messageCommands: readonly Command[] = [
   unsubscribing('sunsubscribe', 'shards', 'The same as UNSUBSCRIBE for SSUBSCRIBE.', '7.0.0'),
   defineCommand(
     `pubsub ${pubsubSyntax}`,
-    'pubsub loading stale 2.8.0',
+    'pubsub loading stale 2.8.0 needs:user',
     'Channels with subscribers, and how many they have, at all nodes together.',
-    { run: pubsub },
+    {
+      run: bySubcommand(`pubsub ${pubsubSyntax}`, {
+        channels: listing('channels'),
+        shardchannels: listing('shards'),
+        numsub: counting('channels'),
+        shardnumsub: counting('shards'),
+        numpat: async ({ node }) => integerReply((await node.messages.census.take({ of: 'patterns' })).size),
+      }),
+    },
   ),
 ];
 
@@ -59,7 +59,7 @@ function publishing(
 ): Command {
   return defineCommand(
     `${name} ${isSharded ? 'shardchannel' : 'channel'} message`,
-    `pubsub fast loading stale ${since}`,
+    `pubsub fast loading stale ${since} needs:user`,
     summary,
     {
       isSentAhead: true,
@@ -78,7 +78,7 @@ function publishing(
 function subscribing(name: string, kind: SubscriptionKind, summary: string, since: Version): Command {
   return defineCommand(
     `${name} ${namedBy[kind]} [${namedBy[kind]} ...]`,
-    `pubsub loading stale ${since} noscript`,
+    `pubsub loading stale ${since} noscript needs:user`,
     summary,
     {
       isSubscribing: true,
@@ -110,7 +110,7 @@ function subscribing(name: string, kind: SubscriptionKind, summary: string, sinc
 function unsubscribing(name: string, kind: SubscriptionKind, summary: string, since: Version): Command {
   return defineCommand(
     `${name} [${namedBy[kind]} [${namedBy[kind]} ...]]`,
-    `pubsub loading stale ${since} noscript`,
+    `pubsub loading stale ${since} noscript needs:user`,
     summary,
     {
       isSubscribing: true,
@@ -145,46 +145,27 @@ function confirmation(name: string, channel: Buffer | undefined, count: number):
   return { kind: 'push', items: [textReply(name), about, integerReply(count)] };
 }
 
-async function pubsub(session: Session, words: Words): Promise<Reply> {
-  const subcommand = optionOf(words[1]);
-  const rest = words.slice(2);
-  const { census } = session.node.messages;
-  switch (subcommand) {
-    case 'channels':
-    case 'shardchannels': {
-      if (rest.length > 1) throw unknownSubcommand(words);
-      const of = subcommand === 'channels' ? 'channels' : 'shards';
-      const matching = rest[0]?.toString('latin1');
-      const channels = await census.take({ of, matching });
-      return arrayReply(
-        [...channels.keys()]
-          .map((name) => Buffer.from(name, 'latin1'))
-          .filter((channel) => session.mayUseChannel(channel))
-          .map((value) => ({ kind: 'bulk', value })),
-      );
-    }
-    case 'numsub':
-    case 'shardnumsub': {
-      const of = subcommand === 'numsub' ? 'channels' : 'shards';
-      if (!rest.every((channel) => session.mayUseChannel(channel))) throw noPermission(session, 'pubsub');
-      const names = rest.map((name) => name.toString('latin1'));
-      const isShare = await session.server.clusterClients.isAskingAll(session, JSON.stringify([of, names]));
-      const at = isShare ? ownNodes(session) : undefined;
-      const counts = names.length === 0 ? new Map() : await census.take({ of, names, at });
-      const entries = rest.map((value, index): readonly [Reply, Reply] => [
-        { kind: 'bulk', value },
-        integerReply(Number(counts.get(names[index] ?? '') ?? 0)),
-      ]);
-      return arrayReply(entries.flat());
-    }
-    case 'numpat':
-      if (rest.length > 0) throw wrongArguments('pubsub|numpat');
-      return integerReply((await census.take({ of: 'patterns' })).size);
-    case 'help':
-      return arrayReply([simpleReply(`PUBSUB ${pubsubSyntax}`)]);
-    default:
-      throw unknownSubcommand(words);
-  }
+function listing(of: 'channels' | 'shards'): CommandHandler {
+  return async (session, words) => {
+    const channels = await session.node.messages.census.take({ of, matching: words[2]?.toString('latin1') });
+    const names = [...channels.keys()].map((name) => Buffer.from(name, 'latin1'));
+    return arrayReply(
+      names.filter((name) => session.mayUseChannel(name)).map((value) => ({ kind: 'bulk', value })),
+    );
+  };
+}
+
+function counting(of: 'channels' | 'shards'): CommandHandler {
+  return async (session, [, , ...channels]) => {
+    if (!channels.every((channel) => session.mayUseChannel(channel))) throw noPermission(session, 'pubsub');
+    const names = channels.map((name) => name.toString('latin1'));
+    const isShare = await session.server.clusterClients.isAskingAll(session, JSON.stringify([of, names]));
+    const at = isShare ? ownNodes(session) : undefined;
+    const counts =
+      names.length === 0 ? new Map() : await session.node.messages.census.take({ of, names, at });
+    const countOf = (value: Buffer): Reply => integerReply(Number(counts.get(value.toString('latin1')) ?? 0));
+    return arrayReply(channels.flatMap((value) => [{ kind: 'bulk', value }, countOf(value)]));
+  };
 }
 
 /** The processes of the node to which the client has connected. */

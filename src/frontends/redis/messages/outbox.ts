@@ -7,6 +7,7 @@ import type { ChannelMessage } from '../../../protocol/channel-messages.ts';
 import type { MessagesApi } from '../../../replica/messages/message-exchange.ts';
 import { CommandError } from '../reply.ts';
 import { callText, type Monitors, type WatchedServer } from '../server/monitors.ts';
+import type { ShownCall } from '../server/shown-words.ts';
 
 /** The client that runs the transaction or script. */
 interface Publisher {
@@ -41,8 +42,8 @@ export class Outbox {
   }
 
   /** Keeps the command of a script, for `MONITOR`. */
-  noteCall(words: readonly Buffer[]): void {
-    if (this.#calls.length < callsMax) this.#calls.push(callText(words));
+  noteCall(call: ShownCall): void {
+    if (this.#calls.length < callsMax) this.#calls.push(callText(call));
   }
 
   /** Returns for each message the number of subscribers that it reaches. */

@@ -3,19 +3,11 @@
  * All that a script does is one change.
  */
 
-import type { Command } from '../command.ts';
-import { optionOf, syntaxError, unknownSubcommand, wrongArguments, type Words } from '../command-words.ts';
+import type { Command, CommandHandler } from '../command.ts';
+import { optionOf, syntaxError, type Words } from '../command-words.ts';
 import { defineCommand, type Version } from '../define-command.ts';
 import { integerOf } from '../numbers.ts';
-import {
-  arrayReply,
-  CommandError,
-  integerReply,
-  okReply,
-  simpleReply,
-  textReply,
-  type Reply,
-} from '../reply.ts';
+import { arrayReply, CommandError, integerReply, okReply, textReply, type Reply } from '../reply.ts';
 import type { Session } from '../session.ts';
 import { headerOf } from './script-header.ts';
 import { ScriptCache } from './script-cache.ts';
@@ -23,6 +15,7 @@ import { findScripts, forgetScripts, storeScript } from './stored-scripts.ts';
 import { callOfScript, countedWords, runningScripts } from './script-calls.ts';
 import type { ScriptCall } from './script-machine.ts';
 import type { ScriptRunner } from './script-runner.ts';
+import { bySubcommand } from '../subcommands.ts';
 
 const none = Buffer.alloc(0);
 /** `#`, with which few scripts begin. */
@@ -58,7 +51,7 @@ export function scriptCommands(runner: ScriptRunner): readonly Command[] {
     };
     const line = `${name} ${name.startsWith('evalsha') ? 'sha1' : 'script'} numkeys [key [arg ...]]`;
     const traits =
-      `scripting ${isReadOnly ? 'readonly' : 'write'} ${since} noscript skip_monitor no_mandatory_keys stale` as const;
+      `scripting ${isReadOnly ? (`readonly ${since} needs:script` as const) : (`write ${since}` as const)} noscript skip_monitor no_mandatory_keys stale` as const;
     return defineCommand(line, traits, summary, {
       // A script that only reads does not queue with scripts that write.
       followsInGroup: (words) => !isUnknown(words) && !isReading(words),
@@ -77,56 +70,46 @@ export function scriptCommands(runner: ScriptRunner): readonly Command[] {
     evaluating('evalsha_ro', '7.0.0', byHash),
     defineCommand(
       `script ${scriptSyntax}`,
-      'scripting stale 2.6.0',
+      'scripting stale 2.6.0 needs:script needs:admin=flush,kill',
       'The scripts that EVALSHA finds. LOAD stores one for all nodes, and KILL ends those that this node runs.',
       {
         changesShared: (words) => /^(?:load|flush)$/.test(optionOf(words[1])),
-        run: (session, words) => manage(session, words, { cache, runner }),
+        run: managing(cache, runner),
       },
     ),
   ];
 }
 
-/** Runs `SCRIPT`. */
-async function manage(
-  session: Session,
-  words: Words,
-  { cache, runner }: { readonly cache: ScriptCache; readonly runner: ScriptRunner },
-): Promise<Reply> {
-  const [, , ...rest] = words;
-  switch (optionOf(words[1])) {
-    case 'load': {
-      const [source] = rest;
-      if (source === undefined || rest.length > 1) throw wrongArguments('script|load');
+function managing(cache: ScriptCache, runner: ScriptRunner): CommandHandler {
+  return bySubcommand<Session, Reply | Promise<Reply>>(`script ${scriptSyntax}`, {
+    load: async (session, [, , source = none]) => {
       headerOf(source);
       runner.check({ source });
       const script = cache.add(source);
       // Room for stored scripts is limited, so only users who may write get any.
       if (session.may('write')) await storeScript(session.server, script, () => cache.has(script.sha));
       return textReply(script.sha);
-    }
-    case 'exists': {
-      if (rest.length === 0) throw wrongArguments('script|exists');
-      const shas = rest.map(optionOf);
+    },
+    exists: async (session, words) => {
+      const shas = words.slice(2).map(optionOf);
       const unknown = shas.filter((sha) => !cache.has(sha));
       if (unknown.length > 0) await fetchScripts(session, cache, unknown);
       return arrayReply(shas.map((sha) => integerReply(cache.has(sha) ? 1 : 0)));
-    }
-    case 'flush':
-      if (rest.length > 1 || !/^(?:sync|async|)$/.test(optionOf(rest[0]))) throw syntaxError();
+    },
+    flush: ({ server }, words) => {
+      if (!/^(?:sync|async|)$/.test(optionOf(words[2]))) throw syntaxError();
       cache.clear();
-      return await forgetScripts(session.server);
-    case 'kill':
+      return forgetScripts(server);
+    },
+    kill: () => {
       runner.kill(undefined);
       return okReply;
-    case 'debug':
-      if (optionOf(rest[0]) === 'no') return okReply;
+    },
+    debug: (_session, words) => {
+      if (optionOf(words[2]) === 'no') return okReply;
       throw new CommandError('ERR SCRIPT DEBUG is not supported: scripts of this store run in one piece');
-    case 'help':
-      return arrayReply([simpleReply(`SCRIPT ${scriptSyntax}`)]);
-    default:
-      throw unknownSubcommand(words);
-  }
+    },
+  });
 }
 
 /** Brings scripts that this node does not know from the store. */

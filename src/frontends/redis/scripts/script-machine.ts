@@ -198,7 +198,7 @@ export class ScriptMachine {
     if (call.isReadOnly && isChange) {
       throw new CommandError('ERR Write commands are not allowed from read-only scripts.');
     }
-    if (cell.isWatched) cell.outbox.noteCall(words);
+    if (cell.isWatched) cell.outbox.noteCall({ command, words });
     const { anywhere, onKey, event, keyAt } = command;
     if (anywhere !== undefined) return anywhere(cell, words);
     if (onKey === undefined) throw new CommandError('ERR This Redis command is not allowed from script');

@@ -3,7 +3,7 @@
 import { simpleReply, type Reply } from '../reply.ts';
 import type { Users, User } from '../../access/users.ts';
 import type { Database } from '../database.ts';
-import { shownWordsOf } from './shown-words.ts';
+import { shownWordsOf, type ShownCall } from './shown-words.ts';
 
 const shown = { wordsMax: 1_000, bytesMax: 1_000 } as const;
 const escapes: Readonly<Record<string, string>> = {
@@ -49,8 +49,8 @@ export class Monitors extends Set<Watcher> {
 }
 
 /** The words of a command as they are shown, without passwords. */
-export function callText(words: readonly Buffer[]): string {
-  return shownWordsOf(words, shown).map(quoted).join(' ');
+export function callText(call: ShownCall): string {
+  return shownWordsOf(call, shown).map(quoted).join(' ');
 }
 
 /** Bytes in quotes, as `redis-cli` takes them. */

@@ -8,7 +8,7 @@
 
 import { clientLimits } from '../../client-limits.ts';
 import type { Command } from '../command.ts';
-import { optionOf, quotedOf, unknownSubcommand, wrongArguments, type Words } from '../command-words.ts';
+import { optionOf, quotedOf, wrongArguments, type Words } from '../command-words.ts';
 import { databaseCount } from '../database.ts';
 import { defineCommand } from '../define-command.ts';
 import { matchesGlob } from '../../../core/glob.ts';
@@ -16,7 +16,7 @@ import { encodingSettings } from '../keys/value-encoding.ts';
 import { doubleOf, integerOf } from '../numbers.ts';
 import { KeyEvents } from '../messages/key-events.ts';
 import { infoText, lastSaveOf } from './info.ts';
-import { slowLogReply } from './slow-log.ts';
+import { slowLog } from './slow-log.ts';
 import { isMemorySetting, memoryStatusOf, setMemory, type MemorySetting } from './memory-settings.ts';
 import { replyOfWrite } from '../store-replies.ts';
 import {
@@ -25,12 +25,12 @@ import {
   integerReply,
   mapReply,
   okReply,
-  simpleReply,
   textReply,
   type Reply,
 } from '../reply.ts';
 import type { ServerFigures, Session } from '../session.ts';
 import { integerIn } from '../../values/whole-number.ts';
+import { bySubcommand, defineSubcommands } from '../subcommands.ts';
 
 const configSyntax = 'GET parameter [parameter ...] | SET parameter value [parameter value ...] | RESETSTAT';
 /** The figures that `CONFIG RESETSTAT` resets; the others describe the present. */
@@ -42,13 +42,14 @@ const noStats = {
   hits: 0,
   misses: 0,
 } satisfies Partial<ServerFigures>;
+const nothing = (): Reply => arrayReply([]);
 const unknownFlag = "Invalid event class character. Use 'Ag$lshzxeKEtmdn'.";
 const inNodesFile = 'other settings are in the nodes file, and are read when a node starts';
 
 export const serverCommands: readonly Command[] = [
   defineCommand(
     'info [section [section ...]]',
-    'server loading stale 1.0.0 @dangerous request_policy:all_shards response_policy:special nondeterministic_output',
+    'server loading stale 1.0.0 @dangerous request_policy:all_shards response_policy:special nondeterministic_output needs:user',
     'Figures of this node, by section.',
     {
       run: async (session, words) => ({
@@ -59,43 +60,48 @@ export const serverCommands: readonly Command[] = [
   ),
   defineCommand(
     `config ${configSyntax}`,
-    'server admin loading stale 2.0.0',
+    'server admin loading stale 2.0.0 needs:admin needs:monitor=get secret',
     'What of the configuration has a name in Redis. SET takes notify-keyspace-events for all ' +
       'nodes, and what is about this one until it ends. ' +
       'RESETSTAT begins the figures of INFO anew.',
     {
       changesShared: (words) =>
         words.length === 4 && optionOf(words[1]) === 'set' && optionOf(words[2]) === 'notify-keyspace-events',
-      run: config,
+      run: bySubcommand(`config ${configSyntax}`, {
+        get: settings,
+        set: configure,
+        resetstat: resetFigures,
+        rewrite,
+      }),
     },
   ),
-  defineCommand(
+  defineSubcommands(
     'slowlog GET [count] | LEN | RESET',
-    'server admin loading stale 2.2.12',
+    'server admin loading stale 2.2.12 needs:admin',
     'The latest commands at this node that took long.',
-    { run: slowlog },
+    slowLog,
   ),
   defineCommand(
     'lastsave',
-    'server fast loading stale 1.0.0 @dangerous @admin nondeterministic_output',
+    'server fast loading stale 1.0.0 @dangerous @admin nondeterministic_output needs:user',
     'The Unix time in seconds at which this node last wrote its index; values are on disk when they are acknowledged.',
     { run: ({ server, node }) => integerReply(lastSaveOf(node.storage(), server)) },
   ),
-  defineCommand(
+  defineSubcommands(
     'latency LATEST | HISTORY event | RESET [event ...]',
-    'server admin loading stale 2.8.13',
+    'server admin loading stale 2.8.13 needs:monitor',
     'Nothing, since no such events are kept. See SLOWLOG.',
-    { run: latency },
+    { latest: nothing, history: nothing, reset: () => integerReply(0) },
   ),
-  defineCommand('module LIST', 'server admin 4.0.0', 'Nothing, since there are no modules.', {
-    run: (_session, words) => {
-      if (optionOf(words[1]) !== 'list') throw unknownSubcommand(words);
-      return arrayReply([]);
-    },
-  }),
+  defineSubcommands(
+    'module LIST',
+    'server admin 4.0.0 needs:monitor',
+    'Nothing, since there are no modules.',
+    { list: nothing },
+  ),
   defineCommand(
     'monitor',
-    'server admin loading stale 1.0.0 noscript @dangerous @admin',
+    'server admin loading stale 1.0.0 noscript @dangerous @admin needs:admin',
     'Shows each command that Redis clients send to this node, without passwords.',
     {
       isSubscribing: true,
@@ -105,21 +111,21 @@ export const serverCommands: readonly Command[] = [
       },
     },
   ),
-  defineCommand(
+  defineSubcommands(
     'debug ERROR message | SLEEP seconds',
-    'server admin loading stale 1.0.0',
+    'server admin loading stale 1.0.0 needs:admin',
     'Tries a program: an error of any text, or an answer that comes late.',
-    { run: debug },
+    { error: debugError, sleep: debugSleep },
   ),
   defineCommand(
     'time',
-    'server fast loading stale 2.6.0 nondeterministic_output',
+    'server fast loading stale 2.6.0 nondeterministic_output needs:user',
     "This node's wall clock: seconds and microseconds.",
     { anywhere: ({ nowMs }) => timeReply(nowMs) },
   ),
   defineCommand(
     'role',
-    'server fast loading stale 2.8.12 noscript @dangerous @admin',
+    'server fast loading stale 2.8.12 noscript @dangerous @admin needs:user',
     '`master`, since every node takes writes.',
     {
       run: () => arrayReply([textReply('master'), integerReply(0), arrayReply([])]),
@@ -127,7 +133,7 @@ export const serverCommands: readonly Command[] = [
   ),
   defineCommand(
     'wait numreplicas timeout',
-    'generic 3.0.0 noscript @connection request_policy:all_shards response_policy:agg_min',
+    'generic 3.0.0 noscript @connection request_policy:all_shards response_policy:agg_min needs:user',
     'On how many replicas beside the first the writes of this connection were durable when answered.',
     { run: wait },
   ),
@@ -140,22 +146,14 @@ function timeReply(nowMs: number): Reply {
   ]);
 }
 
-/** Other clients don't wait meanwhile. */
-function debug({ server }: Session, words: Words): Reply | Promise<Reply> {
-  const subcommand = optionOf(words[1]);
-  if (subcommand !== 'error' && subcommand !== 'sleep') throw unknownSubcommand(words);
-  if (words[2] === undefined || words.length > 3) throw wrongArguments(`debug|${subcommand}`);
-  if (subcommand === 'error') throw new CommandError(quotedOf(words[2], 1_024), 'latin1');
-  const sleepMs = Math.min(doubleOf(words[2]) * 1_000, 2 ** 31 - 1);
-  return new Promise((resolve) => server.after(sleepMs, () => resolve(okReply)));
+function debugError(_session: Session, words: Words): never {
+  throw new CommandError(quotedOf(words[2], 1_024), 'latin1');
 }
 
-function latency(_session: Session, words: Words): Reply {
-  const subcommand = optionOf(words[1]);
-  if (subcommand === 'reset') return integerReply(0);
-  if (subcommand !== 'latest' && subcommand !== 'history') throw unknownSubcommand(words);
-  if (words.length !== (subcommand === 'latest' ? 2 : 3)) throw wrongArguments(`latency|${subcommand}`);
-  return arrayReply([]);
+/** Other clients don't wait meanwhile. */
+function debugSleep({ server }: Session, words: Words): Promise<Reply> {
+  const sleepMs = Math.min(doubleOf(words[2]) * 1_000, 2 ** 31 - 1);
+  return new Promise((resolve) => server.after(sleepMs, () => resolve(okReply)));
 }
 
 function wait(session: Session, words: Words): Reply {
@@ -166,40 +164,17 @@ function wait(session: Session, words: Words): Reply {
   return integerReply(Math.max(0, holders - 1));
 }
 
-function slowlog({ server }: Session, words: Words): Reply {
-  const { recent } = server.memory;
-  const subcommand = optionOf(words[1]);
-  if (subcommand === 'help') return arrayReply([simpleReply('SLOWLOG GET [count] | LEN | RESET')]);
-  if (!/^(?:get|len|reset)$/.test(subcommand)) throw unknownSubcommand(words);
-  if (words.length > (subcommand === 'get' ? 3 : 2)) throw wrongArguments(`slowlog|${subcommand}`);
-  if (subcommand === 'len') return integerReply(recent.slow.length);
-  if (subcommand === 'get') {
-    const count = words[2] === undefined ? 10 : integerIn(words[2]);
-    if (count === undefined || count < -1) {
-      throw new CommandError('ERR count should be greater than or equal to -1');
-    }
-    return slowLogReply(recent, Number(count));
-  }
-  recent.clearSlow();
+function rewrite(): never {
+  throw new CommandError(`ERR CONFIG REWRITE is not supported; ${inNodesFile}`);
+}
+
+function resetFigures({ server: { figures } }: Session): Reply {
+  figures.commands.clear();
+  Object.assign(figures, noStats);
   return okReply;
 }
 
-function config(session: Session, words: Words): Reply | Promise<Reply> {
-  const subcommand = optionOf(words[1]);
-  if (subcommand === 'help') {
-    return arrayReply([simpleReply(`CONFIG ${configSyntax}`)]);
-  }
-  if (!/^(?:get|set|resetstat|rewrite)$/.test(subcommand)) throw unknownSubcommand(words);
-  if (subcommand === 'set') return configure(session, words);
-  if (subcommand === 'rewrite') throw new CommandError(`ERR CONFIG REWRITE is not supported; ${inNodesFile}`);
-  if (subcommand === 'resetstat') {
-    if (words.length > 2) throw wrongArguments('config|resetstat');
-    const { figures } = session.server;
-    figures.commands.clear();
-    Object.assign(figures, noStats);
-    return okReply;
-  }
-  if (words.length < 3) throw wrongArguments('config|get');
+function settings(session: Session, words: Words): Reply {
   const patterns = words.slice(2).map((word) => Buffer.from(optionOf(word)));
   const chosen = Object.entries(settingsOf(session)).filter(([name]) =>
     patterns.some((pattern) => matchesGlob(pattern, Buffer.from(name))),
@@ -214,7 +189,7 @@ function config(session: Session, words: Words): Reply | Promise<Reply> {
 function configure(session: Session, words: Words): Reply | Promise<Reply> {
   const { memory: requestMemory, keyEvents } = session.server;
   const present = new Map(Object.entries(settingsOf(session)).map(([name, value]) => [name, String(value)]));
-  if (words.length < 4 || words.length % 2 !== 0) throw wrongArguments('config|set');
+  if (words.length % 2 !== 0) throw wrongArguments('config|set');
   const setters: Readonly<Record<string, ((value: number) => void) | undefined>> = {
     'slowlog-log-slower-than': (value) => (requestMemory.recent.slowerThanMicros = value),
     'slowlog-max-len': (value) => (requestMemory.recent.lengthMax = value),

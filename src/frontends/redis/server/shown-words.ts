@@ -1,16 +1,17 @@
 /** The words of a command as operators see them, without passwords, and with long words cut. */
 
-import { optionOf } from '../command-words.ts';
+export interface ShownCall {
+  readonly command: { readonly remarks: readonly string[] };
+  readonly words: readonly Buffer[];
+}
 
-/** Commands that may name passwords. */
-const secretive: ReadonlySet<string> = new Set(['auth', 'hello', 'acl', 'config']);
 const redacted = Buffer.from('(redacted)');
 
 export function shownWordsOf(
-  words: readonly Buffer[],
+  { command, words }: ShownCall,
   { wordsMax, bytesMax }: { readonly wordsMax: number; readonly bytesMax: number },
 ): readonly Buffer[] {
-  const isSecretive = secretive.has(optionOf(words[0]));
+  const isSecretive = command.remarks.includes('secret');
   const shown = words.length > wordsMax ? words.slice(0, wordsMax - 1) : words;
   const rest = words.length - shown.length;
   return [

@@ -229,7 +229,7 @@ EXPIRE a 10 NX XX
 EXPIRE a 10 GT LT
     -ERR GT and LT options at the same time are not compatible
 OBJECT ENCODING
-    -ERR unknown subcommand 'ENCODING'. Try OBJECT HELP.
+    -ERR wrong number of arguments for 'object|encoding' command
 OBJECT COLOUR a
     -ERR unknown subcommand 'COLOUR'. Try OBJECT HELP.
 MEMORY DOCTOR

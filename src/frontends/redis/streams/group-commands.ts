@@ -7,7 +7,7 @@ import { leastId, type StreamId } from '../../values/streams/stream-id.ts';
 import { Stream } from '../../values/streams/stream.ts';
 import { arrayOf, elementReply, textOf } from '../collections/elements.ts';
 import type { Command } from '../command.ts';
-import { optionOf, quotedOf, unknownSubcommand, wrongArguments, type Words } from '../command-words.ts';
+import { optionOf, quotedOf, type Words } from '../command-words.ts';
 import type { KeyCell } from '../key-cell.ts';
 import { integerOf } from '../numbers.ts';
 import {
@@ -19,7 +19,7 @@ import {
   okReply,
   type Reply,
 } from '../reply.ts';
-import { defineSubcommandsOnKey } from '../define-command.ts';
+import { defineSubcommandsOnKey, wrongSubcommand } from '../subcommands.ts';
 import { consumerNames } from './deliveries.ts';
 import { entryReply, idReply } from './entry-replies.ts';
 import { idOfWord, idOrEndOf } from './id-words.ts';
@@ -30,49 +30,20 @@ export const groupCommands: readonly Command[] = [
       'DESTROY key group | CREATECONSUMER key group consumer | DELCONSUMER key group consumer',
     'stream write 5.0.0',
     'Makes, moves and deletes the groups of a stream, and their consumers.',
-    changeGroups,
+    Object.fromEntries(
+      'create setid destroy createconsumer delconsumer'.split(' ').map((name) => [name, changeGroups]),
+    ),
   ),
   defineSubcommandsOnKey(
     'xinfo STREAM key [FULL [COUNT count]] | GROUPS key | CONSUMERS key group',
     'stream readonly 5.0.0',
     'A stream, its groups, and the consumers of one.',
-    tellOf,
+    { stream: tellOf, groups: tellOf, consumers: tellOf },
   ),
 ];
 
-/** The number of words that subcommands take; negative for at least so many. */
-const arities: Readonly<Record<string, number>> = {
-  'xgroup|create': -5,
-  'xgroup|setid': -5,
-  'xgroup|destroy': 4,
-  'xgroup|createconsumer': 5,
-  'xgroup|delconsumer': 5,
-  'xinfo|stream': -3,
-  'xinfo|groups': 3,
-  'xinfo|consumers': 4,
-};
-
-/** The subcommand of a call. Throws `CommandError` for an unknown one, and for too few or too many words. */
-function subcommandOf(words: Words): string {
-  const [name, subcommand] = [optionOf(words[0]), optionOf(words[1])];
-  const arity = arities[`${name}|${subcommand}`];
-  if (arity === undefined) throw unknownSubcommand(words);
-  const isRight = arity < 0 ? words.length >= -arity : words.length === arity;
-  if (!isRight) throw wrongArguments(`${name}|${subcommand}`);
-  return subcommand;
-}
-
-function wrongSyntax(words: Words): CommandError {
-  const name = optionOf(words[0]).toUpperCase();
-  const subcommand = quotedOf(words[1], 128);
-  return new CommandError(
-    `ERR unknown subcommand or wrong number of arguments for '${subcommand}'. Try ${name} HELP.`,
-    'latin1',
-  );
-}
-
 function changeGroups(cell: KeyCell, words: Words): Reply {
-  const subcommand = subcommandOf(words);
+  const subcommand = optionOf(words[1]);
   const { makesStream, entriesRead } = groupOptionsOf(words, subcommand);
   const known = cell.as('stream');
   if (known === undefined && !makesStream) {
@@ -132,7 +103,7 @@ function groupOptionsOf(
       const given = integerOf(words[++index]);
       if (given < -1) throw new CommandError('ERR value for ENTRIESREAD must be positive or -1');
       entriesRead = given === -1 ? undefined : Math.min(given, Number.MAX_SAFE_INTEGER);
-    } else throw wrongSyntax(words);
+    } else throw wrongSubcommand(words);
   }
   return { makesStream, entriesRead };
 }
@@ -143,7 +114,7 @@ function unknownGroup(words: Words): CommandError {
 }
 
 function tellOf(cell: KeyCell, words: Words): Reply {
-  const subcommand = subcommandOf(words);
+  const subcommand = optionOf(words[1]);
   const stream = cell.as('stream');
   if (stream === undefined) throw new CommandError('ERR no such key');
   if (subcommand === 'stream') return tellOfStream(stream, words);
@@ -184,7 +155,7 @@ function readsOf(
 function tellOfStream(stream: Stream, words: Words): Reply {
   const isFull = words.length > 3;
   const isKnown = optionOf(words[3]) === 'full' && (words.length === 4 || optionOf(words[4]) === 'count');
-  if (isFull && (!isKnown || ![4, 6].includes(words.length))) throw wrongSyntax(words);
+  if (isFull && (!isKnown || ![4, 6].includes(words.length))) throw wrongSubcommand(words);
   const count = words.length === 6 ? integerOf(words[5]) : entriesShown;
   const { lastId, maxDeletedId, entriesAdded } = stream.marks;
   const pages = stream.trees.reduce((sum, tree) => sum + 1 + tree.pages, 0);

@@ -12,7 +12,7 @@ import { Transaction } from './transaction.ts';
 export const transactionCommands: readonly Command[] = [
   defineCommand(
     'multi',
-    'transactions fast loading stale 1.2.0 noscript allow_busy',
+    'transactions fast loading stale 1.2.0 noscript allow_busy needs:user',
     'Begins a transaction: what follows waits for EXEC.',
     {
       runsInTransaction: true,
@@ -25,7 +25,7 @@ export const transactionCommands: readonly Command[] = [
   ),
   defineCommand(
     'exec',
-    'transactions fast loading stale 1.2.0 noscript skip_slowlog',
+    'transactions fast loading stale 1.2.0 noscript skip_slowlog needs:user',
     'Runs a transaction in one step.',
     {
       runsInTransaction: true,
@@ -39,7 +39,7 @@ export const transactionCommands: readonly Command[] = [
   ),
   defineCommand(
     'discard',
-    'transactions fast loading stale 2.0.0 noscript allow_busy',
+    'transactions fast loading stale 2.0.0 noscript allow_busy needs:user',
     'Ends a transaction without running it.',
     {
       runsInTransaction: true,
@@ -51,13 +51,13 @@ export const transactionCommands: readonly Command[] = [
   ),
   defineCommand(
     'watch key [key ...]',
-    'transactions fast loading stale 2.2.0 noscript allow_busy',
+    'transactions fast loading stale 2.2.0 noscript allow_busy needs:read',
     'Lets the next EXEC answer null, and change nothing, if one of these keys has changed by then.',
     { keys: keysToEnd, isAlone: () => true, runsInTransaction: true, run: watch },
   ),
   defineCommand(
     'unwatch',
-    'transactions fast loading stale 2.2.0 noscript allow_busy',
+    'transactions fast loading stale 2.2.0 noscript allow_busy needs:user',
     'Forgets the watched keys.',
     {
       run: (session) => {

@@ -1,0 +1,93 @@
+/**
+ * Commands with subcommands, such as `CLIENT` and `XGROUP`. Their line tells how many words each subcommand takes, and
+ * answers `HELP`.
+ */
+
+import { optionOf, quotedOf, wrongArguments, type Words } from './command-words.ts';
+import type { Command, CommandHandler, KeyHandler } from './command.ts';
+import { arityOfCall, defineCommand, type Traits } from './define-command.ts';
+import { arrayReply, CommandError, simpleReply, type Reply } from './reply.ts';
+
+/** The bodies of subcommands, by their names in lower case. One that the line leaves out takes any number of words. */
+export type Subcommands<Context, Result> = Readonly<
+  Record<string, (context: Context, words: Words) => Result>
+>;
+
+/** The body of a command that runs one of its subcommands. `call` is its line. */
+export function bySubcommand<Context, Result>(
+  call: string,
+  subcommands: Subcommands<Context, Result>,
+): (context: Context, words: Words) => Result | Reply {
+  const [command = ''] = call.split(' ', 1);
+  const counts = countsOf(call);
+  return (context, words) => {
+    const name = optionOf(words[1]);
+    const { least = 2, most = Infinity } = counts.get(name) ?? {};
+    if (words.length < least || (words.length > most && least === most))
+      throw wrongArguments(`${command}|${name}`);
+    if (words.length > most) throw wrongSubcommand(words);
+    if (name === 'help') return arrayReply([simpleReply(command.toUpperCase() + call.slice(command.length))]);
+    const run = Object.hasOwn(subcommands, name) ? subcommands[name] : undefined;
+    if (run === undefined) throw unknownSubcommand(words);
+    return run(context, words);
+  };
+}
+
+/** A command whose subcommands are about the connection or the node. */
+export function defineSubcommands(
+  call: string,
+  traits: Traits,
+  summary: string,
+  subcommands: Readonly<Record<string, CommandHandler>>,
+): Command {
+  return defineCommand(call, traits, summary, { run: bySubcommand(call, subcommands) });
+}
+
+/** A command with a subcommand before its key, such as `OBJECT` and `XGROUP`. */
+export function defineSubcommandsOnKey(
+  call: string,
+  traits: Traits,
+  summary: string,
+  subcommands: Readonly<Record<string, KeyHandler>>,
+): Command {
+  const keys = { first: 2, last: 2, step: 1 };
+  return defineCommand(call, traits, summary, { keys, onKey: bySubcommand(call, subcommands) });
+}
+
+/** The least and most words of each subcommand. Only one optional word at the end makes a most besides the least. */
+function countsOf(call: string): ReadonlyMap<string, { readonly least: number; readonly most: number }> {
+  const counts = new Map([['help', { least: 2, most: 2 }]]);
+  for (const choice of choicesOf(call.replace(/^\S+ (?:\[(.*)\]$)?/, '$1'))) {
+    const name = choice.replace(/ .*/, '').toLowerCase();
+    const arity = arityOfCall(`command ${choice.toLowerCase()}`);
+    const hasOneMore = /^[^[]*\[[\w-]+(?: \| [\w-]+)*\]$/.test(choice);
+    const most = arity > 0 ? arity : hasOneMore ? 1 - arity : Infinity;
+    const known = counts.get(name) ?? { least: Infinity, most };
+    counts.set(name, { least: Math.min(known.least, Math.abs(arity)), most: Math.max(known.most, most) });
+  }
+  return counts;
+}
+
+/** Splits a syntax at its bars. One within brackets belongs to an argument. */
+function choicesOf(syntax: string): readonly string[] {
+  const depthOf = (text: string): number => text.split(/[[<]/).length - text.split(/[\]>]/).length;
+  return syntax
+    .replaceAll(' | ', (bar, at: number) => (depthOf(syntax.slice(0, at)) === 0 ? '\n' : bar))
+    .split('\n');
+}
+
+function unknownSubcommand(words: Words): CommandError {
+  return subcommandError('unknown subcommand', words);
+}
+
+/** The error of Redis for a subcommand with words that it can't use. */
+export function wrongSubcommand(words: Words): CommandError {
+  return subcommandError('unknown subcommand or wrong number of arguments for', words);
+}
+
+function subcommandError(text: string, [command, name]: Words): CommandError {
+  return new CommandError(
+    `ERR ${text} '${quotedOf(name, 128)}'. Try ${optionOf(command).toUpperCase()} HELP.`,
+    'latin1',
+  );
+}
