@@ -6,20 +6,24 @@
  * The work says once what it makes of the values. Its way says where these come from, and how the result is written.
  */
 
-import { compareDots } from '../core/record/dot.ts';
-import type { Version } from '../core/record/record.ts';
 import type { NodeApi } from '../replica/node-api.ts';
-import { PagesBehind, withPages, type LoadedPages, type TreePages } from '../replica/pages/tree-pages.ts';
-import type {
-  ChangeOutcome,
-  ChangeTogetherRequest,
-  DecisionOnKeys,
-  HeldKeys,
-  HeldValue,
-  KeysToChange,
+import { PagesBehind, restIsAway, withPages, type LoadedPages } from '../replica/pages/tree-pages.ts';
+import {
+  heldOf,
+  type ChangeOutcome,
+  type ChangeTogetherRequest,
+  type DecisionOnKeys,
+  type HeldKeys,
+  type HeldValue,
+  type KeysToChange,
 } from '../replica/requests/change-request.ts';
 import { deleteFor, writeFor, type WriteRequest } from '../replica/requests/client-request.ts';
-import type { ReadOutcome, RequestOptions, WriteOutcome } from '../replica/requests/request-outcomes.ts';
+import {
+  newestOf,
+  type ReadOutcome,
+  type RequestOptions,
+  type WriteOutcome,
+} from '../replica/requests/request-outcomes.ts';
 import { refusalOf } from '../replica/requests/version-check.ts';
 import { RequestGathering } from './request-gathering.ts';
 
@@ -102,18 +106,14 @@ async function changeAgain<Answer>({ node }: Store, work: Work<Answer>): Promise
   return isOpen ? { ...outcome, kind: 'unknown', attempts: work.retryOf ?? [] } : outcome;
 }
 
-const restIsAway = {
-  kind: 'refused',
-  code: 'QUORUM_NOT_MET',
-  message: 'no node that has the rest of this value can be reached',
-} as const;
+const withoutPages = { kind: 'refused', ...restIsAway } as const;
 
 async function readTogether<Answer>(store: Store, work: Work<Answer>): Promise<Outcome<Answer>> {
   const { key, keys = [], client } = work;
   const read = await store.node.readTogether({ key, keys, client });
   if (read.kind === 'unavailable') return { ...read, kind: 'refused' };
   const decision = await decided(store, work, read);
-  return decision === undefined ? restIsAway : withoutWrite(decision);
+  return decision === undefined ? withoutPages : withoutWrite(decision);
 }
 
 async function readPlainly<Answer>(store: Store, work: Work<Answer>, tries = 2): Promise<Outcome<Answer>> {
@@ -124,7 +124,7 @@ async function readPlainly<Answer>(store: Store, work: Work<Answer>, tries = 2):
     return { ...read, kind: 'refused' };
   const outcome = await decideAndWrite(store, work, read);
   // Calls to peers end when the members change, and pages of an older version may be gone.
-  return outcome === restIsAway && tries > 1 ? await readPlainly(store, work, tries - 1) : outcome;
+  return outcome === withoutPages && tries > 1 ? await readPlainly(store, work, tries - 1) : outcome;
 }
 
 /** Stands for the values of a key that has several. */
@@ -143,13 +143,13 @@ async function decideAndWrite<Answer>(
 ): Promise<Outcome<Answer>> {
   const version = read?.kind === 'found' ? read.version : undefined;
   const pages = read && store.node.pagesOf(read);
-  const value = read?.kind === 'unavailable' ? heldOf(several) : version && heldOf(version, pages);
+  const value = read?.kind === 'unavailable' ? heldOf(several) : version && heldOf(version, pages?.trees);
   const decision = await decided(store, work, { held: () => value, pages });
-  if (decision === undefined) return restIsAway;
+  if (decision === undefined) return withoutPages;
   const change = decision.changes[0]?.change;
   if (change === undefined || change.kind === 'keep') return withoutWrite(decision);
   // The write wins over the version that was read, even if clocks are wrong.
-  const context = read?.kind === 'missing' ? read.digest?.dot : version?.dot;
+  const context = read && newestOf(read)?.dot;
   const request = { context, ...work.options, key: work.key, client: work.client };
   if (change.kind === 'delete') return await written(store, decision, (tell) => deleteFor(request, tell));
   // A value that was read is only touched: it keeps its bytes.
@@ -181,14 +181,6 @@ function written<Answer>(
       resolve({ kind: 'unknown', ...refusalOf(error), attempts: [] });
     gathering.write(Object.assign(write, { onThrown }));
   });
-}
-
-function heldOf(
-  { value, contentType, expiresAtMs, dot }: Pick<Version, keyof typeof several>,
-  pages?: TreePages,
-): HeldValue {
-  const isVersion: HeldValue['isVersion'] = (seen) => compareDots(seen, dot) === 0;
-  return { value, trees: pages?.trees, contentType, expiresAtMs, dot, isVersion };
 }
 
 function withoutWrite<Answer>({ answer }: DecisionOnKeys<Answer>): Outcome<Answer> {

@@ -10,11 +10,11 @@ const never = (): (() => void) => () => undefined;
 
 test('a key that has gone from its group is shown by its absence, and a new one by its version', async () => {
   const node = withGroups(new MemoryNode(), ['{}']);
-  await untilShownHere(node, never, [{ key, dot: undefined, isGone: true }]);
+  await untilShownHere({ node, after: never }, [{ key, dot: undefined, isGone: true }]);
   const written = await node.put({ key, value: Buffer.from('1') });
   assert.ok(written.kind === 'stored');
   const { dot } = written;
-  await untilShownHere(node, never, [
+  await untilShownHere({ node, after: never }, [
     // One that is there tells of all in its group.
     { key, dot: undefined, isGone: true },
     { key, dot, isGone: false },
@@ -30,6 +30,6 @@ test('an answer does not wait for long', async () => {
     return () => undefined;
   };
   const dot = { wallMs: 2 ** 40, counter: 0, actor: 'e1.a' };
-  await untilShownHere(node, soon, [{ key, dot, isGone: false }]);
+  await untilShownHere({ node, after: soon }, [{ key, dot, isGone: false }]);
   assert.deepEqual([waits, node.watchers.size], [[1_000], 0]);
 });

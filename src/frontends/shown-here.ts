@@ -6,8 +6,8 @@
 
 import { compareDots, type Dot } from '../core/record/dot.ts';
 import { keyBytes, keyText } from '../core/record/key-bytes.ts';
-import type { NodeApi } from '../replica/node-api.ts';
-import type { ReadOutcome } from '../replica/requests/request-outcomes.ts';
+import { newestOf, type ReadOutcome } from '../replica/requests/request-outcomes.ts';
+import type { Store } from './carry-out.ts';
 import { clientLimits } from './client-limits.ts';
 
 /** A key as a change has left it. */
@@ -21,8 +21,7 @@ export interface ChangedKey {
 
 /** Resolves once reads here show these versions or later ones, or after a moment. */
 export async function untilShownHere(
-  node: NodeApi,
-  after: (delayMs: number, callback: () => void) => () => void,
+  { node, after }: Pick<Store, 'node' | 'after'>,
   changes: readonly ChangedKey[],
 ): Promise<void> {
   /** By their records: all keys of a group come in one. */
@@ -45,9 +44,7 @@ export async function untilShownHere(
         if (missing.size === 0) resolve();
         if (isOver || isWatched || !missing.has(change)) return;
         isWatched = true;
-        const known =
-          read.kind === 'found' ? read.version : read.kind === 'missing' ? read.digest : undefined;
-        ends.push(node.watch(change.key, known, () => void look().catch(() => resolve())));
+        ends.push(node.watch(change.key, newestOf(read), () => void look().catch(() => resolve())));
       };
       look().catch(() => resolve());
     }
@@ -56,11 +53,8 @@ export async function untilShownHere(
   for (const end of ends) end();
 }
 
-function isShown(
-  read: Exclude<ReadOutcome, { readonly kind: 'unavailable' }>,
-  { dot, isGone }: ChangedKey,
-): boolean {
+function isShown(read: ReadOutcome, { dot, isGone }: ChangedKey): boolean {
   if (isGone && read.kind === 'missing') return true;
-  const shown = read.kind === 'found' ? read.version.dot : read.digest?.dot;
+  const shown = newestOf(read)?.dot;
   return shown !== undefined && dot !== undefined && compareDots(shown, dot) >= 0;
 }

@@ -96,7 +96,7 @@ export async function sendHome(
       if (method !== 'GET' && method !== 'HEAD') {
         const dot = latestOfEntityTags(String(replied.headers[replied.headers.indexOf('ETag') + 1]));
         const changed = dot === undefined ? [] : changes.map((change) => ({ ...change, dot }));
-        await untilShownHere(node, after, changed);
+        await untilShownHere({ node, after }, changed);
       }
       return reply.send(replied.status, replied.headers, parts[0]);
     }

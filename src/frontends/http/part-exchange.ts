@@ -12,7 +12,7 @@
 
 import type { IncomingHttpHeaders } from 'node:http';
 import { compareWritten, writtenTime } from '../../core/record/former-dot.ts';
-import { badRequest, StoreError } from '../../core/errors.ts';
+import { badRequest } from '../../core/errors.ts';
 import { formatDot, type Dot } from '../../core/record/dot.ts';
 import type { PutRequest, ReadOutcome } from '../../replica/requests/request-outcomes.ts';
 import { withPages } from '../../replica/pages/tree-pages.ts';
@@ -26,6 +26,7 @@ import { dotsOfEntityTags, entityTagOf } from './entity-tag.ts';
 import type { KeyExchange } from './key-exchange.ts';
 import { replicaHeaders, versionHeaders } from './key-headers.ts';
 import { clientsNotReading } from './key-replies.ts';
+import { outOfReach } from '../values/whole-value.ts';
 
 type Found = Extract<ReadOutcome, { readonly kind: 'found' }>;
 
@@ -90,9 +91,7 @@ export class PartExchange {
     const name = nameOf(key, dot);
     if (read === undefined) {
       this.#copies.delete(name);
-      throw new StoreError('QUORUM_NOT_MET', 'no node that has the rest of this value can be reached', {
-        retryable: true,
-      });
+      throw outOfReach();
     }
     const { part, size } = read.result;
     if (part === undefined) {

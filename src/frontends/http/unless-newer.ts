@@ -15,7 +15,12 @@ import { compareWritten } from '../../core/record/former-dot.ts';
 import { badRequest } from '../../core/errors.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
 import type { NodeApi } from '../../replica/node-api.ts';
-import type { PutRequest, ReadOutcome, WriteOutcome } from '../../replica/requests/request-outcomes.ts';
+import {
+  newestOf,
+  type PutRequest,
+  type ReadOutcome,
+  type WriteOutcome,
+} from '../../replica/requests/request-outcomes.ts';
 import { firstWritten } from '../../core/record/history.ts';
 import { latestOfEntityTags } from './entity-tag.ts';
 import type { Replicas } from './key-headers.ts';
@@ -48,14 +53,10 @@ export async function writeFormer(
   { writtenAs, isDelete }: { readonly writtenAs: Dot; readonly isDelete: boolean },
 ): Promise<FormerOutcome> {
   const { key, client, timeoutMs } = request;
-  const read = await node.get({
-    key,
-    ...(client === undefined ? {} : { client }),
-    ...(timeoutMs === undefined ? {} : { timeoutMs }),
-  });
+  const read = await node.get({ key, client, timeoutMs });
   const { answered, required } = read;
   if (read.kind === 'unavailable') return { kind: 'refused', code: read.code, message: read.message };
-  const dot = read.kind === 'found' ? read.version.dot : read.digest?.dot;
+  const dot = newestOf(read)?.dot;
   if (dot !== undefined) {
     if (compareDots(dot, writtenAs) === 0) return { kind: 'same', dot, answered, required };
     const isKnown = read.record && node.isKnownTo?.(read.record);
@@ -66,7 +67,7 @@ export async function writeFormer(
     if (order > 0 || isHeld) return { kind: 'newer', dot, answered, required };
   }
   if (isDelete && read.kind === 'missing') return { kind: 'same', dot: undefined, answered, required };
-  const write = { ...request, writtenAs, ...(dot === undefined ? {} : { context: dot }) };
+  const write = { ...request, writtenAs, context: dot ?? request.context };
   return isDelete ? node.delete(write) : node.put(write);
 }
 

@@ -235,47 +235,31 @@ export class Session implements WaitingClient {
     return this.user === undefined ? users.anonymous : users.presentOf(this.user);
   }
 
+  /** Whether the present user of the connection has a right. Without users, every client has all. */
+  has(right: (user: User) => boolean): boolean {
+    const { users } = this.server.access;
+    const user = users && this.userOf(users);
+    return users === undefined || (user !== undefined && right(user));
+  }
+
   /** Whether the client has a permission that is about no key. */
   may(permission: Permission): boolean {
-    const { users } = this.server.access;
-    if (users === undefined) return true;
-    const user = this.userOf(users);
-    return user !== undefined && isAllowed(user, permission, []);
+    return this.has((user) => isAllowed(user, permission, []));
   }
 
   /** Whether the client may learn of a key that it has not named itself. */
   mayRead(key: Uint8Array): boolean {
-    return this.mayReadStored(this.storedKeyOf(key));
-  }
-
-  /** Whether the client may learn of a key, by the name that it has for the store in any database. */
-  mayReadStored(stored: Uint8Array): boolean {
-    const { users } = this.server.access;
-    return users === undefined || this.userOf(users)?.mayRead(stored) === true;
-  }
-
-  /** Whether the client may still change a key, for a command that has waited. */
-  mayWrite(key: Uint8Array): boolean {
-    const { users } = this.server.access;
-    return users === undefined || this.userOf(users)?.mayWrite(this.storedKeyOf(key)) === true;
+    return this.has((user) => user.mayRead(this.storedKeyOf(key)));
   }
 
   /** Whether the client may publish to a channel, and listen to it. */
   mayUseChannel(channel: Uint8Array): boolean {
-    const { users } = this.server.access;
-    return users === undefined || this.userOf(users)?.mayUseChannel(channel) === true;
-  }
-
-  /** Whether the client may listen to all channels that match a pattern. */
-  mayUsePattern(pattern: Uint8Array): boolean {
-    const { users } = this.server.access;
-    return users === undefined || this.userOf(users)?.mayUsePattern(pattern) === true;
+    return this.has((user) => user.mayUseChannel(channel));
   }
 
   /** Whether the client may read all keys there are. */
   get mayReadAll(): boolean {
-    const { users } = this.server.access;
-    return users === undefined || this.userOf(users)?.mayReadAll === true;
+    return this.has((user) => user.mayReadAll);
   }
 
   /** Whether a key may have several values, so that no command can decide on one. */

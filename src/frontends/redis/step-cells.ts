@@ -189,19 +189,16 @@ export class StepCells implements StepOfCells {
 
   /** Whether all clients may learn of a key that none of them has named. */
   #isKnownToAll(key: Uint8Array): boolean {
-    return this.#step.sessions.every((session) => session.mayReadStored(key));
+    return this.#step.sessions.every((session) => session.has((user) => user.mayRead(key)));
   }
 
   /** Throws `CommandError` if a client has no such right to a key. */
   #check(key: Uint8Array, isAllowed: (user: User) => boolean): void {
-    const { access } = this.#step.server;
-    for (const session of this.#step.sessions) {
-      const user = access.users && session.userOf(access.users);
-      if (access.users === undefined || (user !== undefined && isAllowed(user))) continue;
-      const reason = `"${quotedOf(Buffer.from(key), 128)}" without permission`;
-      access.refused({ user: user?.name, address: session.host, reason });
-      throw new CommandError('NOPERM No permissions to access a key');
-    }
+    const refused = this.#step.sessions.find((session) => !session.has(isAllowed));
+    if (refused === undefined) return;
+    const reason = `"${quotedOf(Buffer.from(key), 128)}" without permission`;
+    this.#step.server.access.refused({ user: refused.user?.name, address: refused.host, reason });
+    throw new CommandError('NOPERM No permissions to access a key');
   }
 }
 

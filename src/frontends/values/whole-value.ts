@@ -7,7 +7,7 @@ import type { Version } from '../../core/record/record.ts';
 import { sizeText } from '../../core/size-text.ts';
 import type { NodeApi } from '../../replica/node-api.ts';
 import type { ReadOutcome } from '../../replica/requests/request-outcomes.ts';
-import { withPages, type TreePages } from '../../replica/pages/tree-pages.ts';
+import { restIsAway, withPages, type TreePages } from '../../replica/pages/tree-pages.ts';
 import { clientLimits } from '../client-limits.ts';
 import { decodeCollection, encodeCollection, kinds } from './collection-codec.ts';
 import { partFrom } from './collection-parts.ts';
@@ -87,10 +87,9 @@ async function jsonInParts(pages: TreePages, contentType: string): Promise<Uint8
 /** Even a short page holds this many bytes of elements. */
 const pageBytesMin = 256;
 
-function outOfReach(): StoreError {
-  return new StoreError('QUORUM_NOT_MET', 'no node that has the rest of this value can be reached', {
-    retryable: true,
-  });
+/** The error where a page of a value can't be had. */
+export function outOfReach(): StoreError {
+  return new StoreError(restIsAway.code, restIsAway.message, { retryable: true });
 }
 
 function tooLong(): StoreError {

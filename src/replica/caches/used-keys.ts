@@ -15,7 +15,7 @@ import { copyOf, keyOf, keyText, type KeyBytes } from '../../core/record/key-byt
 import type { Observer } from '../../ports/observer.ts';
 import type { UsedKeysListener } from '../messages/key-news.ts';
 import type { NodeApi } from '../node-api.ts';
-import type { Change, HeldValue } from '../requests/change-request.ts';
+import { changeTo } from '../requests/change-request.ts';
 import type { CacheTrimmer } from './cache-trimmer.ts';
 
 export interface UsedKeysOptions {
@@ -85,16 +85,12 @@ export class UsedKeys implements UsedKeysListener {
     const outcome = await node.change({
       key,
       decide: (held) => {
-        const change = held !== undefined && held.isVersion(dot) ? sameAgain(held) : undefined;
+        const change =
+          held !== undefined && held.isVersion(dot) ? changeTo(held, writtenTime(held.dot)) : undefined;
         return { change: change ?? { kind: 'keep' }, answer: change !== undefined };
       },
     });
     isRenewed = outcome.kind === 'done' && outcome.answer;
     observer.count(isRenewed ? 'caches.kept' : 'caches.not-kept');
   }
-}
-
-function sameAgain({ value, trees, contentType, expiresAtMs, dot }: HeldValue): Change {
-  const others = { contentType, expiresAtMs, written: writtenTime(dot) };
-  return trees === undefined ? { kind: 'put', value, ...others } : { kind: 'put-trees', trees, ...others };
 }

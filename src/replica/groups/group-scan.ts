@@ -18,7 +18,7 @@ import type {
   ScanPlace,
   ScanRequest,
 } from '../requests/request-outcomes.ts';
-import { withPages, type TreePages } from '../pages/tree-pages.ts';
+import { restIsAway, withPages, type TreePages } from '../pages/tree-pages.ts';
 import { replicaLimits } from '../replica-limits.ts';
 import type { GroupTree, ListedKey } from './group-tree.ts';
 
@@ -79,7 +79,8 @@ export class GroupScan {
         const start = behind ?? startInGroup?.(group.tree.length);
         const left = cutsGroups ? limit - entries.length : Infinity;
         const listed = await listKeys(group, start, left);
-        if (listed === undefined) return unreadable(group);
+        if (listed === undefined)
+          return { kind: 'unavailable', ...restIsAway, answered: group.answered, required: group.required };
         entries.push(...listed.keys.map((key) => entryOf(key, entry, place)));
         const last = listed.keys.at(-1);
         if (listed.isCut && last !== undefined) {
@@ -95,10 +96,7 @@ export class GroupScan {
     entries: readonly KeyEntry[],
     { client, timeoutMs }: ScanRequest,
   ): Promise<readonly ReadEntry[]> {
-    const options = {
-      ...(client === undefined ? {} : { client }),
-      ...(timeoutMs === undefined ? {} : { timeoutMs }),
-    };
+    const options = { client, timeoutMs };
     const read = entries.map(async (entry): Promise<ReadEntry[]> => {
       const group = this.#options.keys.groupOf(keyBytes(entry.key));
       if (group === undefined) return [{ entry, group: undefined }];
@@ -130,14 +128,6 @@ async function listKeys(
 
 function entryOf({ key, expiresAtMs }: ListedKey, { digest }: KeyEntry, place: Token): KeyEntry {
   return { key, digest: { ...digest, tombstone: false, expiresAtMs }, place };
-}
-
-function unreadable({
-  answered,
-  required,
-}: Extract<GroupRead, { readonly kind: 'read' }>): Extract<ScanOutcome, { readonly kind: 'unavailable' }> {
-  const message = 'no node that has the rest of a group can be reached';
-  return { kind: 'unavailable', code: 'QUORUM_NOT_MET', message, answered, required };
 }
 
 /** Where a key is listed: at its own token, or at that of its group. */

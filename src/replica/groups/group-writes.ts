@@ -8,18 +8,17 @@
 
 import { compareDots, type Dot } from '../../core/record/dot.ts';
 import { pageLimits } from '../../core/pages/page-tree.ts';
-import { writtenTime } from '../../core/record/former-dot.ts';
 import { copyOf as copyOfKey, keyBytes, keyOf, keyText } from '../../core/record/key-bytes.ts';
 import type { WriteOutcome } from '../requests/request-outcomes.ts';
-import type {
-  Change,
-  ChangeOutcome,
-  ChangeTogetherRequest,
-  DecisionOnKeys,
-  HeldKeys,
-  KeyChange,
+import {
+  changeOfWrite,
+  type ChangeOutcome,
+  type ChangeTogetherRequest,
+  type DecisionOnKeys,
+  type HeldKeys,
+  type KeyChange,
 } from '../requests/change-request.ts';
-import type { WriteRequest } from '../requests/client-request.ts';
+import { writeToldTo, type WriteRequest } from '../requests/client-request.ts';
 import { problemWithVersion, refusalOf } from '../requests/version-check.ts';
 
 export interface GroupWritesOptions {
@@ -89,14 +88,13 @@ export class GroupWrites {
   async #write(writes: readonly WriteRequest[]): Promise<void> {
     const [first] = writes;
     if (first === undefined) return;
-    const { options } = first;
     const client = writes.every((write) => write.client === first.client) ? first.client : undefined;
     const outcome = await this.#options
       .change({
         key: keyOf(first),
         decide: (held, _, dot) => decisionOn(held, writes, dot),
-        ...(client === undefined ? {} : { client }),
-        ...(options?.timeoutMs === undefined ? {} : { timeoutMs: options.timeoutMs }),
+        client,
+        timeoutMs: first.options?.timeoutMs,
       })
       .catch((error: unknown) => ({ kind: 'refused', ...refusalOf(error) }) as const);
     for (const [index, write] of writes.entries()) write.onOutcome(outcomeOf(outcome, index));
@@ -105,10 +103,10 @@ export class GroupWrites {
 
 /** Copies the key too, because its buffer may be reused before the write begins. */
 function copyOf(write: WriteRequest): WriteRequest {
-  const { token, client, span, options, value, tombstone = false, contentType, expiresAtMs } = write;
-  const onOutcome = (outcome: WriteOutcome): void => write.onOutcome(outcome);
-  const asked = { token, client, span, options, value, tombstone, contentType, expiresAtMs, onOutcome };
-  return { ...keyBytes(copyOfKey(keyOf(write))), ...asked };
+  return {
+    ...writeToldTo(write, (outcome) => write.onOutcome(outcome)),
+    ...keyBytes(copyOfKey(keyOf(write))),
+  };
 }
 
 function decisionOn(held: HeldKeys, writes: readonly WriteRequest[], dot: Dot): DecisionOnKeys<Dots> {
@@ -117,7 +115,7 @@ function decisionOn(held: HeldKeys, writes: readonly WriteRequest[], dot: Dot): 
   for (const write of writes) {
     const key = keyOf(write);
     const newer = newerThan(write, held);
-    if (newer === undefined) last.set(keyText(write), { key, change: changeOf(write), write });
+    if (newer === undefined) last.set(keyText(write), { key, change: changeOfWrite(write), write });
     else dots.set(write, newer);
   }
   const answer = writes.map((write) => {
@@ -145,18 +143,6 @@ function newerThan(write: WriteRequest, heldOf: HeldKeys): Dot | undefined {
   const isSeen =
     held !== undefined && options.context !== undefined && compareDots(held, options.context) <= 0;
   return isSeen ? undefined : held;
-}
-
-function changeOf({ tombstone, value, contentType, expiresAtMs, options }: WriteRequest): Change {
-  if (tombstone === true) return { kind: 'delete' };
-  const { writtenAs } = options ?? {};
-  return {
-    kind: 'put',
-    value,
-    ...(contentType === undefined ? {} : { contentType }),
-    ...(expiresAtMs === undefined ? {} : { expiresAtMs }),
-    ...(writtenAs === undefined ? {} : { written: writtenTime(writtenAs) }),
-  };
 }
 
 function outcomeOf(outcome: ChangeOutcome<Dots>, index: number): WriteOutcome {

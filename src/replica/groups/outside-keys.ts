@@ -26,8 +26,9 @@ import { heldValueOf } from '../agreement/key-state.ts';
 import type { ReadOutcome } from '../requests/request-outcomes.ts';
 import type { NodeApi } from '../node-api.ts';
 import { replicaLimits } from '../replica-limits.ts';
-import { withPages, type TreePages } from '../pages/tree-pages.ts';
+import { restIsAway, withPages, type TreePages } from '../pages/tree-pages.ts';
 import {
+  changeTo,
   ofOneKey,
   type Change,
   type ChangeOutcome,
@@ -102,7 +103,7 @@ export class OutsideKeys {
     const last = await this.#changeRecord({
       key,
       decide: (held) => ({
-        change: held === undefined ? { kind: 'keep' } : sameAgain(held),
+        change: held === undefined ? { kind: 'keep' } : changeTo(held),
         answer: held?.dot,
       }),
     });
@@ -268,18 +269,7 @@ function entriesFrom(tree: PageTree, start: number, bytesMax: number): readonly 
   return copied.map(({ key, expiresAtMs }, index) => ({ key, value: values[index] ?? noValue, expiresAtMs }));
 }
 
-function sameAgain({ value, trees, contentType, expiresAtMs }: HeldValue): Change {
-  return trees === undefined
-    ? { kind: 'put', value, contentType, expiresAtMs }
-    : { kind: 'put-trees', trees, contentType, expiresAtMs };
-}
-
 const noValue = new Uint8Array(0);
-
-const restIsAway: Refusal = {
-  code: 'QUORUM_NOT_MET',
-  message: 'no node that has the rest of this value can be reached',
-};
 
 function problemOf(outcome: ReadOutcome | ChangeOutcome<unknown>): Refusal | undefined {
   if (outcome.kind !== 'unavailable' && outcome.kind !== 'refused' && outcome.kind !== 'unknown')

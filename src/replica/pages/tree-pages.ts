@@ -159,6 +159,12 @@ export function withPages<Result>(
   return pages === undefined ? { result: run() } : (runOnce(pages, run) ?? runWhenThere(pages, run));
 }
 
+/** The reason to give where `withPages` has no result. */
+export const restIsAway = {
+  code: 'QUORUM_NOT_MET',
+  message: 'no node that has the rest of this value can be reached',
+} as const;
+
 export type LoadedPages = Pick<TreePages, 'isLacking' | 'load'>;
 
 /** Lets `withPages` wait for something else too, such as the pages of several trees. */

@@ -12,8 +12,7 @@ import type { StoredRecord } from '../../core/record/record.ts';
 import { partitionOf } from '../../core/ring/token.ts';
 import type { NodeContext } from '../node-context.ts';
 import { replicaLimits } from '../replica-limits.ts';
-import { readFor, type ClientRequests } from '../requests/client-request.ts';
-import type { ReadOutcome } from '../requests/request-outcomes.ts';
+import { readOnce, type ClientRequests } from '../requests/client-request.ts';
 import type { Refusal } from '../requests/version-check.ts';
 import { regionLimits } from './region-limits.ts';
 import type { HeardRegion, RegionPeers } from './region-peers.ts';
@@ -80,9 +79,7 @@ export class RegionSending {
   ): Promise<Refusal | undefined> {
     const { clock, config } = this.#options.nodeContext;
     const untilMs = clock.monotonicNow() + (timeoutMs ?? config.timing.requestTimeoutMs);
-    const read = await new Promise<ReadOutcome>((resolve) =>
-      reads.get([readFor({ key, ofRecord: true }, resolve)]),
-    );
+    const read = await readOnce(reads, { key, ofRecord: true });
     if (read.kind === 'unavailable') return read;
     // A delete is only forgotten once all regions have it.
     if (read.record === undefined || (await this.#confirm(read.record, untilMs))) return undefined;

@@ -8,8 +8,10 @@
 import type { ErrorCode } from '../../core/errors.ts';
 import type { HlcTime } from '../../core/hybrid-logical-clock.ts';
 import type { PageTree } from '../../core/pages/page-tree.ts';
-import type { Dot } from '../../core/record/dot.ts';
+import { compareDots, type Dot } from '../../core/record/dot.ts';
 import type { RequestOptions } from './request-outcomes.ts';
+import { writtenTime } from '../../core/record/former-dot.ts';
+import type { WriteRequest } from './client-request.ts';
 
 /** The value of a key that is neither deleted nor expired. */
 export interface HeldValue {
@@ -35,6 +37,12 @@ export interface HeldValue {
   readonly isFrom?: (version: Dot) => boolean;
 }
 
+/** The value of a version that was read, which is known by its own dot alone. */
+export function heldOf(version: Omit<HeldValue, 'isVersion'>, trees?: HeldValue['trees']): HeldValue {
+  const { value, contentType, expiresAtMs, dot } = version;
+  return { value, trees, contentType, expiresAtMs, dot, isVersion: (seen) => compareDots(seen, dot) === 0 };
+}
+
 /** The effect of a change on the key. */
 export type Change =
   /** No change: the request was a question, or its condition does not hold. */
@@ -56,6 +64,23 @@ export type Change =
     }
   /** `written` tells when a value, or this delete, was first written, if that was before. */
   | { readonly kind: 'delete'; readonly written?: HlcTime | undefined };
+
+/** The change that leaves a key with this value. */
+export function changeTo({ value, trees, contentType, expiresAtMs }: HeldValue, written?: HlcTime): Change {
+  const others = { contentType, expiresAtMs, written };
+  return trees === undefined ? { kind: 'put', value, ...others } : { kind: 'put-trees', trees, ...others };
+}
+
+/** The change that does what a plain write would. */
+export function changeOfWrite(
+  write: Pick<WriteRequest, 'value' | 'tombstone' | 'contentType' | 'expiresAtMs' | 'options'>,
+): Change {
+  const { value, tombstone, contentType, expiresAtMs, options } = write;
+  const written = options?.writtenAs && writtenTime(options.writtenAs);
+  return tombstone === true
+    ? { kind: 'delete', written }
+    : { kind: 'put', value, contentType, expiresAtMs, written };
+}
 
 /**
  * Decides on what the owners hold. It may run many times, and only the last run counts: so it must depend on its arguments

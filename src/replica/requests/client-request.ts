@@ -56,6 +56,11 @@ export function readFor(request: KeyRequest, onOutcome: (outcome: ReadOutcome) =
   return { ...place, client, span: client?.span, options: request, onOutcome };
 }
 
+/** Sends a lone read. */
+export function readOnce(requests: Pick<ClientRequests, 'get'>, request: KeyRequest): Promise<ReadOutcome> {
+  return new Promise((resolve) => requests.get([readFor(request, resolve)]));
+}
+
 /** Makes a write for a caller that has no request object of its own. */
 export function writeFor(request: PutRequest, onOutcome: (outcome: WriteOutcome) => void): WriteRequest {
   const { key, value, client, contentType, expiresAtMs } = request;

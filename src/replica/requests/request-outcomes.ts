@@ -98,6 +98,11 @@ export type ReadOutcome =
       readonly message: string;
     };
 
+/** The newest version that a read has met, even a tombstone or an expired one. */
+export function newestOf(read: ReadOutcome): VersionDigest | undefined {
+  return read.kind === 'found' ? read.version : read.kind === 'missing' ? read.digest : undefined;
+}
+
 export interface KeyEntry {
   readonly key: Uint8Array;
   /** The digest of the record that has the key. All keys of a group share one version. */

@@ -1,9 +1,8 @@
 /** Reads and writes of keys that keep siblings, for the frontends. */
 
-import type { ErrorCode } from '../../core/errors.ts';
 import type { SiblingKeys } from '../../core/siblings/sibling-keys.ts';
 import type { Sibling } from '../../core/siblings/sibling-state.ts';
-import type { PutRequest, RequestOptions, WriteOutcome } from '../requests/request-outcomes.ts';
+import type { PutRequest, ReadOutcome, RequestOptions, WriteOutcome } from '../requests/request-outcomes.ts';
 
 export type SiblingsOutcome =
   | {
@@ -21,13 +20,7 @@ export type SiblingsOutcome =
       readonly required: number;
     }
   | { readonly kind: 'missing'; readonly answered: number; readonly required: number }
-  | {
-      readonly kind: 'unavailable';
-      readonly code: ErrorCode;
-      readonly message: string;
-      readonly answered: number;
-      readonly required: number;
-    };
+  | Extract<ReadOutcome, { readonly kind: 'unavailable' }>;
 
 /** The outcome of a sibling write, with the context for the same client's next write. */
 export type SiblingWriteOutcome = WriteOutcome & { readonly context?: string };

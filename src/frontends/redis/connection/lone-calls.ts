@@ -40,7 +40,7 @@ async function runOne(session: Session, words: readonly Buffer[]): Promise<Reply
   const reply = await runAmongOthers(session, call);
   const tookMs = performance.now() - beganAtMs;
   const isWrite = command.flags.includes('write');
-  noteCall(session, { reply, tookMs, token: undefined, isWrite, call: () => call });
+  noteCall(session, { reply, tookMs, isWrite, call: () => call });
   return reply;
 }
 

@@ -10,23 +10,18 @@ import type { Session } from '../session.ts';
 /** As in Redis. */
 const shown = { wordsMax: 32, bytesMax: 128 } as const;
 
-/** Notes a finished command. `call` is invoked only if needed. `token` is the token of a write's only key. */
-export function noteCall(
-  session: Session,
-  {
-    reply,
-    tookMs,
-    token,
-    isWrite,
-    call,
-  }: {
-    readonly reply: Reply;
-    readonly tookMs: number;
-    readonly token: Token | undefined;
-    readonly isWrite: boolean;
-    readonly call: () => Call;
-  },
-): void {
+interface EndedCall {
+  readonly reply: Reply;
+  readonly tookMs: number;
+  /** The token of a write's only key. */
+  readonly token?: Token | undefined;
+  readonly isWrite: boolean;
+  /** Invoked only if needed. */
+  readonly call: () => Call;
+}
+
+/** Notes a finished command. */
+export function noteCall(session: Session, { reply, tookMs, token, isWrite, call }: EndedCall): void {
   const { recent, activity } = session.server.memory;
   if (reply.kind === 'error') {
     const [code = ''] = reply.text.split(' ', 1);

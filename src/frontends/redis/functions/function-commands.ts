@@ -84,9 +84,10 @@ export function functionCommands(runner: ScriptRunner): readonly Command[] {
       'The libraries with the functions that FCALL finds, at all nodes.',
       {
         changesShared: (words) => /^(?:load|delete|flush|restore)$/.test(optionOf(words[1])),
-        prepare: () => void runner.prepare(),
-        run: (session, words) =>
-          manage({ server: session.server, stored: librariesOf(session), runner }, words),
+        run: (session, words) => {
+          runner.prepare();
+          return manage({ server: session.server, stored: librariesOf(session), runner }, words);
+        },
       },
     ),
   ];

@@ -154,7 +154,7 @@ async function send(
     const dot = parseDot(told.changed[index] ?? '');
     return { key, dot, isGone: dot === undefined };
   });
-  await untilShownHere(node, server.after, changes);
+  await untilShownHere(server, changes);
   return replies;
 }
 

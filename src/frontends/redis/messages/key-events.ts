@@ -8,7 +8,7 @@
 
 import { limits } from '../../../core/limits.ts';
 import type { NodeApi } from '../../../replica/node-api.ts';
-import type { WriteOutcome } from '../../../replica/requests/request-outcomes.ts';
+import { newestOf, type WriteOutcome } from '../../../replica/requests/request-outcomes.ts';
 import { keptPrefix } from '../database.ts';
 
 /** The classes of events, in the order in which Redis shows them. */
@@ -69,9 +69,8 @@ export class KeyEvents {
       return;
     }
     this.flags = read.kind === 'found' ? Buffer.from(read.version.value).toString('latin1') : '';
-    const known = read.kind === 'found' ? read.version : read.digest;
     let endWait: (() => void) | undefined;
-    const endWatch = node.watch(settingKey, known, () => {
+    const endWatch = node.watch(settingKey, newestOf(read), () => {
       endWait ??= after(newsMs, () => void this.follow());
     });
     this.#endWatch = () => {

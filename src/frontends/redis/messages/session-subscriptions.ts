@@ -7,6 +7,7 @@ import type { Subscriber } from '../../../replica/messages/subscriptions.ts';
 import { textReply, type Reply } from '../reply.ts';
 import type { Connection } from '../cluster/cluster-clients.ts';
 import type { EventShares } from './event-shares.ts';
+import type { User } from '../../access/users.ts';
 
 /** The connection that has the subscriptions. */
 interface Listener extends Connection {
@@ -14,8 +15,7 @@ interface Listener extends Connection {
   readonly server: Connection['server'] & { readonly eventShares: EventShares };
   push(reply: Reply): void;
   hangUp(reason: string): void;
-  mayUseChannel(channel: Uint8Array): boolean;
-  mayUsePattern(pattern: Uint8Array): boolean;
+  has(right: (user: User) => boolean): boolean;
 }
 
 export class SessionSubscriptions implements Subscriber {
@@ -43,7 +43,9 @@ export class SessionSubscriptions implements Subscriber {
   }
 
   isAllowed(kind: SubscriptionKind, name: Uint8Array): boolean {
-    return kind === 'patterns' ? this.#session.mayUsePattern(name) : this.#session.mayUseChannel(name);
+    return this.#session.has((user) =>
+      kind === 'patterns' ? user.mayUsePattern(name) : user.mayUseChannel(name),
+    );
   }
 
   /** Throws `KEY_TOO_LARGE`. */

@@ -22,6 +22,7 @@ import type { ServerView, Session, SessionWaiter } from '../session.ts';
 import { runStep, type WantedStep } from '../step.ts';
 import { isTemporary, replyOfThrown } from '../store-replies.ts';
 import { nothingTaken, WaitIsOver, type Taken, type Want } from './want.ts';
+import { newestOf } from '../../../replica/requests/request-outcomes.ts';
 
 /**
  * The client has left before its wait was over. If it still listens, it sees its connection end, and may wait
@@ -194,7 +195,7 @@ class Line {
       options: { quorumMode: 'strict' },
       onRead: (read) => {
         if (read.kind === 'unavailable') return;
-        known = read.kind === 'found' ? read.version : read.digest;
+        known = newestOf(read);
         const version = `${read.kind} ${known === undefined ? '' : formatDot(known.dot)}`;
         if (version !== this.#seen) asking = this.#waiters;
         this.#seen = version;
@@ -249,7 +250,9 @@ class Line {
       return reply !== undefined && reply.kind !== 'error';
     });
     const next = first < 0 ? [] : taking.slice(first, first + clientLimits.redisWaitersPerChange);
-    const allowed = next.filter((waiter) => waiter.session.mayWrite(this.key));
+    const allowed = next.filter(({ session }) =>
+      session.has((user) => user.mayWrite(session.storedKeyOf(this.key))),
+    );
     for (const waiter of next) if (!allowed.includes(waiter)) answers.set(waiter, noPermission);
     return { answers, turn: this.#ofOneUser(allowed) };
   }
