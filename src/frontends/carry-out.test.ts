@@ -4,8 +4,10 @@ import path from 'node:path';
 import { test } from 'node:test';
 
 import { MemoryNode, tooFewAnswered } from '../../test/support/frontends/memory-node.ts';
-import type { Change } from '../replica/requests/change-request.ts';
-import { carryOut, storeOf, type Outcome, type Store, type Way, type Work } from './carry-out.ts';
+import { noDot } from '../core/record/dot.ts';
+import type { Change, ChangeOutcome } from '../replica/requests/change-request.ts';
+import type { WriteOutcome } from '../replica/requests/request-outcomes.ts';
+import { carryOut, storeOf, type Store, type Way, type Work } from './carry-out.ts';
 
 const key = Buffer.from('cart');
 const put: Change = { kind: 'put', value: Buffer.from('new'), expiresAtMs: 2e12 };
@@ -31,7 +33,7 @@ function workOf(way: Way, change?: Change): Work<string> {
   };
 }
 
-const answerOf = (outcome: Outcome<string>): string =>
+const answerOf = (outcome: ChangeOutcome<string>): string =>
   outcome.kind === 'done' ? outcome.answer : outcome.kind;
 
 test('each way shows the work what it says, and writes what it says', async () => {
@@ -92,4 +94,23 @@ test('no other file of the frontends asks the node for a change, or for keys at 
       ),
   );
   assert.deepEqual(asking, ['carry-out.ts']);
+});
+
+test('plain writes of several keys share a batch, each has its outcome, and an unknown one decides', async () => {
+  const store = await storeWithCart();
+  const outcomes: Record<string, WriteOutcome> = {
+    a: { kind: 'refused', code: 'OVERLOADED', message: '' },
+    b: { kind: 'unknown', code: 'QUORUM_NOT_MET', dot: noDot, acknowledged: 1, required: 2, message: '' },
+    c: { kind: 'stored', dot: noDot, acknowledged: 2, required: 2 },
+  };
+  store.node.write = (request) => Promise.resolve(outcomes[String(request.key)] ?? assert.fail());
+  const changes = Object.keys(outcomes).map((name) => ({ key: Buffer.from(name), change: put }));
+  const told: WriteOutcome[] = [];
+  const outcome = await carryOut(store, {
+    way: 'plain write',
+    key,
+    decide: () => ({ changes, answer: '' }),
+    onWritten: (written, at) => void (told[at] = written),
+  });
+  assert.deepEqual([outcome.kind, told, store.node.gathered], ['unknown', Object.values(outcomes), [3]]);
 });

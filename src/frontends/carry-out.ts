@@ -6,6 +6,9 @@
  * The work says once what it makes of the values. Its way says where these come from, and how the result is written.
  */
 
+import { equalBytes } from '../core/bytes.ts';
+import { assert } from '../core/errors.ts';
+import { noDot } from '../core/record/dot.ts';
 import type { NodeApi } from '../replica/node-api.ts';
 import { PagesBehind, restIsAway, withPages, type LoadedPages } from '../replica/pages/tree-pages.ts';
 import {
@@ -15,9 +18,10 @@ import {
   type DecisionOnKeys,
   type HeldKeys,
   type HeldValue,
+  type KeyChange,
   type KeysToChange,
 } from '../replica/requests/change-request.ts';
-import { deleteFor, writeFor, type WriteRequest } from '../replica/requests/client-request.ts';
+import { deleteFor, readFor, writeFor, type WriteRequest } from '../replica/requests/client-request.ts';
 import {
   newestOf,
   type ReadOutcome,
@@ -27,19 +31,20 @@ import {
 import { refusalOf } from '../replica/requests/version-check.ts';
 import { RequestGathering } from './request-gathering.ts';
 
+/** On the plain ways each key is read and written by itself, so work can have only the keys that it names. */
 export type Way =
   /** The owners agree on the values of all keys, and on their changes. */
   | 'change'
   /** Sees all keys at one moment. */
   | 'read'
-  /** Reads one key from R replicas. */
+  /** Reads from R replicas. */
   | 'plain read'
-  /** Writes one key to W replicas, without a look at it. */
+  /** Writes to W replicas, without a look at the values. */
   | 'plain write'
-  /** Reads one key, and deletes it by a plain write that wins over what was read. Siblings count as one value. */
+  /** Reads, and deletes by plain writes that win over what was read. Siblings count as one value. */
   | 'plain delete'
   /**
-   * Reads one key, and writes its value again with another expiry, for keys that each region writes by itself
+   * Reads a value, and writes it again with another expiry, for keys that each region writes by itself
    * (core/ring/homes.ts). The write is stamped as of some seconds ago, so it replaces no write that comes meanwhile.
    */
   | 'touch'
@@ -48,16 +53,15 @@ export type Way =
 
 export interface Work<Answer> extends Omit<ChangeTogetherRequest<Answer>, 'decide'> {
   readonly way: Way;
-  /** A `RepeatedDecision`. On a way for one key it may look up no other. */
+  /** A `RepeatedDecision`. */
   readonly decide: (held: KeysToChange, nowMs: number) => DecisionOnKeys<Answer> | 'unfinished';
-  /** For plain reads and writes. */
-  readonly options?: RequestOptions | undefined;
-  /** Called with the outcome of a plain read, before it is decided on. */
-  readonly onRead?: (read: ReadOutcome) => void;
+  /** For plain reads, and for plain writes that follow no read. */
+  readonly options?: Pick<RequestOptions, 'quorumMode' | 'context'> | undefined;
+  /** Sees the outcome of each plain read as it comes. Returns it, or a refusal in its place. */
+  readonly onRead?: (read: ReadOutcome) => ReadOutcome;
+  /** Sees the outcome of each plain write, by its place among the changes: some may be stored though others fail. */
+  readonly onWritten?: (outcome: WriteOutcome, at: number) => void;
 }
-
-/** The outcome of work. That of a plain write has `acknowledged` also where it is unknown. */
-export type Outcome<Answer> = ChangeOutcome<Answer> & { readonly acknowledged?: number };
 
 /** The node as a frontend reaches it. */
 export interface Store {
@@ -80,21 +84,18 @@ export function storeOf(node: NodeApi, wallNow: () => number, requests = node.re
 }
 
 /** An error of `decide` refuses a change, and rejects any other work. */
-export function carryOut<Answer>(store: Store, work: Work<Answer>): Promise<Outcome<Answer>> {
+export function carryOut<Answer>(store: Store, work: Work<Answer>): Promise<ChangeOutcome<Answer>> {
   switch (work.way) {
     case 'change':
       return (work.retryOf?.length ?? 0) > 0 ? changeAgain(store, work) : store.node.changeTogether(work);
     case 'read':
       return readTogether(store, work);
-    case 'plain write':
-    case 'no key':
-      return decideAndWrite(store, work, undefined);
     default:
-      return readPlainly(store, work);
+      return plainly(store, work);
   }
 }
 
-async function changeAgain<Answer>({ node }: Store, work: Work<Answer>): Promise<Outcome<Answer>> {
+async function changeAgain<Answer>({ node }: Store, work: Work<Answer>): Promise<ChangeOutcome<Answer>> {
   let isDecided = false;
   const decide: typeof work.decide = (held, nowMs) => {
     isDecided = true;
@@ -108,82 +109,113 @@ async function changeAgain<Answer>({ node }: Store, work: Work<Answer>): Promise
 
 const withoutPages = { kind: 'refused', ...restIsAway } as const;
 
-async function readTogether<Answer>(store: Store, work: Work<Answer>): Promise<Outcome<Answer>> {
+async function readTogether<Answer>(store: Store, work: Work<Answer>): Promise<ChangeOutcome<Answer>> {
   const { key, keys = [], client } = work;
   const read = await store.node.readTogether({ key, keys, client });
   if (read.kind === 'unavailable') return { ...read, kind: 'refused' };
   const decision = await decided(store, work, read);
-  return decision === undefined ? withoutPages : withoutWrite(decision);
+  return decision === undefined ? withoutPages : done(decision);
 }
 
-async function readPlainly<Answer>(store: Store, work: Work<Answer>, tries = 2): Promise<Outcome<Answer>> {
-  const { way, key, client, options } = work;
-  const read = await store.gathering.get({ ...options, key, client });
-  work.onRead?.(read);
-  if (read.kind === 'unavailable' && !(read.code === 'SIBLINGS' && way === 'plain delete'))
-    return { ...read, kind: 'refused' };
-  const outcome = await decideAndWrite(store, work, read);
+async function plainly<Answer>(store: Store, work: Work<Answer>, tries = 2): Promise<ChangeOutcome<Answer>> {
+  const { way, key, keys: others = [] } = work;
+  const keys = way === 'plain write' || way === 'no key' ? [] : [key, ...others];
+  const reads = keys.length === 0 ? [] : await readEach(store, work, keys);
+  const failed = reads.find(
+    (read) => read.kind === 'unavailable' && !(read.code === 'SIBLINGS' && way === 'plain delete'),
+  );
+  if (failed?.kind === 'unavailable') return { ...failed, kind: 'refused' };
+  const trees = reads.map((read) => store.node.pagesOf(read));
+  // Work mostly asks with the very arrays that it has named, which are found quickest.
+  const placeOf = (each: Uint8Array): number =>
+    keys.includes(each) ? keys.indexOf(each) : keys.findIndex((named) => equalBytes(named, each));
+  const held = (each: Uint8Array): HeldValue | undefined => {
+    const at = placeOf(each);
+    const read = reads[at];
+    if (read?.kind === 'unavailable') return several;
+    return read?.kind === 'found' ? heldOf(read.version, trees[at]?.trees) : undefined;
+  };
+  const pages = trees.filter((tree) => tree !== undefined);
+  const decision = await decided(store, work, { held, pages: pages[0] && PagesBehind.all(pages) });
   // Calls to peers end when the members change, and pages of an older version may be gone.
-  return outcome === withoutPages && tries > 1 ? await readPlainly(store, work, tries - 1) : outcome;
+  if (decision === undefined) return tries > 1 ? await plainly(store, work, tries - 1) : withoutPages;
+  if (decision.changes.length === 0) return done(decision);
+  if (way === 'touch' && pages.length > 0) return notTouched;
+  const failure = await writeEach(store, work, decision.changes, (each) => reads[placeOf(each)]);
+  return failure ?? done(decision);
 }
 
 /** Stands for the values of a key that has several. */
-const several = {
-  value: new Uint8Array(0),
-  contentType: '',
-  expiresAtMs: 0,
-  dot: { wallMs: 0, counter: 0, actor: '' },
-};
+const several = heldOf({ value: new Uint8Array(0), contentType: '', expiresAtMs: 0, dot: noDot });
 
-/** Decides on the result of a plain read, or on nothing, and makes the change by a plain write. */
-async function decideAndWrite<Answer>(
-  store: Store,
-  work: Work<Answer>,
-  read: ReadOutcome | undefined,
-): Promise<Outcome<Answer>> {
-  const version = read?.kind === 'found' ? read.version : undefined;
-  const pages = read && store.node.pagesOf(read);
-  const value = read?.kind === 'unavailable' ? heldOf(several) : version && heldOf(version, pages?.trees);
-  const decision = await decided(store, work, { held: () => value, pages });
-  if (decision === undefined) return withoutPages;
-  const change = decision.changes[0]?.change;
-  if (change === undefined || change.kind === 'keep') return withoutWrite(decision);
-  // The write wins over the version that was read, even if clocks are wrong.
-  const context = read && newestOf(read)?.dot;
-  const request = { context, ...work.options, key: work.key, client: work.client };
-  if (change.kind === 'delete') return await written(store, decision, (tell) => deleteFor(request, tell));
-  // A value that was read is only touched: it keeps its bytes.
-  const content = version ?? change;
-  if (!('value' in content) || pages !== undefined) return notPlain;
-  const { contentType } = content;
-  const put = { value: content.value, contentType, expiresAtMs: change.expiresAtMs, writtenAs: version?.dot };
-  return await written(store, decision, (tell) => writeFor({ ...request, ...put }, tell));
-}
-
-const notPlain = {
+const notTouched = {
   kind: 'refused',
   code: 'NOT_SUPPORTED',
   message: 'each region writes this key by itself, which a long collection does not allow',
 } as const;
 
-function written<Answer>(
+function readEach(
   { gathering }: Store,
-  { answer }: DecisionOnKeys<Answer>,
-  writeOf: (onOutcome: (outcome: WriteOutcome) => void) => WriteRequest,
-): Promise<Outcome<Answer>> {
-  return new Promise((resolve) => {
-    const write = writeOf((outcome) => {
-      if (outcome.kind === 'stored') resolve({ ...outcome, kind: 'done', answer });
-      else resolve(outcome.kind === 'unknown' ? { ...outcome, attempts: [] } : outcome);
-    });
-    // The node was asked, so the extent of the write is unknown.
-    const onThrown = (error: unknown): void =>
-      resolve({ kind: 'unknown', ...refusalOf(error), attempts: [] });
-    gathering.write(Object.assign(write, { onThrown }));
+  { client, options, onRead }: Work<unknown>,
+  keys: readonly Uint8Array[],
+): Promise<readonly ReadOutcome[]> {
+  const reads = new Array<ReadOutcome>(keys.length);
+  let missing = keys.length;
+  return new Promise((resolve, onThrown) => {
+    for (const [at, key] of keys.entries()) {
+      const read = readFor({ key, client, ...options }, (outcome) => {
+        reads[at] = onRead?.(outcome) ?? outcome;
+        if (--missing === 0) resolve(reads);
+      });
+      gathering.read(Object.assign(read, { onThrown }));
+    }
   });
 }
 
-function withoutWrite<Answer>({ answer }: DecisionOnKeys<Answer>): Outcome<Answer> {
+/** Makes changes by plain writes, and resolves to the worst failure. `readOf` tells what was read of a key before. */
+function writeEach(
+  { gathering }: Store,
+  work: Work<unknown>,
+  changes: readonly KeyChange[],
+  readOf: (key: Uint8Array) => ReadOutcome | undefined,
+): Promise<ChangeOutcome<never> | undefined> {
+  let missing = changes.length;
+  let failure: ChangeOutcome<never> | undefined;
+  return new Promise((resolve) => {
+    // The node was asked, so the extent of the write is unknown.
+    const onThrown = (error: unknown): void =>
+      resolve({ kind: 'unknown', ...refusalOf(error), attempts: [] });
+    for (const [at, changed] of changes.entries()) {
+      const onOutcome = (outcome: WriteOutcome): void => {
+        work.onWritten?.(outcome, at);
+        if (outcome.kind === 'unknown' && failure?.kind !== 'unknown') failure = { ...outcome, attempts: [] };
+        if (outcome.kind === 'refused') failure ??= outcome;
+        if (--missing === 0) resolve(failure);
+      };
+      const write = plainWriteOf(work, changed, readOf(changed.key), onOutcome);
+      gathering.write(Object.assign(write, { onThrown }));
+    }
+  });
+}
+
+function plainWriteOf(
+  { client, options }: Work<unknown>,
+  { key, change }: KeyChange,
+  read: ReadOutcome | undefined,
+  onOutcome: (outcome: WriteOutcome) => void,
+): WriteRequest {
+  // The write wins over the version that was read, even if clocks are wrong.
+  const context = options?.context ?? (read && newestOf(read)?.dot);
+  if (change.kind === 'delete') return deleteFor({ key, client, context }, onOutcome);
+  // A value that was read is only touched: it keeps its bytes.
+  const version = read?.kind === 'found' ? read.version : undefined;
+  const content = version ?? change;
+  assert('value' in content && change.kind !== 'keep', 'a plain write has a short value');
+  const [{ value, contentType }, { expiresAtMs }, writtenAs] = [content, change, version?.dot];
+  return writeFor({ key, client, context, value, contentType, expiresAtMs, writtenAs }, onOutcome);
+}
+
+function done<Answer>({ answer }: DecisionOnKeys<Answer>): ChangeOutcome<Answer> {
   return { kind: 'done', answer, dot: undefined, acknowledged: 0, required: 0 };
 }
 

@@ -103,8 +103,8 @@ export const redisMutations: readonly Mutation[] = [
     name: 'redis-touch-replaces-no-later-write',
     promise: 'a new expiry of a key that each region writes brings no older value back',
     file: 'src/frontends/carry-out.ts',
-    find: 'writtenAs: version?.dot',
-    replace: 'writtenAs: undefined',
+    find: '[content, change, version?.dot]',
+    replace: '[content, change, undefined]',
     tests: ['src/frontends/redis/free-keys.test.ts'],
   },
   {
@@ -118,9 +118,9 @@ export const redisMutations: readonly Mutation[] = [
   {
     name: 'redis-last-value-counts',
     promise: 'of a key that MSET names twice the last value is written',
-    file: 'src/frontends/redis/several-keys.ts',
-    find: "command.flags.includes('write') ? distinctBy(",
-    replace: "command.flags.includes('admin') ? distinctBy(",
+    file: 'src/frontends/redis/step-cells.ts',
+    find: 'if (known !== undefined) return known.cell;',
+    replace: 'if (known !== undefined) return this.#cellOf(stored, name, database).cell;',
     tests: ['src/frontends/redis/several-keys.test.ts'],
   },
   {
@@ -319,8 +319,9 @@ export const redisMutations: readonly Mutation[] = [
     name: 'messages-follow-their-change',
     promise: 'what a script publishes leaves only once its change has taken effect',
     file: 'src/frontends/redis/step.ts',
-    find: "if (outcome.kind !== 'done') return;",
-    replace: '',
+    find: "if (outcome.kind !== 'done') return replyOfFailure(outcome, way);",
+    replace:
+      "if (outcome.kind !== 'done') return step.onDone(outcome as never), replyOfFailure(outcome, way);",
     tests: [messages],
   },
   {

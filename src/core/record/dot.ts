@@ -13,6 +13,9 @@ export interface Dot extends HlcTime {
   readonly actor: string;
 }
 
+/** Stands where there is no version. It is earlier than all. */
+export const noDot: Dot = { wallMs: 0, counter: 0, actor: '' };
+
 /** The total order that decides which of two versions wins: time first, then actor. */
 export function compareDots(left: Dot, right: Dot): number {
   const byTime = compareTimes(left, right);

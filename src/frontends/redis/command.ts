@@ -200,7 +200,8 @@ export function keysOf({ keys }: Pick<Command, 'keys'>, words: readonly Buffer[]
     return words.slice(keys.first, keys.first + count);
   }
   const last = keys.last < 0 ? words.length + keys.last : keys.last;
-  return words.slice(keys.first, last + 1).filter((_, index) => index % keys.step === 0);
+  const all = words.slice(keys.first, last + 1);
+  return keys.step === 1 ? all : all.filter((_, index) => index % keys.step === 0);
 }
 
 /** The permission for a call, by its first argument if that matters. Undefined if its command names neither one nor a key. */

@@ -52,6 +52,7 @@ function withTwoKeys({ command, words }: Call): Call | undefined {
 
 function planIn(place: Place, call: Call, when?: 'at once'): string {
   const plan = planOf(clientAt(place), call, when);
+  if (plan.kind === 'by key') return plan.way ?? plan.kind;
   return 'line' in plan && plan.line !== undefined ? `${plan.kind} in line` : plan.kind;
 }
 

@@ -17,8 +17,8 @@ export type Plan =
   | { readonly kind: 'run' }
   /** Takes from the keys one by one: as soon as one has something, or only what they have now. */
   | { readonly kind: 'wait' | 'take'; readonly wants: Bodies['wants'] }
-  /** A call for each key, with a plan of its own. */
-  | { readonly kind: 'by key' }
+  /** Each key by itself: many at a time on a plain way, or else in a call with a plan of its own. */
+  | { readonly kind: 'by key'; readonly way: Way | undefined }
   | StepPlan;
 
 /** One step, on one of the ways to the store. */
@@ -40,10 +40,11 @@ export function planOf(session: Session, call: Call, when: 'at once' | 'in time'
   if (wants !== undefined && command.isBlocking && mayWait) return { kind: 'wait', wants };
   const keys = keyAt === undefined ? keysOf(command, words) : words.slice(keyAt, keyAt + 1);
   if (wants !== undefined && !session.areGrouped(keys)) return { kind: 'take', wants };
-  if (byKey !== undefined && words.length > 1 + (command.keys?.step ?? 1) && !session.areGrouped(keys))
-    return { kind: 'by key' };
   const [key] = keys;
-  const way = key !== undefined && keys.length === 1 ? plainWayOf(session, call, key) : undefined;
+  const isOne = byKey === undefined ? keys.length === 1 : words.length <= 1 + (command.keys?.step ?? 1);
+  if (!isOne && byKey !== undefined && !session.areGrouped(keys))
+    return { kind: 'by key', way: plainWayOf(call) };
+  const way = key && isOne ? wayOfKey(session, call, key) : undefined;
   if (way !== undefined) return { kind: way, keys };
   if (command.followsTogether === true)
     return { kind: 'change', keys, line: `key ${key?.toString('latin1')}` };
@@ -54,16 +55,21 @@ export function planOf(session: Session, call: Call, when: 'at once' | 'in time'
   return { ...stepOn(session, keys, isReading ? 'read' : 'change'), line };
 }
 
-/** The way of a call on one key, if it needs no agreement. */
-function plainWayOf(session: Session, { command, words }: Call, key: Buffer): Way | undefined {
-  const { flags, keyAt, byKey, isBlind, keepsValue, deletes } = command;
+/** The way of a call that needs no agreement, whatever its keys are. */
+function plainWayOf({ command: { flags, keyAt, byKey, isBlind, deletes }, words }: Call): Way | undefined {
+  // Other commands that only read may want further keys.
   if (flags.includes('readonly')) return (keyAt ?? byKey) === undefined ? undefined : 'plain read';
-  if (isBlind?.(words) === true) return 'plain write';
+  if (deletes === 'plainly') return 'plain delete';
+  return isBlind?.(words) === true ? 'plain write' : undefined;
+}
+
+/** The way of a call on this one key, if it needs no agreement. */
+function wayOfKey(session: Session, call: Call, key: Buffer): Way | undefined {
+  const { keepsValue, deletes } = call.command;
   if (keepsValue === true) return session.isFree(key) ? 'touch' : undefined;
-  if (deletes === undefined || session.areGrouped([key])) return undefined;
-  return deletes === 'plainly' || session.keepsSiblings(key) || session.isFree(key)
-    ? 'plain delete'
-    : undefined;
+  if (deletes !== undefined && session.areGrouped([key])) return undefined;
+  const isUnagreed = deletes !== undefined && (session.keepsSiblings(key) || session.isFree(key));
+  return isUnagreed ? 'plain delete' : plainWayOf(call);
 }
 
 /** The step for work that may want further keys. One key outside of groups is read plainly until then. */

@@ -1,6 +1,7 @@
 /** Runs a call as its plan says (`plan.ts`): here or in another region, in one step, or in one for each key. */
 
 import type { MaybeParts } from '../../core/parts.ts';
+import { runKeyByKey, runPlainly } from './by-key.ts';
 import type { Call } from './command.ts';
 import { inElementParts } from './element-parts.ts';
 import { sendCall, sendCallAtOnce } from './home/sent-calls.ts';
@@ -9,7 +10,6 @@ import { Outbox } from './messages/outbox.ts';
 import { planOf, stepOn, type Plan, type StepPlan } from './plan.ts';
 import { CommandError, integerReply, nullReply, type Reply } from './reply.ts';
 import type { Session } from './session.ts';
-import { runByKey } from './several-keys.ts';
 import { KeyWanted } from './step-cells.ts';
 import { changeInLine, isBusy } from './step-lines.ts';
 import { runStep } from './step.ts';
@@ -47,7 +47,9 @@ function follow(session: Session, call: Call, plan: Plan): Reply | Promise<Reply
     case 'take':
       return takeAtOnce(session, plan.wants(words));
     case 'by key':
-      return runByKey(call, (one) => runAmongOthers(session, one));
+      return plan.way
+        ? runPlainly(session, call, plan.way)
+        : runKeyByKey(call, (one) => runAmongOthers(session, one));
     default: {
       const { keys } = plan;
       return runPlanned(session, plan, (cell) => runOn(keys.length > 1 ? cell.firstOf(keys) : cell, call));

@@ -50,10 +50,10 @@ test('a word that is given twice counts once', () => {
 test('of a key that MSET names twice only the last value is written', async (context) => {
   const harness = await startRedisHarness(context);
   const client = await harness.connect();
-  client.send(multibulk('MSET', 'a', '1', 'b', '2', 'a', '3'));
+  client.send(multibulk('MSET', 'a', '1', 'b', '2', 'a', '3', 'b', '4'));
   assert.equal(await client.reply(), '+OK\r\n');
   const written = harness.node.puts.map(({ key, value }) => `${String(key)}=${String(value)}`);
-  assert.deepEqual(written, ['a=3', 'b=2']);
+  assert.deepEqual(written, ['a=3', 'b=4']);
 });
 
 test('MSET sets thousands of keys, as many at a time as a pipeline has, and ends at a failure', async (context) => {

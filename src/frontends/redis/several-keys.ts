@@ -2,57 +2,8 @@
 
 import { clientLimits } from '../client-limits.ts';
 import { limits } from '../../core/limits.ts';
-import { sizeText } from '../../core/size-text.ts';
-import { wrongArguments } from './command-words.ts';
-import type { Call } from './command.ts';
-import { arrayReply, errorReply, integerReply, okReply, replyBytesOf, type Reply } from './reply.ts';
 
-const { clientOutputBytesMax: replyBytesMax, redisKeysAtOnceMax } = clientLimits;
-const tooLong = errorReply(
-  `ERR the values have more than ${sizeText(replyBytesMax)} together; ask for fewer keys at once`,
-);
-
-/** Runs a call as one call for each of its keys, and joins their answers (`Command.byKey`). Stops at a failure. */
-export async function runByKey(call: Call, run: (call: Call) => Promise<Reply>): Promise<Reply> {
-  const { byKey } = call.command;
-  const calls = callsByKey(call);
-  let [bytes, hasFailed] = [0, false];
-  const runOne = async (one: Call): Promise<Reply> => {
-    const reply = await run(one);
-    bytes += replyBytesOf(reply);
-    hasFailed ||= reply.kind === 'error' || bytes > replyBytesMax;
-    // Long values are dropped as soon as they are too many, since more may be on their way.
-    return bytes > replyBytesMax ? tooLong : reply;
-  };
-  // Writes go as many at a time as a pipeline has: a node refuses thousands at once.
-  const countOf = (done: number): number =>
-    ({ all: clientLimits.clientPipelineMax, list: keysAtOnce(done, bytes), sum: redisKeysAtOnceMax })[
-      byKey ?? 'sum'
-    ];
-  const replies = await forEachKey(calls, runOne, (done) => (hasFailed ? 0 : countOf(done)));
-  const errors = replies.filter((reply) => reply.kind === 'error');
-  // An unknown outcome makes that of the whole command unknown.
-  const error = errors.find(({ text }) => text.startsWith('UNKNOWN')) ?? errors[0];
-  if (byKey === 'all') {
-    const known = `${replies.length - errors.length} of ${calls.length} keys are known to be set`;
-    return error === undefined ? okReply : errorReply(`${error.text} (${known})`);
-  }
-  if (error !== undefined) return error;
-  if (byKey === 'list')
-    return arrayReply(replies.flatMap((reply) => (reply.kind === 'array' ? reply.items : [])));
-  return integerReply(replies.filter((reply) => reply.kind === 'integer' && reply.value === 1).length);
-}
-
-function callsByKey({ command, words }: Call): readonly Call[] {
-  const { step = 1 } = command.keys ?? {};
-  if ((words.length - 1) % step !== 0) throw wrongArguments(command.name);
-  const calls: Call[] = [];
-  for (let at = 1; at < words.length; at += step) {
-    calls.push({ command, words: [...words.slice(0, 1), ...words.slice(at, at + step)] });
-  }
-  // The last write of a repeated key counts, whichever would be faster.
-  return command.flags.includes('write') ? distinctBy(calls, (one) => one.words[1]) : calls;
-}
+const { redisKeysAtOnceMax } = clientLimits;
 
 /**
  * How many keys are asked for at once after the first `done` with replies of `bytes` together. Long values
@@ -86,10 +37,5 @@ export async function forEachKey<Item, Result>(
 
 /** The words without repetitions. */
 export function distinct(words: readonly Buffer[]): Buffer[] {
-  return distinctBy(words, (word) => word);
-}
-
-/** The last item of each name, at the place of the first. */
-function distinctBy<Item>(items: readonly Item[], nameOf: (item: Item) => Buffer | undefined): Item[] {
-  return [...new Map(items.map((item) => [nameOf(item)?.toString('latin1'), item])).values()];
+  return [...new Map(words.map((word) => [word.toString('latin1'), word])).values()];
 }

@@ -7,6 +7,7 @@
  */
 
 import { errorMessageOf } from '../../core/errors.ts';
+import { noDot } from '../../core/record/dot.ts';
 import { keyBytes, keyOf, keyText, type KeyBytes } from '../../core/record/key-bytes.ts';
 import type { SiblingPrefix } from '../../core/siblings/sibling-keys.ts';
 import type { NodeApi } from '../../replica/node-api.ts';
@@ -128,7 +129,7 @@ function failedWrite(write: WriteRequest): (error: unknown) => void {
       kind: 'unknown',
       code: 'QUORUM_NOT_MET',
       message: errorMessageOf(error),
-      dot: { wallMs: 0, counter: 0, actor: '' },
+      dot: noDot,
       acknowledged: 0,
       required: 0,
     });

@@ -3,7 +3,7 @@
  */
 
 import { compareBytes, equalBytes } from '../../core/bytes.ts';
-import { keyBytes, keyText } from '../../core/record/key-bytes.ts';
+import { keyBytes } from '../../core/record/key-bytes.ts';
 import type { HeldKeys, KeyChange } from '../../replica/requests/change-request.ts';
 import type { User } from '../access/users.ts';
 import type { Way } from '../carry-out.ts';
@@ -32,6 +32,8 @@ export class KeyWanted extends Error {
 /** A step, as all of its runs see it. */
 export interface StepOfClients {
   readonly way: StepWay;
+  /** The keys that the work has named. */
+  readonly keys: readonly Buffer[];
   /** As the database of the step shows it. */
   readonly server: ServerView;
   /** The first key, by its names in that database and in the store. */
@@ -41,6 +43,10 @@ export interface StepOfClients {
   readonly sessions: readonly Session[];
   /** Each run gets the same random numbers, since its client is told what they led to. */
   readonly seed: number;
+}
+
+export interface CellChange extends KeyChange {
+  readonly cell: KeyCell;
 }
 
 interface StepCell {
@@ -111,26 +117,28 @@ export class StepCells implements StepOfCells {
 
   /** The cell of a key, by its name in a database. Throws `CommandError` for a key that can't be of this step. */
   beside(name: Buffer, database: number): KeyCell {
-    const { server, way } = this.#step;
+    const { server, way, keys } = this.#step;
     if (way === 'look') return new KeyCell(undefined, this, { name, database });
-    if (!this.#isTogether) throw new KeyWanted(name);
+    // Work that has several keys on a plain way names them all.
+    if (!this.#isTogether && keys.length < 2) throw new KeyWanted(name);
     const view = database === server.database.index ? server : server.databases.at(database);
     if (view === undefined) throw new CommandError('ERR DB index is out of range');
     const stored = storedKeyOf(view.database, name);
-    const known = this.#known(stored);
+    // Cells that are only read need not be found again.
+    if (way === 'plain read') return this.#cellOf(stored, name, database).cell;
+    if (equalBytes(stored, this.#first.stored)) return this.first;
+    const text = textOf(stored);
+    const known = this.#others?.get(text);
     if (known !== undefined) return known.cell;
-    if (!areTogether(server.node, this.#first.stored, stored))
+    if (this.#isTogether && !areTogether(server.node, this.#first.stored, stored))
       throw notTogether([this.#first.stored, stored]);
     const added = this.#cellOf(stored, name, database);
-    this.#others ??= new Map();
-    this.#others.set(keyText(keyBytes(stored)), added);
+    (this.#others ??= new Map()).set(text, added);
     return added.cell;
   }
 
   #known(stored: Uint8Array): StepCell | undefined {
-    return equalBytes(stored, this.#first.stored)
-      ? this.#first
-      : this.#others?.get(keyText(keyBytes(stored)));
+    return equalBytes(stored, this.#first.stored) ? this.#first : this.#others?.get(textOf(stored));
   }
 
   #cellOf(stored: Uint8Array, name: Buffer, database: number): StepCell {
@@ -150,23 +158,17 @@ export class StepCells implements StepOfCells {
   }
 
   /** The changes that the store has to make. Throws `CommandError` if a client may not write one of the keys. */
-  get changes(): readonly KeyChange[] {
-    const changes: KeyChange[] = [];
+  get changes(): readonly CellChange[] {
+    const changes: CellChange[] = [];
     if (readingWays.has(this.#step.way)) return changes;
     const { isOpen } = this.#step.server.access;
     for (const { stored: key, cell } of this.#cells) {
       const { change } = cell;
       if (change.kind === 'keep') continue;
       if (!isOpen) this.#check(key, (user) => user.mayWrite(key));
-      changes.push({ key, change });
+      changes.push({ key, change, cell });
     }
     return changes;
-  }
-
-  /** Raises the events of the keys, now that their changes have taken effect. */
-  tellEvents(): void {
-    for (const { cell } of this.#cells)
-      this.#step.server.keyEvents.tell(cell.name, cell.events, cell.database);
   }
 
   /** The keys that the step finds, with what it has done to them so far. */
@@ -200,6 +202,11 @@ export class StepCells implements StepOfCells {
     this.#step.server.access.refused({ user: refused.user?.name, address: refused.host, reason });
     throw new CommandError('NOPERM No permissions to access a key');
   }
+}
+
+function textOf(key: Uint8Array): string {
+  const bytes = Buffer.isBuffer(key) ? key : Buffer.from(key.buffer, key.byteOffset, key.length);
+  return bytes.toString('latin1');
 }
 
 /** The refusal of keys that can't be changed in one step. */

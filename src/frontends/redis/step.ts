@@ -7,13 +7,13 @@
 
 import { MissingPages } from '../../core/pages/page-tree.ts';
 import { afterParts, isInParts, type MaybeParts, type Parts } from '../../core/parts.ts';
-import type { Dot } from '../../core/record/dot.ts';
+import { noDot, type Dot } from '../../core/record/dot.ts';
 import { keyBytes, keyText } from '../../core/record/key-bytes.ts';
 import type { Span } from '../../ports/tracing.ts';
 import type { WaitingClient } from '../../replica/requests/admission-gate.ts';
-import type { DecisionOnKeys, KeyChange, KeysToChange } from '../../replica/requests/change-request.ts';
-import type { ReadOutcome } from '../../replica/requests/request-outcomes.ts';
-import { carryOut, type Outcome, type Way, type Work } from '../carry-out.ts';
+import type { DecisionOnKeys, KeysToChange } from '../../replica/requests/change-request.ts';
+import type { ReadOutcome, WriteOutcome } from '../../replica/requests/request-outcomes.ts';
+import { carryOut, type Way, type Work } from '../carry-out.ts';
 import { currentSpan } from './command-span.ts';
 import { storedKeyOf } from './database.ts';
 import type { Repeated } from './key-cell.ts';
@@ -21,10 +21,13 @@ import { LongStep } from './long-step.ts';
 import { StoppedStep, type ErrorReply, type Reply } from './reply.ts';
 import { seedsMax } from './seeded-random.ts';
 import type { ServerView, Session } from './session.ts';
-import { KeyWanted, StepCells, type StepOfClients, type StepWay } from './step-cells.ts';
+import { KeyWanted, StepCells, type CellChange, type StepOfClients, type StepWay } from './step-cells.ts';
 import { replyOfFailure, replyOfThrown } from './store-replies.ts';
 
-export interface WantedStep<Answer = Reply> extends Pick<Work<Answer>, 'patienceMs' | 'options' | 'onRead'> {
+export interface WantedStep<Answer = Reply> extends Pick<
+  Work<Answer>,
+  'patienceMs' | 'options' | 'onRead' | 'onWritten'
+> {
   readonly way: StepWay;
   /** The keys that the work is known to want. It gets the cell of the first. */
   readonly keys: readonly Buffer[];
@@ -56,10 +59,12 @@ export async function runStep<Answer>(
     decide: step.decide,
     patienceMs: wanted.patienceMs,
     options: wanted.options,
-    onRead: step.onRead,
+    onRead: (read) => step.onRead(read),
+    onWritten: (written, at) => step.onWritten(written, at),
   });
-  step.onOutcome(outcome);
-  return outcome.kind === 'done' ? outcome.answer : replyOfFailure(outcome, way);
+  if (outcome.kind !== 'done') return replyOfFailure(outcome, way);
+  step.onDone(outcome);
+  return outcome.answer;
 }
 
 type StepDecision<Answer> = DecisionOnKeys<Answer | ErrorReply>;
@@ -68,21 +73,23 @@ class Step<Answer> implements StepOfClients, WaitingClient {
   readonly server: ServerView;
   readonly sessions: readonly Session[];
   readonly way: StepWay;
+  readonly keys: readonly Buffer[];
   readonly key: Buffer;
   readonly stored: Uint8Array;
   readonly seed: number;
   readonly span: Span | undefined;
   readonly #wanted: WantedStep<Answer>;
   readonly #work = new LongStep<StepDecision<Answer>>();
-  /** The cells and changes of the last run; no cells if it has failed. */
+  /** The cells and changes of the last run; none if it has failed. */
   #cells: StepCells | undefined;
-  #changes: readonly KeyChange[] = [];
+  #changes: readonly CellChange[] = [];
 
   constructor(server: ServerView, sessions: readonly Session[], wanted: WantedStep<Answer>) {
     const [key = noKey] = wanted.keys;
     this.server = server;
     this.sessions = sessions;
     this.way = wanted.keys.length === 0 ? 'no key' : wanted.way;
+    this.keys = wanted.keys;
     this.key = key;
     this.stored = server.database.index === 0 ? key : storedKeyOf(server.database, key);
     this.seed = server.random.below(seedsMax);
@@ -95,17 +102,13 @@ class Step<Answer> implements StepOfClients, WaitingClient {
     return this.sessions.length > 0 && this.sessions.every((session) => session.isGone);
   }
 
-  readonly onRead = (read: ReadOutcome): void => {
-    if (this.way === 'plain read') this.sessions[0]?.onRead(read);
-    this.#wanted.onRead?.(read);
-  };
-
   readonly decide = (held: KeysToChange, nowMs: number): StepDecision<Answer> | 'unfinished' => {
     try {
       return this.#work.goOn(held.versionOf, () => this.#run(held, nowMs));
     } catch (error) {
       if (error instanceof MissingPages || error instanceof KeyWanted) throw error;
       this.#cells = undefined;
+      this.#changes = [];
       return { changes: [], answer: replyOfThrown(error) };
     }
   };
@@ -121,32 +124,42 @@ class Step<Answer> implements StepOfClients, WaitingClient {
     });
   }
 
-  onOutcome(outcome: Outcome<unknown>): void {
-    const { acknowledged } = outcome;
-    const cells = this.#cells;
-    if (cells === undefined) return;
-    if (this.#changes.length > 0 && acknowledged !== undefined) {
-      for (const session of this.sessions) {
-        session.countHolders(acknowledged);
-        if (session.changed !== undefined && outcome.kind === 'done')
-          this.#note(session.changed, outcome.dot);
-      }
-    }
-    if (outcome.kind !== 'done') return;
-    if (this.#changes.length > 0 && this.server.keyEvents.isOn) cells.tellEvents();
-    void cells.messages?.send();
+  onRead(read: ReadOutcome): ReadOutcome {
+    if (this.way === 'plain read') this.sessions[0]?.onRead(read);
+    return this.#wanted.onRead?.(read) ?? read;
   }
 
-  #note(changed: Map<string, Dot>, dot = noVersion): void {
-    for (const { key, change } of this.#changes) {
-      const isGone = change.kind === 'delete' && this.server.node.groupOf(key) !== undefined;
-      changed.set(keyText(keyBytes(key)), isGone ? noVersion : dot);
+  onWritten(outcome: WriteOutcome, at: number): void {
+    this.#wanted.onWritten?.(outcome, at);
+    if (outcome.kind === 'stored') this.#tell(this.#changes.slice(at, at + 1), outcome);
+    else if (outcome.kind === 'unknown') this.#tell([], outcome);
+  }
+
+  /** The last run has taken effect. */
+  onDone(outcome: Written): void {
+    if (this.way === 'change' && this.#changes.length > 0) this.#tell(this.#changes, outcome);
+    void this.#cells?.messages?.send();
+  }
+
+  /** Tells the clients of changes that have taken effect, and raises their events. */
+  #tell(changes: readonly CellChange[], { acknowledged, dot = noDot }: Written): void {
+    const { keyEvents, node } = this.server;
+    for (const session of this.sessions) {
+      session.countHolders(acknowledged);
+      for (const { key, change } of session.changed === undefined ? [] : changes) {
+        // No version tells of a key that has gone from its group.
+        const isGone = change.kind === 'delete' && node.groupOf(key) !== undefined;
+        session.changed?.set(keyText(keyBytes(key)), isGone ? noDot : dot);
+      }
     }
+    if (keyEvents.isOn) for (const { cell } of changes) keyEvents.tell(cell.name, cell.events, cell.database);
   }
 }
 
-/** The version of a key that has gone from its group. */
-const noVersion: Dot = { wallMs: 0, counter: 0, actor: '' };
+interface Written {
+  readonly acknowledged: number;
+  readonly dot: Dot | undefined;
+}
 
 /**
  * Runs several parts of a step, one after the other. The error of one is a reply in its place, unless it is a

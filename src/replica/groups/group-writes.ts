@@ -6,7 +6,7 @@
  * writes to a group follow one another: a write that has to look outside would come late, and win.
  */
 
-import { compareDots, type Dot } from '../../core/record/dot.ts';
+import { compareDots, noDot, type Dot } from '../../core/record/dot.ts';
 import { pageLimits } from '../../core/pages/page-tree.ts';
 import { copyOf as copyOfKey, keyBytes, keyOf, keyText } from '../../core/record/key-bytes.ts';
 import type { WriteOutcome } from '../requests/request-outcomes.ts';
@@ -30,8 +30,6 @@ export interface GroupWritesOptions {
 
 /** For each write, the version that it made, or the newer one that it found. */
 type Dots = readonly Dot[];
-
-const noDot: Dot = { wallMs: 0, counter: 0, actor: '' };
 
 export class GroupWrites {
   readonly #options: GroupWritesOptions;

@@ -6,7 +6,7 @@
  * its own outcome.
  */
 
-import { keyBytes, type TokenKey } from '../../core/record/key-bytes.ts';
+import type { TokenKey } from '../../core/record/key-bytes.ts';
 import { tokenOf } from '../../core/ring/token.ts';
 import type { Span } from '../../ports/tracing.ts';
 import type { WaitingClient } from './admission-gate.ts';
@@ -50,10 +50,19 @@ export type KeyRequest = RequestOptions & Pick<PutRequest, 'key'>;
 const noValue = new Uint8Array(0);
 
 /** Makes a read for a caller that has no request object of its own. */
-export function readFor(request: KeyRequest, onOutcome: (outcome: ReadOutcome) => void): ReadRequest {
-  const { key, client } = request;
-  const place = { ...keyBytes(key), token: tokenOf(key) };
-  return { ...place, client, span: client?.span, options: request, onOutcome };
+export function readFor(options: KeyRequest, onOutcome: (outcome: ReadOutcome) => void): ReadRequest {
+  const { key: source, client } = options;
+  const token = tokenOf(source);
+  return {
+    source,
+    keyStart: 0,
+    keyLength: source.length,
+    token,
+    client,
+    span: client?.span,
+    options,
+    onOutcome,
+  };
 }
 
 /** Sends a lone read. */
@@ -62,11 +71,22 @@ export function readOnce(requests: Pick<ClientRequests, 'get'>, request: KeyRequ
 }
 
 /** Makes a write for a caller that has no request object of its own. */
-export function writeFor(request: PutRequest, onOutcome: (outcome: WriteOutcome) => void): WriteRequest {
-  const { key, value, client, contentType, expiresAtMs } = request;
-  const place = { ...keyBytes(key), token: tokenOf(key) };
-  const asked = { client, span: client?.span, options: request };
-  return { ...place, ...asked, value, contentType, expiresAtMs, onOutcome };
+export function writeFor(options: PutRequest, onOutcome: (outcome: WriteOutcome) => void): WriteRequest {
+  const { key: source, client, value, contentType, expiresAtMs } = options;
+  const [keyStart, keyLength, token, span] = [0, source.length, tokenOf(source), client?.span];
+  return {
+    source,
+    keyStart,
+    keyLength,
+    token,
+    client,
+    span,
+    options,
+    value,
+    contentType,
+    expiresAtMs,
+    onOutcome,
+  };
 }
 
 /** Makes a delete. It writes a tombstone even if the key is unknown here, since another node may hold it. */

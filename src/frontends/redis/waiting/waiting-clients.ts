@@ -194,11 +194,11 @@ class Line {
       keys: [this.key],
       options: { quorumMode: 'strict' },
       onRead: (read) => {
-        if (read.kind === 'unavailable') return;
         known = newestOf(read);
         const version = `${read.kind} ${known === undefined ? '' : formatDot(known.dot)}`;
         if (version !== this.#seen) asking = this.#waiters;
         this.#seen = version;
+        return read;
       },
       work: (cell) =>
         this.#findIn(

@@ -1,0 +1,78 @@
+/** Runs a call on keys of no common group in parts, and joins their answers (`Command.byKey`). It ends at a failure. */
+
+import { sizeText } from '../../core/size-text.ts';
+import type { ReadOutcome } from '../../replica/requests/request-outcomes.ts';
+import type { Way } from '../carry-out.ts';
+import { clientLimits } from '../client-limits.ts';
+import { wrongArguments } from './command-words.ts';
+import { keysOf, type Call } from './command.ts';
+import {
+  arrayReply,
+  CommandError,
+  integerReply,
+  nullReply,
+  okReply,
+  replyBytesOf,
+  type Reply,
+} from './reply.ts';
+import type { Session } from './session.ts';
+import { distinct, forEachKey, keysAtOnce } from './several-keys.ts';
+import { runStep, type WantedStep } from './step.ts';
+
+const { clientOutputBytesMax, clientPipelineMax, redisKeysAtOnceMax } = clientLimits;
+const message = `the values have more than ${sizeText(clientOutputBytesMax)} together; ask for fewer keys at once`;
+const tooLong = { kind: 'unavailable', code: 'BAD_REQUEST', message, answered: 0, required: 0 } as const;
+
+/** Runs each key in a call of its own. Throws `CommandError`. */
+export async function runKeyByKey(
+  { command, words }: Call,
+  run: (call: Call) => Promise<Reply>,
+): Promise<Reply> {
+  const replies = await forEachKey(distinct(words.slice(1)), async (key) => {
+    const reply = await run({ command, words: [...words.slice(0, 1), key] });
+    if (reply.kind === 'error') throw new CommandError(reply.text);
+    return reply;
+  });
+  return sumOf(replies);
+}
+
+/** Runs as many keys at a time as the node takes well, by plain reads and writes. Throws `CommandError`. */
+export async function runPlainly(session: Session, { command, words }: Call, way: Way): Promise<Reply> {
+  const { byKey, onKey, keys: { step = 1 } = {} } = command;
+  const count = (words.length - 1) / step;
+  if (!Number.isInteger(count)) throw wrongArguments(command.name);
+  let [bytes, stored] = [0, 0];
+  const counting: Pick<WantedStep, 'onRead' | 'onWritten'> = {
+    // Long values are dropped as soon as they are too many, since more may be on their way.
+    onRead: (read): ReadOutcome => {
+      if (byKey === 'list' && read.kind === 'found') bytes += replyBytesOf(read);
+      return bytes > clientOutputBytesMax ? tooLong : read;
+    },
+    onWritten: ({ kind }) => void (stored += Number(kind === 'stored')),
+  };
+  const replies: Reply[] = [];
+  for (let done = 0; done < count;) {
+    const atOnce =
+      byKey === 'list' ? keysAtOnce(done, bytes) : byKey === 'all' ? clientPipelineMax : redisKeysAtOnceMax;
+    const part = words.slice(0, 1).concat(words.slice(1 + done * step, 1 + (done += atOnce) * step));
+    const work: WantedStep['work'] = (cell) => onKey?.(cell, part) ?? nullReply;
+    const reply = await runStep(session.server, [session], {
+      ...counting,
+      way,
+      keys: keysOf(command, part),
+      work,
+    });
+    const known = byKey === 'all' ? ` (${stored} of ${count} keys are known to be set)` : '';
+    if (reply.kind === 'error') throw new CommandError(reply.text + known);
+    replies.push(reply);
+  }
+  if (byKey === 'list')
+    return arrayReply(replies.flatMap((reply) => (reply.kind === 'array' ? reply.items : [])));
+  return byKey === 'all' ? okReply : sumOf(replies);
+}
+
+function sumOf(replies: readonly Reply[]): Reply {
+  return integerReply(
+    replies.reduce((sum, reply) => sum + (reply.kind === 'integer' ? Number(reply.value) : 0), 0),
+  );
+}
