@@ -80,7 +80,7 @@ export const redisMutations: readonly Mutation[] = [
     promise: 'no command between MULTI and EXEC is carried out before EXEC',
     file: 'src/frontends/redis/connection/redis-connection.ts',
     find: 'if (transaction !== undefined && command?.runsInTransaction !== true) {',
-    replace: 'if (transaction?.length === -1) {',
+    replace: 'if (transaction?.bytes === -1) {',
     tests: [stories],
   },
   {

@@ -51,8 +51,16 @@ export function agreementOf(headers: IncomingHttpHeaders): Agreement | undefined
   const unwanted = ifNoneMatch === undefined ? undefined : matcherOf('If-None-Match', ifNoneMatch);
   return {
     isMet: (held) => wanted?.(held) !== false && unwanted?.(held) !== true,
-    retryOf: retryOf === undefined ? [] : tagsOf('X-Retry-Of', String(retryOf)),
+    retryOf: attemptsIn(headers),
   };
+}
+
+/** The earlier attempts that a request names. Throws `BAD_REQUEST`. */
+export function attemptsIn({ 'x-retry-of': header }: IncomingHttpHeaders): readonly Dot[] {
+  const dots = header === undefined ? [] : dotsOfEntityTags(String(header));
+  if (dots === undefined)
+    throw badRequest('X-Retry-Of must be the ETags that an answer to this request had in that header');
+  return dots;
 }
 
 /** Throws `BAD_REQUEST` for headers that only a plain write can have. */
@@ -176,17 +184,12 @@ export function sendConflict(
   reply.sendError({ code: 'CONDITION_FAILED', message, details }, versionHeaders(dot, replicas));
 }
 
-/** Whether a value is one of those that a condition names. */
+/** Whether a value is one of those that a condition names. Throws `BAD_REQUEST`. */
 function matcherOf(name: string, header: string): (held: HeldValue | undefined) => boolean {
   if (header.trim() === '*') return (held) => held !== undefined;
-  const dots = tagsOf(name, header);
-  return (held) => held !== undefined && dots.some(held.isVersion);
-}
-
-/** A tag that this store never gave out is a mistake: a condition with it would always hold, or never. */
-function tagsOf(name: string, header: string): readonly Dot[] {
   const dots = dotsOfEntityTags(header);
-  if (dots !== undefined) return dots;
-  const star = name === 'X-Retry-Of' ? '' : '* or ';
-  throw badRequest(`${name} must be ${star}the ETag of an answer for this key, or several`);
+  // A tag that this store never gave out is a mistake: a condition with it would always hold, or never.
+  if (dots === undefined)
+    throw badRequest(`${name} must be * or the ETag of an answer for this key, or several`);
+  return (held) => held !== undefined && dots.some(held.isVersion);
 }

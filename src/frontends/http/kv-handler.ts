@@ -126,7 +126,7 @@ export class KeyHandler {
       if (waitMs > 0) return void this.#getNews(reply, request, waitMs);
       const first = firstItemOf(reply.requestHeaders);
       if (first !== undefined) return void this.#getPart(reply, request, first);
-      this.#options.gathering.read(new WaitingRead(reply, request, this.#node));
+      this.#options.gathering.read(new GatheredRequest(this.#node, reply, request));
     } catch (error) {
       reply.refuse(errorReplyOf(error));
     }
@@ -186,7 +186,7 @@ export class KeyHandler {
       const body = kind === 'put' ? reply.wholeBody : noValue;
       if (body !== undefined && agreement === undefined && request.writtenAs === undefined) {
         request.value = body;
-        return this.#options.gathering.write(new WaitingWrite(reply, request, kind));
+        return this.#options.gathering.write(new GatheredRequest(this.#node, reply, request));
       }
       void answerWrite(reply, kind === 'put' ? this.#options : undefined, async (value) => {
         if (kind === 'put') request.value = value;
@@ -243,8 +243,8 @@ export class KeyHandler {
   }
 }
 
-/** A request that the node carries out together with others. */
-abstract class WaitingRequest<Outcome> {
+/** A plain read or write that the node carries out together with others. */
+class GatheredRequest implements GatheredRead, GatheredWrite {
   readonly source: Uint8Array;
   readonly keyStart = 0;
   readonly keyLength: number;
@@ -252,74 +252,47 @@ abstract class WaitingRequest<Outcome> {
   readonly client: KeyExchange;
   readonly span: Span | undefined;
   readonly options: RequestOptions;
-  #hasOutcome = false;
-
-  constructor(reply: KeyExchange, request: RequestOptions & Pick<PutRequest, 'key'>) {
-    const { key } = request;
-    this.options = request;
-    this.source = key;
-    this.keyLength = key.length;
-    this.token = reply.token = tokenOf(key);
-    this.client = reply;
-    this.span = reply.span;
-  }
-
-  protected abstract send(outcome: Outcome): void;
-  protected abstract refuse(error: unknown): void;
-
-  onOutcome(outcome: Outcome): void {
-    this.#hasOutcome = true;
-    try {
-      this.send(outcome);
-    } catch (error) {
-      this.refuse(error);
-    }
-  }
-
-  onThrown(error: unknown): void {
-    if (!this.#hasOutcome) this.refuse(error);
-  }
-}
-
-class WaitingRead extends WaitingRequest<ReadOutcome> implements GatheredRead {
-  readonly #node: Pick<NodeApi, 'pagesOf'>;
-
-  constructor(reply: KeyExchange, request: PutRequest, node: Pick<NodeApi, 'pagesOf'>) {
-    super(reply, request);
-    this.#node = node;
-  }
-
-  protected override send(outcome: ReadOutcome): void {
-    if (outcome.kind !== 'found' || outcome.version.isTree !== true) return sendRead(this.client, outcome);
-    sendWhole(this.client, this.#node, outcome).catch((error: unknown) => this.refuse(error));
-  }
-
-  protected override refuse(error: unknown): void {
-    this.client.refuse(errorReplyOf(error));
-  }
-}
-
-class WaitingWrite extends WaitingRequest<WriteOutcome> implements GatheredWrite {
   readonly value: Uint8Array;
   readonly contentType: string | undefined;
   readonly expiresAtMs: number | undefined;
   readonly tombstone: boolean;
+  readonly #node: NodeApi;
+  #hasOutcome = false;
 
-  constructor(reply: KeyExchange, request: PutRequest, kind: 'put' | 'delete') {
-    super(reply, request);
-    this.tombstone = kind === 'delete';
-    const { value, contentType, expiresAtMs } = request;
-    this.value = value;
-    this.contentType = contentType;
-    this.expiresAtMs = expiresAtMs;
+  constructor(node: NodeApi, reply: KeyExchange, request: PutRequest) {
+    this.#node = node;
+    this.options = request;
+    this.source = request.key;
+    this.keyLength = request.key.length;
+    this.token = reply.token = tokenOf(request.key);
+    this.client = reply;
+    this.span = reply.span;
+    this.value = request.value;
+    this.contentType = request.contentType;
+    this.expiresAtMs = request.expiresAtMs;
+    this.tombstone = reply.method === 'DELETE';
   }
 
-  protected override send(outcome: WriteOutcome): void {
-    sendWritten(this.client, outcome);
+  onOutcome(outcome: ReadOutcome | WriteOutcome): void {
+    const { client } = this;
+    this.#hasOutcome = true;
+    try {
+      if (!('answered' in outcome)) sendWritten(client, outcome);
+      else if (outcome.kind !== 'found' || outcome.version.isTree !== true) sendRead(client, outcome);
+      else sendWhole(client, this.#node, outcome).catch((error: unknown) => this.#refuse(error));
+    } catch (error) {
+      this.#refuse(error);
+    }
   }
 
-  protected override refuse(error: unknown): void {
-    refuseWrite(this.client, error, true);
+  onThrown(error: unknown): void {
+    if (!this.#hasOutcome) this.#refuse(error);
+  }
+
+  #refuse(error: unknown): void {
+    const { client } = this;
+    if (client.method === 'GET' || client.method === 'HEAD') client.refuse(errorReplyOf(error));
+    else refuseWrite(client, error, true);
   }
 }
 

@@ -1,33 +1,30 @@
-/** An exchange that passes everything on to another one. Its subclasses change a part. */
+/** An exchange that passes everything on to another one, but for the parts that it is given. */
 
-import type { OutgoingHttpHeader } from 'node:http';
-import type { Span } from '../../ports/tracing.ts';
-import type { ErrorReply } from './error-reply.ts';
 import type { BodyLimits, FrontendLoad, IncomingBody, KeyExchange } from './key-exchange.ts';
 
+type OwnParts = Partial<Pick<KeyExchange, 'span' | 'send' | 'sendError' | 'refuse'>>;
+
 export class SameExchange implements KeyExchange {
-  readonly span: Span | undefined;
+  readonly span: KeyExchange['span'];
+  readonly method: KeyExchange['method'];
+  readonly requestHeaders: KeyExchange['requestHeaders'];
+  readonly wholeBody: KeyExchange['wholeBody'];
+  readonly remoteAddress: string;
+  readonly send: KeyExchange['send'];
+  readonly sendError: KeyExchange['sendError'];
+  readonly refuse: KeyExchange['refuse'];
   readonly #exchange: KeyExchange;
 
-  constructor(exchange: KeyExchange) {
+  constructor(exchange: KeyExchange, own: OwnParts) {
     this.#exchange = exchange;
-    this.span = exchange.span;
-  }
-
-  get method(): string | undefined {
-    return this.#exchange.method;
-  }
-
-  get requestHeaders(): KeyExchange['requestHeaders'] {
-    return this.#exchange.requestHeaders;
-  }
-
-  get remoteAddress(): string {
-    return this.#exchange.remoteAddress;
-  }
-
-  get wholeBody(): Uint8Array | undefined {
-    return this.#exchange.wholeBody;
+    this.span = own.span ?? exchange.span;
+    this.method = exchange.method;
+    this.requestHeaders = exchange.requestHeaders;
+    this.wholeBody = exchange.wholeBody;
+    this.remoteAddress = exchange.remoteAddress;
+    this.send = own.send ?? exchange.send.bind(exchange);
+    this.sendError = own.sendError ?? exchange.sendError.bind(exchange);
+    this.refuse = own.refuse ?? exchange.refuse.bind(exchange);
   }
 
   get isGone(): boolean {
@@ -44,17 +41,5 @@ export class SameExchange implements KeyExchange {
 
   mayQueue(bodyBytes: number): boolean {
     return this.#exchange.mayQueue(bodyBytes);
-  }
-
-  send(status: number, headers: OutgoingHttpHeader[], body?: Uint8Array | string): void {
-    this.#exchange.send(status, headers, body);
-  }
-
-  sendError(error: ErrorReply, further?: readonly OutgoingHttpHeader[]): void {
-    this.#exchange.sendError(error, further);
-  }
-
-  refuse(error: ErrorReply, further?: readonly OutgoingHttpHeader[]): void {
-    this.#exchange.refuse(error, further);
   }
 }

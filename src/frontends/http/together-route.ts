@@ -11,14 +11,13 @@ import * as z from 'zod';
 
 import { badRequest, StoreError } from '../../core/errors.ts';
 import { wallMsMax } from '../../core/hybrid-logical-clock.ts';
-import type { Dot } from '../../core/record/dot.ts';
 import { keyBytes, keyText } from '../../core/record/key-bytes.ts';
 import type { NodeApi } from '../../replica/node-api.ts';
 import type { Change, HeldValue, KeyChange } from '../../replica/requests/change-request.ts';
 import type { User } from '../access/users.ts';
 import type { Store } from '../carry-out.ts';
 import { clientLimits } from '../client-limits.ts';
-import { agree, type Asker } from './agreed-writes.ts';
+import { agree, attemptsIn, type Asker } from './agreed-writes.ts';
 import { checkedInput, wholeNumber } from './checked-input.ts';
 import { dotsOfEntityTags, entityTagOf } from './entity-tag.ts';
 import { errorReplyOf } from './error-reply.ts';
@@ -109,7 +108,7 @@ async function changeAll(store: Store, reply: Exchange, steps: readonly Step[]):
   const outcome = await agree(store, reply, {
     key: steps[0]?.key ?? noKey,
     keys: steps.map(({ key }) => key),
-    retryOf: retriesIn(reply),
+    retryOf: attemptsIn(reply.requestHeaders),
     decide: (held) => {
       const unmet = steps.find(({ key, isMet }) => !isMet(held(key)));
       return { changes: unmet === undefined ? steps : [], answer: unmet?.key };
@@ -121,14 +120,6 @@ async function changeAll(store: Store, reply: Exchange, steps: readonly Step[]):
   const name = JSON.stringify(Buffer.from(outcome.answer).toString());
   const message = `the condition of ${name} does not hold, so nothing was changed`;
   reply.sendError({ code: 'CONDITION_FAILED', message, details: { outcome: 'not-applied' } });
-}
-
-function retriesIn({ requestHeaders }: Exchange): readonly Dot[] {
-  const { 'x-retry-of': header } = requestHeaders;
-  if (header === undefined) return [];
-  const dots = dotsOfEntityTags(String(header));
-  if (dots === undefined) throw badRequest('X-Retry-Of must be that of an answer to this request');
-  return dots;
 }
 
 function checkRights(user: User | undefined, steps: readonly Step[]): void {

@@ -2,13 +2,13 @@
 
 import { isAllowed } from '../access/access.ts';
 import { keysOf, permissionOf, type Call } from './command.ts';
-import { errorReply, type Reply } from './reply.ts';
+import { errorReply, type ErrorReply } from './reply.ts';
 import type { Session } from './session.ts';
 
 const loginWanted = errorReply('NOAUTH Authentication required.');
 
 /** The refusal of a call; undefined if the user of the connection may make it. */
-export function refusalOfCall(session: Session, { command, words }: Call): Reply | undefined {
+export function refusalOfCall(session: Session, { command, words }: Call): ErrorReply | undefined {
   const { access } = session.server;
   const { users } = access;
   if (users === undefined) return undefined;

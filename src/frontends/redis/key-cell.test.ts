@@ -2,16 +2,17 @@ import assert from 'node:assert/strict';
 import test from 'node:test';
 
 import { StoreError } from '../../core/errors.ts';
-import { KeyCell, type CellContent } from './key-cell.ts';
+import type { HeldValue } from '../../replica/requests/change-request.ts';
+import { KeyCell } from './key-cell.ts';
 
 /** A key whose value has rotted on too many disks: every read of it fails. */
-const unreadable = new Proxy({} as CellContent, {
+const unreadable = new Proxy({} as HeldValue, {
   get: () => {
     throw new StoreError('RECORD_CORRUPT', 'nobody can read it');
   },
 });
 
-function cellOf(held: CellContent | undefined): KeyCell {
+function cellOf(held: HeldValue | undefined): KeyCell {
   const outbox = {} as KeyCell['outbox'];
   return new KeyCell(held, { nowMs: 1_000, valueBytesMax: 100, random: () => 0, outbox });
 }

@@ -6,7 +6,7 @@
  */
 
 import type { MaybeParts } from '../../core/parts.ts';
-import { compareDots, type Dot } from '../../core/record/dot.ts';
+import type { Dot } from '../../core/record/dot.ts';
 import type { Change, HeldValue } from '../../replica/requests/change-request.ts';
 import {
   longValueOf,
@@ -75,10 +75,6 @@ export type Repeated<Answer = Reply> = (cell: KeyCell) => MaybeParts<Answer>;
 
 type ValueOf<Kind extends ValueKind> = Extract<KeyValue, { readonly kind: Kind }>;
 
-/** The content from which a cell is filled. */
-export type CellContent = Pick<HeldValue, 'value' | 'trees' | 'contentType' | 'expiresAtMs' | 'dot'> &
-  Partial<Pick<HeldValue, 'isVersion'>>;
-
 const nowhere: CellPlace = { name: Buffer.alloc(0), database: 0 };
 
 export class KeyCell {
@@ -87,7 +83,7 @@ export class KeyCell {
   readonly database: number;
   /** The events of the key so far, by the names that Redis has for them. */
   readonly events: string[] = [];
-  readonly #held: CellContent | undefined;
+  readonly #held: HeldValue | undefined;
   readonly #step: StepOfCells;
   /** Whether the held value has been looked at, or replaced. A delete needs none that can be read. */
   #isRead = false;
@@ -95,7 +91,7 @@ export class KeyCell {
   #expiresAtMs = 0;
   #changes = 0;
 
-  constructor(held: CellContent | undefined, step: StepOfCells, { name, database }: CellPlace = nowhere) {
+  constructor(held: HeldValue | undefined, step: StepOfCells, { name, database }: CellPlace = nowhere) {
     this.#held = held;
     this.#step = step;
     this.name = name;
@@ -157,7 +153,7 @@ export class KeyCell {
   /** Whether the key still has the version that a client has seen. `seen` is undefined if the key was missing. */
   isVersion(seen: Dot | undefined): boolean {
     if (this.#held === undefined || seen === undefined) return this.#held === seen;
-    return this.#held.isVersion?.(seen) ?? compareDots(this.#held.dot, seen) === 0;
+    return this.#held.isVersion(seen);
   }
 
   #read(): void {

@@ -79,7 +79,7 @@ export interface ServerView extends Store, KeyFollowers {
 
 /** The commands of a connection since `MULTI` (`transactions/transaction.ts`). */
 export interface OpenTransaction {
-  readonly length: number;
+  readonly calls: readonly { readonly words: readonly Buffer[] }[];
   readonly bytes: number;
   /** A command was refused, so none will run. */
   isBroken: boolean;

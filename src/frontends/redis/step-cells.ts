@@ -9,7 +9,7 @@ import type { User } from '../access/users.ts';
 import type { Way } from '../carry-out.ts';
 import { quotedOf } from './command-words.ts';
 import { storedKeyOf } from './database.ts';
-import { KeyCell, type CellContent, type GroupInStep, type StepOfCells } from './key-cell.ts';
+import { KeyCell, type GroupInStep, type StepOfCells } from './key-cell.ts';
 import type { LastRead } from './last-read.ts';
 import { Outbox } from './messages/outbox.ts';
 import { CommandError, crossSlot } from './reply.ts';
@@ -149,8 +149,7 @@ export class StepCells implements StepOfCells {
       );
     if (!server.access.isOpen && way !== 'no key')
       this.#check(stored, (user) => user.mayRead(stored) || (!readingWays.has(way) && user.mayWrite(stored)));
-    const held: CellContent | undefined = this.#held(stored);
-    return { stored, cell: new KeyCell(held, this, { name, database }) };
+    return { stored, cell: new KeyCell(this.#held(stored), this, { name, database }) };
   }
 
   get #cells(): readonly StepCell[] {

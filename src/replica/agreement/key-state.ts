@@ -5,7 +5,7 @@ import { NewPages, versionName, type NewPage } from '../../core/pages/page-name.
 import { treeName } from '../../core/pages/tree-name.ts';
 import { encodeTreeValue } from '../../core/pages/tree-value.ts';
 import type { HlcTime } from '../../core/hybrid-logical-clock.ts';
-import { compareDots, type Dot } from '../../core/record/dot.ts';
+import type { Dot } from '../../core/record/dot.ts';
 import type { RunPage } from '../../core/record/entry-run.ts';
 import { compareWritten } from '../../core/record/former-dot.ts';
 import {
@@ -20,7 +20,7 @@ import type { Checksum } from '../../core/crc32.ts';
 import { encodeRecord, readsAsDeleted, type StoredRecord } from '../../core/record/record.ts';
 import type { VersionFields } from '../../core/record/record-fields.ts';
 import type { Token } from '../../core/ring/token.ts';
-import type { Change, HeldValue } from '../requests/change-request.ts';
+import { heldOf, type Change, type HeldValue } from '../requests/change-request.ts';
 import type { TreePages } from '../pages/tree-pages.ts';
 import type { Grant } from './owner-rounds.ts';
 
@@ -135,8 +135,7 @@ export class KeyState {
     const { contentType = '', expiresAtMs = 0 } = change;
     const value = change.kind === 'put' ? change.value : noBytes;
     const trees = change.kind === 'put' ? undefined : change.trees;
-    const isVersion = (seen: Dot): boolean => compareDots(seen, dot) === 0;
-    this.#held = { value, trees, contentType, expiresAtMs, dot, isVersion };
+    this.#held = heldOf({ value, contentType, expiresAtMs, dot }, trees);
   }
 
   /**

@@ -18,7 +18,6 @@ import type {
   HeldKeys,
   HeldValue,
   KeyChange,
-  KeysToChange,
 } from '../requests/change-request.ts';
 import {
   readToldTo,
@@ -180,30 +179,31 @@ export class KeyNews {
     const { usedKeys } = this;
     let changed: readonly Changed[] = [];
     // Collects uses over all runs: a step that goes on after a pause does not read the same keys again.
-    const uses = new Uses(usedKeys);
+    const uses = new Map<string, { readonly key: KeyBytes; readonly dot: Dot }>();
+    const note = (name: Uint8Array, dot: Dot): void => {
+      const key = keyBytes(name);
+      // The bytes may belong to a request, whose buffer is used again.
+      if (usedKeys?.wants(key) === true) uses.set(keyText(key), { key: keyBytes(copyOf(name)), dot });
+    };
     const outcome = await run({
       ...request,
       decide: (held, ...others) => {
-        const decision = request.decide(uses.noting(held), ...others);
+        const decision = request.decide(usedKeys === undefined ? held : noting(held, note), ...others);
         if (decision !== 'unfinished') changed = decision.changes.flatMap(changedBy);
         return decision;
       },
     });
     if (outcome.kind !== 'refused') this.#tell(changed);
-    if (outcome.kind === 'done') uses.tell(changed);
+    // A key that has changed is new already.
+    for (const [name] of changed) uses.delete(name);
+    if (outcome.kind === 'done') for (const { key, dot } of uses.values()) usedKeys?.onUse(key, dot);
     return outcome;
   }
 
   /** Wraps keys that were read at one moment: each counts as used when its value is looked up. */
   notingUses(read: HeldKeys): HeldKeys {
     const { usedKeys } = this;
-    if (usedKeys === undefined) return read;
-    const held = (key: Uint8Array): HeldValue | undefined => {
-      const value = read(key);
-      if (value !== undefined) usedKeys.onUse(keyBytes(key), value.dot);
-      return value;
-    };
-    return Object.assign(held, read);
+    return usedKeys === undefined ? read : noting(read, (key, dot) => usedKeys.onUse(keyBytes(key), dot));
   }
 
   /** Takes records that have come from another region, which has changed their keys. */
@@ -297,34 +297,14 @@ export class KeyNews {
   }
 }
 
-/** The keys that a step over several keys has read. */
-class Uses {
-  readonly #usedKeys: UsedKeysListener | undefined;
-  readonly #read = new Map<string, { readonly key: KeyBytes; readonly dot: Dot }>();
-
-  constructor(usedKeys: UsedKeysListener | undefined) {
-    this.#usedKeys = usedKeys;
-  }
-
-  noting(held: KeysToChange): KeysToChange {
-    if (this.#usedKeys === undefined) return held;
-    const noted = (name: Uint8Array): HeldValue | undefined => {
-      const value = held(name);
-      const key = keyBytes(name);
-      if (value !== undefined && this.#usedKeys?.wants(key) === true) {
-        // The bytes may belong to a request, whose buffer is used again.
-        this.#read.set(keyText(key), { key: keyBytes(copyOf(name)), dot: value.dot });
-      }
-      return value;
-    };
-    return Object.assign(noted, held);
-  }
-
-  /** Reports the keys as used, except the keys that the step has changed. */
-  tell(changed: readonly Changed[]): void {
-    for (const [name] of changed) this.#read.delete(name);
-    for (const { key, dot } of this.#read.values()) this.#usedKeys?.onUse(key, dot);
-  }
+/** Wraps keys, so that each value that is looked up is noted. */
+function noting<Held extends HeldKeys>(held: Held, note: (key: Uint8Array, dot: Dot) => void): Held {
+  const noted = (key: Uint8Array): HeldValue | undefined => {
+    const value = held(key);
+    if (value !== undefined) note(key, value.dot);
+    return value;
+  };
+  return Object.assign(noted, held);
 }
 
 function notingUse(read: ReadRequest, usedKeys: UsedKeysListener): ReadRequest {

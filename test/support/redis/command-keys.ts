@@ -110,7 +110,7 @@ export class CommandKeys {
       outbox: noOutbox,
     };
     const [name = Buffer.alloc(0)] = keysOf(command, words);
-    const cell = new KeyCell(held, step, { name, database: 0 });
+    const cell = new KeyCell(held && heldOf(held, held.trees), step, { name, database: 0 });
     try {
       if (!takesWords(command, words.length)) throw wrongArguments(command.name);
       const reply = this.#encoded(command.onKey?.(cell, words) ?? { kind: 'null' });

@@ -277,7 +277,7 @@ function describe(session: Session): string {
     ['sub', subscriptions.count('channels')],
     ['psub', subscriptions.count('patterns')],
     ['ssub', subscriptions.count('shards')],
-    ['multi', session.transaction?.length ?? -1],
+    ['multi', session.transaction?.calls.length ?? -1],
     ...zeros('qbuf', 'qbuf-free', 'argv-mem', 'multi-mem', 'rbs', 'rbp', 'obl', 'oll', 'omem', 'tot-mem'),
     ['events', 'r'],
     ['cmd', session.lastCommand === '' ? 'NULL' : session.lastCommand],

@@ -34,28 +34,21 @@ const tooLong = errorReply(
 
 async function runOne(session: Session, words: readonly Buffer[]): Promise<Reply> {
   const call = callOf(session, words);
-  if ('reply' in call) return call.reply;
-  const { command } = call;
   const beganAtMs = performance.now();
   const reply = await runAmongOthers(session, call);
   const tookMs = performance.now() - beganAtMs;
-  const isWrite = command.flags.includes('write');
+  const isWrite = call.command.flags.includes('write');
   noteCall(session, { reply, tookMs, isWrite, call: () => call });
   return reply;
 }
 
 async function runTogether(session: Session, calls: CallsByHttp['calls']): Promise<Reply> {
-  const transaction = new Transaction();
-  for (const words of calls) {
-    const call = callOf(session, words);
-    if ('reply' in call) return call.reply;
-    transaction.add(call, { bytes: 0, bytesMax: 0 });
-  }
-  return await transaction.runNoted(session);
+  const all = calls.map((words) => callOf(session, words));
+  return await new Transaction(0, all).runNoted(session);
 }
 
-/** The command of a call, or why it may not run. */
-function callOf(session: Session, words: readonly Buffer[]): Call | { readonly reply: Reply } {
+/** The command of a call. Throws `CommandError` if it may not run. */
+function callOf(session: Session, words: readonly Buffer[]): Call {
   const command = commandOf(words);
   const { name, needsConnection = [] } = command;
   const isAboutConnection =
@@ -68,6 +61,7 @@ function callOf(session: Session, words: readonly Buffer[]): Call | { readonly r
       `ERR ${name.toUpperCase()} is about a connection, which commands by HTTP have not; use redis-cli`,
     );
   }
-  const reply = refusalOfCall(session, { command, words });
-  return reply === undefined ? { command, words } : { reply };
+  const refusal = refusalOfCall(session, { command, words });
+  if (refusal !== undefined) throw new CommandError(refusal.text);
+  return { command, words };
 }

@@ -120,11 +120,6 @@ function callsIn(session: Session, { steps, database }: CallsHead, words: Words)
       return { words: call, run: async () => await runCall(session, callOf(call)) };
     }
     const seen = watched.map((dot, index) => ({ key: keys[index] ?? none, dot: parseDot(dot ?? '') }));
-    const run = async (): Promise<Reply> => {
-      const transaction = new Transaction(database);
-      for (const call of calls) transaction.add(callOf(call), { bytes: 0, bytesMax: 0 });
-      return await transaction.run(session, seen);
-    };
-    return { run };
+    return { run: async () => await new Transaction(database, calls.map(callOf)).run(session, seen) };
   });
 }

@@ -1,6 +1,6 @@
 /** `CLIENT TRACKING`, `CACHING`, `TRACKINGINFO` and `GETREDIR`, with the errors of Redis. */
 
-import { keysOf, type Command } from '../command.ts';
+import { keysOf, type Call } from '../command.ts';
 import { optionOf, syntaxError, type Words } from '../command-words.ts';
 import { integerOf } from '../numbers.ts';
 import {
@@ -18,13 +18,7 @@ import type { TrackedCall, TrackingSettings } from './client-tracking.ts';
 type Mode = TrackingSettings['mode'];
 
 /** The facts of a call that tracking needs. */
-export function trackedCallOf({
-  command,
-  words,
-}: {
-  readonly command: Command;
-  readonly words: readonly Buffer[];
-}): TrackedCall {
+export function trackedCallOf({ command, words }: Call): TrackedCall {
   const [flag] = command.flags;
   const access = flag === 'readonly' ? 'read' : flag === 'write' ? 'write' : undefined;
   return { name: command.name, access, keys: access === undefined ? [] : keysOf(command, words) };
