@@ -17,7 +17,8 @@ interface Argument {
   readonly parts?: readonly Argument[];
 }
 
-const keyName = /^(?:\w*key\d?|source|destination|src|dst)$/;
+/** The names by which a syntax calls keys. */
+export const keyName = /^(?:\w*key\d?|source|destination|src|dst)$/;
 
 /** An array of maps, one for each argument. */
 export function argumentsOf(syntax: string): Reply {

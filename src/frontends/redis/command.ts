@@ -75,7 +75,7 @@ export interface Bodies {
   /** Works on the value of its key. A command on several keys gets the others from the first (`KeyCell.beside`). */
   readonly onKey: KeyHandler;
   /** Takes from keys that have something, and may wait for that. Throws `CommandError` for wrong words. */
-  readonly wants: (words: readonly Buffer[]) => Want;
+  readonly wants: (words: readonly Buffer[], keys: readonly Buffer[]) => Want;
   /** Runs a script on any cell of its step. */
   readonly script: (cell: KeyCell, words: readonly Buffer[]) => Parts<Reply>;
   /** Needs no key and never waits, so it runs in scripts too. */
@@ -90,7 +90,8 @@ export interface Call {
   readonly words: readonly Buffer[];
 }
 
-export interface Command extends Partial<Bodies> {
+/** The facts that follow from the line of a command (`define-command.ts`). */
+export interface CommandLine {
   /** Lower case. */
   readonly name: string;
   /** Number of words, including the name; negative means at least that many. */
@@ -110,7 +111,12 @@ export interface Command extends Partial<Bodies> {
   /** The permissions that its line names: by subcommand, and under the empty name for all other calls. */
   readonly permissions: ReadonlyMap<string, Permission>;
   /** Undefined for a command without keys. */
-  readonly keys?: CommandKeys;
+  readonly keys: CommandKeys | undefined;
+  /** Waits for its keys, unless it is in a transaction or script. */
+  readonly isBlocking: boolean;
+}
+
+export interface Command extends CommandLine, Partial<Bodies> {
   /** The place of the key, where each call has one. */
   readonly keyAt?: number;
   /** The keyspace event that `onKey` raises; empty for none. For a write it is the command's name, unless given. */
@@ -124,8 +130,6 @@ export interface Command extends Partial<Bodies> {
   readonly prepare?: (session: Session, words: readonly Buffer[]) => Promise<void> | undefined;
   /** Another command that scripts get under this name. */
   readonly inScripts?: Command;
-  /** Waits for its keys, unless it is in a transaction or script. Follows from the remark `blocking`. */
-  readonly isBlocking: boolean;
   /** Whether this call writes without a look at its keys, so that plain writes do. */
   readonly isBlind?: (words: readonly Buffer[]) => boolean;
   /** Deletes its keys. `plainly` needs no agreement, so its count may be off where others write at the same time. */
@@ -155,7 +159,7 @@ export interface Command extends Partial<Bodies> {
    * reads. Undefined for an ordinary call.
    */
   readonly otherFor?: (words: readonly Buffer[]) => Command | undefined;
-  /** Whether this call must run alone on its connection, although it has only one key. */
+  /** Whether this call must run alone on its connection, although it has only one key. By default so for most commands that take several. */
   readonly isAlone?: (words: readonly Buffer[]) => boolean;
   /** Whether this call writes the same whatever its keys hold, so that it may as well run twice. */
   readonly isRepeatable?: (words: readonly Buffer[]) => boolean;
@@ -175,20 +179,6 @@ export interface Command extends Partial<Bodies> {
   readonly isSubscribing?: boolean;
   /** Whether the command runs between `MULTI` and `EXEC`, where all others are refused. */
   readonly runsInTransaction?: boolean;
-}
-
-export const oneKey: CommandKeys = { first: 1, last: 1, step: 1 };
-export const twoKeys: CommandKeys = { first: 1, last: 2, step: 1 };
-export const keysToEnd: CommandKeys = { first: 1, last: -1, step: 1 };
-
-/** Keys that follow their number, which stands at `countedAt`. */
-export function countedFrom(countedAt: number): CommandKeys {
-  return { first: countedAt + 1, last: countedAt + 1, step: 1, countedAt };
-}
-
-/** Whether each call has one key, at the same place. */
-export function isOneKey({ first, last, countedAt, among }: CommandKeys): boolean {
-  return first === last && countedAt === undefined && among === undefined;
 }
 
 /** The keys of a call, in their order. */

@@ -1,10 +1,14 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { countedFrom, keysToEnd, oneKey, permissionOf } from './command.ts';
+import { permissionOf } from './command.ts';
 import { isRemark } from './command-description.ts';
 import { commands } from './command-table.ts';
 import { defineCommand } from './define-command.ts';
 import { okReply } from './reply.ts';
+
+const oneKey = { first: 1, last: 1, step: 1 };
+const keysToEnd = { first: 1, last: -1, step: 1 };
+const countedFrom = (at: number): object => ({ first: at + 1, last: at + 1, step: 1, countedAt: at });
 
 const defined = (call: string): ReturnType<typeof defineCommand> =>
   defineCommand(call, 'generic readonly fast 7.0.0', 'What it does.', { run: () => okReply });
@@ -33,6 +37,10 @@ test('the line of a command tells its parts, how many words it takes, and where 
     ['set key value [NX | XX] [EX seconds | KEEPTTL]', -3, oneKey],
     ['hrandfield key [count [WITHVALUES]]', -2, oneKey],
     ['del key [key ...]', -2, keysToEnd],
+    ['rename key newkey', 3, { first: 1, last: 2, step: 1 }],
+    ['blpop key [key ...] timeout', -3, { first: 1, last: -2, step: 1 }],
+    ['bitop <AND | OR> destkey key [key ...]', -4, { first: 2, last: -1, step: 1 }],
+    ['cluster SLOTS | KEYSLOT key', -2, undefined],
     ['mset key value [key value ...]', -3, pairs],
     ['zmpop numkeys key [key ...] <MIN | MAX>', -4, countedFrom(1)],
     ['keys pattern', 2, undefined],

@@ -12,16 +12,15 @@
  */
 
 import type { Permission } from '../access/permission.ts';
+import { keyName } from './call-arguments.ts';
 import {
-  countedFrom,
-  isOneKey,
-  keysToEnd,
-  oneKey,
+  keysOf,
   type Bodies,
   type Command,
   type CommandFlag,
   type CommandGroup,
   type CommandKeys,
+  type CommandLine,
   type KeyHandler,
 } from './command.ts';
 import { takeInStep } from './waiting/want.ts';
@@ -37,21 +36,7 @@ type Flags =
 export type Traits = `${CommandGroup} ${Flags}${Version}${'' | ` ${string}`}`;
 
 /** Facts that the line can't tell. `arity` and `keys` are for calls whose syntax line would mislead. */
-type Facts = Partial<
-  Omit<
-    Command,
-    | keyof Bodies
-    | 'name'
-    | 'syntax'
-    | 'flags'
-    | 'group'
-    | 'summary'
-    | 'since'
-    | 'remarks'
-    | 'isBlocking'
-    | 'permissions'
-  >
->;
+type Facts = Partial<Omit<Command, keyof Bodies | Exclude<keyof CommandLine, 'arity' | 'keys'>>>;
 /** One body, and none of another kind. */
 type Body = {
   [Kind in keyof Bodies]: Pick<Bodies, Kind> & { [Other in Exclude<keyof Bodies, Kind>]?: never };
@@ -64,11 +49,27 @@ export function defineCommand(
   summary: string,
   behaviour: (Facts & Body) | KeyHandler,
 ): Command {
+  const given: Facts & Partial<Bodies> = typeof behaviour === 'function' ? { onKey: behaviour } : behaviour;
+  const command = { ...lineOf(call, traits, summary), event: '', ...given };
+  const { name, flags, keys, wants, byKey, isAlone, isBlind } = command;
+  if (wants !== undefined) {
+    const onKey: KeyHandler = (cell, words) => takeInStep(cell, wants(words, keysOf(command, words)));
+    return { isAlone: always, ...command, onKey };
+  }
+  if (command.onKey === undefined) return command;
+  const isWrite = flags.includes('write');
+  const onKeys = { ...command, event: given.event ?? (isWrite ? name : '') };
+  // Commands on several keys may have long answers, or look at further keys, unless they only count them.
+  if (keys === undefined || !isOneKey(keys)) return byKey === 'sum' ? onKeys : { isAlone: always, ...onKeys };
+  // Only changes follow together: the long answers of reads would fill the memory.
+  return { ...onKeys, keyAt: keys.first, followsTogether: isWrite && (isAlone ?? isBlind) === undefined };
+}
+
+function lineOf(call: string, traits: Traits, summary: string): CommandLine {
   const [name = ''] = call.split(' ', 1);
   const [group, ...others] = traits.split(' ');
   const versionAt = others.findIndex((word) => /^\d/.test(word));
-  const keys = keysOfCall(call);
-  const description = {
+  return {
     name,
     arity: arityOfCall(call),
     flags: others.slice(0, versionAt) as CommandFlag[],
@@ -79,21 +80,12 @@ export function defineCommand(
     remarks: others.slice(versionAt + 1).filter((word) => !word.startsWith('needs:')),
     permissions: new Map(others.flatMap(permissionsIn)),
     isBlocking: others.includes('blocking'),
-    ...(keys === undefined ? {} : { keys }),
+    keys: keysOfCall(call),
   };
-  const given: Facts & Partial<Bodies> = typeof behaviour === 'function' ? { onKey: behaviour } : behaviour;
-  const { wants, isAlone, isBlind, keys: places = keys ?? oneKey } = given;
-  if (wants !== undefined) {
-    const onKey: KeyHandler = (cell, words) => takeInStep(cell, wants(words));
-    return { ...description, event: '', isAlone: () => true, ...given, onKey };
-  }
-  if (given.onKey === undefined) return { ...description, event: '', ...given };
-  const isWrite = description.flags.includes('write');
-  const command = { ...description, event: isWrite ? name : '', ...given, keys: places };
-  if (!isOneKey(places)) return command;
-  // Only changes follow together: the long answers of reads would fill the memory.
-  const followsTogether = isWrite && isAlone === undefined && isBlind === undefined;
-  return { ...command, keyAt: places.first, followsTogether };
+}
+
+function always(): true {
+  return true;
 }
 
 function permissionsIn(remark: string): readonly (readonly [subcommand: string, Permission])[] {
@@ -115,10 +107,19 @@ export function arityOfCall(call: string): number {
   return call.includes('[') ? -words : words;
 }
 
+/** Undefined for a call without keys, and where subcommands or options stand before them. */
 function keysOfCall(call: string): CommandKeys | undefined {
-  const countedAt = call.split(' ').indexOf('numkeys');
-  if (countedAt > 0) return countedFrom(countedAt);
-  if (!/^\S+ key\b/.test(call)) return undefined;
-  if (call.includes('[key ...]')) return keysToEnd;
-  return call.includes('[key value ...]') ? { first: 1, last: -1, step: 2 } : oneKey;
+  const words = call.replaceAll(/<[^<>]*>/g, 'choice').split(' ');
+  const countedAt = words.indexOf('numkeys');
+  if (countedAt > 0) return { first: countedAt + 1, last: countedAt + 1, step: 1, countedAt };
+  const first = words.findIndex((word, at) => at > 0 && keyName.test(word));
+  if (first < 0 || words.slice(0, first).some((word) => /[A-Z[]/.test(word))) return undefined;
+  if (call.includes('[key value ...]')) return { first, last: -1, step: 2 };
+  if (call.includes('key ...]')) return { first, last: call.endsWith(' timeout') ? -2 : -1, step: 1 };
+  return { first, last: keyName.test(words[first + 1] ?? '') ? first + 1 : first, step: 1 };
+}
+
+/** Whether each call has one key, at the same place. */
+function isOneKey({ first, last, countedAt, among }: CommandKeys): boolean {
+  return first === last && countedAt === undefined && among === undefined;
 }

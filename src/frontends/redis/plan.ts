@@ -16,7 +16,7 @@ export type Plan =
   /** The command has no key: it is about the connection, the node, or all there is. */
   | { readonly kind: 'run' }
   /** Takes from the keys one by one: as soon as one has something, or only what they have now. */
-  | { readonly kind: 'wait' | 'take'; readonly wants: Bodies['wants'] }
+  | { readonly kind: 'wait' | 'take'; readonly wants: Bodies['wants']; readonly keys: readonly Buffer[] }
   /** Each key by itself: many at a time on a plain way, or else in a call with a plan of its own. */
   | { readonly kind: 'by key'; readonly way: Way | undefined }
   | StepPlan;
@@ -37,9 +37,9 @@ export function planOf(session: Session, call: Call, when: 'at once' | 'in time'
   const region = homeOf(session, [call]);
   if (region !== undefined) return { kind: 'home', region, mayWait };
   if ((command.onKey ?? command.script) === undefined) return { kind: 'run' };
-  if (wants !== undefined && command.isBlocking && mayWait) return { kind: 'wait', wants };
   const keys = keyAt === undefined ? keysOf(command, words) : words.slice(keyAt, keyAt + 1);
-  if (wants !== undefined && !session.areGrouped(keys)) return { kind: 'take', wants };
+  if (wants !== undefined && command.isBlocking && mayWait) return { kind: 'wait', wants, keys };
+  if (wants !== undefined && !session.areGrouped(keys)) return { kind: 'take', wants, keys };
   const [key] = keys;
   const isOne = byKey === undefined ? keys.length === 1 : words.length <= 1 + (command.keys?.step ?? 1);
   if (!isOne && byKey !== undefined && !session.areGrouped(keys))

@@ -43,9 +43,9 @@ function follow(session: Session, call: Call, plan: Plan): Reply | Promise<Reply
     case 'run':
       return command.run?.(session, words) ?? runAlone(session, call);
     case 'wait':
-      return takeOrWait(session, call, plan.wants(words));
+      return takeOrWait(session, plan.keys, plan.wants(words, plan.keys));
     case 'take':
-      return takeAtOnce(session, plan.wants(words));
+      return takeAtOnce(session, plan.wants(words, plan.keys));
     case 'by key':
       return plan.way
         ? runPlainly(session, call, plan.way)

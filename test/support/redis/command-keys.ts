@@ -17,7 +17,7 @@ import type { ProtocolVersion, Reply } from '../../../src/frontends/redis/reply.
 import { Outbox } from '../../../src/frontends/redis/messages/outbox.ts';
 import { seededRandom } from '../../../src/frontends/redis/seeded-random.ts';
 import { replyOfThrown } from '../../../src/frontends/redis/store-replies.ts';
-import type { Change, HeldValue } from '../../../src/replica/requests/change-request.ts';
+import { heldOf, type Change, type HeldValue } from '../../../src/replica/requests/change-request.ts';
 import { StoredPages } from '../pages/stored-pages.ts';
 
 /** Sends to nobody. */

@@ -4,7 +4,7 @@ import { SortedSet } from '../../values/collections/sorted-set.ts';
 import { textOf, elementReply } from '../collections/elements.ts';
 import { sortedSetCommands } from '../collections/sorted-set-commands.ts';
 import { scoresOf } from '../collections/sorted-set.ts';
-import { twoKeys, type Command, type CommandKeys } from '../command.ts';
+import type { Command, CommandKeys } from '../command.ts';
 import { optionOf, syntaxError, type Words } from '../command-words.ts';
 import { defineCommand, type Traits } from '../define-command.ts';
 import type { KeyCell } from '../key-cell.ts';
@@ -122,18 +122,15 @@ export const geoCommands: readonly Command[] = [
     `geosearchstore destination source ${searchedArea} [ASC | DESC] [COUNT count [ANY]] [STOREDIST]`,
     'sorted-set write 6.2.0 denyoom @geo',
     'Stores what GEOSEARCH finds in the place of another key; answers how many.',
-    {
-      keys: twoKeys,
-      onKey: (cell, words) => {
-        const wanted = optionsFrom(words, { at: 3, extras: /^storedist$/ });
-        const isDistance = wanted.shows.has('storedist');
-        return storeFound(wanted, {
-          source: cell.beside(words[2] ?? none),
-          target: cell,
-          isDistance,
-          event: 'geosearchstore',
-        });
-      },
+    (cell, words) => {
+      const wanted = optionsFrom(words, { at: 3, extras: /^storedist$/ });
+      const isDistance = wanted.shows.has('storedist');
+      return storeFound(wanted, {
+        source: cell.beside(words[2] ?? none),
+        target: cell,
+        isDistance,
+        event: 'geosearchstore',
+      });
     },
   ),
   ...withinRadius('georadius', 'longitude latitude', {
@@ -196,7 +193,6 @@ function withinRadius(
     {
       arity,
       keys: storedKeys,
-      isAlone: () => true,
       onKey: (cell, words) => {
         const at = storeAt(words) ?? words.length;
         const start = startOf(words);

@@ -1,7 +1,7 @@
 /** `PFADD` and its kin: how many different elements there were, about, in a string of at most 12 KiB. */
 
 import type { Words } from '../command-words.ts';
-import { keysToEnd, type Command } from '../command.ts';
+import type { Command } from '../command.ts';
 import { defineCommand } from '../define-command.ts';
 import type { KeyCell } from '../key-cell.ts';
 import { integerReply, okReply } from '../reply.ts';
@@ -25,7 +25,7 @@ export const countingCommands: readonly Command[] = [
     'pfcount key [key ...]',
     'string readonly 2.8.9 @hyperloglog',
     'About how many different elements one or several HyperLogLogs were given.',
-    (cell, words) => integerReply(estimateOf(joined(cell, words))),
+    { isAlone: () => false, onKey: (cell, words) => integerReply(estimateOf(joined(cell, words))) },
   ),
   defineCommand(
     'pfmerge destkey [sourcekey ...]',
@@ -33,7 +33,6 @@ export const countingCommands: readonly Command[] = [
     'Joins several HyperLogLogs in the first, which is made if there is none.',
     {
       event: 'pfadd',
-      keys: keysToEnd,
       onKey: (cell, words) => {
         cell.putBytes(bytesOfRegisters(joined(cell, words)));
         return okReply;

@@ -77,13 +77,13 @@ export const stringCommands: readonly Command[] = [
     'mget key [key ...]',
     'string readonly fast 1.0.0 request_policy:multi_shard',
     'The values of several keys, at one moment if they are of one group.',
-    { isAlone: () => true, byKey: 'list', onKey: getSeveral },
+    { byKey: 'list', onKey: getSeveral },
   ),
   defineCommand(
     'mset key value [key value ...]',
     'string write 1.0.1 denyoom request_policy:multi_shard response_policy:all_succeeded',
     'Sets several keys, in one step if they are of one group. Otherwise others may see some of them before the rest.',
-    { event: 'set', isAlone: () => true, isBlind: () => true, byKey: 'all', onKey: setSeveral },
+    { event: 'set', isBlind: () => true, byKey: 'all', onKey: setSeveral },
   ),
 ];
 

@@ -7,7 +7,7 @@
 import { MemberSet } from '../../values/collections/member-set.ts';
 import { decodeValue, longValueOf, storedOf, type KeyValue } from '../../values/key-value.ts';
 import { textOf } from '../collections/elements.ts';
-import { twoKeys, type Command } from '../command.ts';
+import type { Command } from '../command.ts';
 import { optionOf, syntaxError, wrongArguments, type Words } from '../command-words.ts';
 import { defineCommand } from '../define-command.ts';
 import type { KeyCell } from '../key-cell.ts';
@@ -18,31 +18,25 @@ import { setString } from '../strings/string-cell.ts';
 const none = Buffer.alloc(0);
 
 export const movingCommands: readonly Command[] = [
-  defineCommand('rename key newkey', 'generic write 1.0.0', 'Gives a key another name.', {
-    keys: twoKeys,
-    onKey: (cell, words) => {
-      rename(cell, words);
-      return okReply;
-    },
+  defineCommand('rename key newkey', 'generic write 1.0.0', 'Gives a key another name.', (cell, words) => {
+    rename(cell, words);
+    return okReply;
   }),
   defineCommand(
     'renamenx key newkey',
     'generic write fast 1.0.0',
     'The same if no key has that name: 1 or 0.',
-    {
-      keys: twoKeys,
-      onKey: (cell, words) => {
-        if (cell.isThere && cell.beside(words[2] ?? none).isThere) return integerReply(0);
-        rename(cell, words);
-        return integerReply(1);
-      },
+    (cell, words) => {
+      if (cell.isThere && cell.beside(words[2] ?? none).isThere) return integerReply(0);
+      rename(cell, words);
+      return integerReply(1);
     },
   ),
   defineCommand(
     'copy source destination [DB destination-db] [REPLACE]',
     'generic write 6.2.0 denyoom',
     'Copies a value to another key; 0 if there is one, unless it is to be replaced.',
-    { keys: twoKeys, onKey: copy },
+    copy,
   ),
   defineCommand(
     'move key db',
@@ -65,25 +59,22 @@ export const movingCommands: readonly Command[] = [
     'msetnx key value [key value ...]',
     'string write 1.0.1 denyoom request_policy:multi_shard response_policy:agg_min',
     'Sets several keys if none of them is there: 1, or 0.',
-    {
-      isAlone: () => true,
-      onKey: (cell, words) => {
-        if (words.length % 2 === 0) throw wrongArguments('msetnx');
-        const keys = words.slice(1).filter((_, index) => index % 2 === 0);
-        if (keys.some((key) => cell.beside(key).isThere)) return integerReply(0);
-        for (const [index, key] of keys.entries()) {
-          const each = cell.beside(key);
-          each.during('set', () => setString(each, words[2 * index + 2]));
-        }
-        return integerReply(1);
-      },
+    (cell, words) => {
+      if (words.length % 2 === 0) throw wrongArguments('msetnx');
+      const keys = words.slice(1).filter((_, index) => index % 2 === 0);
+      if (keys.some((key) => cell.beside(key).isThere)) return integerReply(0);
+      for (const [index, key] of keys.entries()) {
+        const each = cell.beside(key);
+        each.during('set', () => setString(each, words[2 * index + 2]));
+      }
+      return integerReply(1);
     },
   ),
   defineCommand(
     'smove source destination member',
     'set write fast 1.0.0',
     'Moves a member from one set to another: 1, or 0 if it is not there.',
-    { keys: twoKeys, onKey: moveMember },
+    moveMember,
   ),
 ];
 

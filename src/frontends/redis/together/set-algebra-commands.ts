@@ -4,7 +4,7 @@ import type { BinaryText } from '../../values/text-codec.ts';
 import { MemberSet } from '../../values/collections/member-set.ts';
 import { arrayOf, elementReply } from '../collections/elements.ts';
 import { countOf } from '../collections/positions.ts';
-import { keysToEnd, type Command } from '../command.ts';
+import type { Command } from '../command.ts';
 import { optionOf, syntaxError, type Words } from '../command-words.ts';
 import { defineCommand } from '../define-command.ts';
 import type { KeyCell } from '../key-cell.ts';
@@ -37,12 +37,9 @@ export const setAlgebraCommands: readonly Command[] = [
     'sintercard numkeys key [key ...] [LIMIT limit]',
     'set readonly 7.0.0',
     'How many members are in all of several sets, up to a limit.',
-    {
-      isAlone: () => true,
-      onKey: (cell, words) => {
-        const { keys, limit } = withLimit(countedKeysOf(words, 1));
-        return integerReply(Math.min(common(keys.map((key) => membersOf(cell.beside(key)))).size, limit));
-      },
+    (cell, words) => {
+      const { keys, limit } = withLimit(countedKeysOf(words, 1));
+      return integerReply(Math.min(common(keys.map((key) => membersOf(cell.beside(key)))).size, limit));
     },
   ),
 ];
@@ -51,25 +48,23 @@ function combining(name: string, summary: string, combine: Combine): readonly Co
   const setsOf = (cell: KeyCell, keys: Words): readonly MemberSet[] =>
     keys.map((key) => membersOf(cell.beside(key)));
   return [
-    defineCommand(`${name} key [key ...]`, 'set readonly 1.0.0 nondeterministic_output_order', summary, {
-      isAlone: () => true,
-      onKey: (cell, words): Reply => {
+    defineCommand(
+      `${name} key [key ...]`,
+      'set readonly 1.0.0 nondeterministic_output_order',
+      summary,
+      (cell, words): Reply => {
         const found = arrayOf(combine(setsOf(cell, words.slice(1))), elementReply);
         return found.kind === 'array' ? { kind: 'set', items: found.items } : found;
       },
-    }),
+    ),
     defineCommand(
       `${name}store destination key [key ...]`,
       'set write 1.0.0 denyoom',
       `The same as ${name.toUpperCase()}, stored in the place of another key; answers how many.`,
-      {
-        keys: keysToEnd,
-        isAlone: () => true,
-        onKey: (cell, words) => {
-          const members = combine(setsOf(cell, words.slice(2)));
-          cell.during(`${name}store`, () => replaceValue(cell, MemberSet.of(members)));
-          return integerReply(members.size);
-        },
+      (cell, words) => {
+        const members = combine(setsOf(cell, words.slice(2)));
+        cell.during(`${name}store`, () => replaceValue(cell, MemberSet.of(members)));
+        return integerReply(members.size);
       },
     ),
   ];

@@ -44,11 +44,7 @@ export const sortCommands: readonly Command[] = [
     `sort ${line} [STORE destination]`,
     'generic write 1.0.0 denyoom @set @sortedset @list @dangerous',
     'The elements of a list or a set in order.',
-    {
-      keys: storedKeys,
-      isAlone: () => true,
-      onKey: sort,
-    },
+    { keys: storedKeys, onKey: sort },
   ),
   defineCommand(
     `sort_ro ${line}`,
@@ -56,7 +52,6 @@ export const sortCommands: readonly Command[] = [
     'The same, and never stores it.',
     {
       keys: storedKeys,
-      isAlone: () => true,
       onKey: (cell, words) => {
         if (requestOf(words).store !== undefined) throw syntaxError();
         return sort(cell, words);

@@ -5,7 +5,7 @@ import { arrayOf, elementReply, pairsOf } from '../collections/elements.ts';
 import { SortedSet } from '../../values/collections/sorted-set.ts';
 import { scoredReply } from '../collections/sorted-set.ts';
 import { selectedIn } from '../collections/sorted-set-range-commands.ts';
-import { twoKeys, type Command, type CommandKeys } from '../command.ts';
+import type { Command, CommandKeys } from '../command.ts';
 import { optionOf, syntaxError, type Words } from '../command-words.ts';
 import { defineCommand } from '../define-command.ts';
 import type { KeyCell } from '../key-cell.ts';
@@ -69,30 +69,24 @@ export const sortedSetAlgebraCommands: readonly Command[] = [
     'zintercard numkeys key [key ...] [LIMIT limit]',
     'sorted-set readonly 7.0.0',
     'How many members are in all of several sorted sets, up to a limit.',
-    {
-      isAlone: () => true,
-      onKey: (cell, words) => {
-        const { keys, limit } = withLimit(inputKeysOf(words, 1));
-        const [first = new Map<BinaryText, number>(), ...others] = keys.map((key) =>
-          scoresIn(cell.beside(key), 1),
-        );
-        const isCommon = (member: BinaryText): boolean => others.every((scores) => scores.has(member));
-        return integerReply(Math.min([...first.keys()].filter(isCommon).length, limit));
-      },
+    (cell, words) => {
+      const { keys, limit } = withLimit(inputKeysOf(words, 1));
+      const [first = new Map<BinaryText, number>(), ...others] = keys.map((key) =>
+        scoresIn(cell.beside(key), 1),
+      );
+      const isCommon = (member: BinaryText): boolean => others.every((scores) => scores.has(member));
+      return integerReply(Math.min([...first.keys()].filter(isCommon).length, limit));
     },
   ),
   defineCommand(
     'zrangestore dst src min max [BYSCORE | BYLEX] [REV] [LIMIT offset count]',
     'sorted-set write 6.2.0 denyoom',
     'Stores a range of a sorted set, as ZRANGE gives it, in the place of another key; answers how many.',
-    {
-      keys: twoKeys,
-      onKey: (cell, words) => {
-        const range = [...words.slice(0, 1), ...words.slice(2)];
-        const { members, withScores } = selectedIn(cell.beside(words[2] ?? none), range, {});
-        if (withScores) throw syntaxError();
-        return store(cell, new Map(members), 'zrangestore');
-      },
+    (cell, words) => {
+      const range = [...words.slice(0, 1), ...words.slice(2)];
+      const { members, withScores } = selectedIn(cell.beside(words[2] ?? none), range, {});
+      if (withScores) throw syntaxError();
+      return store(cell, new Map(members), 'zrangestore');
     },
   ),
 ];
@@ -108,14 +102,11 @@ function combining(name: string, summary: string, combine: Combine): readonly Co
       `${name} numkeys key [key ...]${options} [WITHSCORES]`,
       'sorted-set readonly 6.2.0',
       summary,
-      {
-        isAlone: () => true,
-        onKey: (cell, words): Reply => {
-          const request = requestOf(words, { at: 1, isWeighted: name !== 'zdiff', isStoring: false });
-          const members = new SortedSet(combined(cell, request));
-          if (request.withScores) return pairsOf(members, scoredReply);
-          return arrayOf(members, ([member]) => elementReply(member));
-        },
+      (cell, words): Reply => {
+        const request = requestOf(words, { at: 1, isWeighted: name !== 'zdiff', isStoring: false });
+        const members = new SortedSet(combined(cell, request));
+        if (request.withScores) return pairsOf(members, scoredReply);
+        return arrayOf(members, ([member]) => elementReply(member));
       },
     ),
     defineCommand(
@@ -124,7 +115,6 @@ function combining(name: string, summary: string, combine: Combine): readonly Co
       `The same as ${name.toUpperCase()}, stored in the place of another key; answers how many.`,
       {
         keys: storedKeys,
-        isAlone: () => true,
         onKey: (cell, words) => {
           const request = requestOf(words, { at: 2, isWeighted: name !== 'zdiff', isStoring: true });
           return store(cell, combined(cell, request), `${name}store`);

@@ -1,6 +1,6 @@
 /** Commands that compare or combine the strings of several keys: `BITOP` and `LCS`. */
 
-import { twoKeys, type Command, type CommandKeys } from '../command.ts';
+import type { Command } from '../command.ts';
 import { optionOf, syntaxError, type Words } from '../command-words.ts';
 import { defineCommand } from '../define-command.ts';
 import type { KeyCell } from '../key-cell.ts';
@@ -9,7 +9,6 @@ import { arrayReply, CommandError, integerReply, mapReply, type Reply } from '..
 import { bytesIn, setString } from '../strings/string-cell.ts';
 
 const none = Buffer.alloc(0);
-const bitopKeys: CommandKeys = { first: 2, last: -1, step: 1 };
 /** The lengths of two compared strings multiplied: a table of 64 MiB, which takes a tenth of a second to fill. */
 const comparedMax = 2 ** 24;
 
@@ -18,13 +17,13 @@ export const stringAlgebraCommands: readonly Command[] = [
     'bitop <AND | OR | XOR | NOT> destkey key [key ...]',
     'string write 2.6.0 denyoom @bitmap',
     'Combines the bits of several strings, and stores them in the place of another key; answers their length.',
-    { keys: bitopKeys, isAlone: () => true, onKey: combineBits },
+    combineBits,
   ),
   defineCommand(
     'lcs key1 key2 [LEN] [IDX] [MINMATCHLEN min-match-len] [WITHMATCHLEN]',
     'string readonly 7.0.0',
     'The longest common subsequence of two strings.',
-    { keys: twoKeys, onKey: compare },
+    compare,
   ),
 ];
 

@@ -1,6 +1,6 @@
 /** `MULTI`, `EXEC`, `DISCARD`, `WATCH` and `UNWATCH`. */
 
-import { keysToEnd, type Command } from '../command.ts';
+import type { Command } from '../command.ts';
 import { defineCommand } from '../define-command.ts';
 import { CommandError, okReply, type Reply } from '../reply.ts';
 import type { OpenTransaction, Session } from '../session.ts';
@@ -53,7 +53,7 @@ export const transactionCommands: readonly Command[] = [
     'watch key [key ...]',
     'transactions fast loading stale 2.2.0 noscript allow_busy needs:read',
     'Lets the next EXEC answer null, and change nothing, if one of these keys has changed by then.',
-    { keys: keysToEnd, isAlone: () => true, runsInTransaction: true, run: watch },
+    { isAlone: () => true, runsInTransaction: true, run: watch },
   ),
   defineCommand(
     'unwatch',

@@ -1,6 +1,5 @@
 /** Takes for a client from keys of no common group, in a step for each key, and has it wait if none has anything. */
 
-import { keysOf, type Call } from '../command.ts';
 import { CommandError, type Reply } from '../reply.ts';
 import type { Session } from '../session.ts';
 import { forEachKey } from '../several-keys.ts';
@@ -9,9 +8,8 @@ import { runStep } from '../step.ts';
 import { nothingTaken, replyOfTaken, type Want } from './want.ts';
 
 /** Resolves once one of the keys had something for the client, or its time is over. Throws `CommandError`. */
-export async function takeOrWait(session: Session, { command, words }: Call, want: Want): Promise<Reply> {
+export async function takeOrWait(session: Session, keys: readonly Buffer[], want: Want): Promise<Reply> {
   if (want.timeoutMs === undefined) return await takeAtOnce(session, want);
-  const keys = keysOf(command, words);
   if (want.isReading !== true && keys.some((key) => session.keepsSiblings(key))) {
     throw new CommandError('ERR this key keeps siblings, so it has no one value to take from');
   }

@@ -6,7 +6,7 @@
  * one step.
  */
 
-import { keysOf, twoKeys, countedFrom, type Command, type CommandKeys } from '../command.ts';
+import type { Command } from '../command.ts';
 import { optionOf, syntaxError, type Words } from '../command-words.ts';
 import { elementReply } from '../collections/elements.ts';
 import { addItems, takeItems, type End } from '../collections/list.ts';
@@ -20,29 +20,31 @@ import { orEndWait, type Taken } from './want.ts';
 
 type Take = (cell: KeyCell) => Taken | undefined;
 
-const manyKeys: CommandKeys = { first: 1, last: -2, step: 1 };
-
 export const takingCommands: readonly Command[] = [
-  taking('lmpop numkeys key [key ...] <LEFT | RIGHT> [COUNT count]', 'list write 7.0.0', {
-    summary: 'Removes items from the first of several lists that has some.',
-    keys: countedFrom(1),
-    takeOf: (words) => someItems(words, 1),
-  }),
-  taking('blpop key [key ...] timeout', 'list write 2.0.0 noscript blocking', {
-    summary: 'Removes the first item of the first list that has one, or waits for one.',
-    keys: manyKeys,
-    takeOf: () => oneItem('head'),
-  }),
-  taking('brpop key [key ...] timeout', 'list write 2.0.0 noscript blocking', {
-    summary: 'The same with the last item.',
-    keys: manyKeys,
-    takeOf: () => oneItem('tail'),
-  }),
-  taking('blmpop timeout numkeys key [key ...] <LEFT | RIGHT> [COUNT count]', 'list write 7.0.0 blocking', {
-    summary: 'The same as LMPOP, but waits for items.',
-    keys: countedFrom(2),
-    takeOf: (words) => someItems(words, 2),
-  }),
+  taking(
+    'lmpop numkeys key [key ...] <LEFT | RIGHT> [COUNT count]',
+    'list write 7.0.0',
+    'Removes items from the first of several lists that has some.',
+    (words) => someItems(words, 1),
+  ),
+  taking(
+    'blpop key [key ...] timeout',
+    'list write 2.0.0 noscript blocking',
+    'Removes the first item of the first list that has one, or waits for one.',
+    () => oneItem('head'),
+  ),
+  taking(
+    'brpop key [key ...] timeout',
+    'list write 2.0.0 noscript blocking',
+    'The same with the last item.',
+    () => oneItem('tail'),
+  ),
+  taking(
+    'blmpop timeout numkeys key [key ...] <LEFT | RIGHT> [COUNT count]',
+    'list write 7.0.0 blocking',
+    'The same as LMPOP, but waits for items.',
+    (words) => someItems(words, 2),
+  ),
   turning('lmove source destination <LEFT | RIGHT> <LEFT | RIGHT>', 'list write 6.2.0 denyoom', (words) => [
     endOf(words[3]),
     endOf(words[4]),
@@ -51,61 +53,50 @@ export const takingCommands: readonly Command[] = [
   taking(
     'blmove source destination <LEFT | RIGHT> <LEFT | RIGHT> timeout',
     'list write 6.2.0 denyoom noscript blocking',
-    {
-      summary: 'The same as LMOVE, but waits for an item.',
-      keys: twoKeys,
-      takeOf: (words) => turn(words, endOf(words[3]), endOf(words[4])),
-    },
+    'The same as LMOVE, but waits for an item.',
+    (words) => turn(words, endOf(words[3]), endOf(words[4])),
   ),
-  taking('brpoplpush source destination timeout', 'list write 2.2.0 denyoom noscript blocking', {
-    summary: 'The same as RPOPLPUSH, but waits for an item.',
-    keys: twoKeys,
-    takeOf: (words) => turn(words, 'tail', 'head'),
-  }),
-  taking('zmpop numkeys key [key ...] <MIN | MAX> [COUNT count]', 'sorted-set write 7.0.0', {
-    summary: 'Removes members from the first of several sorted sets that has some.',
-    keys: countedFrom(1),
-    takeOf: (words) => someMembers(words, 1),
-  }),
-  taking('bzpopmin key [key ...] timeout', 'sorted-set write fast 5.0.0 noscript blocking', {
-    summary:
-      'Removes the member with the lowest score from the first sorted set that has one, or waits for one.',
-    keys: manyKeys,
-    takeOf: () => oneMember('min'),
-  }),
-  taking('bzpopmax key [key ...] timeout', 'sorted-set write fast 5.0.0 noscript blocking', {
-    summary: 'The same with the highest score.',
-    keys: manyKeys,
-    takeOf: () => oneMember('max'),
-  }),
+  taking(
+    'brpoplpush source destination timeout',
+    'list write 2.2.0 denyoom noscript blocking',
+    'The same as RPOPLPUSH, but waits for an item.',
+    (words) => turn(words, 'tail', 'head'),
+  ),
+  taking(
+    'zmpop numkeys key [key ...] <MIN | MAX> [COUNT count]',
+    'sorted-set write 7.0.0',
+    'Removes members from the first of several sorted sets that has some.',
+    (words) => someMembers(words, 1),
+  ),
+  taking(
+    'bzpopmin key [key ...] timeout',
+    'sorted-set write fast 5.0.0 noscript blocking',
+    'Removes the member with the lowest score from the first sorted set that has one, or waits for one.',
+    () => oneMember('min'),
+  ),
+  taking(
+    'bzpopmax key [key ...] timeout',
+    'sorted-set write fast 5.0.0 noscript blocking',
+    'The same with the highest score.',
+    () => oneMember('max'),
+  ),
   taking(
     'bzmpop timeout numkeys key [key ...] <MIN | MAX> [COUNT count]',
     'sorted-set write 7.0.0 blocking',
-    {
-      summary: 'The same as ZMPOP, but waits for members.',
-      keys: countedFrom(2),
-      takeOf: (words) => someMembers(words, 2),
-    },
+    'The same as ZMPOP, but waits for members.',
+    (words) => someMembers(words, 2),
   ),
 ];
 
-interface Taking {
-  readonly summary: string;
-  readonly keys: CommandKeys;
-  /** Reads the words of a call. Throws `CommandError` for wrong ones. */
-  readonly takeOf: (words: Words) => Take;
-}
-
-/** A command that waits if its line names a timeout. */
-function taking(call: string, traits: Traits, { summary, keys, takeOf }: Taking): Command {
+/** A command that waits if its line names a timeout. `takeOf` reads the words of a call, and throws `CommandError` for wrong ones. */
+function taking(call: string, traits: Traits, summary: string, takeOf: (words: Words) => Take): Command {
   const timeoutAt = call.endsWith(' timeout') ? -1 : call.includes(' timeout ') ? 1 : undefined;
   return defineCommand(call, traits, summary, {
-    keys,
-    wants: (words) => {
+    wants: (words, keys) => {
       const timeoutMs = timeoutAt && timeoutMsOf(words.at(timeoutAt));
-      const want = { keys: keysOf({ keys }, words), take: takeOf(words), alike: () => traits, timeoutMs };
+      const want = { keys, take: takeOf(words), alike: () => traits, timeoutMs };
       // A call that moves an item puts it into its second key.
-      return keys === twoKeys ? { ...want, keys: want.keys.slice(0, 1), none: nullReply } : want;
+      return call.includes(' destination ') ? { ...want, keys: keys.slice(0, 1), none: nullReply } : want;
     },
   });
 }
@@ -118,10 +109,12 @@ function turning(
 ): Command {
   const summary =
     'Moves an item from one end of a list to an end of another, or of the same, and answers it.';
-  return defineCommand(call, traits, summary, {
-    keys: twoKeys,
-    onKey: (cell, words) => turn(words, ...endsOf(words))(cell)?.reply ?? nullReply,
-  });
+  return defineCommand(
+    call,
+    traits,
+    summary,
+    (cell, words) => turn(words, ...endsOf(words))(cell)?.reply ?? nullReply,
+  );
 }
 
 function oneItem(end: End): Take {
