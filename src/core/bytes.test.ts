@@ -3,6 +3,7 @@ import { test } from 'node:test';
 import fc from 'fast-check';
 import {
   compareBytes,
+  countWithin,
   equalBytes,
   readUint16,
   readUint32,
@@ -57,4 +58,9 @@ test('integers are big-endian, come back as they were written, and touch nothing
       }
     }),
   );
+});
+
+test('items go together up to a number of bytes, and a first one that is longer goes alone', () => {
+  const counts = [[], [4, 6], [4, 6, 1], [11, 1]].map((sizes) => countWithin(sizes, 10, (size) => size));
+  assert.deepEqual(counts, [0, 2, 2, 1]);
 });

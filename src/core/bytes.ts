@@ -105,3 +105,14 @@ export function writeUint48(bytes: Uint8Array, offset: number, value: number): v
   writeUint16(bytes, offset, Math.floor(value / 0x1_0000_0000));
   writeUint32(bytes, offset + 2, value >>> 0);
 }
+
+/** How many of the first items have at most `bytesMax` bytes together. A first one that is longer goes alone. */
+export function countWithin<Item>(
+  items: readonly Item[],
+  bytesMax: number,
+  bytesOf: (item: Item) => number,
+): number {
+  let bytes = 0;
+  const beyond = items.findIndex((item) => (bytes += bytesOf(item)) > bytesMax);
+  return beyond < 0 ? items.length : Math.max(1, beyond);
+}

@@ -70,8 +70,8 @@ export const accessMutations: readonly Mutation[] = [
     name: 'access-transaction-judged-again',
     promise: 'a user who loses a right does not use it by a transaction begun before',
     file: 'src/frontends/redis/transactions/transaction.ts',
-    find: 'this.#calls.some((call) => refusalOfCall(session, call) !== undefined)',
-    replace: 'this.#calls.length < 0',
+    find: 'this.calls.some((call) => refusalOfCall(session, call) !== undefined)',
+    replace: 'this.calls.length < 0',
     tests: [byRedis],
   },
   {
@@ -135,8 +135,8 @@ export const accessMutations: readonly Mutation[] = [
     name: 'access-news-are-judged',
     promise: 'a user who is removed while it waits for news of a key gets none',
     file: 'src/frontends/http/waiting-exchange.ts',
-    find: 'if (this.#mayRead()) return',
-    replace: 'if (status > 0) return',
+    find: 'access.users?.presentOf(user)?.mayRead(key) === true',
+    replace: 'user.mayRead(key)',
     tests: ['src/frontends/http/waiting-exchange.test.ts'],
   },
 ];

@@ -35,7 +35,7 @@ export const cacheMutations: readonly Mutation[] = [
     name: 'steps-use-what-they-read',
     promise: 'what a transaction reads is used',
     file: 'src/replica/messages/key-news.ts',
-    find: "if (outcome.kind === 'done') uses.tell(changed);",
+    find: "if (outcome.kind === 'done') for (const { key, dot } of uses.values()) usedKeys?.onUse(key, dot);",
     replace: '',
     tests: ofUsedKeys,
   },

@@ -14,6 +14,7 @@ async function toldAfter(problem: Refusal | undefined, query = 'regions=2'): Pro
     method: 'PUT',
     send: (status, headers) => tell([status, headers]),
     sendError: ({ code, details }: ErrorReply, headers) => tell([code, details, headers]),
+    refuse: tell,
   } as Partial<KeyExchange> as KeyExchange;
   const regions = { here: 'eu', home: 'eu', others: [] };
   const node = { reachRegion: () => Promise.resolve(problem), members: { regions: { regions } } };

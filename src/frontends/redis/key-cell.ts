@@ -2,7 +2,7 @@
  * The value of one key while commands run on it.
  *
  * A single command, all commands of a transaction and all calls of a script change the cell one after the other; then
- * the store makes one agreed change of it. A cell is filled from what the owners hold, and thrown away.
+ * the store writes it once. A cell is filled from what the store holds, and thrown away.
  */
 
 import type { MaybeParts } from '../../core/parts.ts';
@@ -78,13 +78,13 @@ type ValueOf<Kind extends ValueKind> = Extract<KeyValue, { readonly kind: Kind }
 const nowhere: CellPlace = { name: Buffer.alloc(0), database: 0 };
 
 export class KeyCell {
+  readonly step: StepOfCells;
   readonly name: Buffer;
   /** The number of the database that has the key. */
   readonly database: number;
   /** The events of the key so far, by the names that Redis has for them. */
   readonly events: string[] = [];
   readonly #held: HeldValue | undefined;
-  readonly #step: StepOfCells;
   /** Whether the held value has been looked at, or replaced. A delete needs none that can be read. */
   #isRead = false;
   #value: KeyValue | undefined;
@@ -93,46 +93,29 @@ export class KeyCell {
 
   constructor(held: HeldValue | undefined, step: StepOfCells, { name, database }: CellPlace = nowhere) {
     this.#held = held;
-    this.#step = step;
+    this.step = step;
     this.name = name;
     this.database = database;
   }
 
   get nowMs(): number {
-    return this.#step.nowMs;
+    return this.step.nowMs;
   }
 
   get valueBytesMax(): number {
-    return this.#step.valueBytesMax;
+    return this.step.valueBytesMax;
   }
 
   get treesFromBytes(): number {
-    return this.#step.treesFromBytes ?? Infinity;
+    return this.step.treesFromBytes ?? Infinity;
   }
 
   get random(): () => number {
-    return this.#step.random;
-  }
-
-  get seed(): number {
-    return this.#step.seed ?? 0;
+    return this.step.random;
   }
 
   get outbox(): Outbox {
-    return this.#step.outbox;
-  }
-
-  get isWatched(): boolean {
-    return this.#step.isWatched === true;
-  }
-
-  get isTrial(): boolean {
-    return this.#step.isTrial === true;
-  }
-
-  /** The other keys that a step may look at; undefined for one on a single key. */
-  get group(): GroupInStep | undefined {
-    return this.#step.group;
+    return this.step.outbox;
   }
 
   /**
@@ -141,7 +124,7 @@ export class KeyCell {
    */
   beside(key: Buffer, database = this.database): KeyCell {
     if (database === this.database && key.length > 0 && key.equals(this.name)) return this;
-    return this.#step.beside?.(key, database) ?? this;
+    return this.step.beside?.(key, database) ?? this;
   }
 
   /** The cell of the first of several keys, or this one. Throws `CommandError` if one of them can't be in the step. */
@@ -159,7 +142,7 @@ export class KeyCell {
   #read(): void {
     if (this.#isRead) return;
     const held = this.#held;
-    this.#value = held && (this.#step.lastRead?.valueOf(this, held) ?? valueIn(held));
+    this.#value = held && (this.step.lastRead?.valueOf(this, held) ?? valueIn(held));
     this.#expiresAtMs = held?.expiresAtMs ?? 0;
     this.#isRead = true;
   }

@@ -4,6 +4,7 @@
  * their messages.
  */
 
+import { countWithin } from '../../core/bytes.ts';
 import type { NodeId } from '../../core/config.ts';
 import { countsOf, OwnerTallies, type Holders } from '../../core/quorum.ts';
 import { compareDots } from '../../core/record/dot.ts';
@@ -158,12 +159,7 @@ export class OwnerRounds {
     const up = owners.filter((owner) => owner === config.id || isUp(owner));
     let rest = pages;
     while (lengthOf(rest) > config.valueBytesMax) {
-      let [count, bytes] = [0, 0];
-      for (const { record } of rest) {
-        bytes += record.length;
-        if (bytes > config.valueBytesMax && count > 0) break;
-        count++;
-      }
+      const count = countWithin(rest, config.valueBytesMax, ({ record }) => record.length);
       const run = runOf([], this.nodeContext.checksum, rest.slice(0, count));
       await Promise.all(up.map((owner) => this.#sendPages(owner, run)));
       rest = rest.slice(count);

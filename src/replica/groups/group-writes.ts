@@ -6,6 +6,7 @@
  * writes to a group follow one another: a write that has to look outside would come late, and win.
  */
 
+import { countWithin } from '../../core/bytes.ts';
 import { compareDots, noDot, type Dot } from '../../core/record/dot.ts';
 import { pageLimits } from '../../core/pages/page-tree.ts';
 import { copyOf as copyOfKey, keyBytes, keyOf, keyText } from '../../core/record/key-bytes.ts';
@@ -65,22 +66,10 @@ export class GroupWrites {
   async #writeAll(name: string, writer: object): Promise<void> {
     const lines = this.#lines.get(name);
     const line = lines?.get(writer) ?? [];
-    while (line.length > 0) await this.#write(line.splice(0, this.#countAtOnce(line)));
+    while (line.length > 0)
+      await this.#write(line.splice(0, countWithin(line, this.#options.valueBytesMax(), bytesOf)));
     lines?.delete(writer);
     if (lines?.size === 0) this.#lines.delete(name);
-  }
-
-  /**
-   * The number of writes that fit into one change. Long values go alone, and each write may change a page of its own.
-   */
-  #countAtOnce(line: readonly WriteRequest[]): number {
-    let [count, bytes] = [0, 0];
-    for (const { value, keyLength } of line) {
-      bytes += value.length + keyLength + pageLimits.pageBytesMax;
-      if (count > 0 && bytes > this.#options.valueBytesMax()) break;
-      count++;
-    }
-    return count;
   }
 
   async #write(writes: readonly WriteRequest[]): Promise<void> {
@@ -97,6 +86,11 @@ export class GroupWrites {
       .catch((error: unknown) => ({ kind: 'refused', ...refusalOf(error) }) as const);
     for (const [index, write] of writes.entries()) write.onOutcome(outcomeOf(outcome, index));
   }
+}
+
+/** The share of a write in a change: each may change a page of its own. */
+function bytesOf({ value, keyLength }: WriteRequest): number {
+  return value.length + keyLength + pageLimits.pageBytesMax;
 }
 
 /** Copies the key too, because its buffer may be reused before the write begins. */

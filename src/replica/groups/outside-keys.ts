@@ -15,7 +15,7 @@
  * still be on its way. So an old value never comes to light again.
  */
 
-import { equalBytes } from '../../core/bytes.ts';
+import { countWithin, equalBytes } from '../../core/bytes.ts';
 import type { PageTree } from '../../core/pages/page-tree.ts';
 import type { Entry } from '../../core/pages/page.ts';
 import type { PageLimits } from '../../core/pages/page-cut.ts';
@@ -258,13 +258,9 @@ export function valueRead(
  */
 function entriesFrom(tree: PageTree, start: number, bytesMax: number): readonly Entry[] {
   const entries = tree.slice(start, start + replicaLimits.entriesCopiedAtOnce);
-  let [count, bytes] = [0, 0];
-  for (const { key, value } of entries) {
-    bytes += key.length + ('length' in value ? value.length : 0);
-    if (count > 0 && bytes > bytesMax) break;
-    count++;
-  }
-  const copied = entries.slice(0, count);
+  const bytesOf = ({ key, value }: (typeof entries)[number]): number =>
+    key.length + ('length' in value ? value.length : 0);
+  const copied = entries.slice(0, countWithin(entries, bytesMax, bytesOf));
   const values = tree.valuesOf(copied);
   return copied.map(({ key, expiresAtMs }, index) => ({ key, value: values[index] ?? noValue, expiresAtMs }));
 }

@@ -5,6 +5,7 @@
  * left out, and healing finds them (region-healing.ts).
  */
 
+import { countWithin } from '../../core/bytes.ts';
 import type { NodeId } from '../../core/config.ts';
 import { limits } from '../../core/limits.ts';
 import { runOf, type EntryRun, type RunPage } from '../../core/record/entry-run.ts';
@@ -123,13 +124,7 @@ export class RegionSending {
   #countTogether(waiting: readonly Sent[]): number {
     const { valueBytesMax } = this.#options.nodeContext.config;
     const bytesMax = Math.min(replicaLimits.hintReplayFrameBytes, valueBytesMax);
-    let [count, bytes] = [0, 0];
-    for (const sent of waiting.slice(0, limits.hintReplayBatchMax)) {
-      bytes += sent.bytes;
-      if (count > 0 && bytes > bytesMax) break;
-      count++;
-    }
-    return count;
+    return countWithin(waiting.slice(0, limits.hintReplayBatchMax), bytesMax, ({ bytes }) => bytes);
   }
 
   #sendTo(region: HeardRegion, owner: NodeId | undefined, way: Way, share: readonly Sent[]): void {

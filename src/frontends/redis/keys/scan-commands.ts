@@ -101,7 +101,7 @@ async function scan(session: Session, words: Words): Promise<Reply> {
 
 /** Throws `CommandError` if the script has no group. */
 function scanGroup(cell: KeyCell, words: Words): Reply {
-  const { group } = cell;
+  const { group } = cell.step;
   if (group === undefined)
     throw new CommandError('ERR SCAN lists the keys of a group, and the script has none');
   const { server, name, keysAfter } = group;

@@ -83,7 +83,7 @@ function readForGroup(words: Words): Want {
     const after = afterOf(ids[at]);
     if (after === greatestId && !hasNews(on.stream, on.group)) return undefined;
     // Delivering takes long, and a trial only asks whether there is something.
-    return cell.isTrial ? { reply: okReply } : deliver(cell, { ...on, after }, asked);
+    return cell.step.isTrial === true ? { reply: okReply } : deliver(cell, { ...on, after }, asked);
   };
   // Pending entries are answered at once, even if there are none.
   const timeoutMs = ids.every((id) => textOf(id) === '>') ? asked.timeoutMs : undefined;
