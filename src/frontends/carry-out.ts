@@ -234,9 +234,10 @@ async function decided<Answer>(
   const run = (): ReturnType<typeof decide> => {
     // Loaded pages may be of another moment, so a long decision begins anew after them.
     const version = String(loads);
-    const now = (key: Uint8Array): HeldValue | undefined => held(key);
-    now.keysAfter = held.keysAfter;
-    now.versionOf = (): string => version;
+    const now = Object.assign((key: Uint8Array) => held(key), {
+      keysAfter: held.keysAfter,
+      versionOf: () => version,
+    });
     return decide(now, wallNow());
   };
   for (;;) {

@@ -48,9 +48,8 @@ function longStream(): Stream {
 }
 
 async function write({ node }: Harness, value: Collection): Promise<void> {
-  const stored = storedOf(value, 0);
-  assert.ok('trees' in stored);
-  const change = { kind: 'put-trees', ...stored } as const;
+  const change = storedOf(value, 0);
+  assert.ok('trees' in change);
   await node.change({ key: Buffer.from(value.kind), decide: () => ({ change, answer: undefined }) });
 }
 

@@ -11,14 +11,13 @@ import { storedOf } from '../values/key-value.ts';
 test('a long collection looks over HTTP as a short one does', async (t) => {
   const { node, request } = await startHarness(t);
   const items = Array.from({ length: 2_000 }, (_, index) => `item ${index}`);
-  const stored = storedOf(new List(items), 0);
-  assert.ok('trees' in stored);
-  const change = { kind: 'put-trees', ...stored } as const;
+  const change = storedOf(new List(items), 0);
+  assert.ok('trees' in change);
   await node.change({ key: Buffer.from('list'), decide: () => ({ change, answer: undefined }) });
   const reply = await request('GET', '/kv/list');
   assert.deepEqual([reply.status, reply.headers['content-type']], [200, 'application/json']);
   assert.deepEqual(JSON.parse(reply.body.toString()), items);
-  const { contentType } = stored;
+  const { contentType } = change;
   const whole = await request('GET', '/kv/list', { headers: { accept: contentType } });
   const decoded = decodeCollection({ value: Buffer.from(whole.body), contentType });
   assert.deepEqual(decoded?.kind === 'list' && [...decoded], items);
@@ -52,9 +51,8 @@ test('the JSON of a long collection is made in turns, so that the node serves ot
     [new SortedSet(new Map(binary.map((name) => [name, 1]))), (name: string) => [name, 1]],
   ] as const;
   for (const [value, entryOf] of values) {
-    const stored = storedOf(value, 0);
-    assert.ok('trees' in stored);
-    const change = { kind: 'put-trees', ...stored } as const;
+    const change = storedOf(value, 0);
+    assert.ok('trees' in change);
     await node.change({ key: Buffer.from('long'), decide: () => ({ change, answer: undefined }) });
     const pagesOf = node.pagesOf.bind(node);
     let isStillAtIt = false;
@@ -73,9 +71,8 @@ test('the JSON of a long collection is made in turns, so that the node serves ot
 test('parts keep to the conditions of any read, also with a tag that a proxy has changed', async (t) => {
   const { node, request } = await startHarness(t);
   const write = async (length: number): Promise<void> => {
-    const stored = storedOf(new List(Array.from({ length }, (_, index) => `${index}`)), 0);
-    assert.ok('trees' in stored);
-    const change = { kind: 'put-trees', ...stored } as const;
+    const change = storedOf(new List(Array.from({ length }, (_, index) => `${index}`)), 0);
+    assert.ok('trees' in change);
     await node.change({ key: Buffer.from('list'), decide: () => ({ change, answer: undefined }) });
   };
   const ask = async (from: number, headers: Readonly<Record<string, string>> = {}): Promise<string> => {

@@ -253,14 +253,8 @@ export class KeyCell {
     if (value.kind === 'string')
       return { kind: 'put', value: value.bytes, contentType: value.contentType, expiresAtMs };
     const stored = storedOf(value, this.treesFromBytes);
-    if ('value' in stored) return { kind: 'put', ...stored, expiresAtMs };
-    return {
-      kind: 'put-trees',
-      contentType: stored.contentType,
-      expiresAtMs,
-      get trees() {
-        return stored.trees;
-      },
-    };
+    return 'value' in stored
+      ? { kind: 'put', ...stored, expiresAtMs }
+      : Object.assign(stored, { expiresAtMs });
   }
 }

@@ -54,7 +54,7 @@ export function decodeValue(stored: StoredValue): KeyValue {
  * The stored form of a value. A collection of more than `treesFromBytes` becomes trees. Without that option,
  * throws `VALUE_TOO_LARGE` for a collection over its limit.
  */
-export function storedOf(value: KeyValue, treesFromBytes = Infinity): StoredValue | StoredTrees {
+export function storedOf(value: KeyValue, treesFromBytes = Infinity): StoredValue | LaterTrees {
   if (value.kind === 'string') return encodeValue(value);
   // Members of an older release would take a stream for a string.
   if (value.kind === 'stream' && treesFromBytes === Infinity) throw tooEarly();
@@ -63,18 +63,28 @@ export function storedOf(value: KeyValue, treesFromBytes = Infinity): StoredValu
     const stored = encodeCollection(value, treesFromBytes === Infinity ? undefined : Infinity);
     if (stored.value.length <= treesFromBytes) return stored;
   }
-  return madeLater(value);
+  return new LaterTrees(value);
 }
 
-/** Trees that are made when they are asked for: most changes are first decided to see whether they write anything. */
-function madeLater(collection: Collection): StoredTrees {
-  let made: readonly PageTree[] | undefined;
-  return {
-    contentType: collectionKinds[collection.kind].contentType,
-    get trees() {
-      return (made ??= collection.trees);
-    },
-  };
+/**
+ * Trees that are made when they are asked for, which may need further pages. It is also the change that stores them. As an
+ * object literal with a getter it would live in V8's old generation, and its request with it.
+ */
+class LaterTrees implements StoredTrees {
+  readonly kind = 'put-trees';
+  readonly contentType: string;
+  expiresAtMs = 0;
+  readonly #collection: Collection;
+  #made: readonly PageTree[] | undefined;
+
+  constructor(collection: Collection) {
+    this.contentType = collectionKinds[collection.kind].contentType;
+    this.#collection = collection;
+  }
+
+  get trees(): readonly PageTree[] {
+    return (this.#made ??= this.#collection.trees);
+  }
 }
 
 /** About how many bytes the store keeps of a value. */

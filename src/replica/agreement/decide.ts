@@ -222,12 +222,12 @@ function apply(
     return { kind: 'refused', ...tooLate };
   }
   const own = change.records.map(({ name }) => stateOf(states, name));
-  const held = (key: Uint8Array): HeldValue | undefined => {
+  const valueOf = (key: Uint8Array): HeldValue | undefined => {
     const record = change.recordOf(key);
     return record && stateOf(states, record.name).held;
   };
   const areStored = own.every(({ isChanged, isUnreadable }) => !isChanged && !isUnreadable);
-  held.versionOf = (): string | undefined => (areStored ? versionOf(own, nowMs) : undefined);
+  const held = Object.assign(valueOf, { versionOf: () => (areStored ? versionOf(own, nowMs) : undefined) });
   const only = own.length === 1 ? own[0] : undefined;
   const onNothing = only?.isUnreadable === true ? request.decide(() => undefined, nowMs, dot) : undefined;
   if (onNothing === 'unfinished') return onNothing;

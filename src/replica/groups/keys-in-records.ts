@@ -122,17 +122,15 @@ export class KeysInRecords {
     this.#request = request;
     this.#valueOf = valueOf;
     this.#nowMs = nowMs;
-    const held = (key: Uint8Array): HeldValue | undefined => this.#held(key);
-    held.keysAfter = (after: Uint8Array | undefined, limit: number): readonly Uint8Array[] => {
+    const keysAfter: KeysToChange['keysAfter'] = (after, limit) => {
       const group = request.groupOf(request.key);
-      return group === undefined
-        ? []
-        : this.#treeOf(group)
-            .keysAfter(after, limit)
-            .map(({ key }) => key);
+      const entries = group === undefined ? [] : this.#treeOf(group).keysAfter(after, limit);
+      return entries.map(({ key }) => key);
     };
-    held.versionOf = valueOf.versionOf;
-    this.held = held;
+    this.held = Object.assign((key: Uint8Array) => this.#held(key), {
+      keysAfter,
+      versionOf: valueOf.versionOf,
+    });
   }
 
   #held(key: Uint8Array): HeldValue | undefined {

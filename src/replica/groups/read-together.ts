@@ -7,7 +7,7 @@ import { isValueOf } from '../../core/record/history.ts';
 import { copyOf, keyBytes, keyText } from '../../core/record/key-bytes.ts';
 import type { ReadTogether } from '../node-api.ts';
 import { PagesBehind, type TreePages } from '../pages/tree-pages.ts';
-import type { HeldValue } from '../requests/change-request.ts';
+import type { HeldKeys, HeldValue } from '../requests/change-request.ts';
 import type { ReadOutcome } from '../requests/request-outcomes.ts';
 import { KeysInRecords, type RecordsOfRequest } from './keys-in-records.ts';
 import { valueRead, type RecordRequests } from './outside-keys.ts';
@@ -72,9 +72,8 @@ export async function readTogether(
     view = viewOf(next);
     return true;
   };
-  const held = (key: Uint8Array): HeldValue | undefined => view.held(key);
-  held.keysAfter = (after: Uint8Array | undefined, limit: number) =>
-    view.held.keysAfter?.(after, limit) ?? [];
+  const keysAfter: HeldKeys['keysAfter'] = (after, limit) => view.held.keysAfter?.(after, limit) ?? [];
+  const held = Object.assign((key: Uint8Array) => view.held(key), { keysAfter });
   const { answered = 0, required = 0 } = first[0] ?? {};
   return {
     kind: 'read',

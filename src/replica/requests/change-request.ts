@@ -120,7 +120,10 @@ export interface KeyChange {
   readonly change: Change;
 }
 
-/** The values of several keys at one moment. */
+/**
+ * The values of several keys at one moment. Join its functions by `Object.assign`: V8 creates `held.keysAfter = () => …` in
+ * the old generation, where it keeps its whole request alive until a full collection.
+ */
 export interface HeldKeys {
   /** The value of a key; undefined for one without. */
   (key: Uint8Array): HeldValue | undefined;
