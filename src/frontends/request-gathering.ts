@@ -34,8 +34,8 @@ export type GatheredWrite = WriteRequest & Gathered;
 export class RequestGathering {
   readonly #requests: NodeApi['requests'];
   readonly #atEndOfTurn: (send: () => void) => unknown;
-  #reads: GatheredRead[] = [];
-  #writes: GatheredWrite[] = [];
+  readonly #reads: GatheredRead[] = [];
+  readonly #writes: GatheredWrite[] = [];
   #isDue = false;
 
   constructor(requests: NodeApi['requests'], atEndOfTurn: (send: () => void) => unknown = setImmediate) {
@@ -77,24 +77,18 @@ export class RequestGathering {
   };
 
   #sendReads(): void {
-    const reads = this.#reads;
-    if (reads.length === 0) return;
-    this.#reads = [];
-    try {
-      this.#requests.get(reads);
-    } catch (error) {
-      for (const read of reads) read.onThrown(error);
-    }
+    passOn(this.#reads.splice(0), (reads) => this.#requests.get(reads));
   }
 
   #sendWrites(): void {
-    const writes = this.#writes;
-    if (writes.length === 0) return;
-    this.#writes = [];
-    try {
-      this.#requests.put(writes);
-    } catch (error) {
-      for (const write of writes) write.onThrown(error);
-    }
+    passOn(this.#writes.splice(0), (writes) => this.#requests.put(writes));
+  }
+}
+
+function passOn<Request extends Gathered>(requests: Request[], send: (requests: Request[]) => void): void {
+  try {
+    if (requests.length > 0) send(requests);
+  } catch (error) {
+    for (const request of requests) request.onThrown(error);
   }
 }

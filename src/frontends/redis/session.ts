@@ -275,9 +275,11 @@ export class Session implements WaitingClient {
   }
 
   /** Whether these keys are of one group. */
-  areGrouped([first, ...others]: readonly Buffer[]): boolean {
-    const group = first && this.node.groupOf(this.storedKeyOf(first));
-    return others.every((key) => isOfGroup(this.node, group, this.storedKeyOf(key))) && group !== undefined;
+  areGrouped(keys: readonly Buffer[]): boolean {
+    const group = keys[0] && this.node.groupOf(this.storedKeyOf(keys[0]));
+    return (
+      group !== undefined && keys.slice(1).every((key) => isOfGroup(this.node, group, this.storedKeyOf(key)))
+    );
   }
 
   /** Whether each region writes a key by itself. */
