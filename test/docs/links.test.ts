@@ -76,7 +76,9 @@ test('a function that a table names beside its file is there', () => {
   assert.ok(named.length > 10);
   const missing = named.filter(
     ([, file = '', name = '']) =>
-      !new RegExp(`^  (?:async )?${name}\\(`, 'm').test(readFileSync(path.join(repository, file), 'utf8')),
+      !new RegExp(`^(?:  |export )(?:async )?(?:function )?${name}[(<]`, 'm').test(
+        readFileSync(path.join(repository, file), 'utf8'),
+      ),
   );
   assert.deepEqual(
     missing.map(([row]) => row),
