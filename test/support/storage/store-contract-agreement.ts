@@ -174,6 +174,17 @@ export function contractOfAgreement(withStore: WithStore): void {
     },
   );
 
+  withStore('a change without a claim replaces no version that it was made without', async (store) => {
+    const held = recordOf({ key: 'a', wallMs: 5, agreed: true });
+    await store.merge(held);
+    const codeFrom = async (wallMs: number): Promise<ErrorCode | undefined> => {
+      const record = recordOf({ key: 'a', wallMs: 10, from: { ...held.version.dot, wallMs } });
+      return codeOf((await store.mergeRun(runOf([record]), 'change'))[0]);
+    };
+    assert.equal(await codeFrom(3), 'CLAIMED');
+    assert.equal(await codeFrom(5), undefined);
+  });
+
   withStore('a change goes on from a version that is on its way to the disk', async (store) => {
     const first = recordOf({ key: 'a', wallMs: 5, agreed: true });
     const writing = store.merge(first);
