@@ -13,7 +13,7 @@
 export const firstLevel = 1;
 
 /** The latest level that this release speaks. */
-export const latestLevel = 4;
+export const latestLevel = 5;
 
 /** The first level with each feature that earlier releases can't read or answer. */
 export const levelFor = {
@@ -31,4 +31,8 @@ export const levelFor = {
   regions: 3,
   /** A change goes to the owners without a claim. They accept it only if they hold the version from which it was made. */
   quickChanges: 4,
+  /** Records have tagged optional fields, such as the time at which their value was written. */
+  recordFields: 5,
+  /** The cluster record has a random id, which nodes compare before anything else. */
+  clusterIds: 5,
 } as const;
