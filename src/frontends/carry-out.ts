@@ -9,6 +9,7 @@
 import { equalBytes } from '../core/bytes.ts';
 import { assert } from '../core/errors.ts';
 import { noDot } from '../core/record/dot.ts';
+import { exactTime, type TimeBounds } from '../core/time-bounds.ts';
 import type { NodeApi } from '../replica/node-api.ts';
 import { PagesBehind, restIsAway, withPages, type LoadedPages } from '../replica/pages/tree-pages.ts';
 import {
@@ -54,7 +55,7 @@ export type Way =
 export interface Work<Answer> extends Omit<ChangeTogetherRequest<Answer>, 'decide'> {
   readonly way: Way;
   /** A `RepeatedDecision`. */
-  readonly decide: (held: KeysToChange, nowMs: number) => DecisionOnKeys<Answer> | 'unfinished';
+  readonly decide: (held: KeysToChange, time: TimeBounds) => DecisionOnKeys<Answer> | 'unfinished';
   /** For plain reads, and for plain writes that follow no read. */
   readonly options?: Pick<RequestOptions, 'quorumMode' | 'context'> | undefined;
   /** Sees the outcome of each plain read as it comes. Returns it, or a refusal in its place. */
@@ -97,9 +98,9 @@ export function carryOut<Answer>(store: Store, work: Work<Answer>): Promise<Chan
 
 async function changeAgain<Answer>({ node }: Store, work: Work<Answer>): Promise<ChangeOutcome<Answer>> {
   let isDecided = false;
-  const decide: typeof work.decide = (held, nowMs) => {
+  const decide: typeof work.decide = (held, time) => {
     isDecided = true;
-    return work.decide(held, nowMs);
+    return work.decide(held, time);
   };
   const outcome = await node.changeTogether({ ...work, decide });
   // A refusal that came before the earlier attempts were looked for says nothing about them.
@@ -219,10 +220,20 @@ function done<Answer>({ answer }: DecisionOnKeys<Answer>): ChangeOutcome<Answer>
   return { kind: 'done', answer, dot: undefined, acknowledged: 0, required: 0 };
 }
 
+/** Plain writes go by this node's clock. Reads do too, but tell a TTL from where an atomic update counts it. */
+function timeWithoutRound({ node, wallNow }: Store, way: Way): TimeBounds {
+  const time = exactTime(wallNow());
+  if (way !== 'read' && way !== 'plain read') return time;
+  const { nowMs, latestMs } = node.timeBounds();
+  return latestMs === nowMs || latestMs === Infinity
+    ? time
+    : { ...time, latestMs: Math.max(latestMs, time.nowMs) };
+}
+
 /** Decides on values that were read, and lets others run between the parts. Undefined if a page can't be had. */
 async function decided<Answer>(
-  { wallNow, after }: Store,
-  { decide }: Work<Answer>,
+  store: Store,
+  { decide, way }: Work<Answer>,
   { held, pages }: { readonly held: HeldKeys; readonly pages: LoadedPages | undefined },
 ): Promise<DecisionOnKeys<Answer> | undefined> {
   let loads = 0;
@@ -238,11 +249,11 @@ async function decided<Answer>(
       keysAfter: held.keysAfter,
       versionOf: () => version,
     });
-    return decide(now, wallNow());
+    return decide(now, timeWithoutRound(store, way));
   };
   for (;;) {
     const result = (await withPages(loaded, run))?.result;
     if (result !== 'unfinished') return result;
-    await new Promise<void>((resolve) => after(0, resolve));
+    await new Promise<void>((resolve) => store.after(0, resolve));
   }
 }

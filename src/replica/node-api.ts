@@ -8,6 +8,7 @@ import type { NodeId, QuorumSettings, SharedSettings } from '../core/config.ts';
 import type { ErrorCode } from '../core/errors.ts';
 import type { StoredRecord, VersionDigest } from '../core/record/record.ts';
 import type { ClusterMember, ClusterRecord, MemberWish, Plan } from '../core/ring/cluster-record.ts';
+import type { TimeBounds } from '../core/time-bounds.ts';
 import type { HintSummary, OldestHint, ScanCursor, ScrubReport, StoreStatus } from '../storage/store.ts';
 import type { AdmissionStatus } from './requests/admission-gate.ts';
 import type { AntiEntropyStatus, RepairReport } from './healing/anti-entropy-status.ts';
@@ -251,6 +252,8 @@ export interface NodeApi {
   readonly incarnation: number;
   /** Wall milliseconds as the members agree on them; values expire by this time. */
   wallNow(): number;
+  /** The time by which atomic updates set and judge expiries. */
+  timeBounds(): TimeBounds;
   /** Takes client requests in lists: all requests of one event-loop turn in one call. */
   readonly requests: ClientRequests;
   /** `put`, `get` and `delete` send a lone request and return a promise. */

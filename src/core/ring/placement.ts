@@ -61,6 +61,12 @@ export function presentOwners(placement: PlacementTable, partition: number): rea
   return holdersIn(placement, partition).before;
 }
 
+/** The members that are present owners of any partition. */
+export function owningMembers(placement: PlacementTable): readonly NodeId[] {
+  const ofPartitions = Array.from({ length: placement.partitions }, (_, at) => presentOwners(placement, at));
+  return [...new Set(ofPartitions.flat())];
+}
+
 /** Greatest number of computed fallbacks that are cached, to limit the memory. */
 const fallbacksKeptMax = 1 << 20;
 /** A rank is a hash followed by the number of the member, which makes ranks distinct. Member numbers are below this. */

@@ -9,12 +9,14 @@
 import type { IncomingHttpHeaders, OutgoingHttpHeader } from 'node:http';
 import { badRequest, StoreError } from '../../core/errors.ts';
 import { formatDot, type Dot } from '../../core/record/dot.ts';
+import { ttlStartMs, type TimeBounds } from '../../core/time-bounds.ts';
 import type { PutRequest } from '../../replica/requests/request-outcomes.ts';
 import type { ChangeOutcome, Decision, HeldValue } from '../../replica/requests/change-request.ts';
 import { carryOut, type Store, type Work } from '../carry-out.ts';
 import { dotsOfEntityTags, entityTagOf } from './entity-tag.ts';
 import type { KeyExchange } from './key-exchange.ts';
 import { versionHeaders, type Replicas } from './key-headers.ts';
+import type { KeyRequestOptions } from './request-options.ts';
 import { fits64Bits, integerIn, type WholeNumber } from '../values/whole-number.ts';
 
 /** The condition of a request on the present value. */
@@ -25,7 +27,9 @@ interface Agreement {
 }
 
 /** A write, and its condition if it has one. */
-export type AgreedWrite = Partial<Agreement> & { readonly request: PutRequest } & (
+export type AgreedWrite = Partial<Agreement> & {
+  readonly request: PutRequest & Pick<KeyRequestOptions, 'ttlMs'>;
+} & (
     | { readonly kind: 'put' | 'delete' }
     /** The expiry of the request is that of a key which is not there yet. A sum below `least` is refused. */
     | { readonly kind: 'add'; readonly by: WholeNumber; readonly least: WholeNumber | undefined }
@@ -98,10 +102,10 @@ export async function agree<Result>(
 /** The work of a request for one key. */
 export function workOnKey<Result>(
   { key, timeoutMs }: PutRequest,
-  decideOn: (held: HeldValue | undefined) => Decision<Result>,
+  decideOn: (held: HeldValue | undefined, time: TimeBounds) => Decision<Result>,
 ): Omit<Work<Result>, 'way' | 'client'> {
-  const decide: Work<Result>['decide'] = (held) => {
-    const { change, answer } = decideOn(held(key));
+  const decide: Work<Result>['decide'] = (held, time) => {
+    const { change, answer } = decideOn(held(key), time);
     return { changes: [{ key, change }], answer };
   };
   return { key, timeoutMs, decide };
@@ -109,7 +113,7 @@ export function workOnKey<Result>(
 
 /** Carries a write out and answers it. */
 export async function writeAgreed(store: Store, reply: KeyExchange, write: AgreedWrite): Promise<void> {
-  const work = workOnKey(write.request, (held) => decisionOf(write, held));
+  const work = workOnKey(write.request, (held, time) => decisionOf(write, held, time));
   const outcome = await agree(store, reply, { ...work, retryOf: write.retryOf });
   if (outcome?.kind === 'done') {
     const { answer, dot } = outcome;
@@ -124,11 +128,12 @@ export async function writeAgreed(store: Store, reply: KeyExchange, write: Agree
   sendNumber(reply, String((held && integerIn(held.value)) ?? 0), version);
 }
 
-function decisionOf(write: AgreedWrite, held: HeldValue | undefined): Decision<Answer> {
+function decisionOf(write: AgreedWrite, held: HeldValue | undefined, time: TimeBounds): Decision<Answer> {
   const answer = { isMet: write.isMet?.(held) ?? true, isThere: held !== undefined };
   if (!answer.isMet) return { change: { kind: 'keep' }, answer };
   if (write.kind === 'delete') return { change: { kind: 'delete' }, answer };
-  const { value, contentType, expiresAtMs = 0 } = write.request;
+  const { value, contentType, ttlMs } = write.request;
+  const expiresAtMs = ttlMs === undefined ? (write.request.expiresAtMs ?? 0) : ttlStartMs(time) + ttlMs;
   if (write.kind !== 'add') return { change: { kind: 'put', value, contentType, expiresAtMs }, answer };
   const sum = sumOf(held, write.by);
   if (write.least !== undefined && BigInt(sum) < BigInt(write.least)) {

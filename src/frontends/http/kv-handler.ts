@@ -208,7 +208,7 @@ export class KeyHandler {
   /** Adds to a number, or items to a collection. Throws for a wrong request. */
   #add(
     reply: KeyExchange,
-    { add, least, ...request }: PutRequest & Pick<KeyRequestOptions, 'add' | 'least'>,
+    { add, least, ...request }: PutRequest & Pick<KeyRequestOptions, 'add' | 'least' | 'ttlMs'>,
   ): void {
     const { requestHeaders: headers } = reply;
     if (headers['content-range'] !== undefined) {
@@ -229,7 +229,7 @@ export class KeyHandler {
   #requestOf(
     reply: KeyExchange,
     target: RequestTarget,
-  ): Mutable<PutRequest> & Pick<KeyRequestOptions, 'add' | 'least'> {
+  ): Mutable<PutRequest> & Pick<KeyRequestOptions, 'add' | 'least' | 'ttlMs'> {
     const request: Mutable<PutRequest> = { key: keyOfPath(target.path), value: noValue, client: reply };
     if (target.query !== '') {
       const rules = { replicas: this.#replicas, method: reply.method, wallNow: this.#options.wallNow };

@@ -11,6 +11,7 @@ test('every known parameter is read', () => {
     w: 3,
     quorumMode: 'strict',
     timeoutMs: 250,
+    ttlMs: 60_000,
     expiresAtMs: 1_060_000,
   });
   assert.deepEqual(parseRequestOptions('expires_at=253402300799000', rules), {

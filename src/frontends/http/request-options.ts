@@ -19,6 +19,8 @@ export interface KeyRequestOptions {
   readonly timeoutMs?: number;
   /** Wall milliseconds from which the value counts as deleted. */
   readonly expiresAtMs?: number;
+  /** The TTL from which `expiresAtMs` follows by this node's clock. An atomic update counts it anew. */
+  readonly ttlMs?: number;
   /** The number that a POST adds to the value. */
   readonly add?: WholeNumber;
   /** The sum must not be below it. */
@@ -27,7 +29,7 @@ export interface KeyRequestOptions {
 
 /** A parameter whose value is a number. */
 interface Parameter {
-  readonly field: Exclude<keyof KeyRequestOptions, 'quorumMode' | 'add' | 'least'>;
+  readonly field: Exclude<keyof KeyRequestOptions, 'quorumMode' | 'ttlMs' | 'add' | 'least'>;
   readonly max: number;
   readonly unit: string;
   /** The names of parameters that exclude each other, this one among them. */
@@ -92,6 +94,7 @@ export function parseRequestOptions(query: string, rules: RequestRules): KeyRequ
     const number = parseInteger(name, value, parameter);
     if (parameter.field !== 'expiresAtMs') options[parameter.field] = number;
     else options.expiresAtMs = name === 'ttl' ? wallNow() + number : checkedExpiry(number, wallNow());
+    if (name === 'ttl') options.ttlMs = number;
   }
   return options;
 }

@@ -12,6 +12,7 @@ import * as z from 'zod';
 import { badRequest, StoreError } from '../../core/errors.ts';
 import { wallMsMax } from '../../core/hybrid-logical-clock.ts';
 import { keyBytes, keyText } from '../../core/record/key-bytes.ts';
+import { ttlStartMs, type TimeBounds } from '../../core/time-bounds.ts';
 import type { NodeApi } from '../../replica/node-api.ts';
 import type { Change, HeldValue, KeyChange } from '../../replica/requests/change-request.ts';
 import type { User } from '../access/users.ts';
@@ -54,6 +55,8 @@ const noKey = new Uint8Array(0);
 interface Step extends KeyChange {
   readonly isMet: (held: HeldValue | undefined) => boolean;
   readonly hasCondition: boolean;
+  /** Counts from the attempt that makes the change. */
+  readonly ttlMs: number | undefined;
 }
 
 export function togetherRoute(store: Store, valueBytesMax: number): Route {
@@ -109,9 +112,12 @@ async function changeAll(store: Store, reply: Exchange, steps: readonly Step[]):
     key: steps[0]?.key ?? noKey,
     keys: steps.map(({ key }) => key),
     retryOf: attemptsIn(reply.requestHeaders),
-    decide: (held) => {
+    decide: (held, time) => {
       const unmet = steps.find(({ key, isMet }) => !isMet(held(key)));
-      return { changes: unmet === undefined ? steps : [], answer: unmet?.key };
+      return {
+        changes: unmet === undefined ? steps.map((step) => withExpiry(step, time)) : [],
+        answer: unmet?.key,
+      };
     },
   });
   if (outcome === undefined) return;
@@ -120,6 +126,11 @@ async function changeAll(store: Store, reply: Exchange, steps: readonly Step[]):
   const name = JSON.stringify(Buffer.from(outcome.answer).toString());
   const message = `the condition of ${name} does not hold, so nothing was changed`;
   reply.sendError({ code: 'CONDITION_FAILED', message, details: { outcome: 'not-applied' } });
+}
+
+function withExpiry({ key, change, ttlMs }: Step, time: TimeBounds): KeyChange {
+  if (change.kind !== 'put' || ttlMs === undefined) return { key, change };
+  return { key, change: { ...change, expiresAtMs: ttlStartMs(time) + ttlMs } };
 }
 
 function checkRights(user: User | undefined, steps: readonly Step[]): void {
@@ -139,6 +150,7 @@ function stepOf(fields: ChangeFields, within: string, nowMs: number): Step {
   return {
     key: keyOfFields(fields, within),
     change: changeOf(fields, within, nowMs),
+    ttlMs: fields.ttl,
     hasCondition: isNew || dots !== undefined,
     isMet: (held) =>
       (!isNew || held === undefined) &&
@@ -165,6 +177,6 @@ function changeOf(fields: ChangeFields, within: string, nowMs: number): Change {
     kind: 'put',
     value: typeof bytes === 'string' ? Buffer.from(bytes) : bytes,
     contentType,
-    expiresAtMs: expiresAt === undefined ? ttl && nowMs + ttl : checkedExpiry(expiresAt, nowMs),
+    expiresAtMs: expiresAt && checkedExpiry(expiresAt, nowMs),
   };
 }

@@ -1,6 +1,7 @@
 /** Reads the words of a command as options and times, with the errors of Redis. */
 
 import { wallMsMax } from '../../core/hybrid-logical-clock.ts';
+import { ttlStartMs, type TimeBounds } from '../../core/time-bounds.ts';
 import { integerOf, wholeNumberOf } from './numbers.ts';
 import { CommandError } from './reply.ts';
 import { fits64Bits } from '../values/whole-number.ts';
@@ -44,11 +45,13 @@ export function isExpiryOption(option: string): option is ExpiryOption {
 export function instantOf(
   option: ExpiryOption,
   word: Buffer | undefined,
-  about: { readonly nowMs: number; readonly command: string },
+  about: { readonly time: TimeBounds; readonly command: string },
 ): number {
   const amount = BigInt(wholeNumberOf(word));
   const milliseconds = option === 'ex' || option === 'exat' ? amount * 1_000n : amount;
-  const instantMs = option === 'ex' || option === 'px' ? BigInt(about.nowMs) + milliseconds : milliseconds;
+  // A TTL that is not positive has passed on every clock.
+  const isTtl = (option === 'ex' || option === 'px') && amount > 0n;
+  const instantMs = isTtl ? BigInt(ttlStartMs(about.time)) + milliseconds : milliseconds;
   if (![milliseconds, instantMs].every(fits64Bits)) throw invalidExpiry(about.command);
   return Math.max(-wallMsMax, Math.min(Number(instantMs), wallMsMax));
 }
@@ -57,7 +60,7 @@ export function instantOf(
 export function expiryOf(
   option: ExpiryOption,
   word: Buffer | undefined,
-  about: { readonly nowMs: number; readonly command: string },
+  about: { readonly time: TimeBounds; readonly command: string },
 ): number {
   if (integerOf(word) <= 0) throw invalidExpiry(about.command);
   return instantOf(option, word, about);

@@ -4,6 +4,7 @@ import { test } from 'node:test';
 import { noOutbox, wordsOf } from '../../../test/support/redis/command-keys.ts';
 import { ask, startRedisHarness } from '../../../test/support/redis/test-harness.ts';
 import { isInParts } from '../../core/parts.ts';
+import { exactTime } from '../../core/time-bounds.ts';
 import { setCommands } from './collections/set-commands.ts';
 import { KeyCell } from './key-cell.ts';
 import { StoppedStep } from './reply.ts';
@@ -61,7 +62,7 @@ test('many elements are added in parts, which tell of one event', () => {
   ): { readonly parts: number; readonly events: readonly string[] } => {
     const command = [...setCommands, ...sortedSetCommands].find((one) => one.name === name);
     const cell = new KeyCell(undefined, {
-      nowMs: 1,
+      time: exactTime(1),
       valueBytesMax: 1 << 20,
       treesFromBytes: 8_192,
       random: () => 0,

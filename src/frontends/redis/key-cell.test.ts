@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import test from 'node:test';
 
 import { StoreError } from '../../core/errors.ts';
+import { exactTime } from '../../core/time-bounds.ts';
 import type { HeldValue } from '../../replica/requests/change-request.ts';
 import { KeyCell } from './key-cell.ts';
 
@@ -14,7 +15,7 @@ const unreadable = new Proxy({} as HeldValue, {
 
 function cellOf(held: HeldValue | undefined): KeyCell {
   const outbox = {} as KeyCell['outbox'];
-  return new KeyCell(held, { nowMs: 1_000, valueBytesMax: 100, random: () => 0, outbox });
+  return new KeyCell(held, { time: exactTime(1_000), valueBytesMax: 100, random: () => 0, outbox });
 }
 
 test('a key can be deleted although nobody can read its value, and nothing else can be done with it', () => {

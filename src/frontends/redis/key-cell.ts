@@ -7,6 +7,7 @@
 
 import type { MaybeParts } from '../../core/parts.ts';
 import type { Dot } from '../../core/record/dot.ts';
+import { hasPassed, type TimeBounds } from '../../core/time-bounds.ts';
 import type { Change, HeldValue } from '../../replica/requests/change-request.ts';
 import {
   longValueOf,
@@ -24,8 +25,8 @@ import { wrongType, type Reply } from './reply.ts';
 
 /** The step of a cell, as all cells of it see it. */
 export interface StepOfCells {
-  /** Wall milliseconds, by which values expire. */
-  readonly nowMs: number;
+  /** The time by which values expire. */
+  readonly time: TimeBounds;
   /** The longest value that the store takes: what would make a longer one is refused before it takes memory. */
   readonly valueBytesMax: number;
   /** A collection of more bytes becomes trees. None does by default. */
@@ -99,7 +100,11 @@ export class KeyCell {
   }
 
   get nowMs(): number {
-    return this.step.nowMs;
+    return this.step.time.nowMs;
+  }
+
+  get time(): TimeBounds {
+    return this.step.time;
   }
 
   get valueBytesMax(): number {
@@ -204,7 +209,7 @@ export class KeyCell {
   /** Sets the expiry of a key that has a value; 0 for never. A time that has passed deletes the key. */
   expireAt(expiresAtMs: number): void {
     if (this.value === undefined) return;
-    if (expiresAtMs !== 0 && expiresAtMs <= this.nowMs) {
+    if (expiresAtMs !== 0 && hasPassed(expiresAtMs, this.time)) {
       this.delete();
       return;
     }

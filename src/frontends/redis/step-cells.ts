@@ -4,6 +4,7 @@
 
 import { compareBytes, equalBytes } from '../../core/bytes.ts';
 import { keyBytes } from '../../core/record/key-bytes.ts';
+import type { TimeBounds } from '../../core/time-bounds.ts';
 import type { HeldKeys, KeyChange } from '../../replica/requests/change-request.ts';
 import type { User } from '../access/users.ts';
 import type { Way } from '../carry-out.ts';
@@ -58,7 +59,7 @@ interface StepCell {
 const readingWays: ReadonlySet<StepWay> = new Set(['read', 'plain read', 'look', 'no key']);
 
 export class StepCells implements StepOfCells {
-  readonly nowMs: number;
+  readonly time: TimeBounds;
   readonly valueBytesMax: number;
   readonly treesFromBytes: number;
   readonly seed: number;
@@ -79,12 +80,12 @@ export class StepCells implements StepOfCells {
   #random: (() => number) | undefined;
 
   /** Throws `CommandError` for a key that can't be of a step. */
-  constructor(step: StepOfClients, held: HeldKeys, nowMs: number) {
+  constructor(step: StepOfClients, held: HeldKeys, time: TimeBounds) {
     const { server, way } = step;
     this.#step = step;
     this.#isTogether = way === 'change' || way === 'read';
     this.#held = held;
-    this.nowMs = nowMs;
+    this.time = time;
     this.valueBytesMax = server.valueBytesMax;
     this.treesFromBytes = server.node.treesFromBytes;
     this.seed = step.seed;

@@ -9,6 +9,7 @@ import { MissingPages } from '../../core/pages/page-tree.ts';
 import { afterParts, isInParts, type MaybeParts, type Parts } from '../../core/parts.ts';
 import { noDot, type Dot } from '../../core/record/dot.ts';
 import { keyBytes, keyText } from '../../core/record/key-bytes.ts';
+import type { TimeBounds } from '../../core/time-bounds.ts';
 import type { Span } from '../../ports/tracing.ts';
 import type { WaitingClient } from '../../replica/requests/admission-gate.ts';
 import type { DecisionOnKeys, KeysToChange } from '../../replica/requests/change-request.ts';
@@ -102,9 +103,9 @@ class Step<Answer> implements StepOfClients, WaitingClient {
     return this.sessions.length > 0 && this.sessions.every((session) => session.isGone);
   }
 
-  readonly decide = (held: KeysToChange, nowMs: number): StepDecision<Answer> | 'unfinished' => {
+  readonly decide = (held: KeysToChange, time: TimeBounds): StepDecision<Answer> | 'unfinished' => {
     try {
-      return this.#work.goOn(held.versionOf, () => this.#run(held, nowMs));
+      return this.#work.goOn(held.versionOf, () => this.#run(held, time));
     } catch (error) {
       if (error instanceof MissingPages || error instanceof KeyWanted) throw error;
       this.#cells = undefined;
@@ -113,10 +114,10 @@ class Step<Answer> implements StepOfClients, WaitingClient {
     }
   };
 
-  #run(held: KeysToChange, nowMs: number): MaybeParts<StepDecision<Answer>> {
+  #run(held: KeysToChange, time: TimeBounds): MaybeParts<StepDecision<Answer>> {
     this.#cells = undefined;
     this.#wanted.join?.();
-    const cells = new StepCells(this, held, nowMs);
+    const cells = new StepCells(this, held, time);
     return afterParts(this.#wanted.work(cells.first), (answer) => {
       this.#changes = cells.changes;
       this.#cells = cells;

@@ -8,6 +8,7 @@ import type { Dot } from '../../core/record/dot.ts';
 import type { RunPage } from '../../core/record/entry-run.ts';
 import { fateOf, historyAfter, isPlainValue, type Fate } from '../../core/record/history.ts';
 import { readsAsDeleted, type StoredRecord } from '../../core/record/record.ts';
+import type { TimeBounds } from '../../core/time-bounds.ts';
 import { nextTurn } from '../../ports/clock.ts';
 import type { NodeContext } from '../node-context.ts';
 import { PagesBehind, withPages, type LoadedPages, type TreePages } from '../pages/tree-pages.ts';
@@ -125,9 +126,10 @@ type States = ReadonlyMap<string, KeyState>;
 
 function decideOnce(changes: readonly PendingChange[], deciding: Deciding): Decided | 'unfinished' {
   const { nodeContext, dot } = deciding;
-  const nowMs = nodeContext.clock.wallNow();
+  const time = nodeContext.nodeClock.timeBounds();
   const states = new Map<string, KeyState>();
-  for (const { key, grant, pages } of deciding.parts) states.set(key.name, new KeyState(grant, nowMs, pages));
+  for (const { key, grant, pages } of deciding.parts)
+    states.set(key.name, new KeyState(grant, time.earliestMs, pages));
   const decided: DecidedChange[] = [];
   // Clients tell versions apart by dots, so each change has its own.
   let counter = dot.counter - changes.length;
@@ -137,7 +139,7 @@ function decideOnce(changes: readonly PendingChange[], deciding: Deciding): Deci
     let outcome: ReturnType<typeof apply> = earlierOutcome(change, states);
     try {
       if (outcome !== undefined) change.wanted = [];
-      outcome ??= apply(change, { states, nowMs, dot: own, changed }, deciding);
+      outcome ??= apply(change, { states, time, dot: own, changed }, deciding);
     } catch (error) {
       outcome = { kind: 'refused', ...refusalOf(error) };
     }
@@ -204,7 +206,7 @@ const forgotten: Outcome = {
 
 interface Applying {
   readonly states: States;
-  readonly nowMs: number;
+  readonly time: TimeBounds;
   readonly dot: Dot;
   /** Gets the records that are written. */
   readonly changed: NamedKey[];
@@ -213,7 +215,7 @@ interface Applying {
 /** Decides one change and applies it; undefined if it has asked for further records. */
 function apply(
   change: PendingChange,
-  { states, nowMs, dot, changed }: Applying,
+  { states, time, dot, changed }: Applying,
   { nodeContext, required }: Deciding,
 ): Outcome | 'unfinished' | undefined {
   const { request } = change;
@@ -227,11 +229,13 @@ function apply(
     return record && stateOf(states, record.name).held;
   };
   const areStored = own.every(({ isChanged, isUnreadable }) => !isChanged && !isUnreadable);
-  const held = Object.assign(valueOf, { versionOf: () => (areStored ? versionOf(own, nowMs) : undefined) });
+  const held = Object.assign(valueOf, {
+    versionOf: () => (areStored ? versionOf(own, time.earliestMs) : undefined),
+  });
   const only = own.length === 1 ? own[0] : undefined;
-  const onNothing = only?.isUnreadable === true ? request.decide(() => undefined, nowMs, dot) : undefined;
+  const onNothing = only?.isUnreadable === true ? request.decide(() => undefined, time, dot) : undefined;
   if (onNothing === 'unfinished') return onNothing;
-  const run = request.decide(held, nowMs, dot);
+  const run = request.decide(held, time, dot);
   if (run === 'unfinished') return run;
   const { changes, answer } = run;
   if (onNothing !== undefined) checkBlind(changes, onNothing.changes);

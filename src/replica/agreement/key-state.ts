@@ -52,6 +52,7 @@ export function heldValueOf(
 
 /** Stands for a value that the owners can't read. Looking at it throws `RECORD_CORRUPT`. */
 class UnreadableValue implements HeldValue {
+  readonly isUnreadable = true;
   get value(): never {
     throw unreadable();
   }

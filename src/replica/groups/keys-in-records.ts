@@ -10,6 +10,7 @@ import type { GroupKeys } from '../../core/groups/group-keys.ts';
 import { pageLimits } from '../../core/pages/page-tree.ts';
 import type { Dot } from '../../core/record/dot.ts';
 import { keyBytes, keyText } from '../../core/record/key-bytes.ts';
+import { hasPassed, type TimeBounds } from '../../core/time-bounds.ts';
 import {
   isAnyChange,
   type DecisionOnKeys,
@@ -114,14 +115,14 @@ export class KeysInRecords {
   readonly held: KeysToChange;
   readonly #request: RecordsOfRequest;
   readonly #valueOf: KeysToChange;
-  readonly #nowMs: number;
+  readonly #time: TimeBounds;
   #trees: Map<GroupOfRequest, GroupTree> | undefined;
 
   /** `valueOf` tells the values of records. */
-  constructor(request: RecordsOfRequest, valueOf: KeysToChange, nowMs: number) {
+  constructor(request: RecordsOfRequest, valueOf: KeysToChange, time: TimeBounds) {
     this.#request = request;
     this.#valueOf = valueOf;
-    this.#nowMs = nowMs;
+    this.#time = time;
     const keysAfter: KeysToChange['keysAfter'] = (after, limit) => {
       const group = request.groupOf(request.key);
       const entries = group === undefined ? [] : this.#treeOf(group).keysAfter(after, limit);
@@ -135,13 +136,19 @@ export class KeysInRecords {
 
   #held(key: Uint8Array): HeldValue | undefined {
     const group = this.#request.groupOf(key);
-    if (group === undefined) return this.#valueOf(key);
+    if (group === undefined) return this.#unexpired(this.#valueOf(key));
     const tree = this.#treeOf(group);
     group.doubts.onRead(tree, key);
-    const value = tree.held(key, this.#nowMs);
+    const value = this.#unexpired(tree.held(key, this.#time.earliestMs));
     if (value === undefined) group.absent.add(key);
     else group.absent.delete(key);
     return value;
+  }
+
+  /** Throws `NOT_READY` for a value of which the clocks can't tell whether it has expired. */
+  #unexpired(value: HeldValue | undefined): HeldValue | undefined {
+    if (value === undefined || value.isUnreadable === true || value.expiresAtMs === 0) return value;
+    return hasPassed(value.expiresAtMs, this.#time) ? undefined : value;
   }
 
   /** Turns a decision on keys into one on their records. Throws for a value that no key of a group may have. */
@@ -168,7 +175,12 @@ export class KeysInRecords {
     for (const [group, own] of ofGroups) {
       const tree = this.#treeOf(group);
       const mayBeOutside = group.doubts.onChange(tree, own);
-      const change = tree.changed(own, { dot, nowMs: this.#nowMs, mayBeOutside, absent: group.absent });
+      const change = tree.changed(own, {
+        dot,
+        nowMs: this.#time.earliestMs,
+        mayBeOutside,
+        absent: group.absent,
+      });
       ofRecords.push({ key: group.record, change });
     }
     return ofRecords;

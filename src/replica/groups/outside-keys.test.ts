@@ -4,6 +4,7 @@ import { test } from 'node:test';
 import { recordOf } from '../../../test/support/storage/store-contract-records.ts';
 import { pageLimits } from '../../core/pages/page-tree.ts';
 import { compareDots } from '../../core/record/dot.ts';
+import { exactTime } from '../../core/time-bounds.ts';
 import { heldValueOf } from '../agreement/key-state.ts';
 import type { ReadOutcome } from '../requests/request-outcomes.ts';
 import type { ChangeOutcome, ChangeRequest, HeldValue } from '../requests/change-request.ts';
@@ -28,7 +29,7 @@ test('a slow attempt to take in a key puts no old value back', async () => {
     const wallMs = isGroup && request.isLatest !== true && !isTakenIn ? 500 : 2_000;
     const dot = { wallMs, counter: ++counter, actor: 'n1.a' };
     const lying = outside.kind === 'found' ? heldValueOf(outside.record, 5) : undefined;
-    const run = request.decide(isGroup ? held : lying, 5, dot);
+    const run = request.decide(isGroup ? held : lying, exactTime(5), dot);
     assert.ok(run !== 'unfinished');
     const { change: made, answer } = run;
     if (!isGroup && made.kind === 'delete') outside = { kind: 'missing', digest: undefined, ...asked };
@@ -69,7 +70,7 @@ test('a slow attempt to take in a key puts no old value back', async () => {
   const put = { key, change: { kind: 'put', value: Buffer.from('new') } } as const;
   await change({
     key: group,
-    decide: (value, nowMs, dot) => ({
+    decide: (value, { nowMs }, dot) => ({
       change: treeOf(value).changed([put], { dot, nowMs }),
       answer: undefined,
     }),

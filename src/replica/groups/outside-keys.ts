@@ -110,10 +110,11 @@ export class OutsideKeys {
     if (last.kind !== 'done') return problemOf(last);
     const found = await read({ key });
     if (found.kind === 'unavailable') return problemOf(found);
-    // A value that expires just now is moved all the same.
-    const content = found.kind === 'found' ? valueRead(found, 0, records.pagesOf(found.record)) : undefined;
+    // A value that has expired by this clock alone is moved all the same: it may be a lease.
+    const isThere = found.kind === 'found' || last.answer !== undefined;
+    const content = isThere ? valueRead(found, 0, records.pagesOf(found.record)) : undefined;
     const problem =
-      found.kind === 'found' ? await this.#copyTrees(group, key, takenInAs, found.record) : undefined;
+      content !== undefined ? await this.#copyTrees(group, key, takenInAs, found.record) : undefined;
     if (problem !== undefined) return problem;
     // Clients know the value by its version, so it keeps that.
     const value = content && { ...content, dot: last.answer ?? content.dot };

@@ -5,6 +5,7 @@
 
 import { isValueOf } from '../../core/record/history.ts';
 import { copyOf, keyBytes, keyText } from '../../core/record/key-bytes.ts';
+import { exactTime } from '../../core/time-bounds.ts';
 import type { ReadTogether } from '../node-api.ts';
 import { PagesBehind, type TreePages } from '../pages/tree-pages.ts';
 import type { HeldKeys, HeldValue } from '../requests/change-request.ts';
@@ -52,7 +53,7 @@ export async function readTogether(
       const name = keyText(keyBytes(record));
       return values.has(name) ? values.get(name) : want(record);
     };
-    const { held } = new KeysInRecords(request, valueOf, nowMs);
+    const { held } = new KeysInRecords(request, valueOf, exactTime(nowMs));
     return { held, trees, pages: PagesBehind.all(trees.flatMap((each) => each ?? [])) };
   };
   let view = viewOf(first);

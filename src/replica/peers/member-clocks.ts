@@ -17,14 +17,16 @@ import type { Clock } from '../../ports/clock.ts';
 import type { NodeId } from '../../core/config.ts';
 
 /** How far a peer's wall clock is ahead of this node's monotonic time, in milliseconds. */
-interface ClockDifference {
+export interface ClockDifference {
   readonly leastMs: number;
   readonly mostMs: number;
+  /** When the last question was asked, and when it was answered. */
+  readonly askedAtMs: number;
   readonly atMs: number;
 }
 
 /** Two clocks drift apart by less than this share of the time that passes. */
-const driftMax = 0.002;
+export const driftMax = 0.002;
 
 export class MemberClocks {
   #majority = 1;
@@ -61,7 +63,11 @@ export class MemberClocks {
   }
 
   /** A peer answered with a reading of its wall clock. Both `times` are of this node's monotonic clock. */
-  told(peer: NodeId, wallMs: number, times: { readonly askedAtMs: number; readonly nowMs: number }): void {
+  told(
+    peer: NodeId,
+    wallMs: number,
+    times: { readonly askedAtMs: number; readonly nowMs: number },
+  ): ClockDifference {
     const { askedAtMs, nowMs } = times;
     // A wall clock tells whole milliseconds.
     let leastMs = wallMs - nowMs;
@@ -74,8 +80,10 @@ export class MemberClocks {
       // Bounds that exclude each other mean that the peer's clock was set meanwhile.
       if (narrowedLeastMs <= narrowedMostMs) [leastMs, mostMs] = [narrowedLeastMs, narrowedMostMs];
     }
-    this.#differences.set(peer, { leastMs, mostMs, atMs: nowMs });
+    const difference = { leastMs, mostMs, askedAtMs, atMs: nowMs };
+    this.#differences.set(peer, difference);
     this.#judge();
+    return difference;
   }
 
   #judge(): void {

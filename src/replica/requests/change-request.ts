@@ -9,6 +9,7 @@ import type { ErrorCode } from '../../core/errors.ts';
 import type { HlcTime } from '../../core/hybrid-logical-clock.ts';
 import type { PageTree } from '../../core/pages/page-tree.ts';
 import { compareDots, type Dot } from '../../core/record/dot.ts';
+import type { TimeBounds } from '../../core/time-bounds.ts';
 import type { RequestOptions } from './request-outcomes.ts';
 import { writtenTime } from '../../core/record/former-dot.ts';
 import type { WriteRequest } from './client-request.ts';
@@ -25,6 +26,8 @@ export interface HeldValue {
   /** Wall milliseconds from which it counts as deleted; 0 means never. */
   readonly expiresAtMs: number;
   readonly dot: Dot;
+  /** True if too few owners can read the value. Its other fields throw `RECORD_CORRUPT` then. */
+  readonly isUnreadable?: true;
   /**
    * Returns true if this is the value that had the given dot. The value's own dot may be later: owners that
    * agree to keep a value write it again.
@@ -88,9 +91,13 @@ export function changeOfWrite(
  * that is not in the step yet, or if it lacks pages of a tree. One that would take long returns `unfinished` every few
  * milliseconds, and is run again.
  *
- * `nowMs` is the wall time that decides whether values have expired, and `dot` the version that the change makes.
+ * `time` decides whether values have expired and from when a TTL counts, and `dot` is the version that the change makes.
  */
-export type RepeatedDecision<Held, Result> = (held: Held, nowMs: number, dot: Dot) => Result | 'unfinished';
+export type RepeatedDecision<Held, Result> = (
+  held: Held,
+  time: TimeBounds,
+  dot: Dot,
+) => Result | 'unfinished';
 
 export interface Decision<Answer> {
   readonly change: Change;
@@ -163,8 +170,8 @@ export function ofOneKey<Answer>(request: ChangeRequest<Answer>): ChangeTogether
   const { key, decide } = request;
   return {
     ...request,
-    decide: (held, nowMs, dot) => {
-      const run = decide(held(key), nowMs, dot);
+    decide: (held, time, dot) => {
+      const run = decide(held(key), time, dot);
       return run === 'unfinished' ? run : { changes: [{ key, change: run.change }], answer: run.answer };
     },
   };

@@ -4,13 +4,14 @@
  */
 
 import { StoreError } from '../../core/errors.ts';
+import { ttlStartMs, type TimeBounds } from '../../core/time-bounds.ts';
 import type { NodeApi } from '../../replica/node-api.ts';
 import type { Change, HeldValue } from '../../replica/requests/change-request.ts';
 
 /** Decides on the change of the held value, and on the answer. */
 export type AgreedStep = (
   held: string | undefined,
-  nowMs: number,
+  time: TimeBounds,
 ) => { readonly change: Change; readonly answer: string };
 
 /** A lock ends by itself, since its holder may die. */
@@ -38,9 +39,9 @@ export function replacing(expected: string, value: string): AgreedStep {
 
 /** Takes a lock, unless another holder has it. */
 export function locking(holder: string): AgreedStep {
-  return (held, nowMs) =>
+  return (held, time) =>
     held === undefined || held === holder
-      ? { change: put(holder, nowMs + lockMs), answer: `${holder} has it` }
+      ? { change: put(holder, ttlStartMs(time) + lockMs), answer: `${holder} has it` }
       : { change: keep, answer: `refused: ${held} has it` };
 }
 
@@ -48,7 +49,7 @@ export function locking(holder: string): AgreedStep {
 export async function agree(api: NodeApi, key: Uint8Array, step: AgreedStep): Promise<string> {
   const outcome = await api.change({
     key,
-    decide: (held, nowMs) => step(textOf(held), nowMs),
+    decide: (held, time) => step(textOf(held), time),
   });
   switch (outcome.kind) {
     case 'done':

@@ -63,6 +63,7 @@ import {
 } from '../../../src/replica/requests/change-request.ts';
 import type { ClientRequests, KeyRequest } from '../../../src/replica/requests/client-request.ts';
 import { GroupKeys } from '../../../src/core/groups/group-keys.ts';
+import { exactTime, type TimeBounds } from '../../../src/core/time-bounds.ts';
 import { GroupedKeys } from '../../../src/replica/groups/grouped-keys.ts';
 import { RequestDurations } from '../../../src/replica/requests/request-durations.ts';
 import { refusalOf } from '../../../src/replica/requests/version-check.ts';
@@ -130,6 +131,10 @@ export class MemoryNode implements NodeApi {
   constructor(siblings?: readonly SiblingPrefix[]) {
     const keys = new SiblingKeys(siblings);
     this.siblings = new SiblingRequests({ node: this, keys, valueBytesMax: 1 << 20, checksum: crc32 });
+  }
+
+  timeBounds(): TimeBounds {
+    return exactTime(this.wallMs);
   }
 
   wallNow(): number {
@@ -211,7 +216,7 @@ export class MemoryNode implements NodeApi {
       const version = String(this.#counter);
       return decide(
         Object.assign((key: Uint8Array) => held(key), { versionOf: () => version }),
-        this.wallMs,
+        this.timeBounds(),
         next,
       );
     };

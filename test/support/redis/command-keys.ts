@@ -19,6 +19,7 @@ import { seededRandom } from '../../../src/frontends/redis/seeded-random.ts';
 import { replyOfThrown } from '../../../src/frontends/redis/store-replies.ts';
 import { heldOf, type Change, type HeldValue } from '../../../src/replica/requests/change-request.ts';
 import { StoredPages } from '../pages/stored-pages.ts';
+import { exactTime } from '../../../src/core/time-bounds.ts';
 
 /** Sends to nobody. */
 export const noOutbox = new Outbox({
@@ -103,7 +104,7 @@ export class CommandKeys {
   ): { readonly change: Change; readonly reply: string } {
     const { nowMs, valueBytesMax } = this;
     const step = {
-      nowMs,
+      time: exactTime(nowMs),
       valueBytesMax,
       treesFromBytes: this.#treesFromBytes,
       random: seededRandom(this.#seed),

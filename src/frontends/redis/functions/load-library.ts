@@ -1,6 +1,7 @@
 /** Loads libraries: a script runs the code of one, and lists the functions that it registers or calls one of them. */
 
 import type { Parts } from '../../../core/parts.ts';
+import { exactTime } from '../../../core/time-bounds.ts';
 import { KeyCell, type StepOfCells } from '../key-cell.ts';
 import { Outbox } from '../messages/outbox.ts';
 import { StoppedStep, type Reply } from '../reply.ts';
@@ -12,7 +13,7 @@ import { refusal } from '../scripts/script-header.ts';
 const beginning = Buffer.from('return _LIBRARY(function(...)');
 /** While it loads, a library can't reach any key or send a message. */
 const nowhere: StepOfCells = {
-  nowMs: 0,
+  time: exactTime(0),
   valueBytesMax: 0,
   random: () => 0,
   outbox: new Outbox({

@@ -2,6 +2,7 @@
  * The expiry of keys: `EXPIRE`, `PERSIST`, `TTL` and their variants. An expiry is a moment of the wall clock.
  */
 
+import { remainingTtlMs, type TimeBounds } from '../../../core/time-bounds.ts';
 import type { Command } from '../command.ts';
 import { instantOf, optionOf, quotedOf, type ExpiryOption, type Words } from '../command-words.ts';
 import { defineCommand, type Traits, type Version } from '../define-command.ts';
@@ -30,13 +31,13 @@ export const expiryCommands: readonly Command[] = [
     'ttl key',
     'generic readonly fast 1.0.0 nondeterministic_output',
     'Seconds until a key expires; -1 for never, -2 for no key.',
-    (at, now) => Math.floor((at - now + 500) / 1_000),
+    (at, time) => Math.floor((remainingTtlMs(at, time) + 500) / 1_000),
   ),
   expiryQuery(
     'pttl key',
     'generic readonly fast 2.6.0 nondeterministic_output',
     'Milliseconds until a key expires; -1 for never, -2 for no key.',
-    (at, now) => at - now,
+    remainingTtlMs,
   ),
   expiryQuery(
     'expiretime key',
@@ -76,11 +77,11 @@ function expiryQuery(
   call: string,
   traits: Traits,
   summary: string,
-  answer: (expiresAtMs: number, nowMs: number) => number,
+  answer: (expiresAtMs: number, time: TimeBounds) => number,
 ): Command {
-  return defineCommand(call, traits, summary, ({ value, expiresAtMs, nowMs }) => {
+  return defineCommand(call, traits, summary, ({ value, expiresAtMs, time }) => {
     if (value === undefined) return noKey;
-    return expiresAtMs === 0 ? noExpiry : integerReply(Math.max(0, answer(expiresAtMs, nowMs)));
+    return expiresAtMs === 0 ? noExpiry : integerReply(answer(expiresAtMs, time));
   });
 }
 
@@ -90,8 +91,7 @@ function setExpiry(
   command: { readonly name: string; readonly option: ExpiryOption },
 ): Reply {
   const conditions = conditionsOf(words);
-  const { nowMs } = cell;
-  const expiresAtMs = instantOf(command.option, words[2], { nowMs, command: command.name });
+  const expiresAtMs = instantOf(command.option, words[2], { time: cell.time, command: command.name });
   // No expiry counts as later than any time.
   const current = cell.expiresAtMs === 0 ? Infinity : cell.expiresAtMs;
   const isMet =
@@ -100,7 +100,7 @@ function setExpiry(
     (!conditions.has('gt') || expiresAtMs > current) &&
     (!conditions.has('lt') || expiresAtMs < current);
   if (cell.value === undefined || !isMet) return integerReply(0);
-  if (expiresAtMs <= nowMs) cell.delete();
+  if (expiresAtMs <= 0) cell.delete();
   else cell.expireAt(expiresAtMs);
   return integerReply(1);
 }

@@ -9,6 +9,7 @@ import {
 } from '../../../../test/support/redis/test-harness.ts';
 import { accessWith } from '../../../../test/support/access/known-users.ts';
 import { valueOfReply } from '../../../../test/support/redis/command-keys.ts';
+import { exactTime } from '../../../core/time-bounds.ts';
 
 const someDot = { wallMs: 1, counter: 0, actor: 'n1.a' };
 
@@ -117,7 +118,7 @@ test('what a transaction or script publishes leaves once it has taken effect, an
   );
   assert.equal((await writer.replies(5)).at(-1), '*3\r\n:2\r\n:1\r\n:3\r\n');
   harness.node.changing = () => {
-    harness.node.changes.at(-1)?.decide(() => undefined, 0, someDot);
+    harness.node.changes.at(-1)?.decide(() => undefined, exactTime(0), someDot);
     return Promise.resolve({ kind: 'refused', code: 'NOT_READY', message: 'no change is made' });
   };
   assert.match(await harness.ask('EVAL', script, '1', 'n'), /^-TRYAGAIN/);

@@ -12,6 +12,7 @@ import { clientLimits } from '../../client-limits.ts';
 import { KeyCell } from '../key-cell.ts';
 import { commandOf } from '../command-table.ts';
 import type { Parts } from '../../../core/parts.ts';
+import { exactTime } from '../../../core/time-bounds.ts';
 import type { Reply } from '../reply.ts';
 import type { Change } from '../../../replica/requests/change-request.ts';
 import { seededRandom } from '../seeded-random.ts';
@@ -69,7 +70,7 @@ function scriptsOn(
   return (source) => {
     const random = seededRandom(1);
     const cell = new KeyCell(undefined, {
-      nowMs: 1_700_000_000_000,
+      time: exactTime(1_700_000_000_000),
       valueBytesMax: Infinity,
       random,
       seed: 1,
@@ -160,10 +161,10 @@ test('each request has random numbers of its own, and keeps them when its round 
     assert.notEqual(await harness.ask(...call), await harness.ask(...call), call.join(' '));
   }
   const [change] = harness.node.changes;
-  const run = change?.decide(() => undefined, 0, someDot);
+  const run = change?.decide(() => undefined, exactTime(0), someDot);
   assert.ok(run !== undefined && run !== 'unfinished');
   assert.deepEqual(
-    change?.decide(() => undefined, 1, someDot),
+    change?.decide(() => undefined, exactTime(1), someDot),
     run,
   );
 });

@@ -45,7 +45,7 @@ export const setCommand: Command = defineCommand(
 function set(cell: KeyCell, words: Words): Reply {
   const options = optionsOf(words);
   const { expiry } = options;
-  const expiresAtMs = expiry && expiryOf(expiry.option, expiry.amount, { nowMs: cell.nowMs, command: 'set' });
+  const expiresAtMs = expiry && expiryOf(expiry.option, expiry.amount, { time: cell.time, command: 'set' });
   const old = options.wantsOld ? stringReply(cell) : undefined;
   if (options.condition !== undefined && !isMet(options.condition, cell)) return old ?? nullReply;
   setString(cell, words[2], options.keepsExpiry ? cell.expiresAtMs : expiresAtMs);

@@ -96,7 +96,7 @@ function expiringSet(name: string, option: 'ex' | 'px', argument: string, since:
       event: 'set',
       isBlind: () => true,
       onKey: (cell, words) => {
-        setString(cell, words[3], expiryOf(option, words[2], { nowMs: cell.nowMs, command: name }));
+        setString(cell, words[3], expiryOf(option, words[2], { time: cell.time, command: name }));
         return okReply;
       },
     },
@@ -119,7 +119,7 @@ function getAndExpire(cell: KeyCell, words: Words): Reply {
   const value = stringReply(cell);
   if (value.kind === 'null') return value;
   if (isExpiryOption(option)) {
-    cell.expireAt(expiryOf(option, amount, { nowMs: cell.nowMs, command: 'getex' }));
+    cell.expireAt(expiryOf(option, amount, { time: cell.time, command: 'getex' }));
   } else if (option === 'persist') {
     cell.during('persist', () => cell.expireAt(0));
   }

@@ -1,0 +1,71 @@
+/**
+ * The time by which atomic updates set expiries and judge them, so that a lease has one holder although clocks differ.
+ *
+ * A TTL counts from a time that a majority of the clocks has not yet passed. A value has expired once a majority has passed
+ * its expiry. Both majorities share a clock, and on that clock the whole TTL has elapsed. This is the interval of Spanner's
+ * TrueTime (Corbett et al. 2012), with the median of the cluster's clocks in the place of true time.
+ *
+ * Plain reads and writes go by the clock of their node. `replica/peers/majority-clock.ts` collects the readings.
+ */
+
+import { StoreError } from './errors.ts';
+
+/** Wall milliseconds, with `earliestMs <= nowMs <= latestMs`. */
+export interface TimeBounds {
+  /** The time of this node. */
+  readonly nowMs: number;
+  /** A majority of the clocks has passed this time; 0 if too few are known. */
+  readonly earliestMs: number;
+  /** A majority of the clocks has not passed this time; `Infinity` if too few are known. */
+  readonly latestMs: number;
+  /** How far healthy clocks differ at most. */
+  readonly skewMsMax: number;
+}
+
+/** The range in which one clock lies now. A reading from another node is as wide as its round trip. */
+export interface ClockReading {
+  readonly leastMs: number;
+  readonly mostMs: number;
+}
+
+/** The bounds that follow from readings of some of `clocks` clocks. A side for which they are too few is infinite. */
+export function majorityBounds(readings: readonly ClockReading[], clocks: number): ClockReading {
+  const majority = Math.floor(clocks / 2) + 1;
+  if (readings.length < majority) return { leastMs: -Infinity, mostMs: Infinity };
+  const least = readings.map(({ leastMs }) => leastMs).sort((left, right) => right - left);
+  const most = readings.map(({ mostMs }) => mostMs).sort((left, right) => left - right);
+  return { leastMs: least[majority - 1] ?? -Infinity, mostMs: most[majority - 1] ?? Infinity };
+}
+
+/** The bounds of work that goes by one clock. */
+export function exactTime(nowMs: number): TimeBounds {
+  return { nowMs, earliestMs: nowMs, latestMs: nowMs, skewMsMax: 0 };
+}
+
+/** The time from which a TTL counts. Throws `NOT_READY` if too few clocks are known. */
+export function ttlStartMs({ latestMs }: TimeBounds): number {
+  if (latestMs < Infinity) return latestMs;
+  throw new StoreError(
+    'NOT_READY',
+    'an atomic update with a TTL needs the clocks of a majority of the nodes, and this node has heard too few since it started',
+  );
+}
+
+/** The TTL that is left at least, so never more than was set. */
+export function remainingTtlMs(expiresAtMs: number, { nowMs, latestMs }: TimeBounds): number {
+  return Math.max(0, expiresAtMs - (latestMs < Infinity ? latestMs : nowMs));
+}
+
+/**
+ * Whether a majority of the clocks has passed a time. Throws `NOT_READY` if none is known to have, although this node
+ * passed it more than the clock skew ago: an update would build on a value that reads no longer show.
+ */
+export function hasPassed(atMs: number, { nowMs, earliestMs, skewMsMax }: TimeBounds): boolean {
+  if (atMs <= earliestMs) return true;
+  if (atMs > nowMs - skewMsMax) return false;
+  throw new StoreError(
+    'NOT_READY',
+    'the value has expired by the clock of this node, but no majority of the clocks confirms that. ' +
+      'Start the nodes that are down, and check the clocks (NTP)',
+  );
+}

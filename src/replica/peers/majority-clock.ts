@@ -1,0 +1,128 @@
+/**
+ * Bounds the time that a majority of the clocks shows (`core/time-bounds.ts`), from the readings that heartbeats bring anyway.
+ *
+ * A decider. The clocks that count are those of the members that own partitions: a join changes nothing, and every node
+ * derives the same set from the cluster record. The owners from before a move go on counting for a while, since majorities
+ * of two sets need not share a clock.
+ *
+ * A reading stays an upper bound of its clock unless that steps forward, so old readings serve for `latestMs`. As a lower
+ * bound it fails when its clock is set back. So `earliestMs` rests on fresh readings, and `latestMs` follows a step back only
+ * when no fresh reading can be from before the step. A node that hears no majority any more goes on with its old readings,
+ * widened by the drift, but never past a clock that it still hears.
+ */
+
+import type { NodeId, Timing } from '../../core/config.ts';
+import { majorityBounds, type ClockReading, type TimeBounds } from '../../core/time-bounds.ts';
+import { driftMax, type ClockDifference } from './member-clocks.ts';
+
+/** How long the owners from before a move count. Leases with a TTL up to this are safe across any move. */
+export const formerOwnersMs = 60_000;
+
+/** The clocks of this node at one moment. */
+export interface OwnClocks {
+  readonly machineMs: number;
+  /** The time that the members agree on, by which this node reads. */
+  readonly agreedMs: number;
+  readonly monotonicMs: number;
+}
+
+/** The members that own partitions. */
+export interface Owners {
+  /** Sorted. */
+  readonly peers: readonly NodeId[];
+  readonly hasSelf: boolean;
+}
+
+type ClockTiming = Pick<Timing, 'clockSkewMsMax' | 'peerDownAfterMs' | 'heartbeatMs'>;
+
+export class MajorityClock {
+  readonly #timing: ClockTiming;
+  readonly #differences = new Map<NodeId, ClockDifference>();
+  #owners: Owners = { peers: [], hasSelf: true };
+  #former: { readonly owners: Owners; readonly untilMs: number }[] = [];
+  /** Recent upper bounds as offsets from the monotonic time, the greatest and oldest first. */
+  readonly #recent: { readonly offsetMs: number; readonly untilMs: number }[] = [];
+  /** The bounds of the present millisecond. */
+  #cached: { readonly own: OwnClocks; readonly bounds: TimeBounds } | undefined;
+
+  constructor(timing: ClockTiming) {
+    this.#timing = timing;
+  }
+
+  /** Follows the cluster record. Called once before the first reading. */
+  setOwners(owners: Owners, monotonicMs: number): void {
+    if (owners.hasSelf === this.#owners.hasSelf && owners.peers.join() === this.#owners.peers.join()) return;
+    this.#former = this.#former.filter(({ untilMs }) => untilMs > monotonicMs);
+    if (this.#differences.size > 0)
+      this.#former.push({ owners: this.#owners, untilMs: monotonicMs + formerOwnersMs });
+    this.#owners = owners;
+    this.#cached = undefined;
+  }
+
+  /** Takes the latest reading of a peer's clock. */
+  told(peer: NodeId, difference: ClockDifference): void {
+    // The bounds so far lacked this clock, and may be far too high for that.
+    if (!this.#differences.has(peer)) this.#recent.length = 0;
+    this.#differences.set(peer, difference);
+    this.#cached = undefined;
+  }
+
+  /** The bounds at this moment. Must be called at each heartbeat too, to notice clocks that are set back. */
+  bounds(own: OwnClocks): TimeBounds {
+    const cached = this.#cached;
+    if (cached?.own.machineMs === own.machineMs && own.monotonicMs - cached.own.monotonicMs < 1)
+      return cached.bounds;
+    const nowMs = own.agreedMs;
+    const { leastMs, mostMs } = this.#boundsOf(this.#owners, own);
+    let earliestMs = Math.min(nowMs, leastMs);
+    for (const { owners, untilMs } of this.#former) {
+      const formerMs = untilMs > own.monotonicMs ? this.#boundsOf(owners, own).leastMs : -Infinity;
+      if (formerMs > -Infinity) earliestMs = Math.min(earliestMs, formerMs);
+    }
+    const isOnlyClock = this.#owners.peers.length === 0 && this.#differences.size === 0;
+    const latestMs = isOnlyClock || mostMs === Infinity ? mostMs : this.#greatestRecent(mostMs, own);
+    const bounds = {
+      nowMs,
+      earliestMs: Math.max(0, Math.floor(earliestMs)),
+      latestMs: Math.max(nowMs, Math.floor(latestMs)),
+      skewMsMax: this.#timing.clockSkewMsMax,
+    };
+    this.#cached = { own, bounds };
+    return bounds;
+  }
+
+  #boundsOf({ peers, hasSelf }: Owners, { machineMs, monotonicMs }: OwnClocks): ClockReading {
+    const all: ClockReading[] = hasSelf ? [{ leastMs: machineMs, mostMs: machineMs }] : [];
+    const fresh = [...all];
+    for (const peer of peers) {
+      const difference = this.#differences.get(peer);
+      if (difference === undefined) continue;
+      const driftMs = driftMax * (monotonicMs - difference.atMs);
+      const reading = {
+        leastMs: monotonicMs + difference.leastMs - driftMs,
+        mostMs: monotonicMs + difference.mostMs + driftMs,
+      };
+      all.push(reading);
+      if (monotonicMs - difference.askedAtMs <= this.#timing.peerDownAfterMs) fresh.push(reading);
+    }
+    const clocks = peers.length + Number(hasSelf);
+    const byAll = majorityBounds(all, clocks);
+    if (fresh.length === all.length) return byAll;
+    const byFresh = majorityBounds(fresh, clocks).leastMs;
+    const leastMs =
+      byFresh > -Infinity ? byFresh : Math.min(byAll.leastMs, ...fresh.map((reading) => reading.leastMs));
+    return { leastMs, mostMs: byAll.mostMs };
+  }
+
+  /** The greatest upper bound of the time for which a reading stays fresh, and one heartbeat before. */
+  #greatestRecent(mostMs: number, { monotonicMs }: OwnClocks): number {
+    const { peerDownAfterMs, heartbeatMs } = this.#timing;
+    const recent = this.#recent;
+    const offsetMs = mostMs - monotonicMs;
+    while ((recent[0]?.untilMs ?? Infinity) < monotonicMs) recent.shift();
+    while ((recent.at(-1)?.offsetMs ?? Infinity) <= offsetMs) recent.pop();
+    recent.push({ offsetMs, untilMs: monotonicMs + peerDownAfterMs + heartbeatMs });
+    const greatestMs = recent[0]?.offsetMs ?? offsetMs;
+    return greatestMs === offsetMs ? mostMs : monotonicMs + greatestMs;
+  }
+}
