@@ -1,20 +1,40 @@
 /**
- * Another release of the program, which runs in some lives of nodes, so that nodes of both releases serve together under all
- * faults. A test loads it from the history of the repository (`test/support/releases/`).
+ * An earlier release, which some nodes run until their cluster is upgraded, so that two releases serve together under all faults.
+ * Tests load the real code from the history of the repository (`test/support/releases/`). Otherwise the present program plays it.
  */
 
-import type { NodeProcess } from '../replica/node-process.ts';
-import type { openLogStore } from '../storage/log-store.ts';
-import type { SimRandom } from './kernel/sim-random.ts';
+import { firstLevel, latestLevel, levelFor } from '../core/ring/cluster-level.ts';
+import { serveCaches } from '../replica/caches/serve-caches.ts';
+import { NodeProcess } from '../replica/node-process.ts';
+import { StoreCaches } from '../storage/caches/store-caches.ts';
+import { openLogStore } from '../storage/log-store.ts';
 
+/** The entry points of a release that a simulated machine calls. */
 export interface OtherRelease {
-  readonly start: typeof NodeProcess.start;
+  /** The latest compatibility level that it speaks. */
+  readonly level: number;
+  readonly NodeProcess: Pick<typeof NodeProcess, 'start'>;
   readonly openLogStore: typeof openLogStore;
-  /** Whether the next life of a node runs this other release; each life has its own `random`. */
-  readonly isChosen: (random: SimRandom) => boolean;
+  readonly StoreCaches: typeof StoreCaches;
+  readonly serveCaches: typeof serveCaches;
 }
 
-/** Nodes of an earlier release know no trees, and so no groups. */
+/** The levels of the releases that are guaranteed to serve beside this one: the last two. */
+export const supportedEarlierLevels: readonly number[] = [latestLevel - 2, latestLevel - 1];
+
+/** The levels that a seed draws for an upgrade. Nodes still speak the first level, so it is drawn too, but less often. */
+export const drawnEarlierLevels: readonly number[] = [
+  firstLevel,
+  ...supportedEarlierLevels,
+  ...supportedEarlierLevels,
+];
+
+/** The present program, which announces that it speaks up to this level. */
+export function presentProgramAt(level: number): OtherRelease {
+  return { level, NodeProcess, openLogStore, StoreCaches, serveCaches };
+}
+
+/** Whether all releases of a run know trees, and so groups. */
 export function hasTrees({ otherRelease }: { readonly otherRelease: OtherRelease | undefined }): boolean {
-  return otherRelease === undefined;
+  return (otherRelease?.level ?? latestLevel) >= levelFor.trees;
 }

@@ -2,14 +2,16 @@
 
 import type { Member, NodeConfig, NodeId, SharedSettings } from '../core/config.ts';
 import { errorMessageOf, StoreError } from '../core/errors.ts';
-import { firstLevel, latestLevel } from '../core/ring/cluster-level.ts';
+import { latestLevel } from '../core/ring/cluster-level.ts';
 import { parseRecord, recordText } from '../core/ring/cluster-record-text.ts';
 import { foundingVersion, type ClusterRecord } from '../core/ring/cluster-record.ts';
 import { computePlacement, type PlacementTable } from '../core/ring/placement.ts';
 import { SimNetwork } from './network/sim-network.ts';
 import type { LinkConditions } from './network/link-conditions.ts';
 import { SimNode, type CrashManner, type OpenStore } from './sim-node.ts';
+import type { SimRandom } from './kernel/sim-random.ts';
 import type { World } from './kernel/simulation.ts';
+import type { OtherRelease } from './other-release.ts';
 
 /** The settings that all nodes share; each gets its own id. The cluster is founded at the latest level by default. */
 export type SharedConfig = Omit<NodeConfig, 'id' | 'members'>;
@@ -22,10 +24,10 @@ export interface ClusterOptions {
   /** The network of another cluster, for clusters that meet; a new one by default. */
   readonly network?: SimNetwork;
   /**
-   * Until this time, each start of a node picks this release or an earlier one, and the cluster has the first
-   * level. Absent if all nodes run this one.
+   * The cluster is founded at the level of an earlier release, and until `atMicros` each start of a node picks that release or
+   * this one. Absent if all nodes run this one.
    */
-  readonly upgradedAtMicros?: number | undefined;
+  readonly upgrade?: { readonly from: OtherRelease; readonly atMicros: number } | undefined;
   /** How far each node's wall clock is ahead at the start, and how many microseconds it gains each second. */
   readonly clockOffsetMs?: (id: NodeId) => number;
   readonly clockDriftPerMillion?: (id: NodeId) => number;
@@ -33,6 +35,8 @@ export interface ClusterOptions {
 
 /** How often a condition is checked while waiting for it. */
 const pollMicros = 10_000;
+/** The last node of an earlier release is upgraded early at one in so many starts. The level may then rise, which ends the mix. */
+const lastUpgradeOneIn = 8;
 
 export class SimCluster {
   readonly network: SimNetwork;
@@ -51,14 +55,11 @@ export class SimCluster {
 
   constructor(world: World, options: ClusterOptions) {
     this.#world = world;
-    const { members, conditions, upgradedAtMicros, network } = options;
-    this.#isMixed = upgradedAtMicros !== undefined || world.otherRelease !== undefined;
-    const foundingLevel = this.#isMixed ? firstLevel : latestLevel;
-    // The level stays if nodes pick a release for the whole run.
-    const isLeftMixed = world.otherRelease !== undefined && upgradedAtMicros === undefined;
-    const upgrade = isLeftMixed ? 'manual' : 'automatic';
-    const config = { foundingLevel, upgrade, ...options.config } as const;
-    if (upgradedAtMicros !== undefined) world.scheduler.at(upgradedAtMicros, () => this.#endUpgrade());
+    const { members, conditions, upgrade, network } = options;
+    this.#isMixed = upgrade !== undefined;
+    const foundingLevel = upgrade?.from.level ?? latestLevel;
+    const config = { foundingLevel, upgrade: 'automatic', ...options.config } as const;
+    if (upgrade !== undefined) world.scheduler.at(upgrade.atMicros, () => this.#endUpgrade());
     this.#options = { ...options, config };
     this.network =
       network ??
@@ -134,7 +135,7 @@ export class SimCluster {
       config: { ...config, id, members },
       joined,
       openStore,
-      mayBeEarlier: () => this.#isMixed,
+      pickEarlier: (random) => this.#pickEarlier(id, random),
       clockOffsetMs: clockOffsetMs?.(id) ?? 0,
       clockDriftPerMillion: clockDriftPerMillion?.(id) ?? 0,
     });
@@ -142,12 +143,18 @@ export class SimCluster {
     return machine;
   }
 
+  #pickEarlier(id: NodeId, random: SimRandom): OtherRelease | undefined {
+    if (!this.#isMixed) return undefined;
+    const isLast = !this.nodes.some((node) => node.id !== id && node.isEarlier);
+    return random.below(isLast ? lastUpgradeOneIn : 2) === 0 ? undefined : this.#options.upgrade?.from;
+  }
+
   /**
    * Waits until all nodes run this release and the level has risen; resolves to the obstacles. `startJoined` starts members
    * without a machine, since the level waits for them too.
    */
   async whenUpgraded(withinMicros: number, startJoined?: () => void): Promise<readonly string[]> {
-    if (this.#options.upgradedAtMicros === undefined) return [];
+    if (this.#options.upgrade === undefined) return [];
     if (this.#isMixed) this.#endUpgrade();
     const haveRisen = (): boolean => {
       startJoined?.();
@@ -162,7 +169,7 @@ export class SimCluster {
   /** Restarts the nodes that run an earlier release. */
   #endUpgrade(): void {
     this.#isMixed = false;
-    for (const node of this.nodes.filter(({ isEarlier }) => isEarlier)) {
+    for (const node of this.nodes.filter(({ isEarlier, isRunning }) => isEarlier && isRunning)) {
       node.crash({ kind: 'killed', unsynced: 'lose' });
       this.start(node);
     }

@@ -7,17 +7,16 @@
 
 import type { NodeConfig, NodeId } from '../core/config.ts';
 import { crc32 } from '../core/crc32.ts';
-import { firstLevel, latestLevel } from '../core/ring/cluster-level.ts';
+import { firstLevel, latestLevel, levelFor } from '../core/ring/cluster-level.ts';
 import type { ClusterRecord } from '../core/ring/cluster-record.ts';
 import { errorMessageOf, StoreError } from '../core/errors.ts';
 import type { Clock } from '../ports/clock.ts';
 import type { Disk } from '../ports/disk.ts';
 import type { Observer } from '../ports/observer.ts';
 import type { CacheTrimmer } from '../replica/caches/cache-trimmer.ts';
-import { serveCaches } from '../replica/caches/serve-caches.ts';
 import type { NodeApi } from '../replica/node-api.ts';
-import { NodeProcess, type Machine } from '../replica/node-process.ts';
-import { StoreCaches } from '../storage/caches/store-caches.ts';
+import type { Machine, NodeProcess } from '../replica/node-process.ts';
+import type { StoreCaches } from '../storage/caches/store-caches.ts';
 import { clusterFilePath } from '../storage/node-files/cluster-file.ts';
 import type { Store } from '../storage/store.ts';
 import { latencyMicros, ordinaryDisk, type DiskLatency } from './disk/disk-latency.ts';
@@ -31,7 +30,7 @@ import type { UnsyncedFate } from './disk/sim-inode.ts';
 import type { SimNetwork } from './network/sim-network.ts';
 import type { SimRandom } from './kernel/sim-random.ts';
 import type { World } from './kernel/simulation.ts';
-import type { OtherRelease } from './other-release.ts';
+import { presentProgramAt, type OtherRelease } from './other-release.ts';
 
 /** The parts that a store needs. */
 interface StoreParts {
@@ -42,13 +41,16 @@ interface StoreParts {
   readonly observer: Observer;
   /** Called after a failed sync. The process must end, because only a restart reads the disk again. */
   readonly onFailed: () => void;
-  /** Set if the node runs another release. */
+  /** The release that the node runs; the present one by default. */
   readonly otherRelease?: OtherRelease | undefined;
   /** Set if the cluster has caches. */
   readonly caches?: StoreCaches | undefined;
 }
 
 export type OpenStore = (parts: StoreParts) => Promise<Store>;
+
+/** Picks the earlier release for the next life of a node, or undefined for the present one. */
+type PickEarlier = (random: SimRandom) => OtherRelease | undefined;
 
 export interface CrashManner {
   /** `killed` leaves the operating system running, with its unsynced data. */
@@ -60,12 +62,7 @@ export interface CrashManner {
 interface Life {
   readonly clock: SimClock;
   readonly scope: ProcessScope;
-  /**
-   * Whether the life runs an earlier release: the other release if there is one, and otherwise this release
-   * in its role.
-   */
-  readonly isEarlier: boolean;
-  readonly otherRelease: OtherRelease | undefined;
+  readonly release: OtherRelease;
   servingSinceMicros: number | undefined;
   isStopping: boolean;
   store?: Store;
@@ -86,10 +83,11 @@ export class SimNode {
   /** The record with which the node joined its cluster; undefined for founding members. */
   readonly #joined: ClusterRecord | undefined;
   readonly #openStore: OpenStore;
-  readonly #mayBeEarlier: () => boolean;
+  readonly #pickEarlier: PickEarlier;
   readonly #random: SimRandom;
   #life: Life | undefined;
   #lives = 0;
+  #isEarlier = false;
   /** Disk operations and sends left until an armed crash; undefined if none is armed. */
   #crashCountdown: { operations: number; readonly manner: CrashManner } | undefined;
 
@@ -99,8 +97,7 @@ export class SimNode {
     readonly config: NodeConfig;
     readonly joined?: ClusterRecord | undefined;
     readonly openStore: OpenStore;
-    /** Whether the next life may run an earlier release. */
-    readonly mayBeEarlier: () => boolean;
+    readonly pickEarlier: PickEarlier;
     readonly clockOffsetMs?: number;
     readonly clockDriftPerMillion?: number;
   }) {
@@ -111,7 +108,7 @@ export class SimNode {
     this.#config = config;
     this.#joined = options.joined;
     this.#openStore = options.openStore;
-    this.#mayBeEarlier = options.mayBeEarlier;
+    this.#pickEarlier = options.pickEarlier;
     this.#random = world.random.fork(`node ${config.id}`);
     this.hardware = new SimClockHardware({
       scheduler: world.scheduler,
@@ -174,9 +171,9 @@ export class SimNode {
     return this.#life?.isStopping === true;
   }
 
-  /** Whether the node runs an earlier release. */
+  /** Whether the latest life of the node, running or not, is of an earlier release. */
   get isEarlier(): boolean {
-    return this.#life?.isEarlier === true;
+    return this.#isEarlier;
   }
 
   get isRunning(): boolean {
@@ -204,21 +201,20 @@ export class SimNode {
       random: random.fork('clock'),
       scope,
     });
-    const isEarlier = this.#mayBeEarlier() && this.#isAtFirstLevel && this.#picksEarlier(random);
-    const otherRelease = isEarlier ? world.otherRelease : undefined;
-    const life: Life = {
-      scope,
-      clock,
-      isEarlier,
-      otherRelease,
-      servingSinceMicros: undefined,
-      isStopping: false,
-    };
+    const earlier = this.#pickEarlier(random.fork('release'));
+    // An earlier release refuses the disk of a cluster whose level has risen.
+    const isEarlier = earlier !== undefined && earlier.level >= this.#levelOnDisk;
+    const release = isEarlier ? earlier : presentProgramAt(latestLevel);
+    const life: Life = { scope, clock, release, servingSinceMicros: undefined, isStopping: false };
+    this.#isEarlier = isEarlier;
     this.#life = life;
-    this.#tell('starts', isEarlier ? 'starts an earlier release' : 'starts');
-    if (isEarlier) world.sometimes.count('starts.earlier-release');
+    this.#tell('starts', isEarlier ? `starts an earlier release, of level ${release.level}` : 'starts');
+    if (isEarlier) {
+      world.sometimes.count('starts.earlier-release');
+      world.sometimes.count(`starts.level-${release.level}`);
+    }
     try {
-      life.process = await (otherRelease ?? NodeProcess).start(this.#machineOf(life, random));
+      life.process = await release.NodeProcess.start(this.#machineOf(life, random));
     } catch (error) {
       // Errors of a dead process must not reach any caller.
       if (this.#life !== life) return await new Promise(() => undefined);
@@ -229,26 +225,22 @@ export class SimNode {
     }
   }
 
-  #picksEarlier(random: SimRandom): boolean {
-    const draws = random.fork('release');
-    return this.#world.otherRelease?.isChosen(draws) ?? draws.below(2) === 0;
-  }
-
-  /** An earlier release refuses the disk of a cluster whose level has risen. */
-  get #isAtFirstLevel(): boolean {
+  /** The format of the cluster file is the level of the cluster. */
+  get #levelOnDisk(): number {
     const head = new TextDecoder().decode(this.disk.readNow(clusterFilePath)?.subarray(0, 32));
-    return !head.startsWith('{"format":') || head.startsWith(`{"format":${firstLevel},`);
+    return Number(/^\{"format":(\d+),/.exec(head)?.[1] ?? firstLevel);
   }
 
   /** The parts of this machine that a process uses. */
   #machineOf(life: Life, random: SimRandom): Machine {
     const config = this.#config;
-    const { clock, scope, isEarlier, otherRelease } = life;
-    const speaks = isEarlier ? firstLevel : latestLevel;
-    const observer = hearing(this.id, scope, this.#world);
+    const { clock, scope, release } = life;
+    const speaks = release.level;
+    const observer = hearing(this.id, life, this.#world);
     const disk = this.disk.session();
-    const caches =
-      config.caches === undefined || isEarlier ? undefined : new StoreCaches({ disk, clock, observer });
+    // Caches came with the release that brought transactions.
+    const hasCaches = config.caches !== undefined && speaks >= levelFor.steps;
+    const caches = hasCaches ? new release.StoreCaches({ disk, clock, observer }) : undefined;
     return {
       config,
       disk,
@@ -269,7 +261,7 @@ export class SimNode {
           random,
           observer,
           onFailed,
-          otherRelease,
+          otherRelease: release,
           caches,
         });
         const store = await (caches?.open(opening) ?? opening);
@@ -289,7 +281,7 @@ export class SimNode {
         }),
         openToClients: async (node, opened) => {
           if (caches !== undefined)
-            life.caches = await serveCaches({ node, caches, config, clock, observer }, opened);
+            life.caches = await release.serveCaches({ node, caches, config, clock, observer }, opened);
           life.servingSinceMicros ??= this.#world.scheduler.nowMicros;
           this.#tell('serves', `serves, incarnation ${self.incarnation}`);
         },
@@ -412,7 +404,7 @@ export class SimNode {
   }
 }
 
-function hearing(node: NodeId, scope: ProcessScope, world: World): Observer {
+function hearing(node: NodeId, { scope, release }: Life, world: World): Observer {
   const { sometimes, narrator, traceLog } = world;
   return {
     log: (level, event, message) => {
@@ -422,7 +414,9 @@ function hearing(node: NodeId, scope: ProcessScope, world: World): Observer {
       if (level === 'warn' || level === 'error') narrator?.tellLog(node, event, message);
     },
     count: (counter, by) => {
-      if (scope.isAlive) sometimes.count(counter, by);
+      if (!scope.isAlive) return;
+      sometimes.count(counter, by);
+      if (release.level < latestLevel) sometimes.count(`earlier-release ${counter}`, by);
     },
   };
 }

@@ -1,6 +1,6 @@
 /**
- * Clients that go on while nodes come and go: counters, locks, a set that keeps siblings, plain keys and hashes, over HTTP
- * and the Redis protocol. Each knows what it was told, and compares that with what it reads, at once and in the end.
+ * Clients that go on while nodes come and go: counters, locks, a set that keeps siblings, plain keys, hashes and transactions, over
+ * HTTP and the Redis protocol. Each knows what it was told, and compares that with what it reads, at once and in the end.
  *
  * A call that fails is made once more; a second failure ends the clients, and `goOn` and `end` reject with it. Only an
  * addition whose outcome is unknown is not repeated, since it might count twice.
@@ -27,6 +27,11 @@ interface Work {
   readonly check?: () => Promise<void>;
 }
 
+interface Features {
+  /** Adds transactions inside the group `{bank}`, and over keys of no common group. */
+  readonly hasTransactions: boolean;
+}
+
 export class BusyClients {
   readonly #db: ReturnType<typeof connect>;
   readonly #redis: readonly Redis[];
@@ -39,7 +44,7 @@ export class BusyClients {
   /** Why the last answer is missing. */
   #lastUnknown = '';
 
-  private constructor(ports: readonly number[], redis: readonly Redis[]) {
+  private constructor(ports: readonly number[], redis: readonly Redis[], { hasTransactions }: Features) {
     this.#db = connect(ports.map((port) => `http://127.0.0.1:${port}`));
     this.#redis = redis;
     const visits = new Count('visits');
@@ -56,13 +61,14 @@ export class BusyClients {
       this.#merging('bread'),
       this.#writing(),
       this.#writingByRedis(),
+      ...(hasTransactions ? [this.#transferring('{bank}'), this.#transferring('bank/')] : []),
     ];
     this.#working = Promise.all(this.#works.map((work) => this.#run(work)));
     this.#working.catch(() => undefined);
   }
 
   /** Begins to work with the nodes at these ports. */
-  static async start(ports: readonly number[]): Promise<BusyClients> {
+  static async start(ports: readonly number[], features: Features): Promise<BusyClients> {
     const options = {
       lazyConnect: true,
       enableOfflineQueue: false,
@@ -72,7 +78,7 @@ export class BusyClients {
     };
     const redis = ports.map((port) => new Redis({ ...options, port }).on('error', () => undefined));
     await Promise.all(redis.map((client) => client.connect()));
-    return new BusyClients(ports, redis);
+    return new BusyClients(ports, redis, features);
   }
 
   /** Resolves once all have done something more. */
@@ -131,6 +137,30 @@ export class BusyClients {
         assert.equal(await this.#untilTold((redis) => redis.hget(key, 'last')), String(round));
       },
       check: async () => count.check(Number(await this.#untilTold((redis) => redis.hget(key, 'count')))),
+    };
+  }
+
+  /** Moves one unit between two keys in a transaction, so their sum is always zero. */
+  #transferring(prefix: string): Work {
+    const [from, count] = [`${prefix}from`, new Count(`${prefix}to`)];
+    const transfer = async (redis: Redis): Promise<readonly number[]> => {
+      const replies = await redis.multi().decr(from).incr(count.key).exec();
+      return (replies ?? []).map(([error, reply]) => {
+        if (error !== null) throw error;
+        return Number(reply);
+      });
+    };
+    return {
+      step: async () => {
+        const balances = await this.#ask(transfer);
+        if (balances !== undefined) assert.equal(Number(balances[0]) + Number(balances[1]), 0, prefix);
+        count.note(balances?.[1]);
+      },
+      check: async () => {
+        const [left, arrived] = await this.#untilTold((redis) => redis.mget(from, count.key));
+        assert.equal(Number(left) + Number(arrived), 0, prefix);
+        count.check(Number(arrived));
+      },
     };
   }
 

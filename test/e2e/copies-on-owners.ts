@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 
 import { clusterSchema, type ClusterPage } from '../../src/frontends/http/answers.ts';
 import { hasStatus, statusText, type KeyClient } from '../../src/cli/asking/key-client.ts';
-import { firstLevel } from '../../src/core/ring/cluster-level.ts';
+import { latestLevel } from '../../src/core/ring/cluster-level.ts';
 import { parseRecord } from '../../src/core/ring/cluster-record-text.ts';
 import { partitionOf, tokenOf } from '../../src/core/ring/token.ts';
 
@@ -14,10 +14,10 @@ export async function clusterPage(client: KeyClient): Promise<ClusterPage> {
   return clusterSchema.parse(JSON.parse(reply.body.toString()));
 }
 
-/** Whether the members have agreed on the latest level that they speak. Requests that come at that moment begin again. */
+/** Whether the members have agreed on the latest level. Requests that come at that moment begin again. */
 export async function hasRisen(client: KeyClient): Promise<boolean> {
   const { level, members } = await clusterPage(client);
-  return level > firstLevel && members.every(({ speaks }) => speaks === level);
+  return level === latestLevel && members.every(({ speaks }) => speaks === level);
 }
 
 /** Keys that do not lie on their three owners and nowhere else, each with a sentence; of these keys, or of all. */

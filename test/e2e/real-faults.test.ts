@@ -10,27 +10,38 @@ import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { test } from 'node:test';
 
+import { missing, unsupported, withoutLinux, withoutProgram } from '../support/skips.ts';
+import { fakeClockLibrary } from './faults/fake-clock.ts';
 import { skippedExitCode } from './faults/own-network.ts';
 import { stories } from './faults/stories.ts';
 import { boundMs } from './patience.ts';
 
 const programPath = join(import.meta.dirname, 'real-faults.ts');
 const mixSeconds = 8;
+/** New in each run, and printed with its result. The verdict on it is final: nothing runs a second time. */
 const seed = Math.floor(Math.random() * 2 ** 32);
+const skip =
+  withoutLinux ||
+  withoutProgram('ip', 'nft', 'nsenter', 'strace', 'unshare') ||
+  (fakeClockLibrary() === undefined && missing('libfaketime'));
 
-test('no promise is broken by real faults: a random mix, and each kind by itself', async (context) => {
-  const names = ['mix', ...stories.map(({ name }) => name)].join();
-  const options = ['--story', names, '--seed', String(seed), '--seconds', String(mixSeconds)];
-  const child = spawn(process.execPath, [programPath, ...options], { stdio: ['ignore', 'pipe', 'pipe'] });
-  // SIGTERM, so that the program takes its world with it.
-  const bound = setTimeout(() => child.kill('SIGTERM'), 4 * boundMs);
-  const closed = once(child, 'close');
-  const [stdout, stderr] = await Promise.all([text(child.stdout), text(child.stderr), closed]);
-  clearTimeout(bound);
-  if (child.exitCode === skippedExitCode) {
-    context.skip(stdout.trim());
-    return;
-  }
-  assert.equal(child.exitCode, 0, `node test/e2e/real-faults.ts ${options.join(' ')}\n${stdout}${stderr}`);
-  for (const line of stdout.match(/^.* operations .*$/gm) ?? []) context.diagnostic(line);
-});
+test(
+  'no promise is broken by real faults: a random mix, and each kind by itself',
+  { skip },
+  async (context) => {
+    const names = ['mix', ...stories.map(({ name }) => name)].join();
+    const options = ['--story', names, '--seed', String(seed), '--seconds', String(mixSeconds)];
+    const child = spawn(process.execPath, [programPath, ...options], { stdio: ['ignore', 'pipe', 'pipe'] });
+    // SIGTERM, so that the program takes its world with it.
+    const bound = setTimeout(() => child.kill('SIGTERM'), 4 * boundMs);
+    const closed = once(child, 'close');
+    const [stdout, stderr] = await Promise.all([text(child.stdout), text(child.stderr), closed]);
+    clearTimeout(bound);
+    if (child.exitCode === skippedExitCode) {
+      context.skip(unsupported(stdout.trim()));
+      return;
+    }
+    assert.equal(child.exitCode, 0, `node test/e2e/real-faults.ts ${options.join(' ')}\n${stdout}${stderr}`);
+    for (const line of stdout.match(/^.* operations .*$/gm) ?? []) context.diagnostic(line);
+  },
+);

@@ -1,86 +1,104 @@
 /**
- * Nodes of the former release are replaced one by one while clients go on: a member joins in the middle, one node goes back
- * to the former release, and then all get the present one. From then on the former one is refused, and settings that all
- * nodes share can change.
+ * Nodes of each former release are replaced one by one while clients go on: a member joins in the middle, one node goes back to the
+ * former release, and then all get the present one. Only then the level rises, and the former release is refused.
  */
 
 import assert from 'node:assert/strict';
 import { rm } from 'node:fs/promises';
-import { join } from 'node:path';
-import { test } from 'node:test';
+import { test, type TestContext } from 'node:test';
 
 import { formatAddress } from '../../src/cli/address.ts';
 import { hasStatus, statusText } from '../../src/cli/asking/key-client.ts';
 import { ThrowawayCluster } from '../../src/cli/cluster/throwaway-cluster.ts';
 import { waitUntil } from '../../src/cli/cluster/wait-until.ts';
-import { formerProgram, hasNoFormerRelease } from '../support/releases/former-release.ts';
+import { firstLevel, levelFor } from '../../src/core/ring/cluster-level.ts';
+import { formerProgram, withoutRelease } from '../support/releases/former-release.ts';
+import { releases, type Release } from '../support/releases/release-list.ts';
 import { BusyClients, siblingPrefix } from './busy-clients.ts';
 import { clusterPage, hasRisen } from './copies-on-owners.ts';
 import { contentOf } from './folder-content.ts';
 import { boundMs } from './patience.ts';
 import { mainPath, runCommand } from './run-command.ts';
 
-test(
-  'clients go on while nodes are upgraded one by one, and one step back',
-  { skip: hasNoFormerRelease },
-  async (t) => {
-    const folder = await formerProgram();
-    t.after(() => rm(folder, { recursive: true, force: true }));
-    const former = join(folder, 'src/cli/main.ts');
-    // Under sloppy quorums a read may miss a write whose hint is on its way.
-    const settings = { quorumMode: 'strict', siblings: [siblingPrefix] };
-    const cluster = await ThrowawayCluster.create({ nodes: 3, settings });
-    t.after(() => cluster.remove());
-    const location = ['--config', cluster.local.configPath, '--data-dir', cluster.local.dataRoot];
-    const run = async (main: string, ...words: readonly string[]): Promise<void> => {
-      const { code, stdout, stderr } = await runCommand([...words, ...location], { main });
-      assert.equal(code, 0, `${words.join(' ')}: ${stdout}${stderr}`);
-    };
+for (const release of releases) {
+  test(
+    `clients go on while nodes of ${release.commit} are upgraded one by one, and one step back`,
+    { skip: withoutRelease(release) },
+    (t) => upgradeFrom(release, t),
+  );
+}
 
-    await run(former, 'up');
-    const clients = await BusyClients.start(cluster.nodes.map(({ address }) => address.port));
-    t.after(() => clients.close());
-    await clients.goOn();
-    await run(mainPath, 'restart', 'n1', '--rolling');
-    await clients.goOn();
+async function upgradeFrom(release: Release, t: TestContext): Promise<void> {
+  const { main: former, folder } = await formerProgram(release);
+  t.after(() => rm(folder, { recursive: true, force: true }));
+  const hasTransactions = release.level >= levelFor.steps;
+  // Under sloppy quorums a read may miss a write whose hint is on its way.
+  const settings = {
+    quorumMode: 'strict',
+    siblings: [siblingPrefix],
+    ...(hasTransactions && { groups: ['{}'] }),
+  };
+  const cluster = await ThrowawayCluster.create({ nodes: 3, settings });
+  t.after(() => cluster.remove());
+  const location = ['--config', cluster.local.configPath, '--data-dir', cluster.local.dataRoot];
+  const run = async (main: string, ...words: readonly string[]): Promise<void> => {
+    const { code, stdout, stderr } = await runCommand([...words, ...location], { main });
+    assert.equal(code, 0, `${words.join(' ')}: ${stdout}${stderr}`);
+  };
 
-    await run(mainPath, 'start', 'n4', '--join');
-    const node = cluster.client('n2');
-    const { version } = await clusterPage(node);
-    const reply = await node.request('POST', '/cluster/apply', Buffer.from(JSON.stringify({ version })));
-    assert.ok(hasStatus(reply, 202), statusText(reply));
-    const hasJoined = async (): Promise<boolean> => {
-      const { changing, members } = await clusterPage(node);
-      return !changing && members.every(({ owns }) => owns > 0);
-    };
-    assert.ok(await waitUntil(hasJoined, { boundMs }), 'n4 owns nothing');
-    await cluster.lookAgain();
+  await run(former, 'up');
+  const node = cluster.client('n2');
+  const isAt = (level: number) => async (): Promise<boolean> => (await clusterPage(node)).level === level;
+  // A release of the first level does not report one.
+  if (release.level > firstLevel) assert.ok(await waitUntil(isAt(release.level), { boundMs }));
+  const ports = cluster.nodes.map(({ address }) => address.port);
+  const clients = await BusyClients.start(ports, { hasTransactions });
+  t.after(() => clients.close());
+  await clients.goOn();
+  await run(mainPath, 'restart', 'n1', '--rolling');
+  await clients.goOn();
 
-    await run(mainPath, 'restart', 'n2', '--rolling');
-    await clients.goOn();
-    await run(former, 'restart', 'n1', '--rolling');
-    await clients.goOn();
-    const change = ['settings', '--siblings', `${siblingPrefix},more/`];
+  await run(mainPath, 'start', 'n4', '--join');
+  const { version } = await clusterPage(node);
+  const reply = await node.request('POST', '/cluster/apply', Buffer.from(JSON.stringify({ version })));
+  assert.ok(hasStatus(reply, 202), statusText(reply));
+  const hasJoined = async (): Promise<boolean> => {
+    const { changing, members } = await clusterPage(node);
+    return !changing && members.every(({ owns }) => owns > 0);
+  };
+  assert.ok(await waitUntil(hasJoined, { boundMs }), 'n4 owns nothing');
+  await cluster.lookAgain();
+
+  await run(mainPath, 'restart', 'n2', '--rolling');
+  await clients.goOn();
+  await run(former, 'restart', 'n1', '--rolling');
+  await clients.goOn();
+  const change = ['settings', '--siblings', `${siblingPrefix},more/`];
+  assert.equal((await clusterPage(node)).level, release.level);
+  if (release.level < levelFor.sharedSettings) {
     const early = await runCommand([...change, '--addr', formatAddress(cluster.node('n2').address)], {
       main: mainPath,
     });
     assert.match(early.stderr, /settings can be changed once all members run this version/);
-    await run(mainPath, 'restart', 'n1', 'n3', '--rolling');
-    assert.ok(
-      await waitUntil(() => hasRisen(node), { boundMs }),
-      'all nodes are upgraded, and the level does not rise',
-    );
-    await run(mainPath, ...change);
-    await clients.goOn();
-    await clients.end();
+  }
+  await run(mainPath, 'restart', 'n1', 'n3', '--rolling');
+  assert.ok(
+    await waitUntil(() => hasRisen(node), { boundMs }),
+    'all nodes are upgraded, and the level does not rise',
+  );
+  await run(mainPath, ...change);
+  await clients.goOn();
+  await clients.end();
 
-    assert.equal(await cluster.stop('n1'), 'ended');
-    const data = cluster.dataDirectory('n1');
-    const before = await contentOf(data);
-    const again = ['serve', '--id', 'n1', '--config', cluster.local.configPath, '--data-dir', data];
-    const { code, stderr } = await runCommand(again, { main: former });
-    assert.notEqual(code, 0);
-    assert.match(stderr, /a newer version has written there.*nothing was changed/);
-    assert.deepEqual(await contentOf(data), before);
-  },
-);
+  assert.equal(await cluster.stop('n1'), 'ended');
+  const data = cluster.dataDirectory('n1');
+  const before = await contentOf(data);
+  const again = ['serve', '--id', 'n1', '--config', cluster.local.configPath, '--data-dir', data];
+  const { code, stderr } = await runCommand(again, { main: former });
+  assert.notEqual(code, 0);
+  assert.match(
+    stderr,
+    /a newer version has written there.*nothing was changed|format \d+.*start a newer one/,
+  );
+  assert.deepEqual(await contentOf(data), before);
+}

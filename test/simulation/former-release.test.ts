@@ -1,33 +1,47 @@
-/** Nodes of the former release and of this one serve together under all faults, and take over each other's disks. */
+/**
+ * The real code of former releases serves beside this one under all faults. Each start of a node picks one of the two, on the same
+ * disk, until the cluster is upgraded and its level rises.
+ */
 
-import assert from 'node:assert/strict';
 import { rm } from 'node:fs/promises';
-import { test } from 'node:test';
+import { after, before, describe, test } from 'node:test';
 
-import { inMacrotask } from '../../src/sim/kernel/drain.ts';
-import { judgeSeed, planOfSeed } from '../../src/sim/plans/seed-verdict.ts';
-import { formerNodes, hasNoFormerRelease } from '../support/releases/former-release.ts';
+import type { OtherRelease } from '../../src/sim/other-release.ts';
+import { formerNodes, withoutRelease } from '../support/releases/former-release.ts';
+import { consensusPaths, playMixedSeeds, upgradePlan } from '../support/releases/mixed-seeds.ts';
+import { supportedReleases } from '../support/releases/release-list.ts';
 
-/** Seeds of each scenario. More are for changes of what nodes say or store: see docs/upgrades.md. */
+/** Seeds of each scenario. More are for changes of what nodes send or store: see docs/extending.md. */
 const seeds = Number(process.env['SEEDS'] ?? 1);
+const firstSeed = Number(process.env['FIRST_SEED'] ?? 1);
+const scenarios = [
+  'durable-writes',
+  'agreed-changes',
+  'group-transfers',
+  'siblings',
+  'deletes-stay',
+  'caches',
+  'owners-move',
+  'settings-change',
+];
 
-test(
-  'promises hold while each start of a node picks one of two releases',
-  { skip: hasNoFormerRelease },
-  async (t) => {
-    const { release, folder } = await formerNodes((random) => random.below(2) === 0);
-    t.after(() => rm(folder, { recursive: true, force: true }));
-    let starts = 0;
-    for (const scenario of ['durable-writes', 'agreed-changes', 'siblings', 'deletes-stay']) {
-      for (let seed = 1; seed <= seeds; seed++) {
-        const plan = planOfSeed(seed, scenario);
-        const { broken, sometimes } = await inMacrotask(() =>
-          judgeSeed(seed, { plan, otherRelease: release }),
-        );
-        assert.deepEqual(broken, [], `seed ${seed} of ${scenario}`);
-        starts += sometimes.read('starts.earlier-release');
-      }
+for (const release of supportedReleases) {
+  describe(`beside ${release.commit} (level ${release.level})`, { skip: withoutRelease(release) }, () => {
+    let nodes: OtherRelease;
+    let folder: string;
+    before(async () => ({ nodes, folder } = await formerNodes(release)));
+    after(() => rm(folder, { recursive: true, force: true }));
+
+    for (const scenario of scenarios) {
+      test(`the guarantees of ${scenario} hold during an upgrade`, async () => {
+        const paths = scenario === 'group-transfers' ? consensusPaths(nodes) : [];
+        await playMixedSeeds(nodes, {
+          planOf: (seed) => upgradePlan(seed, scenario),
+          paths,
+          firstSeed,
+          seeds,
+        });
+      });
     }
-    assert.ok(starts > 0);
-  },
-);
+  });
+}

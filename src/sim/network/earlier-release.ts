@@ -1,28 +1,43 @@
 /**
- * Tells which frames an earlier release can read, one that speaks only the first level (`core/ring/cluster-level.ts`).
- * In the simulator the present program plays that release, and would otherwise understand too much.
+ * Tells which cluster records an earlier release can read (`core/ring/cluster-level.ts`). In the simulator the present program plays
+ * that release, and would otherwise understand too much.
  */
 
 import { StoreError } from '../../core/errors.ts';
+import { firstLevel } from '../../core/ring/cluster-level.ts';
 import { headerBytes } from '../../protocol/message-frame.ts';
 import { recordKinds } from '../../protocol/record-messages.ts';
 
-/** The fields of a cluster record at the first level. */
-const knownFields = new Set(['version', 'founding', 'members', 'owners', 'next']);
+/** The fields of a cluster record that each level added. */
+const fieldsByLevel: readonly (readonly string[])[] = [
+  ['version', 'founding', 'members', 'owners', 'next'],
+  ['level', 'followsFile', 'removed', 'settings'],
+  ['regions'],
+  ['lastRegions'],
+];
 const timeoutBytes = 4;
 
+/** A record above the first level is wrapped in `later`, which a release of the first level rejects. */
+interface SentRecord {
+  readonly later?: SentRecord;
+  readonly level?: number;
+}
+
 /**
- * Whether that release can read the frame. Throws if that release would misread the frame: nodes may send
+ * Whether a release that speaks up to `level` can read the frame. Throws if that release would misread the frame: nodes may send
  * such a frame only once every member speaks a later level.
  */
-export function canReadEarlier(frame: Uint8Array): boolean {
+export function canReadEarlier(frame: Uint8Array, level: number): boolean {
   const isRequest = frame[1] === recordKinds.request;
   if (!isRequest && frame[1] !== recordKinds.reply) return true;
   const text = new TextDecoder().decode(frame.subarray(headerBytes + (isRequest ? timeoutBytes : 0)));
-  const { record, accepted } = JSON.parse(text) as { readonly [name in 'record' | 'accepted']?: object };
-  const fields = [record, accepted].flatMap((part) => Object.keys(part ?? {}));
-  if (fields.includes('later')) return false;
-  const unknown = fields.find((field) => !knownFields.has(field));
+  const { record, accepted } = JSON.parse(text) as { readonly [name in 'record' | 'accepted']?: SentRecord };
+  const records = [record, accepted].map((sent) => sent?.later ?? sent ?? {});
+  const isRejected = (sent: SentRecord | undefined): boolean =>
+    level === firstLevel ? sent?.later !== undefined : (sent?.later?.level ?? firstLevel) > level;
+  if (isRejected(record) || isRejected(accepted)) return false;
+  const known = fieldsByLevel.slice(0, level).flat();
+  const unknown = records.flatMap((each) => Object.keys(each)).find((field) => !known.includes(field));
   if (unknown === undefined) return true;
   throw new StoreError('INTERNAL', `an earlier release would drop the field ${unknown} of a cluster record`);
 }

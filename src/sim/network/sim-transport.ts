@@ -235,7 +235,7 @@ export class SimTransport implements Transport, ConnectedLife {
   arrived(from: ConnectedLife, frame: Uint8Array): void {
     const held = this.#open.get(from.id);
     if (held === undefined || !this.isListening) return;
-    if (this.speaks < latestLevel && !canReadEarlier(frame)) return;
+    if (this.speaks < latestLevel && !canReadEarlier(frame, this.speaks)) return;
     held.lastHeardMicros = this.#network.scheduler.nowMicros;
     this.#handler?.onFrame(held.identity, frame);
   }

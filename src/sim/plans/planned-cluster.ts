@@ -6,7 +6,8 @@ import { firstLevel } from '../../core/ring/cluster-level.ts';
 import type { PageLimits } from '../../core/pages/page-cut.ts';
 import { siblingPrefix } from '../clients/sibling-writers.ts';
 import type { SimNetwork } from '../network/sim-network.ts';
-import { SimCluster } from '../sim-cluster.ts';
+import { drawnEarlierLevels, presentProgramAt } from '../other-release.ts';
+import { SimCluster, type ClusterOptions } from '../sim-cluster.ts';
 import type { OpenStore } from '../sim-node.ts';
 import type { World } from '../kernel/simulation.ts';
 import type { SwarmPlan } from './swarm-plan.ts';
@@ -55,10 +56,17 @@ export function plannedCluster(
     openStore,
     conditions: plan.conditions,
     ...(network === undefined ? {} : { network }),
-    upgradedAtMicros: plan.upgradedAtMicros,
+    upgrade: plannedUpgrade(world, plan),
     clockOffsetMs: () => around(plan.clockOffsetMsMax),
     clockDriftPerMillion: () => around(plan.clockDriftPerMillionMax),
   });
+}
+
+/** An upgrade starts from the release that the run was given, or else from a level that the seed draws. */
+function plannedUpgrade(world: World, { upgradedAtMicros }: SwarmPlan): ClusterOptions['upgrade'] {
+  if (upgradedAtMicros === undefined) return undefined;
+  const level = world.random.fork('earlier level').pick(drawnEarlierLevels);
+  return { from: world.otherRelease ?? presentProgramAt(level), atMicros: upgradedAtMicros };
 }
 
 /** The member with this number, from 1. */

@@ -1,10 +1,38 @@
+/** Upgrades in which the present program plays the earlier release. `test/simulation/former-release.test.ts` has the real ones. */
+
 import { test } from 'node:test';
 
+import { consensusPaths, playMixedSeeds, upgradePlan } from '../../../test/support/releases/mixed-seeds.ts';
 import { movingOwnersPlan } from '../../../test/support/sim/moving-owners-plan.ts';
 import { playRarePaths } from '../../../test/support/sim/rare-paths.ts';
+import { firstLevel } from '../../core/ring/cluster-level.ts';
+import { drawnEarlierLevels, presentProgramAt, supportedEarlierLevels } from '../other-release.ts';
+import { ordinaryPlan } from '../plans/ordinary-plan.ts';
 
-test('while nodes of two releases serve together, the earlier one gets no message that it would misread', async () => {
-  // In this seed a member is removed before the level rises.
-  const plan = { ...movingOwnersPlan, upgradedAtMicros: 60_000_000 };
-  await playRarePaths(plan, { paths: ['starts.earlier-release', 'moves.removed'], firstSeed: 8 });
+test('seeds draw upgrades from the first level and from the last two', async () => {
+  const workload = { ...ordinaryPlan.workload, clients: 1, operationsPerClient: 5 };
+  const plan = { ...ordinaryPlan, workload, upgradedAtMicros: 1_000_000 };
+  await playRarePaths(plan, {
+    paths: drawnEarlierLevels.map((level) => `starts.level-${level}`),
+    firstSeed: 1,
+  });
 });
+
+test('while members move, a release of the first level gets no message that it would misread', async () => {
+  const plan = { ...movingOwnersPlan, upgradedAtMicros: 60_000_000 };
+  await playMixedSeeds(presentProgramAt(firstLevel), {
+    planOf: () => plan,
+    paths: ['moves.removed'],
+    firstSeed: 9,
+  });
+});
+
+for (const level of supportedEarlierLevels) {
+  test(`groups and transactions keep their guarantees during an upgrade from level ${level}`, async () => {
+    const earlier = presentProgramAt(level);
+    await playMixedSeeds(earlier, {
+      planOf: (seed) => upgradePlan(seed, 'group-transfers'),
+      paths: consensusPaths(earlier),
+    });
+  });
+}

@@ -1,119 +1,95 @@
-/**
- * The release before this one, taken from the history of the repository: nodes of both serve together while a cluster is
- * upgraded, and tests let them.
- */
+/** Takes a former release (`release-list.ts`) from the history of the repository, as a program or as nodes for the simulator. */
 
+import assert from 'node:assert/strict';
 import { execFile, spawnSync } from 'node:child_process';
-import { mkdtemp, rm, symlink, writeFile } from 'node:fs/promises';
+import { mkdtemp, readFile, rm, symlink, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { promisify } from 'node:util';
 
 import { bundle } from '../../../scripts/bundle-program.mjs';
-import { firstLevel } from '../../../src/core/ring/cluster-level.ts';
-import type { PeerPlace } from '../../../src/ports/transport.ts';
-import type { Machine, NodeProcess } from '../../../src/replica/node-process.ts';
 import type { OtherRelease } from '../../../src/sim/other-release.ts';
-import type { LogStore } from '../../../src/storage/log-store.ts';
-import type { StoreStatus } from '../../../src/storage/store.ts';
+import { missing } from '../skips.ts';
 import { installedOnce, npm } from './installed-once.ts';
+import type { Release } from './release-list.ts';
 
-const commit = 'faf497c';
 const repository = path.join(import.meta.dirname, '../../..');
 const run = promisify(execFile);
 
-/** Why there is no former release here, to skip a test with; false if there is one. */
-export const hasNoFormerRelease: string | false =
-  spawnSync('git', ['cat-file', '-e', `${commit}^{commit}`], { cwd: repository }).status === 0
-    ? false
-    : `the history of this checkout lacks commit ${commit}, as that of a shallow clone does`;
+/** The modules that export the parts of an `OtherRelease`, and `latestLevel`. */
+const entryPoints = [
+  'core/ring/cluster-level.ts',
+  'replica/caches/serve-caches.ts',
+  'replica/node-process.ts',
+  'storage/caches/store-caches.ts',
+  'storage/log-store.ts',
+];
 
-/** Puts the program into a temporary folder, ready to run, and resolves to that. The caller removes it. */
-export async function formerProgram(): Promise<string> {
-  const folder = await extracted('bin', 'console', 'package.json', 'src');
-  await symlink(await packages(), path.join(folder, 'node_modules'), 'junction');
+/** A release bundles these when it is built, so they are development dependencies that its sources import. */
+const bundledPackages = ['wasmoon-lua5.1', 'zod'];
+
+type Manifest = Readonly<Record<'dependencies' | 'devDependencies', Readonly<Record<string, string>>>>;
+
+/** False if the history has the release; otherwise as `missing`. */
+export function withoutRelease({ commit }: Release): string | false {
+  const { status } = spawnSync('git', ['cat-file', '-e', `${commit}^{commit}`], { cwd: repository });
+  return status !== 0 && missing(`commit ${commit} (git fetch --unshallow)`);
+}
+
+/** Puts the program into a temporary folder, which the caller removes. Node runs `main` as `mini-dynamo`. */
+export async function formerProgram({
+  commit,
+}: Release): Promise<{ readonly main: string; readonly folder: string }> {
+  const folder = await extracted(commit, ['bin', 'console', 'package.json', 'src']);
+  await symlink(await packagesOf(commit), path.join(folder, 'node_modules'), 'junction');
   // Half of a start is to load the modules.
   const main = path.join(folder, 'src/cli/main.ts');
   await bundle({ entryPoints: [main], outfile: main, allowOverwrite: true, packages: 'external' });
-  return folder;
+  return { main, folder };
 }
 
-/** Puts the program into a temporary folder, and loads its nodes for the simulator. */
-export async function formerNodes(
-  isChosen: OtherRelease['isChosen'],
-): Promise<{ readonly release: OtherRelease; readonly folder: string }> {
-  const folder = await extracted('package.json', 'src');
+/** Puts the sources into a temporary folder, which the caller removes, and loads its nodes for the simulator. */
+export async function formerNodes({
+  commit,
+  level,
+}: Release): Promise<{ readonly nodes: OtherRelease; readonly folder: string }> {
+  const folder = await extracted(commit, ['package.json', 'src']);
   // The simulated disks throw errors of the present release.
   const errors = 'src/core/errors.ts';
   const present = JSON.stringify(pathToFileURL(path.join(repository, errors)).href);
   await writeFile(path.join(folder, errors), `export * from ${present};\n`);
-  const load = async (file: string): Promise<unknown> =>
-    await import(pathToFileURL(path.join(folder, 'src', file)).href);
-  const { NodeProcess: Former } = (await load('replica/node-process.ts')) as {
-    readonly NodeProcess: Pick<OtherRelease, 'start'>;
-  };
-  const { DynamoNode } = (await load('replica/node.ts')) as {
-    readonly DynamoNode: { readonly prototype: object };
-  };
-  const former = (await load('storage/log-store.ts')) as Pick<OtherRelease, 'openLogStore'>;
-  const openLogStore: OtherRelease['openLogStore'] = async (options) =>
-    tellingDoubt(await former.openLogStore(options));
-  // Simulated clients call this by its present name.
-  Object.defineProperty(DynamoNode.prototype, 'requests', {
-    get(this: { readonly together: unknown }) {
-      return this.together;
-    },
-  });
-  // It has no long collections.
-  Object.defineProperty(DynamoNode.prototype, 'pagesOf', { value: () => undefined });
-  const start = (machine: Machine): Promise<NodeProcess> => Former.start(knowingNoLevels(machine));
-  return { release: { start, openLogStore, isChosen }, folder };
-}
-
-/** Its stores have another name for what scenarios look at. */
-function tellingDoubt(store: LogStore): LogStore {
-  const status = store.status.bind(store) as () => StoreStatus & {
-    readonly evidenceLost: StoreStatus['doubt'];
-  };
-  const withDoubt = (): StoreStatus => {
-    const told = status();
-    return { ...told, doubt: told.evidenceLost };
-  };
-  return Object.assign(store, { status: withDoubt });
-}
-
-/** Its cluster records have no level. */
-function knowingNoLevels(machine: Machine): Machine {
-  const portsFor: Machine['portsFor'] = (life) => {
-    const ports = machine.portsFor({ ...life, record: { ...life.record, level: firstLevel } });
-    const { transport } = ports;
-    const setPeers = transport.setPeers.bind(transport);
-    const setPeersOf = (peers: readonly PeerPlace[], version: number): void =>
-      setPeers(peers, { version, level: firstLevel });
-    Object.assign(transport, { setPeers: setPeersOf });
-    return ports;
-  };
-  return { ...machine, portsFor };
+  const entry = path.join(folder, 'src/simulated-release.ts');
+  await writeFile(entry, entryPoints.map((file) => `export * from './${file}';\n`).join(''));
+  const loaded = (await import(pathToFileURL(entry).href)) as OtherRelease & { readonly latestLevel: number };
+  assert.equal(loaded.latestLevel, level, `the level of ${commit}`);
+  return { nodes: { ...loaded, level }, folder };
 }
 
 /** Node runs no TypeScript below `node_modules`, so sources can't be kept there. */
-async function extracted(...paths: readonly string[]): Promise<string> {
+async function extracted(commit: string, paths: readonly string[]): Promise<string> {
   const folder = await mkdtemp(path.join(tmpdir(), 'mini-dynamo-former-'));
-  await extract(folder, paths);
+  await extract(commit, paths, folder);
   return folder;
 }
 
 /** The packages that the program needs. */
-async function packages(): Promise<string> {
-  const folder = await installedOnce(`releases/${commit}`, async (made) => {
-    await extract(made, ['package.json', 'package-lock.json', '.npmrc']);
-    await npm(made, 'ci', '--omit=dev', '--omit=optional', '--omit=peer', '--ignore-scripts');
+async function packagesOf(commit: string): Promise<string> {
+  const folder = await installedOnce(`release-packages/${commit}`, async (made) => {
+    await extract(commit, ['package.json', 'package-lock.json', '.npmrc'], made);
+    const file = path.join(made, 'package.json');
+    const { dependencies, devDependencies } = JSON.parse(await readFile(file, 'utf8')) as Manifest;
+    const bundled = Object.entries(devDependencies).filter(([name]) => bundledPackages.includes(name));
+    await writeFile(
+      file,
+      JSON.stringify({ dependencies: { ...dependencies, ...Object.fromEntries(bundled) } }),
+    );
+    await npm(made, 'install', '--omit=peer', '--ignore-scripts', '--no-audit', '--no-fund');
   });
   return path.join(folder, 'node_modules');
 }
 
-async function extract(folder: string, paths: readonly string[]): Promise<void> {
+async function extract(commit: string, paths: readonly string[], folder: string): Promise<void> {
   const archive = path.join(folder, 'release.tar');
   await run('git', ['archive', '--output', archive, commit, ...paths], { cwd: repository });
   await run('tar', ['-xf', archive, '-C', folder]);

@@ -1,0 +1,22 @@
+/** What the tests and the scripts that run them need to know about the machine. */
+
+import { existsSync } from 'node:fs';
+import path from 'node:path';
+
+/** Begins the reason of a skip that continuous integration accepts (`test/support/skips.ts`). */
+export const unsupportedMark = 'unsupported here:';
+
+/** `.ci/run` and hosted CI services set the variable. */
+export function isInContinuousIntegration() {
+  return !['', 'false'].includes(process.env['CI'] ?? '');
+}
+
+/**
+ * The path of a program on the `PATH`; undefined if there is none.
+ * @param {string} name
+ */
+export function findProgram(name) {
+  const file = process.platform === 'win32' ? `${name}.exe` : name;
+  const folders = (process.env['PATH'] ?? '').split(path.delimiter);
+  return folders.map((folder) => path.join(folder, file)).find((candidate) => existsSync(candidate));
+}
