@@ -63,9 +63,9 @@ export const stepMutations: readonly Mutation[] = [
   {
     name: 'steps-are-not-hidden',
     promise: 'a late plain write never replaces an open version, so nobody goes on as if there were no step',
-    file: 'src/storage/write/claim-rules.ts',
-    find: 'const behindOpen = mayBeClaimed && held.isOpen && order > 0 ? dotBehind(held.dot) : undefined;',
-    replace: 'const behindOpen = undefined as Dot | undefined;',
+    file: 'src/core/consensus/acceptor.ts',
+    find: 'dotBehind(held.isOpen ? held.dot : dot)',
+    replace: 'dotBehind(dot)',
     tests: ['src/storage/log-store-contract.test.ts'],
   },
   {

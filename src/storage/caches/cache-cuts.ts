@@ -67,6 +67,11 @@ export class CacheCuts {
     return this.#cutsMs.get(name) ?? never;
   }
 
+  /** The eviction cutoff for a key; 0 if there is none. */
+  cutoffFor(key: KeyBytes): number {
+    return this.#latestMs === never ? 0 : Math.max(0, this.cutOf(this.nameOf(key)));
+  }
+
   /** An open version stays until its step has ended, since a ledger decides on its value. */
   isGone(version: StampedVersion): boolean {
     const { wallMs, isOpen } = version;

@@ -1,33 +1,36 @@
 /**
- * Tells which records of a key an owner may accept after its promises. A promise is a claim on the disk, or a stamp in memory for
- * a change of its own. A former life may have made some too. All methods are synchronous, so that no other change comes between a
- * check and the append after it.
+ * Applies the acceptor's rules (core/consensus/acceptor.ts) to the store. A promise is a claim on the disk, or a ballot in memory
+ * for the fast path. All methods are synchronous, so that nothing comes between a check and the append after it.
  */
 
-import { claimAgainst } from '../../core/record/claimed-dots.ts';
+import {
+  judgeAccept,
+  judgeFastAccept,
+  judgePlainWrite,
+  judgePrepare,
+  judgeRepair,
+  judgeWriteBack,
+  mayProposeFast,
+  type AcceptorState,
+  type HeldVersion,
+  type Nack,
+} from '../../core/consensus/acceptor.ts';
 import { ClaimedError } from '../../core/record/claimed-error.ts';
 import { compareDots, type Dot } from '../../core/record/dot.ts';
-import { hlcCounterMax } from '../../core/hybrid-logical-clock.ts';
-import { baseOf, isUpToBase } from '../../core/record/history.ts';
+import { baseOf } from '../../core/record/history.ts';
 import type { KeyBytes, TokenKey } from '../../core/record/key-bytes.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
 import { partitionOf } from '../../core/ring/token.ts';
 import type { StabilityFloors } from '../floors/stability-floors.ts';
 import type { KeySpace, LogIndex } from '../index/log-index.ts';
-import { countsHolders, type MergePath } from '../store.ts';
+import type { MergePath } from '../store.ts';
 import { OwnPromises } from './own-promises.ts';
-
-/** The newest version of a key, durable or on its way to the disk. */
-export interface HeldVersion {
-  readonly dot: Dot;
-  readonly agreed: boolean;
-  readonly isOpen: boolean;
-}
 
 export interface ClaimRulesOptions {
   readonly index: LogIndex;
   readonly floors: StabilityFloors;
   readonly isStaged: (space: KeySpace, key: TokenKey) => boolean;
+  /** The newest version of a key, durable or on its way to the disk. */
   readonly heldOf: (space: KeySpace, key: TokenKey) => HeldVersion | undefined;
   /** Keeps a claim that a refused record has revealed. */
   readonly note: (key: KeyBytes, dot: Dot) => void;
@@ -42,112 +45,41 @@ export class ClaimRules {
     this.#options = options;
   }
 
-  /** Throws `CLAIMED` if a claim can't be granted. */
+  /** Throws `CLAIMED` if a ballot can't be promised. */
   checkClaim(claim: StoredRecord): void {
-    const { index, heldOf } = this.#options;
-    for (const space of [index.own, index.claims]) {
-      const held = heldOf(space, claim);
-      // A claim may come twice. A version with its dot is the result of the claim.
-      const order = held === undefined ? 1 : compareDots(claim, held.dot);
-      if (held !== undefined && (order < 0 || (order === 0 && space.isOwn))) {
-        throw new ClaimedError('CLAIMED', held.dot);
-      }
-      const next = space.isOwn && held?.agreed === true ? claimAgainst(claim, held.dot) : undefined;
-      if (next !== undefined) throw new ClaimedError('CLAIMED', next);
-    }
-    const promised = this.promises.of(claim.token);
-    if (promised !== undefined && compareDots(claim, promised) < 0)
-      throw new ClaimedError('CLAIMED', promised);
-    if (this.#isFromFormerLife(claim)) throw this.#promisedBefore();
+    this.#obey(claim, judgePrepare(this.#stateOf(claim), claim));
   }
 
-  /**
-   * Whether a stamp may be earlier than one that this node promised in a former life and has forgotten. While a partition is
-   * being filled, the node has no say there, and accepts all stamps. Promises end at the floor.
-   */
-  #isFromFormerLife({ wallMs, token }: StoredRecord): boolean {
-    const { floors } = this.#options;
-    return (
-      wallMs <= this.promises.formerUntilMs &&
-      wallMs > floors.floorFor(token) &&
-      floors.isVouched(partitionOf(token, floors.partitions))
-    );
-  }
-
-  #promisedBefore(): ClaimedError {
-    return new ClaimedError('CLAIMED', { wallMs: this.promises.formerUntilMs, counter: 0, actor: '' });
+  /** Throws `ClaimedError` if a version may not be stored. */
+  check(record: StoredRecord, path: MergePath): void {
+    this.#obey(record, judge(this.#stateOf(record), record, path));
   }
 
   /** See `Store.isNewest`. */
   isNewest(key: TokenKey, dot: Dot | undefined): boolean {
-    const held = this.#options.heldOf(this.#options.index.own, key);
-    if (held === undefined || dot === undefined ? held !== dot : compareDots(held.dot, dot) !== 0)
-      return false;
-    const claim = this.#claimOf(key);
-    return (
-      claim === undefined ||
-      (held !== undefined && (compareDots(claim, held.dot) <= 0 || isOfOpen(claim, held)))
-    );
+    return mayProposeFast(this.#stateOf(key), dot);
   }
 
-  /**
-   * Keeps the versions of a key in one line while its owners agree on them. The append follows without an await in between.
-   * Throws `ClaimedError`.
-   *
-   * A plain write is refused if the owners agree on changes of the key; its coordinator then asks for their agreement. All
-   * records below a standing claim are refused, since the claimant builds on the version that it was shown. And if holders are
-   * counted, a later version doesn't count as an agreed one, which it may not include.
-   *
-   * A late plain version doesn't replace an open one, since that would leave half of a step. The node that ends the claim also
-   * ends the step.
-   */
-  check(record: StoredRecord, path: MergePath): void {
-    const { index, floors } = this.#options;
-    const held = this.#options.heldOf(index.own, record);
-    const order = held === undefined ? 1 : compareDots(record, held.dot);
-    const claim = this.#claimOf(record);
-    // A key whose plain versions would be taken has its promises on the disk.
-    const isFromFormerLife = record.agreed && order > 0 && this.#isFromFormerLife(record);
-    // Claims end at the floor.
-    const floorMs = floors.floorFor(record.token);
-    const isStanding =
-      claim !== undefined &&
-      claim.wallMs > floorMs &&
-      (held === undefined || compareDots(claim, held.dot) > 0);
-    if (path === 'write' && !record.agreed) {
-      if (isStanding) throw new ClaimedError('AGREED', claim);
-      if (held?.agreed === true) throw new ClaimedError('AGREED', held.dot);
-      return;
-    }
-    if (isFromFormerLife && (path === 'write' || path === 'change')) throw this.#promisedBefore();
-    if (path === 'change' && order !== 0) {
-      const isOfOthers = isStanding && compareDots(record, claim) !== 0 && !isOfOpen(claim, held);
-      if (isOfOthers) throw new ClaimedError('CLAIMED', claim);
-      const isBehind = held === undefined || isUpToBase(held.dot, baseOf(record));
-      if (!isBehind) throw new ClaimedError('CLAIMED', held.dot);
-      const next = held?.agreed === true ? claimAgainst(record, held.dot) : undefined;
-      if (next !== undefined) throw new ClaimedError('CLAIMED', next);
-    }
-    // Another change may be building on the held agreed version, and would pass over a plain one. An agreed record proves that
-    // no such change is left.
-    const mayBeClaimed = held?.agreed === true && !record.agreed && record.wallMs > floorMs;
-    const behindOpen = mayBeClaimed && held.isOpen && order > 0 ? dotBehind(held.dot) : undefined;
-    // While the owners agree, plain versions need a round, and so do versions that this node may have promised to refuse. The
-    // round writes the newest version under a later stamp.
-    const isToSettle = (mayBeClaimed && order > 0) || isFromFormerLife;
-    const behind = isToSettle ? dotBehind(record.version.dot) : undefined;
-    const next = (mayBeClaimed ? (claimAgainst(record, held.dot) ?? behindOpen) : undefined) ?? behind;
-    if (next !== undefined) {
-      this.#options.note(record, next);
-      throw new ClaimedError('CLAIMED', next);
-    }
-    if (isStanding && order !== 0 && compareDots(record, claim) < 0) throw new ClaimedError('CLAIMED', claim);
-    if (!countsHolders(path) || held === undefined || order >= 0) return;
-    if (record.agreed || held.agreed) throw new ClaimedError('CLAIMED', held.dot);
+  #obey(key: KeyBytes, nack: Nack | undefined): void {
+    if (nack === undefined) return;
+    if (nack.needsRound === true) this.#options.note(key, nack.dot);
+    throw new ClaimedError(nack.code, nack.dot);
   }
 
-  /** The latest claim on a key, including promises of this node. */
-  #claimOf(key: TokenKey): Dot | undefined {
+  #stateOf(key: TokenKey): AcceptorState {
+    const { index, floors, heldOf } = this.#options;
+    const partition = partitionOf(key.token, floors.partitions);
+    return {
+      held: heldOf(index.own, key),
+      promised: this.#promised(key),
+      // While a partition is being rebuilt, the node has no vote there, and takes whatever repair brings.
+      lostPromisesMs: floors.isVouched(partition) ? this.promises.formerUntilMs : 0,
+      floorMs: floors.floorOf(partition),
+      cutoffMs: index.cuts.cutoffFor(key),
+    };
+  }
+
+  #promised(key: TokenKey): Dot | undefined {
     const promised = this.promises.of(key.token);
     const claim = this.isStored(key) ? this.#options.heldOf(this.#options.index.claims, key)?.dot : undefined;
     if (promised === undefined || claim === undefined) return promised ?? claim;
@@ -167,12 +99,18 @@ export class ClaimRules {
   }
 }
 
-/** Whether a claim only marks an open version, which any later agreed version may replace. No node builds on such a claim. */
-function isOfOpen(claim: Dot, held: HeldVersion | undefined): boolean {
-  return held?.isOpen === true && compareDots(claim, dotBehind(held.dot)) === 0;
-}
-
-/** The first dot that an agreed version claims. */
-export function dotBehind(dot: Dot): Dot {
-  return { ...dot, counter: Math.min(hlcCounterMax, dot.counter + 1) };
+function judge(state: AcceptorState, record: StoredRecord, path: MergePath): Nack | undefined {
+  const { agreed } = record;
+  const { dot } = record.version;
+  switch (path) {
+    case 'write':
+      return agreed ? judgeAccept(state, dot) : judgePlainWrite(state);
+    case 'change':
+      return judgeFastAccept(state, { ballot: dot, base: baseOf(record) });
+    case 'read':
+      return judgeWriteBack(state, { dot, agreed });
+    case 'handoff':
+    case 'return':
+      return judgeRepair(state, { dot, agreed });
+  }
 }

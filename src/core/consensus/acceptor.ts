@@ -1,0 +1,191 @@
+/**
+ * The acceptor's rules: whether a replica may promise a ballot, or store a version, given what it has promised and accepted for the
+ * key. docs/consensus.md specifies them, and test/model searches them exhaustively.
+ *
+ * Each key is a CASPaxos register (Rystsov 2018) whose ballots are timestamps. Plain writes share the register: a replica takes
+ * them, last write wins, until it has promised or accepted something. Every rule orders versions by their ballots alone.
+ *
+ * All functions are pure. Each returns the refusal, or undefined if the replica may go ahead.
+ */
+
+import { hlcCounterMax } from '../hybrid-logical-clock.ts';
+import { claimAgainst } from '../record/claimed-dots.ts';
+import { compareDots, type Dot } from '../record/dot.ts';
+import { isUpToBase, type Ancestor } from '../record/history.ts';
+
+/** A version, as far as the rules depend on it. */
+export interface BallotVersion {
+  /** The ballot of a consensus version, or the timestamp of a plain write. */
+  readonly dot: Dot;
+  /** True for a consensus version. */
+  readonly agreed: boolean;
+}
+
+export interface HeldVersion extends BallotVersion {
+  /** True for the write intent of a transaction. */
+  readonly isOpen: boolean;
+}
+
+/** What one replica knows about one key. It includes what is still on its way to the disk. */
+export interface AcceptorState {
+  readonly held: HeldVersion | undefined;
+  /** The highest ballot promised, on disk or in memory. */
+  readonly promised: Dot | undefined;
+  /** Before its last crash the replica may have promised any ballot up to this time, in memory. 0 if it has promised none. */
+  readonly lostPromisesMs: number;
+  /** The stability floor: promises up to it have expired, and deletes up to it may be forgotten. */
+  readonly floorMs: number;
+  /** The eviction cutoff of the key's cache: versions up to it are evicted. 0 outside of caches. */
+  readonly cutoffMs: number;
+}
+
+export interface Nack {
+  /** `CLAIMED`: a higher ballot or another version stands. `AGREED`: the key takes no plain writes. */
+  readonly code: 'CLAIMED' | 'AGREED';
+  /** The ballot that the next attempt has to exceed. */
+  readonly dot: Dot;
+  /** The replica stores a promise of `dot`, so that a recovery round makes the replicas equal. */
+  readonly needsRound?: true;
+}
+
+/** Phase 1: a ballot is promised if it is higher than the held version, and than every promise but its own duplicate. */
+export function judgePrepare(state: AcceptorState, ballot: Dot): Nack | undefined {
+  const { held, promised } = state;
+  if (held !== undefined && compareDots(ballot, held.dot) <= 0) return claimed(held.dot);
+  const reserved = reservedAgainst(held, ballot);
+  if (reserved !== undefined) return claimed(reserved);
+  if (promised !== undefined && compareDots(ballot, promised) < 0) return claimed(promised);
+  return mayHavePromised(state, ballot) ? lostPromise(state) : undefined;
+}
+
+/** Phase 2: a prepared ballot is accepted unless a higher one was promised or is held. */
+export function judgeAccept(state: AcceptorState, ballot: Dot): Nack | undefined {
+  const version = { dot: ballot, agreed: true };
+  if (isAboveHeld(state, ballot) && mayHavePromised(state, ballot)) return lostPromise(state);
+  return belowPromise(state, ballot) ?? belowHeld(state, version);
+}
+
+/**
+ * The fast path, which is both phases in one message. The proposer made its version from `base`, its own copy. So this replica must
+ * have nothing that a prepare would have shown it: no later version, no other promise, and no later delete that it has forgotten.
+ */
+export function judgeFastAccept(
+  state: AcceptorState,
+  { ballot, base }: { readonly ballot: Dot; readonly base: Ancestor | undefined },
+): Nack | undefined {
+  const { held } = state;
+  if (held !== undefined && compareDots(ballot, held.dot) === 0) return undefined;
+  const promise = standingPromise(state);
+  const isOfOthers =
+    promise !== undefined && compareDots(ballot, promise) !== 0 && !marksIntent(promise, held);
+  if (isOfOthers) return claimed(promise);
+  if (held !== undefined && !isUpToBase(held.dot, base)) return claimed(held.dot);
+  if (base !== undefined && mayBeForgotten(state, base)) return claimed(ballot);
+  const reserved = reservedAgainst(held, ballot);
+  return reserved === undefined ? judgeAccept(state, ballot) : claimed(reserved);
+}
+
+/** A plain write, new or replayed from a hint, is taken only by a replica that has neither promised nor accepted anything. */
+export function judgePlainWrite(state: AcceptorState): Nack | undefined {
+  const promise = standingPromise(state);
+  if (promise !== undefined) return { code: 'AGREED', dot: promise };
+  return state.held?.agreed === true ? { code: 'AGREED', dot: state.held.dot } : undefined;
+}
+
+/**
+ * Repair carries a version that another replica holds. It acts like an accept of that version's ballot, with two exceptions that
+ * only a round can decide: a later plain version over a consensus one, on which a proposer may be building, and a version that
+ * this replica may have promised to refuse before it crashed.
+ */
+export function judgeRepair(state: AcceptorState, version: BallotVersion): Nack | undefined {
+  const { held, floorMs } = state;
+  const { dot, agreed } = version;
+  if (!isAboveHeld(state, dot)) return belowPromise(state, dot);
+  if (!agreed && held?.agreed === true && dot.wallMs > floorMs) {
+    // The promise that marks an intent is enough: whoever replaces the intent also resolves its transaction.
+    const above = dotBehind(held.isOpen ? held.dot : dot);
+    return { ...claimed(reservedAgainst(held, dot) ?? above), needsRound: true };
+  }
+  if (agreed && mayHavePromised(state, dot)) return { ...claimed(dotBehind(dot)), needsRound: true };
+  return belowPromise(state, dot);
+}
+
+/** The write-back of a read is a repair whose answer counts toward a quorum. */
+export function judgeWriteBack(state: AcceptorState, version: BallotVersion): Nack | undefined {
+  return judgeRepair(state, version) ?? belowHeld(state, version);
+}
+
+/** Whether a proposer may take the fast path from its own copy, the version with this dot, and promise a ballot to itself. */
+export function mayProposeFast({ held, promised }: AcceptorState, base: Dot | undefined): boolean {
+  if (held === undefined || base === undefined) return held === base && promised === undefined;
+  if (compareDots(held.dot, base) !== 0) return false;
+  return promised === undefined || compareDots(promised, held.dot) <= 0 || marksIntent(promised, held);
+}
+
+/** Whether a replica takes part in consensus on a partition. */
+export interface Standing {
+  /** It has lost nothing there, or has been rebuilt since. By then, every ballot that it may have promised has timed out. */
+  readonly vouches: boolean;
+  /** It is a pending replica. It needs no memory: until it vouches, a quorum of the present replicas must agree as well. */
+  readonly isPending: boolean;
+}
+
+export function mayVote({ vouches, isPending }: Standing): boolean {
+  return vouches || isPending;
+}
+
+/** The lowest ballot above a version. A replica promises it when it stores an intent, so that a recovery round resolves that. */
+export function dotBehind(dot: Dot): Dot {
+  return { ...dot, counter: Math.min(hlcCounterMax, dot.counter + 1) };
+}
+
+/** A promise stands until a version with at least its ballot is held, or the floor has passed it. */
+function standingPromise(state: AcceptorState): Dot | undefined {
+  const { promised, floorMs } = state;
+  return promised !== undefined && promised.wallMs > floorMs && isAboveHeld(state, promised)
+    ? promised
+    : undefined;
+}
+
+function belowPromise(state: AcceptorState, dot: Dot): Nack | undefined {
+  const promise = standingPromise(state);
+  const isHeld = state.held !== undefined && compareDots(dot, state.held.dot) === 0;
+  return promise !== undefined && !isHeld && compareDots(dot, promise) < 0 ? claimed(promise) : undefined;
+}
+
+/** Only among plain versions does a later one stand in for an earlier one. A later consensus version may not include it. */
+function belowHeld({ held }: AcceptorState, { dot, agreed }: BallotVersion): Nack | undefined {
+  const isBelow = held !== undefined && compareDots(dot, held.dot) < 0;
+  return isBelow && (agreed || held.agreed) ? claimed(held.dot) : undefined;
+}
+
+function isAboveHeld({ held }: AcceptorState, dot: Dot): boolean {
+  return held === undefined || compareDots(dot, held.dot) > 0;
+}
+
+function mayHavePromised({ lostPromisesMs, floorMs }: AcceptorState, { wallMs }: Dot): boolean {
+  return wallMs <= lostPromisesMs && wallMs > floorMs;
+}
+
+function lostPromise({ lostPromisesMs }: AcceptorState): Nack {
+  return claimed({ wallMs: lostPromisesMs, counter: 0, actor: '' });
+}
+
+/** Whether a version is evicted, or was replaced by a delete that this replica has forgotten. */
+function mayBeForgotten({ held, floorMs, cutoffMs }: AcceptorState, { wallMs }: Ancestor): boolean {
+  return wallMs <= cutoffMs || (held === undefined && wallMs <= floorMs);
+}
+
+/** compat(level 3): a consensus version reserves the next ballots for its proposer (claimed-dots.ts). */
+function reservedAgainst(held: HeldVersion | undefined, dot: Dot): Dot | undefined {
+  return held?.agreed === true ? claimAgainst(dot, held.dot) : undefined;
+}
+
+/** No proposer relies on the promise that marks an intent. */
+function marksIntent(promise: Dot, held: HeldVersion | undefined): boolean {
+  return held?.isOpen === true && compareDots(promise, dotBehind(held.dot)) === 0;
+}
+
+function claimed(dot: Dot): Nack {
+  return { code: 'CLAIMED', dot };
+}
