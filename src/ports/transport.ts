@@ -5,8 +5,8 @@
  * `limits.peerPieceBytes`. Frames may get lost, and the simulator also doubles and reorders them.
  *
  * The transport keeps one connection per peer and reconnects by itself, with jittered backoff. It reports
- * a peer as connected after the handshake, which compares the cluster name, the placement with which the cluster
- * was founded, and the lives of both ends.
+ * a peer as connected after the handshake, which compares the name and the id of the cluster, the placement with
+ * which it was founded, and the lives of both ends.
  */
 
 import type { NodeId } from '../core/config.ts';
@@ -36,11 +36,34 @@ export interface LifeRefusal {
   readonly known: NodeLife;
 }
 
+/** The cluster id of a peer, with the facts by which a node without an id decides whether to adopt it. */
+export interface ClusterOffer {
+  readonly clusterId: string;
+  /** The generation of the peer's disk. */
+  readonly disk: string;
+  /** Whether the peer has said that it remembers the disk of the node that gets the offer. */
+  readonly hasMet: boolean;
+}
+
+/** The cluster id of this node. Both ends compare ids before anything else. */
+export interface ClusterAdmission {
+  readonly id: string | undefined;
+  /** Whether this node remembers the peer with this disk. */
+  hasMet(peer: Introduction): boolean;
+  /**
+   * A member has shown its id, on a connection that it dialled (`inbound`) or that this node dialled. Returns true if this node
+   * had no id and adopts this one. The transport must then close its connections, which were made without an id.
+   */
+  consider(peer: NodeId, offer: ClusterOffer, direction: 'inbound' | 'outbound'): boolean;
+}
+
 /**
  * Decides which lives of peers may connect, and hears how peers receive this node's own life. Both ends ask
  * before a connection opens; a connection carries frames only if both accept it.
  */
 export interface Admission {
+  /** Without it, this node has no cluster id and adopts none. */
+  readonly cluster?: ClusterAdmission | undefined;
   /**
    * The reason to refuse `peer`, or undefined to admit it. `isPresent` tells whether a life is connected here
    * and was heard lately.

@@ -32,7 +32,7 @@ export interface NodeOptions {
   readonly tracing?: Tracing | undefined;
   /** Gets the lengths of peers' logs, by which their next start is judged. */
   readonly onPeerLog: OnPeerLog;
-  readonly members: Pick<MembershipOptions, 'file' | 'founded' | 'diskOf' | 'onGone'> & {
+  readonly members: Pick<MembershipOptions, 'file' | 'founded' | 'diskOf' | 'adoptedId' | 'onGone'> & {
     /** Called before this node serves another record. */
     readonly onRecord: (record: ClusterRecord) => void;
   };

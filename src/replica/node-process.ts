@@ -12,7 +12,8 @@
 
 import type { NodeConfig, NodeId } from '../core/config.ts';
 import { errorMessageOf, StoreError } from '../core/errors.ts';
-import { firstLevel } from '../core/ring/cluster-level.ts';
+import { presetClusterId } from '../core/ring/cluster-id.ts';
+import { firstLevel, levelFor } from '../core/ring/cluster-level.ts';
 import { describeKnownLife, describeLife, type NodeLife } from '../core/node-life.ts';
 import { openPromise } from '../core/open-promise.ts';
 import {
@@ -35,6 +36,7 @@ import type { Store } from '../storage/store.ts';
 import { vouchedAtStart } from './vouching.ts';
 import type { NodeOptions } from './node-options.ts';
 import { DynamoNode } from './node.ts';
+import { ClusterIdentity } from './peers/cluster-identity.ts';
 import { LifeAdmission } from './peers/life-admission.ts';
 import { loadOwnState, NodeIdentity } from './peers/node-identity.ts';
 
@@ -93,6 +95,7 @@ export class NodeProcess {
   readonly #store: Store;
   readonly #knownPeers: KnownPeers;
   readonly #clusterFile: ClusterFile;
+  readonly #clusterIdentity: ClusterIdentity;
   /** Parts that stay open through all lives of the process. */
   readonly #processParts: ClosingOrder;
   /** Parts of the present life. */
@@ -112,6 +115,7 @@ export class NodeProcess {
     this.#store = parts.store;
     this.#knownPeers = parts.knownPeers;
     this.#clusterFile = parts.clusterFile;
+    this.#clusterIdentity = new ClusterIdentity(parts.knownPeers, machine.observer);
   }
 
   /** Resolves once the node serves. A failed start leaves neither a lock nor a port behind. */
@@ -185,13 +189,14 @@ export class NodeProcess {
 
   async #serveAs(identity: NodeIdentity): Promise<void> {
     const { config, clock, onFatal, portsFor, placeOf } = this.#machine;
-    const [file, knownPeers] = [this.#clusterFile, this.#knownPeers];
+    const [file, knownPeers, cluster] = [this.#clusterFile, this.#knownPeers, this.#clusterIdentity];
     const { self } = identity;
     // A peer may refuse this life before it serves. The next life still waits until this one has begun.
     const begun = openPromise<void>();
     const admission = new LifeAdmission({
       self,
       memory: knownPeers,
+      cluster,
       monotonicNow: () => clock.monotonicNow(),
       events: {
         onRolledBack: (by, known) => {
@@ -205,6 +210,7 @@ export class NodeProcess {
       { partitions: config.partitions, replicas: config.quorum.n, ...headOf(file.state, config) },
     );
     const record = file.state?.record ?? founded;
+    cluster.follow(record);
     await this.#noteVouched(record);
     const peersOf = (present: ClusterRecord): PeerPlace[] => [
       ...[...present.members, ...(present.removed ?? [])]
@@ -226,7 +232,9 @@ export class NodeProcess {
         founded,
         onGone: (reason) => void this.#leave(reason),
         diskOf: (peer) => knownPeers.known(peer)?.log.generation,
+        adoptedId: () => cluster.id,
         onRecord: (next) => {
+          cluster.follow(next);
           knownPeers.setMembers(letInBy(next).map(({ id }) => id));
           transport.setPeers(peersOf(next), next);
         },
@@ -325,8 +333,10 @@ function refuseLosingCopies(
 function headOf(
   state: ClusterState | undefined,
   { foundingLevel }: Pick<NodeConfig, 'foundingLevel'>,
-): Partial<RecordHead> {
-  return state?.head ?? (foundingLevel === undefined ? {} : { level: foundingLevel });
+): RecordHead {
+  const head = state?.head ?? { version: foundingVersion, level: foundingLevel ?? firstLevel };
+  const isPreset = head.version === foundingVersion && head.level >= levelFor.clusterIds;
+  return isPreset ? { ...head, id: presetClusterId } : head;
 }
 
 /** The nodes that may connect: members, removed members that may come back, and the nodes of other regions. */

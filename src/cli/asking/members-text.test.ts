@@ -47,7 +47,16 @@ const noSettings = {
 
 function page(...members: readonly Member[]): ClusterPage {
   const changing = members.some(({ gains }) => gains > 0);
-  return { version: 7, level: 2, changing, members: [...members], removed: [], record: {}, ...noSettings };
+  return {
+    version: 7,
+    cluster_id: null,
+    level: 2,
+    changing,
+    members: [...members],
+    removed: [],
+    record: {},
+    ...noSettings,
+  };
 }
 
 function plan(members: PlanPage['members'], changes: Partial<PlanPage> = {}): PlanPage {

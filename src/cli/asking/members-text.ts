@@ -1,5 +1,6 @@
 /** The texts of `members`, `plan` and `apply`. */
 
+import { levelFor } from '../../core/ring/cluster-level.ts';
 import { namedPartitions } from '../../core/ring/cluster-record.ts';
 import { formatDuration } from '../../core/duration-text.ts';
 import { formatBytes, formatTable } from '../terminal.ts';
@@ -33,6 +34,14 @@ export function levelText({ level, members }: ClusterPage): string {
   return behind.length === 0
     ? `The cluster has level ${level}, and all members speak a later one: mini-dynamo upgrade ends the upgrade.`
     : `The cluster has level ${level}. Level ${latest} waits for ${behind.join(', ')}.`;
+}
+
+/** The id of the cluster, or what it waits for; undefined at a level without ids. */
+export function clusterIdText({ cluster_id: clusterId, level, members }: ClusterPage): string | undefined {
+  if (clusterId !== null) return `The cluster id is ${clusterId}.`;
+  if (level < levelFor.clusterIds) return undefined;
+  const down = members.filter(({ up }) => !up).map(({ id }) => id);
+  return `The cluster gets its id once all members are up${down.length === 0 ? '' : `: start ${down.join(', ')}`}.`;
 }
 
 /** n10 comes after n9. */

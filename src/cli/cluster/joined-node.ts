@@ -18,9 +18,9 @@ import { StoreError } from '../../core/errors.ts';
 import { latestLevel } from '../../core/ring/cluster-level.ts';
 import type { ClusterRecord } from '../../core/ring/cluster-record.ts';
 import { parseRecord, recordText } from '../../core/ring/cluster-record-text.ts';
-import { spokenLevelHeader } from '../../frontends/http/joining-members.ts';
+import { clusterIdHeader, spokenLevelHeader } from '../../frontends/http/joining-members.ts';
 import { FileDisk } from '../../platform/disk/file-disk.ts';
-import { ClusterFile, clusterFilePath } from '../../storage/node-files/cluster-file.ts';
+import { ClusterFile, clusterFilePath, clusterIdIn } from '../../storage/node-files/cluster-file.ts';
 import { nodeStatePath } from '../../storage/node-files/node-state.ts';
 import { publishFile } from '../../storage/node-files/publish-file.ts';
 import { storageLimits } from '../../storage/storage-limits.ts';
@@ -98,8 +98,9 @@ export async function joinCluster(
     return { ...member, zone };
   });
   const name = workers[0]?.id ?? '';
+  const clusterId = await clusterIdOfFolder(dataDirectory);
   const said = await tryToAsk(through, 'POST /cluster/members', {
-    headers: { [spokenLevelHeader]: String(latestLevel) },
+    headers: { [spokenLevelHeader]: String(latestLevel), ...(clusterId && { [clusterIdHeader]: clusterId }) },
     body: { members, has_certificate: certificate !== undefined, has_nodes_file: hasNodesFile },
   });
   if (said.kind !== 'told') {
@@ -113,6 +114,12 @@ export async function joinCluster(
   const joined = joinedIn(said.answer, join(dataDirectory, joinedFileName));
   await keepJoined(dataDirectory, joined);
   return joined;
+}
+
+/** The id of the cluster that a data directory has served or joined; undefined for a new directory. */
+async function clusterIdOfFolder(dataDirectory: string): Promise<string | undefined> {
+  const { state } = await ClusterFile.open(new FileDisk({ root: dataDirectory }));
+  return clusterIdIn(state) ?? (await readJoined(dataDirectory))?.record.id;
 }
 
 /** The other members would refuse a new member without its certificate. */

@@ -4,14 +4,14 @@
  *
  * Each data folder holds the cluster record that its node served last (`cluster.json`), so the newest of them
  * tells the members, also while no node runs. Two clusters may share a parent folder: records of another
- * founding do not count.
+ * founding or another cluster id do not count.
  */
 
 import { join } from 'node:path';
 
 import type { ClusterRecord } from '../../core/ring/cluster-record.ts';
 import { FileDisk } from '../../platform/disk/file-disk.ts';
-import { ClusterFile } from '../../storage/node-files/cluster-file.ts';
+import { ClusterFile, clusterIdIn, type ClusterState } from '../../storage/node-files/cluster-file.ts';
 import type { ClusterNode } from './cluster-node.ts';
 import { nodesOfRecord, type FileNodes } from './record-nodes.ts';
 
@@ -30,10 +30,15 @@ export async function localMembers(
   founding?: number,
 ): Promise<LocalMembers> {
   const folders = await foldersIn(dataRoot);
-  const records = await Promise.all(folders.map((folder) => recordIn(join(dataRoot, folder))));
+  const states = await Promise.all(folders.map((folder) => stateIn(join(dataRoot, folder))));
   const listed = new Set<string>(file.nodes.map(folderOf));
-  const own = newest(records.filter((_, index) => listed.has(folders[index] ?? '')));
-  const ofCluster = records.filter((other) => other?.founding === (own?.founding ?? founding));
+  const ownStates = states.filter((_, index) => listed.has(folders[index] ?? ''));
+  const own = newest(ownStates.map((state) => state?.record));
+  const clusterId = own?.id ?? ownStates.map(clusterIdIn).find((id) => id !== undefined);
+  const ofCluster = states
+    .map((state) => state?.record)
+    .filter((other) => other?.founding === (own?.founding ?? founding))
+    .filter((other) => clusterId === undefined || (other?.id ?? clusterId) === clusterId);
   const record = newest(ofCluster) ?? own;
   if (record === undefined) return { nodes: file.nodes, record: undefined };
   // Members on other machines have no folder here.
@@ -59,8 +64,8 @@ function newest(records: readonly (ClusterRecord | undefined)[]): ClusterRecord 
   );
 }
 
-async function recordIn(folder: string): Promise<ClusterRecord | undefined> {
+async function stateIn(folder: string): Promise<ClusterState | undefined> {
   // The node itself reports unreadable data, which stops only that node.
   const file = await ClusterFile.open(new FileDisk({ root: folder })).catch(() => undefined);
-  return file?.state?.record;
+  return file?.state;
 }

@@ -9,6 +9,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { PlanPage } from '../../frontends/http/answers.ts';
 import {
   isEmptyPlan,
+  clusterIdText,
   levelText,
   membersTable,
   planSentence,
@@ -36,6 +37,8 @@ async function members(options: InspectOptions): Promise<void> {
   const { page } = await (await findMember(options)).cluster();
   say(membersTable(page));
   say(levelText(page));
+  const identity = clusterIdText(page);
+  if (identity !== undefined) say(identity);
   const agreed = agreedSettingsText(page);
   if (agreed !== '') say(agreed);
   removedTexts(page).forEach((text) => say(text));

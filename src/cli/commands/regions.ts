@@ -1,5 +1,6 @@
 /** `mini-dynamo regions`: other clusters that hold the same keys, far away. */
 
+import { levelFor } from '../../core/ring/cluster-level.ts';
 import type { Address } from '../address.ts';
 import { formatAddress } from '../address.ts';
 import { pageOf } from '../asking/ask.ts';
@@ -79,11 +80,12 @@ async function add(name: string, address: Address, { here, ...options }: AddOpti
   );
 }
 
-/** Whether all nodes are up and hold their partitions. */
+/** Whether all nodes are up and hold their partitions, and the cluster has its id. */
 async function isSettled(member: AnyMember): Promise<boolean> {
   const { page } = await member.cluster();
   const areWhole = page.members.every(({ up, to_fetch: toFetch }) => up && toFetch === 0);
-  return areWhole && !page.changing && page.groups_taking_in.length === 0;
+  const awaitsId = page.cluster_id === null && page.level >= levelFor.clusterIds;
+  return areWhole && !awaitsId && !page.changing && page.groups_taking_in.length === 0;
 }
 
 interface RemoveOptions extends InspectOptions {

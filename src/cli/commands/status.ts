@@ -52,6 +52,12 @@ async function status(options: InspectOptions): Promise<void> {
   const rows = await Promise.all(nodes.map(rowOf));
   say(formatTable([heading, ...rows.map(({ cells }) => cells)]));
   for (const { remarks } of rows) remarks.forEach(say);
+  if (new Set(rows.flatMap(({ clusterId }) => clusterId ?? [])).size > 1) {
+    const ids = rows.flatMap(({ cells, clusterId }) =>
+      clusterId === undefined ? [] : `${cells[0]} to ${clusterId}`,
+    );
+    say(`these nodes belong to different clusters, and refuse each other: ${ids.join(', ')}`);
+  }
   const reasons = new Set(rows.flatMap(({ awaited }) => awaited));
   if (reasons.size > 0) say(`no node should be restarted yet: ${[...reasons].join('; ')}`);
   if (rows.every(({ up }) => !up)) throw new CommandFailure('No node answers.');
@@ -59,6 +65,7 @@ async function status(options: InspectOptions): Promise<void> {
 
 interface Row {
   readonly up: boolean;
+  readonly clusterId: string | undefined;
   readonly cells: readonly string[];
   readonly remarks: readonly string[];
   /** Conditions for the cluster to spare the node. */
@@ -84,6 +91,7 @@ async function rowOf(node: InspectedNode): Promise<Row> {
   const partitions = ring?.partitions_per_node[peers?.id ?? node.name];
   return {
     up,
+    clusterId: ring?.cluster_id ?? undefined,
     cells: [
       peers?.id ?? node.name,
       formatAddress(node.address),

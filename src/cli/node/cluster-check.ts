@@ -4,7 +4,7 @@
  * - The node may have been removed while it was down, and its disk would serve values that were replaced or
  *   deleted since. So it asks the other members, and starts if none answers: they may all be about to start.
  *   It also starts if most members still count it in: members that gave it up without a majority are another
- *   cluster.
+ *   cluster. Answers with another cluster id don't count.
  * - Once members have changed, the number of copies stays as it is. A node with another `n` would take other nodes
  *   for the owners.
  */
@@ -13,7 +13,7 @@ import { StoreError } from '../../core/errors.ts';
 import { canDecide, foundingRecord, type ClusterRecord } from '../../core/ring/cluster-record.ts';
 import type { Disk } from '../../ports/disk.ts';
 import { FormerMember } from '../../replica/node-process.ts';
-import { ClusterFile } from '../../storage/node-files/cluster-file.ts';
+import { ClusterFile, clusterIdIn } from '../../storage/node-files/cluster-file.ts';
 import { nodeStatePath } from '../../storage/node-files/node-state.ts';
 import { pageOf } from '../asking/ask.ts';
 import type { AnswerTo } from '../asking/routes.ts';
@@ -39,7 +39,11 @@ export async function checkCluster(disk: Disk, settings: ServeSettings): Promise
   const rings = await Promise.all(
     others.map(({ address }) => pageOf(address, 'GET /debug/ring').catch(() => undefined)),
   );
-  const ofCluster = rings.map((ring) => (ring?.founding === record.founding ? ring : undefined));
+  const isUsed = (await disk.list('')).some(({ name }) => name === nodeStatePath);
+  const clusterId = clusterIdIn(file.state) ?? joined?.id ?? (isUsed ? null : idOfMajority(rings));
+  const ofCluster = rings.map((ring) =>
+    ring?.founding === record.founding && ring.cluster_id === clusterId ? ring : undefined,
+  );
   const isMemberIn = (ring: Ring | undefined): boolean => ring?.partitions_per_node[config.id] !== undefined;
   const later = ofCluster.find(
     (ring) =>
@@ -55,9 +59,14 @@ export async function checkCluster(disk: Disk, settings: ServeSettings): Promise
   if (later === undefined || canDecide(record, (id) => isWith.has(id))) return;
   const reason = `${config.id} is no member of the cluster any more: it was removed while it was down`;
   // A new disk may join under this id.
-  const isUsed = (await disk.list('')).some(({ name }) => name === nodeStatePath);
   if (isUsed) await file.update((state) => ({ ...state, gone: reason }));
   throw new FormerMember(reason);
+}
+
+/** The cluster id with which more than half of the other members answer; an empty disk has none of its own. */
+function idOfMajority(rings: readonly (Ring | undefined)[]): string | null {
+  const ids = rings.map((ring) => ring?.cluster_id ?? null);
+  return ids.find((id) => ids.filter((other) => other === id).length > ids.length / 2) ?? null;
 }
 
 function refuseOtherCopies({ owners }: ClusterRecord, { config, nodesFile }: ServeSettings): void {

@@ -137,8 +137,10 @@ async function writeClusterFile(
 /** The record as the restored members go on with it; undefined if they had agreed on none. */
 function agreedRecordOf({ record }: BackupManifest): ClusterRecord | undefined {
   if (record.version === foundingVersion) return undefined;
+  // The cluster of the backup may still run, so the restored members agree on a new id.
+  const { id: _, ...anonymous } = record;
   // The disks are new ones, and each has a vote.
-  return { ...record, members: record.members.map((member) => ({ ...member, disk: '' })) };
+  return { ...anonymous, members: record.members.map((member) => ({ ...member, disk: '' })) };
 }
 
 /** The log goes first: without the other files, a store is rebuilt from it. */

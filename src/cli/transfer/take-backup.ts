@@ -69,6 +69,11 @@ export async function takeBackup({ folder, nodes, writeQuorum, onNode }: BackupT
     const copies = results.flatMap((result) => (result.status === 'fulfilled' ? [result.value] : []));
     const [newest] = copies.toSorted((left, right) => right.copy.record.version - left.copy.record.version);
     if (newest === undefined) throw new CommandFailure('There is no node to copy.');
+    const clusterIds = new Set(copies.flatMap(({ copy }) => copy.record.id ?? []));
+    if (clusterIds.size > 1) {
+      const ids = copies.map(({ copy }) => `${copy.id} to ${copy.record.id ?? 'none'}`).join(', ');
+      throw new CommandFailure(`The nodes belong to different clusters (${ids}). Check their addresses.`);
+    }
     const { replicas, level = newest.copy.record.level } = newest.copy;
     const record = { ...newest.copy.record, level };
     const owners = JSON.stringify(record.owners);

@@ -6,6 +6,7 @@
  *    "next":{"owners":[…],"acceptLoss":false},"removed":[{"id":"n9",…}],
  *    "settings":{"siblings":[{"prefix":"cart/","redis":"refuse","sinceMs":1797764919169}]},"level":2,"followsFile":true}
  *
+ * From level 5 on `"id":"<32 hex digits>"` follows the version, and the name of each other region.
  * Regions follow the settings: `"regions":{"here":"eu","home":"eu","others":[{"name":"us","founding":7,"nodes":[…]}]}`.
  * compat(level 1): without the last two fields, which earlier releases don't write.
  */
@@ -14,6 +15,7 @@ import { isNodeId, type NodeId, type SharedSettings } from '../config.ts';
 import { StoreError } from '../errors.ts';
 import { limits } from '../limits.ts';
 import type { SiblingPrefix } from '../siblings/sibling-keys.ts';
+import { isClusterId } from './cluster-id.ts';
 import { firstLevel, latestLevel } from './cluster-level.ts';
 import {
   foundingVersion,
@@ -47,6 +49,7 @@ export function recordText(record: ClusterRecord): string {
     of.map((owning) => owning.map((owner) => numbers.get(owner)).join(' '));
   return JSON.stringify({
     version,
+    id: record.id,
     founding,
     members: members.map(inOrder),
     owners: texts(owners),
@@ -85,8 +88,8 @@ function regionsInOrder(regions: Regions): object {
     return { prefix, home: to, from, state, sinceMs, hadUpToMs, term };
   };
   const nodeInOrder = ({ id, address }: RegionNode): object => ({ id, address });
-  const regionInOrder = ({ name, founding, nodes, metAt }: OtherRegion): object => {
-    return { name, founding, nodes: nodes.map(nodeInOrder), metAt };
+  const regionInOrder = ({ name, id, founding, nodes, metAt }: OtherRegion): object => {
+    return { name, id, founding, nodes: nodes.map(nodeInOrder), metAt };
   };
   return {
     here,
@@ -130,6 +133,7 @@ export function parseRecord(text: string): ClusterRecord {
   const version = wholeIn(fields, 'version');
   return {
     version,
+    ...clusterIdIn(fields),
     founding: wholeIn(fields, 'founding'),
     level: levelIn(fields),
     followsFile: fields.get('followsFile') === true || version === foundingVersion,
@@ -170,7 +174,8 @@ function regionsOf(fields: Fields): Regions {
           return { id: nodeIdIn(node, 'id'), address: textIn(node, 'address') };
         });
       const metAt = other.get('metAt') === undefined ? {} : { metAt: wholeIn(other, 'metAt') };
-      return { name: textIn(other, 'name'), founding: wholeIn(other, 'founding'), nodes, ...metAt };
+      const [name, founding] = [textIn(other, 'name'), wholeIn(other, 'founding')];
+      return { name, ...clusterIdIn(other), founding, nodes, ...metAt };
     });
   const isNew = fields.get('beganEmpty') === true;
   const has = (name: string): boolean => fields.get(name) !== undefined;
@@ -237,6 +242,13 @@ function prefixOf(fields: Fields): SiblingPrefix {
     ...(typeof sinceMs === 'number' ? { sinceMs } : {}),
     ...(fields.get('groups') === undefined ? {} : { groups: namesIn(fields, 'groups') }),
   };
+}
+
+function clusterIdIn(fields: Fields): { readonly id?: string } {
+  const id = fields.get('id');
+  if (id === undefined) return {};
+  if (typeof id === 'string' && isClusterId(id)) return { id };
+  throw invalid(`${JSON.stringify(id)} as the id of a cluster`);
 }
 
 function levelIn(fields: Fields): number {

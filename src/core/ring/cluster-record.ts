@@ -50,7 +50,9 @@ type Owners = readonly (readonly NodeId[])[];
 
 export interface ClusterRecord {
   readonly version: number;
-  /** Identifies the cluster: the fingerprint of the placement at its foundation. */
+  /** See `cluster-id.ts`; absent until all members have been connected at a level with ids. */
+  readonly id?: string;
+  /** The fingerprint of the placement at the foundation. Clusters from equal nodes files have the same. */
   readonly founding: number;
   /** The level of its messages and stored formats, see `cluster-level.ts`. */
   readonly level: number;
@@ -79,7 +81,7 @@ export interface ClusterRecord {
 export const foundingVersion = 1;
 
 /** The part of a record that doesn't come from the nodes file. */
-export type RecordHead = Pick<ClusterRecord, 'version' | 'level' | 'settings'>;
+export type RecordHead = Pick<ClusterRecord, 'version' | 'id' | 'level' | 'settings'>;
 
 /** Greater than the number of changes that members could make while others are cut off. */
 const versionsAhead = 1_024;
@@ -117,6 +119,7 @@ export function foundingRecord(
     partitions,
     replicas,
     version = foundingVersion,
+    id,
     level = firstLevel,
     settings,
   }: { readonly partitions: number; readonly replicas: number } & Partial<RecordHead>,
@@ -124,6 +127,7 @@ export function foundingRecord(
   const table = computePlacement({ members, partitions, replicas, epoch: version });
   return {
     version,
+    ...(id === undefined ? {} : { id }),
     founding: placementFingerprint(table),
     level,
     followsFile: true,
@@ -393,6 +397,11 @@ export function hasLeft({ owners, next }: ClusterRecord, member: ClusterMember):
 export function risen(record: ClusterRecord, level: number): ClusterRecord {
   refuseWhileMoving(record);
   return level <= record.level ? record : { ...withNextVersion(record), level };
+}
+
+/** Whether the cluster has a level with ids, and no id yet. */
+export function lacksId({ id, level }: ClusterRecord): boolean {
+  return id === undefined && level >= levelFor.clusterIds;
 }
 
 /** Changes settings of all nodes. Absent settings stay as they are. */

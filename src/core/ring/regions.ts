@@ -21,7 +21,9 @@ export interface RegionNode {
 
 export interface OtherRegion {
   readonly name: string;
-  /** The identity of the region's cluster, see `ClusterRecord.founding`. */
+  /** The id of the region's cluster; absent until both regions have a level with ids. */
+  readonly id?: string;
+  /** See `ClusterRecord.founding`. */
   readonly founding: number;
   /** Its members, including removed ones that may come back. */
   readonly nodes: readonly RegionNode[];
@@ -88,6 +90,7 @@ export function strangerTerms(regions: Regions | undefined, founding: number): S
 
 /** How a cluster introduces itself to one that is to become another region. */
 export interface RegionOffer {
+  readonly id?: string;
   readonly founding: number;
   /** The version of its record. */
   readonly version: number;

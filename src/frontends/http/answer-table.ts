@@ -106,6 +106,7 @@ export const answerTable = {
   'GET /debug/ring': z.object({
     epoch: z.number(),
     founding: z.number(),
+    cluster_id: z.string().nullable().default(null),
     partitions_per_node: z.record(z.string(), z.number()),
     /** Former members that may come back, to hand over the records that only they have. */
     removed: z.array(z.string()).default([]),

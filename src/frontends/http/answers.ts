@@ -66,6 +66,8 @@ export type ClusterSettingsPage = z.infer<typeof clusterSettingsSchema>;
 export const clusterSchema = z.object({
   ...settingsFields,
   version: z.number(),
+  /** Null until the cluster has one. */
+  cluster_id: z.string().nullable().default(null),
   level: z.number().default(firstLevel),
   changing: z.boolean(),
   members: z.array(memberSchema),

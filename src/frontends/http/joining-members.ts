@@ -7,6 +7,19 @@ import type { ClusterMember, ClusterRecord } from '../../core/ring/cluster-recor
 /** Tells the latest level of a cluster that a node which wants to join speaks. */
 export const spokenLevelHeader = 'x-mini-dynamo-level';
 
+/** Tells the cluster id of a member that joins again, to announce another address. */
+export const clusterIdHeader = 'x-mini-dynamo-cluster';
+
+/** Throws `BAD_REQUEST` if the node that asks belongs to another cluster. */
+export function checkCluster({ id }: ClusterRecord, claimed: string | readonly string[] | undefined): void {
+  if (claimed === undefined || claimed === id) return;
+  const here = id === undefined ? 'one that has no id yet' : `cluster ${id}`;
+  throw badRequest(
+    `its data directory belongs to cluster ${String(claimed)}, and this is ${here}: check the address after --join, or join ` +
+      'with an empty data directory',
+  );
+}
+
 /** A member as `POST /cluster/members` describes it. */
 export interface JoiningMember {
   readonly id: string;

@@ -31,7 +31,7 @@ import { changeCaches } from './cache-figures.ts';
 import { nothing, wholeNumber } from './checked-input.ts';
 import type { ClientReply } from './client-reply.ts';
 import { errorReplyOf, httpStatusOf } from './error-reply.ts';
-import { joiningMembers, spokenLevelHeader } from './joining-members.ts';
+import { checkCluster, clusterIdHeader, joiningMembers, spokenLevelHeader } from './joining-members.ts';
 import { json, route, routeWithBody, type Answer, type Route } from './route.ts';
 
 /** Facts for a joining node, besides the cluster record. */
@@ -114,6 +114,7 @@ export function membersRoutes({
     route('GET /cluster/plan', 'admin', () => json(planJson(node))),
     routeWithBody('POST /cluster/members', 'admin', joinBody, ({ body, reply }) =>
       answerChange(reply, async () => {
+        checkCluster(members.record, reply.requestHeaders[clusterIdHeader]);
         checkLevel(members.record, reply);
         checkTerms(joinTerms, body);
         const isDown = (name: string): boolean => node.peers().some((peer) => peer.id === name && !peer.up);
@@ -299,6 +300,7 @@ function clusterJson(
   const { version, level, owners, next } = record;
   return {
     version,
+    cluster_id: record.id ?? null,
     level,
     changing: next !== undefined,
     members: status.map(({ member, owns, isUp, silentMs, heardBy, toFetch, program, speaks }) => {

@@ -4,6 +4,7 @@ import * as z from 'zod';
 import { isNodeId, type NodeId } from '../../core/config.ts';
 import { badRequest } from '../../core/errors.ts';
 import { limits } from '../../core/limits.ts';
+import { isClusterId } from '../../core/ring/cluster-id.ts';
 import type { RegionOffer } from '../../core/ring/regions.ts';
 import type { NodeApi } from '../../replica/node-api.ts';
 import type { FollowedRegion } from '../../replica/regions/regions-api.ts';
@@ -25,6 +26,7 @@ const nodes = z
 
 /** A cluster as `GET /cluster/regions` offers it. */
 export const offerFields = {
+  id: z.string().refine(isClusterId, 'must have 32 hexadecimal digits').exactOptional(),
   founding: wholeNumber(0),
   version: wholeNumber(0),
   level: wholeNumber(1),

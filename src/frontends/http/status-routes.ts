@@ -209,6 +209,7 @@ function ringJson(node: NodeApi, key: Uint8Array | undefined): Record<string, un
     partitions,
     quorum,
     founding: node.members.record.founding,
+    cluster_id: node.members.record.id ?? null,
     removed: node.members.record.removed?.map(({ id }) => id) ?? [],
     partitions_per_node: Object.fromEntries(partitionsPerNode.map((row) => [row.id, row.partitions])),
     first_owners: firstOwners,

@@ -3,7 +3,7 @@
  *
  *   preface  0  u32  00 'M' 'D' 'N': no HTTP request and no Redis command starts with a zero byte
  *            4  u8   the latest protocol version that this end speaks
- *   message  0  u8   kind: 1 hello, 2 welcome, 3 refusal, 4 known life, 5 record version
+ *   message  0  u8   kind: 1 hello, 2 welcome, 3 refusal, 4 known life, 5 record version, 6 cluster offer
  *            1  u16  length of the body, at most 600
  *            3       body
  *   hello    0  u32  incarnation
@@ -13,7 +13,8 @@
  *           16  u48  entries in the node's log when it started, see `core/node-life.ts`
  *           22  u32  incarnation from which its disk counts those entries
  *           26  u8   length of the node id, then the id
- *               u8   length of the cluster name, then the name in UTF-8
+ *               u8   length of the cluster name, then the name in UTF-8. A node with a cluster id appends "/" and the id, so
+ *                    that releases without ids refuse it before they remember its life
  *               u8   length of the generation of its disk, then the generation
  *               u8   length of the text on keys that keep siblings, then the text; both are absent if none do
  *   welcome          empty
@@ -24,6 +25,10 @@
  *            4  u32  life
  *   record version   precedes the refusal of a node that is no member, from protocol version 8 on
  *            0  u32  version of the cluster record that the refusing node serves
+ *   cluster offer    precedes the refusals of a node with a cluster id, from protocol version 12 on
+ *            0  u8   1 if the refusing node remembers the disk of the other end, else 0
+ *            1       its cluster id, 32 hexadecimal digits
+ *           33       the generation of its disk
  *
  * Each side sends its preface once, before its first message. Both then speak the earlier of the two versions, if both can. So a
  * cluster can be upgraded one node after the other. Once its level has risen, its nodes refuse nodes that don't know that level.
@@ -35,8 +40,10 @@ import { readUint16, readUint32, writeUint32 } from '../../core/bytes.ts';
 import { FieldReader, FieldWriter } from '../../core/field-bytes.ts';
 import { isNodeId, type NodeId } from '../../core/config.ts';
 import { StoreError } from '../../core/errors.ts';
-import { firstLevel, latestLevel } from '../../core/ring/cluster-level.ts';
+import { isClusterId } from '../../core/ring/cluster-id.ts';
+import { firstLevel, latestLevel, levelFor } from '../../core/ring/cluster-level.ts';
 import { isGeneration, type LoggedLife, type NodeLife } from '../../core/node-life.ts';
+import type { ClusterOffer } from '../../ports/transport.ts';
 
 export interface SpokenVersions {
   readonly oldest: number;
@@ -72,6 +79,7 @@ const knownLifeBytes = 8;
 const recordVersionBytes = 4;
 /** compat(protocol 7): earlier versions mistake a record version for damage. */
 const recordVersionSince = 8;
+const clusterIdLength = 32;
 const bodyBytesMax = 600;
 const sentenceLengthMax = 500;
 const clusterNameBytesMax = 255;
@@ -81,6 +89,7 @@ const kindWelcome = 2;
 const kindRefusal = 3;
 const kindKnownLife = 4;
 const kindRecordVersion = 5;
+const kindClusterOffer = 6;
 
 /** Reasons for refusing a connection. The position is the number on the wire, so new ones go to the end. */
 const refusalCodes = [
@@ -97,6 +106,7 @@ const refusalCodes = [
   'TLS_REQUIRED',
   'CERTIFICATE_REFUSED',
   'SETTINGS_DIFFER',
+  'NO_CLUSTER_ID',
 ] as const;
 export type RefusalCode = (typeof refusalCodes)[number];
 
@@ -108,12 +118,15 @@ export interface HandshakeRefusal {
   readonly known?: NodeLife;
   /** With `UNKNOWN_NODE`, if both belong to one cluster: the version of the record that the refusing node serves. */
   readonly recordVersion?: number;
+  /** The cluster of the refusing node, if it has an id. */
+  readonly offer?: ClusterOffer;
 }
 
 /** A node's introduction of itself. */
 export interface Hello extends LoggedLife {
   readonly id: NodeId;
   readonly clusterName: string;
+  readonly clusterId?: string;
   readonly epoch: number;
   readonly fingerprint: number;
   /** The keys that keep siblings, see `siblings-setting.ts`; empty without any. */
@@ -136,7 +149,8 @@ export function encodePreface(version = spokenVersions.latest): Uint8Array {
 /** Throws `CONFIG_INVALID` if the node's own cluster name is too long. */
 export function encodeHello(hello: Hello): Uint8Array {
   const id = new TextEncoder().encode(hello.id);
-  const clusterName = new TextEncoder().encode(hello.clusterName);
+  const suffix = hello.clusterId === undefined ? '' : `/${hello.clusterId}`;
+  const clusterName = new TextEncoder().encode(hello.clusterName + suffix);
   if (clusterName.length > clusterNameBytesMax) {
     throw new StoreError(
       'CONFIG_INVALID',
@@ -164,12 +178,21 @@ export function encodeRefusal(refusal: HandshakeRefusal, version = spokenVersion
   const body = new Uint8Array(1 + sentence.length);
   body[0] = refusalCodes.indexOf(refusal.code);
   body.set(sentence, 1);
-  const message = encodeMessage(kindRefusal, body);
-  const { known, recordVersion } = refusal;
+  const { known, recordVersion, offer } = refusal;
+  const isOffered = offer !== undefined && levelOf(version) >= levelFor.clusterIds;
+  const message = joinBytes(
+    isOffered ? encodeOffer(offer) : new Uint8Array(0),
+    encodeMessage(kindRefusal, body),
+  );
   if (known !== undefined)
     return joinBytes(encodeWords(kindKnownLife, [known.incarnation, known.life]), message);
   if (recordVersion === undefined || version < recordVersionSince) return message;
   return joinBytes(encodeWords(kindRecordVersion, [recordVersion]), message);
+}
+
+function encodeOffer({ hasMet, clusterId, disk }: ClusterOffer): Uint8Array {
+  const text = new TextEncoder().encode(clusterId + disk);
+  return encodeMessage(kindClusterOffer, joinBytes(Uint8Array.of(Number(hasMet)), text));
 }
 
 function encodeWords(kind: number, words: readonly number[]): Uint8Array {
@@ -185,8 +208,8 @@ function encodeMessage(kind: number, body: Uint8Array): Uint8Array {
 export class HandshakeReader {
   #pending: Uint8Array = new Uint8Array(0);
   #hasPreface = false;
-  /** The message that came before the refusal. */
-  #reason: Pick<HandshakeRefusal, 'known' | 'recordVersion'> = {};
+  /** The messages that came before the refusal. */
+  #reason: Pick<HandshakeRefusal, 'known' | 'recordVersion' | 'offer'> = {};
 
   /** Adds received bytes. Call `next` afterwards until it returns undefined. */
   push(chunk: Uint8Array): void {
@@ -242,6 +265,9 @@ export class HandshakeReader {
         if (body.length !== recordVersionBytes) throw invalid('a record version of another length');
         this.#reason = { recordVersion: readUint32(body, 0) };
         return this.#nextMessage();
+      case kindClusterOffer:
+        this.#reason = { ...this.#reason, offer: decodeOffer(body) };
+        return this.#nextMessage();
       default:
         throw invalid(`handshake message of unknown kind ${bytes[0]}`);
     }
@@ -258,12 +284,28 @@ function decodeHello(body: Uint8Array): Hello {
     reader.uint32(),
   ];
   const [entries, since] = [reader.uint48(), reader.uint32()];
-  const [id, clusterName, generation] = [nextText(), nextText(), nextText()];
+  const [id, cluster, generation] = [nextText(), nextText(), nextText()];
   const siblings = reader.restBytes > 0 ? nextText() : '';
   if (!isNodeId(id)) throw invalid('the node id in a hello is none');
   if (!isGeneration(generation)) throw invalid('the generation in a hello is none');
   const log = { generation, since, entries };
-  return { id, clusterName, siblings, incarnation, life, epoch, fingerprint, log };
+  return { id, ...decodeCluster(cluster), siblings, incarnation, life, epoch, fingerprint, log };
+}
+
+function decodeCluster(text: string): Pick<Hello, 'clusterName' | 'clusterId'> {
+  const at = text.lastIndexOf('/');
+  const clusterId = text.slice(at + 1);
+  return at >= 0 && isClusterId(clusterId)
+    ? { clusterName: text.slice(0, at), clusterId }
+    : { clusterName: text };
+}
+
+function decodeOffer(body: Uint8Array): ClusterOffer {
+  const text = new TextDecoder().decode(body.subarray(1));
+  const [clusterId, disk] = [text.slice(0, clusterIdLength), text.slice(clusterIdLength)];
+  if (!isClusterId(clusterId) || !isGeneration(disk))
+    throw invalid('a cluster offer without an id or a disk');
+  return { clusterId, disk, hasMet: body[0] === 1 };
 }
 
 function decodeRefusal(body: Uint8Array): HandshakeRefusal {

@@ -1,21 +1,29 @@
 /**
- * Decides from the introductions of two nodes whether they may talk. Pure.
+ * Decides from the introductions of two nodes whether they may talk.
  *
  * Nodes of different clusters or placement tables would store each other's keys in the wrong places. A node with an older copy of
- * its disk would confirm writes that it has lost. Both ends decide, so both operators see a refusal.
+ * its disk would confirm writes that it has lost. Both ends decide, so both operators see a refusal. The cluster id is compared
+ * before members and lives, so a node of another cluster changes nothing here.
  */
 
 import type { NodeId } from '../../core/config.ts';
+import { isExpectedCluster } from '../../core/ring/cluster-id.ts';
 import type { StrangerTerms } from '../../core/ring/regions.ts';
 import { describeKnownLife, describeLife } from '../../core/node-life.ts';
-import type { Introduction, LifeRefusal, PeerIdentity } from '../../ports/transport.ts';
+import type { ClusterAdmission, Introduction, LifeRefusal, PeerIdentity } from '../../ports/transport.ts';
 import { agreedSiblings } from './siblings-setting.ts';
 import type { Hello, HandshakeRefusal, RefusalCode, SpokenVersions } from './handshake-codec.ts';
 
 export interface HandshakeContext {
   /** The versions of the protocol that this end speaks now; `spokenVersions` by default. */
   readonly speaks?: () => SpokenVersions;
-  readonly own: Hello;
+  readonly own: Omit<Hello, 'clusterId'>;
+  /** The cluster id of this node, which it may adopt during the handshake. */
+  readonly cluster?: Pick<ClusterAdmission, 'id' | 'hasMet'> | undefined;
+  /** Called before a hello is judged, if its sender has a cluster id, the right cluster name, and a trusted channel. */
+  readonly onClusterId?: (hello: Hello & { readonly clusterId: string }) => void;
+  /** A dialler sends this in place of its hello. */
+  readonly refusal?: HandshakeRefusal;
   /** The node that this end dialled; undefined if it accepted the connection. */
   readonly dialled: NodeId | undefined;
   /** Also true for the nodes of other regions. */
@@ -41,7 +49,7 @@ export function dials(self: NodeId, peer: NodeId): boolean {
 
 /** The reason to refuse the other end; undefined if it is welcome. */
 export function judgeHello(hello: Hello, context: HandshakeContext): HandshakeRefusal | undefined {
-  const { own, dialled } = context;
+  const { own, cluster } = context;
   // This comes first, so that a stranger learns nothing else about this cluster.
   const refusedChannel = context.judgeChannel(hello.id);
   if (refusedChannel !== undefined) return refusedChannel;
@@ -52,6 +60,48 @@ export function judgeHello(hello: Hello, context: HandshakeContext): HandshakeRe
         `${JSON.stringify(hello.clusterName)}: check the addresses, or the cluster name of both`,
     );
   }
+  if (hello.clusterId !== undefined) context.onClusterId?.({ ...hello, clusterId: hello.clusterId });
+  const refused = judgeClusterId(hello, context) ?? judgeNode(hello, context);
+  if (refused === undefined || cluster?.id === undefined) return refused;
+  // The other end acts on a refusal only if it comes from its own cluster.
+  const hasMet = cluster.hasMet(introductionOf(hello));
+  return { ...refused, offer: { clusterId: cluster.id, disk: own.log.generation, hasMet } };
+}
+
+/** Refuses a node that has the name of a member, or of a node of another region, and belongs to another cluster. */
+export function judgeClusterId(hello: Hello, context: HandshakeContext): HandshakeRefusal | undefined {
+  const { own } = context;
+  const isMember = context.isMember(hello.id);
+  const founding = isMember ? context.otherCluster?.(hello.id) : hello.fingerprint;
+  const region = founding === undefined ? undefined : context.strangerTerms?.(founding).region;
+  // Such a node is refused as unknown. If its region was given up, it learns that from the refusal.
+  if (!isMember && region === undefined && hello.fingerprint !== own.fingerprint) return undefined;
+  const [claimed, ownId] = [hello.clusterId, context.cluster?.id];
+  if (isExpectedCluster(claimed, { own: ownId, region })) return undefined;
+  if (region !== undefined) {
+    return refusal(
+      'WRONG_CLUSTER',
+      `${own.id} knows region ${region.name} as cluster ${region.id}, and ${hello.id} has ${claimed ?? 'no cluster id yet'}: ` +
+        'if that region was founded anew or restored, run "mini-dynamo regions add" again',
+    );
+  }
+  if (claimed !== undefined && ownId !== undefined) {
+    return refusal(
+      'WRONG_CLUSTER',
+      `${own.id} belongs to cluster ${ownId}, ${hello.id} to cluster ${claimed}: check the addresses and the data ` +
+        'directories of both',
+    );
+  }
+  const [having, lacking] = claimed === undefined ? [own.id, hello.id] : [hello.id, own.id];
+  return refusal(
+    'NO_CLUSTER_ID',
+    `${having} belongs to cluster ${claimed ?? ownId}, and ${lacking} has no cluster id yet. A member adopts the id ` +
+      'within seconds; otherwise check that each reaches the other at the address that it has for it',
+  );
+}
+
+function judgeNode(hello: Hello, context: HandshakeContext): HandshakeRefusal | undefined {
+  const { own, dialled } = context;
   if (hello.id === own.id) {
     return refusal(
       'OWN_ID',

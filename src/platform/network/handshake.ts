@@ -32,6 +32,7 @@ import {
   identityOf,
   introductionOf,
   introductionTo,
+  judgeClusterId,
   judgeHello,
   type HandshakeContext,
 } from './handshake-rules.ts';
@@ -81,7 +82,9 @@ export class Handshake {
 
   /** Sends a hello if this end dialled. The accepting end waits for it. */
   start(): void {
-    if (this.#isDialler) this.#introduce();
+    const { refusal } = this.#context;
+    if (refusal !== undefined) this.#say(encodeRefusal(refusal));
+    else if (this.#isDialler) this.#introduce();
   }
 
   /** Reads received bytes. Returns undefined until the outcome is known, which ends the handshake. */
@@ -161,12 +164,16 @@ export class Handshake {
   }
 
   #opened(hello: Hello): HandshakeOutcome {
+    // This node may have got a cluster id while it waited for the welcome.
+    const refusal = judgeClusterId(hello, this.#context);
+    if (refusal !== undefined) return this.#refuse(refusal);
     const peer = introductionTo(this.#context, hello);
     return { kind: 'open', peer, version: this.#version, rest: this.#reader.rest() };
   }
 
   #introduce(): void {
-    this.#say(encodeHello(this.#context.own));
+    const { own, cluster } = this.#context;
+    this.#say(encodeHello(cluster?.id === undefined ? own : { ...own, clusterId: cluster.id }));
   }
 
   #refuseVersion(version: number): HandshakeOutcome {

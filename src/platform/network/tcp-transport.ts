@@ -11,6 +11,7 @@ import type { NodeId } from '../../core/config.ts';
 import { limits } from '../../core/limits.ts';
 import { networkLimits } from '../network-limits.ts';
 import { isSameLife, type NodeLife } from '../../core/node-life.ts';
+import { isExpectedCluster } from '../../core/ring/cluster-id.ts';
 import { firstLevel } from '../../core/ring/cluster-level.ts';
 import { knownRegions } from '../../core/ring/cluster-record.ts';
 import { strangerTerms } from '../../core/ring/regions.ts';
@@ -19,6 +20,7 @@ import type { LogLevel, Observer } from '../../ports/observer.ts';
 import type { Random } from '../../ports/random.ts';
 import type {
   Admission,
+  ClusterOffer,
   Introduction,
   PeerIdentity,
   PeerPlace,
@@ -148,6 +150,10 @@ export class TcpTransport implements Transport {
       onFailed: (address, reason) => this.#onTlsFailed(address, reason),
     });
     for (const peer of this.#peers.values()) this.#dial(peer);
+    const { cluster } = this.#admission;
+    if (cluster !== undefined && cluster.id === undefined) {
+      for (const { id } of this.#peers.values()) this.#knockForClusterId(id);
+    }
     this.#knockLater();
     return Promise.resolve();
   }
@@ -197,14 +203,33 @@ export class TcpTransport implements Transport {
     });
   }
 
+  /** A node adopts a cluster id after handshakes in both directions, so the end that doesn't dial knocks. */
+  #knockForClusterId(id: NodeId): void {
+    const peer = this.#peers.get(id);
+    if (peer !== undefined && peer.founding === undefined && dials(id, this.#options.self.id))
+      this.#knock(peer);
+  }
+
   #knock(peer: PeerAddress): void {
-    const { tls } = this.#options;
-    const channel = tls === undefined ? dialPlainly(peer) : tls.dial(peer);
-    this.#shakeHands(channel, peer.id, (end) => {
+    const channel = this.#channelTo(peer);
+    this.#shakeHands(channel, this.#contextFor(peer.id), (end) => {
+      if (end.kind === 'refused-by-peer') this.#consider(peer.id, end.refusal.offer, 'outbound');
       const isTold = end.kind === 'refused-by-peer' && end.refusal.code === 'UNKNOWN_NODE';
       // A peer that doesn't know this node yet can't dial it.
       if (isTold || end.kind === 'open') this.#onHandshakeEnd(end, channel.socket, { dialled: peer.id });
     });
+  }
+
+  /** compat(level 4): such a release takes a hello with a cluster id for one of another cluster, and logs the wrong reason. */
+  #tellOutdated(id: NodeId, refusal: HandshakeRefusal): void {
+    const peer = this.#peers.get(id);
+    if (peer === undefined || this.#admission.cluster?.id === undefined) return;
+    this.#shakeHands(this.#channelTo(peer), { ...this.#contextFor(id), refusal }, () => undefined);
+  }
+
+  #channelTo(peer: PeerAddress): PeerChannel {
+    const { tls } = this.#options;
+    return tls === undefined ? dialPlainly(peer) : tls.dial(peer);
   }
 
   send(to: NodeId, frame: Uint8Array, tail?: Uint8Array): boolean {
@@ -269,14 +294,22 @@ export class TcpTransport implements Transport {
     socket.setNoDelay(true);
     socket.setKeepAlive(true, networkLimits.keepAliveProbeAfterMs);
     const address = socket.remoteAddress ?? 'an unknown address';
-    this.#shakeHands(channel, undefined, (end) => void this.#onHandshakeEnd(end, socket, { address }));
+    this.#shakeHands(
+      channel,
+      this.#contextFor(undefined),
+      (end) => void this.#onHandshakeEnd(end, socket, { address }),
+    );
   }
 
   /** Runs a handshake for a connection that a peer dialled, or should have dialled. */
-  #shakeHands(channel: PeerChannel, dialled: NodeId | undefined, onEnd: (end: HandshakeEnd) => void): void {
+  #shakeHands(
+    channel: PeerChannel,
+    context: Omit<HandshakeContext, 'judgeChannel'>,
+    onEnd: (end: HandshakeEnd) => void,
+  ): void {
     const handshake: SocketHandshake = new SocketHandshake({
       channel,
-      context: this.#contextFor(dialled),
+      context,
       clock: this.#options.clock,
       timeoutMs: this.#options.handshakeTimeoutMs ?? limits.handshakeTimeoutMs,
       onEnd,
@@ -296,9 +329,9 @@ export class TcpTransport implements Transport {
   }
 
   #dialerOf(address: PeerAddress): PeerDialer {
-    const { clock, random, tls, handshakeTimeoutMs = limits.handshakeTimeoutMs } = this.#options;
+    const { clock, random, handshakeTimeoutMs = limits.handshakeTimeoutMs } = this.#options;
     return new PeerDialer({
-      connect: () => (tls === undefined ? dialPlainly(address) : tls.dial(address)),
+      connect: () => this.#channelTo(address),
       clock,
       random,
       handshakeTimeoutMs,
@@ -324,6 +357,11 @@ export class TcpTransport implements Transport {
         return hello();
       },
       speaks: () => this.#speaks,
+      cluster: this.#admission.cluster,
+      onClusterId: ({ id, clusterId, log }) => {
+        const offer = { clusterId, disk: log.generation, hasMet: false };
+        if (dialled === undefined) this.#consider(id, offer, 'inbound');
+      },
       dialled,
       isMember: (id) => this.#peers.has(id),
       otherCluster: (id) => this.#peers.get(id)?.founding,
@@ -332,6 +370,15 @@ export class TcpTransport implements Transport {
       judgeLife: (peer) => this.#admission.judge(peer, (known) => this.#isPresent(peer.id, known)),
       remember: (peer) => this.#admission.remember(peer),
     };
+  }
+
+  /** Lets this node adopt the cluster id of a member. Nodes of other regions have other ids. */
+  #consider(id: NodeId, offer: ClusterOffer | undefined, direction: 'inbound' | 'outbound'): void {
+    const peer = this.#peers.get(id);
+    if (offer === undefined || peer === undefined || peer.founding !== undefined) return;
+    if (this.#admission.cluster?.consider(id, offer, direction) !== true) return;
+    for (const connected of this.#connections.keys())
+      this.disconnect(connected, 'this node has adopted a cluster id');
   }
 
   /** `address` is the other end's address, if this end did not dial. */
@@ -351,12 +398,17 @@ export class TcpTransport implements Transport {
           return undefined;
         }
         this.#options.observer.count('peers.refused');
+        if (end.refusal.code === 'NO_CLUSTER_ID' && end.peer !== undefined)
+          this.#knockForClusterId(end.peer.id);
+        if (end.refusal.code === 'VERSION_UNSUPPORTED' && dialled !== undefined)
+          this.#tellOutdated(dialled, end.refusal);
         // A stranger may claim any id, but its address is harder to change.
         const who = end.peer !== undefined && this.#peers.has(end.peer.id) ? end.peer.id : source;
         this.#logOnce(who, 'warn', 'peer.refused', `${end.refusal.code}: ${end.refusal.message}`);
         return undefined;
       }
       case 'refused-by-peer':
+        if (dialled !== undefined) this.#consider(dialled, end.refusal.offer, 'outbound');
         // A dialled address belongs to its peer. For an accepted connection, the hello names the node.
         this.#tellRefusal(end.peer?.id ?? dialled, end.refusal);
         this.#logOnce(source, 'warn', 'peer.refused-us', `${end.refusal.code}: ${end.refusal.message}`);
@@ -402,8 +454,12 @@ export class TcpTransport implements Transport {
     return connection;
   }
 
-  #tellRefusal(by: NodeId | undefined, { code, known, recordVersion }: HandshakeRefusal): void {
+  #tellRefusal(by: NodeId | undefined, { code, known, recordVersion, offer }: HandshakeRefusal): void {
     if (by === undefined) return;
+    const founding = this.#peers.get(by)?.founding;
+    const region = this.#record.regions?.others.find((other) => other.founding === founding);
+    // Refusals can stop this node, so those of another cluster are only logged.
+    if (!isExpectedCluster(offer?.clusterId, { own: this.#admission.cluster?.id, region })) return;
     if (code === 'UNKNOWN_NODE' && recordVersion !== undefined) this.#handler?.onUnknown(by, recordVersion);
     if (known === undefined) return;
     if (code === 'ROLLED_BACK' || code === 'ID_IN_USE') this.#admission.refusedBy(by, { code, known });

@@ -7,20 +7,34 @@
  *
  * A new cluster has no earlier release to go back to. So it waits only a moment for members that have never started, and
  * its groups begin with the level, before any of their keys is written.
+ *
+ * The cluster gets its id (`core/ring/cluster-id.ts`) with the rise, or later, once the members that were missing have started.
  */
 
 import type { NodeConfig, NodeId } from '../../core/config.ts';
 import { StoreError } from '../../core/errors.ts';
-import { canDecide, foundingVersion, risen, type ClusterRecord } from '../../core/ring/cluster-record.ts';
+import { newClusterId } from '../../core/ring/cluster-id.ts';
+import {
+  canDecide,
+  foundingVersion,
+  lacksId,
+  risen,
+  withNextVersion,
+  type ClusterRecord,
+} from '../../core/ring/cluster-record.ts';
 import { latestLevel } from '../../core/ring/cluster-level.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { Observer } from '../../ports/observer.ts';
+import type { Random } from '../../ports/random.ts';
 import type { RecordReply } from '../../protocol/record-messages.ts';
 
 export interface LevelRiseOptions {
   readonly config: NodeConfig;
   readonly clock: Clock;
+  readonly random: Random;
   readonly observer: Observer;
+  /** The cluster id that this node has from a peer, although its record has none. */
+  readonly adoptedId: () => string | undefined;
   /** The latest level that both a member and this node speak; undefined while the member is silent. */
   readonly spokenBy: (member: NodeId) => number | undefined;
   /**
@@ -83,7 +97,7 @@ export class LevelRise {
       const behind = this.#membersBehind(record);
       if (behind.length === 0) {
         const level = Math.min(...record.members.map(({ id }) => spokenBy(id) ?? latestLevel));
-        return this.#withGroups(risen(record, level), record);
+        return this.#withId(this.#withGroups(risen(record, level), record));
       }
       if (behind.includes(config.id)) return record;
       throw new StoreError(
@@ -93,6 +107,23 @@ export class LevelRise {
         { retryable: true },
       );
     });
+  }
+
+  /** True if the cluster lacks an id, and can get one now. */
+  isIdDue(record: ClusterRecord): boolean {
+    const { spokenBy } = this.#options;
+    return lacksId(record) && record.members.every(({ id }) => spokenBy(id) !== undefined);
+  }
+
+  /** The next version, with an id; the same record unless an id is due. */
+  identified(record: ClusterRecord): ClusterRecord {
+    return this.isIdDue(record) ? this.#withId(withNextVersion(record)) : record;
+  }
+
+  #withId(next: ClusterRecord): ClusterRecord {
+    const { adoptedId, random } = this.#options;
+    if (!this.isIdDue(next)) return next;
+    return { ...next, id: adoptedId() ?? newClusterId((bound) => random.below(bound)) };
   }
 
   /** Members that speak at most the present level, as far as this node knows. */

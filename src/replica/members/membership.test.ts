@@ -69,6 +69,7 @@ class Cluster {
       timing: defaultTiming,
     };
     const membership = new Membership({
+      adoptedId: () => undefined,
       config,
       founded: foundingRecord(founders, { partitions: 4, replicas: 3, ...file.state?.head }),
       clock: this.clock,

@@ -65,6 +65,7 @@ export interface MembershipOptions {
   readonly conditionOf: (node: NodeId) => NodeCondition | undefined;
   readonly spokenBy: LevelRiseOptions['spokenBy'];
   readonly isNew: LevelRiseOptions['isNew'];
+  readonly adoptedId: LevelRiseOptions['adoptedId'];
   /** The groups that the nodes file names. */
   readonly groups?: readonly string[] | undefined;
   /** The version of this program, for operators. */
@@ -380,9 +381,9 @@ export class Membership {
       this.#superseded = new AbortController();
       observer.count('members.records');
       const members = record.members.map(({ id }) => id).join(', ');
-      const { version, level } = record;
+      const { version, level, id } = record;
       const message = `serves version ${version} of the cluster record, at level ${level}; members: ${members}`;
-      observer.log('info', 'members.changed', message, { version, level });
+      observer.log('info', 'members.changed', message, { version, level, ...(id && { clusterId: id }) });
     }
   }
 
@@ -499,6 +500,7 @@ export class Membership {
     const ofRegions = this.#options.editOfRegions?.(record);
     if (ofRegions !== undefined) return here(ofRegions);
     if (next === undefined) {
+      if (this.levelRise.isIdDue(record)) return here((present) => this.levelRise.identified(present));
       const gone = record.members.find((member) => {
         const condition = conditionOf(member.id);
         return hasLeft(record, member) && condition?.epoch === version && condition.toHandOver === 0;

@@ -23,7 +23,13 @@ import {
   type LoggedLife,
   type NodeLife,
 } from '../../core/node-life.ts';
-import type { Admission, Introduction, LifeRefusal, PeerIdentity } from '../../ports/transport.ts';
+import type {
+  Admission,
+  ClusterAdmission,
+  Introduction,
+  LifeRefusal,
+  PeerIdentity,
+} from '../../ports/transport.ts';
 
 /** Remembers the lives of peers; `storage/node-files/known-peers.ts` keeps them over restarts. */
 export interface LifeMemory {
@@ -44,11 +50,13 @@ interface OwnLifeEvents {
 export interface LifeAdmissionOptions {
   readonly self: Introduction;
   readonly memory: LifeMemory;
+  readonly cluster?: ClusterAdmission;
   readonly events: OwnLifeEvents;
   readonly monotonicNow: () => number;
 }
 
 export class LifeAdmission implements Admission {
+  readonly cluster: ClusterAdmission | undefined;
   readonly #options: LifeAdmissionOptions | undefined;
   readonly #memory: LifeMemory;
   readonly #welcomedBy = new Set<NodeId>();
@@ -59,6 +67,7 @@ export class LifeAdmission implements Admission {
   /** Without options it remembers lives only in memory, and reports nothing about this node. */
   constructor(options?: LifeAdmissionOptions) {
     this.#options = options;
+    this.cluster = options?.cluster;
     this.#memory = options?.memory ?? new ShortMemory();
   }
 

@@ -16,6 +16,7 @@ import {
   placementOfRecord,
   type ClusterRecord,
 } from '../../core/ring/cluster-record.ts';
+import { levelFor } from '../../core/ring/cluster-level.ts';
 import { recordText } from '../../core/ring/cluster-record-text.ts';
 import type { PlacementTable } from '../../core/ring/placement.ts';
 import { partitionOf, tokenOf } from '../../core/ring/token.ts';
@@ -232,7 +233,10 @@ export class RegionPeers {
     this.#mark = regions && exchangeMark(record);
     const before = this.#known;
     this.#known = (regions?.others ?? []).map((region) => {
-      const known = before.find(({ region: { founding } }) => founding === region.founding);
+      // A region that has begun anew has another id, and nothing that was known of it holds.
+      const known = before.find(({ region: { id = region.id, founding } }) => {
+        return founding === region.founding && id === region.id;
+      });
       // A question that is under way belongs to the former object, so the new one may ask again.
       return { ...known, region, isAsked: false };
     });
@@ -270,8 +274,8 @@ export class RegionPeers {
   }
 
   /**
-   * The next edit of this region's record, due if another region has given it up, or has other nodes than the record
-   * names.
+   * The next edit of this region's record, due if another region has given it up, has other nodes than the record
+   * names, or has got its id.
    */
   dueEdit(record: ClusterRecord): RecordEdit | undefined {
     const by = this.#givenUpBy;
@@ -279,12 +283,16 @@ export class RegionPeers {
     if (record.next !== undefined) return undefined;
     const { regions } = record;
     const changed = this.#known.find(({ region, record: theirs }) => {
-      return theirs !== undefined && JSON.stringify(nodesOf(theirs)) !== JSON.stringify(region.nodes);
+      if (theirs === undefined) return false;
+      const hasGotId = region.id === undefined && idOfRegion(record, theirs).id !== undefined;
+      return hasGotId || JSON.stringify(nodesOf(theirs)) !== JSON.stringify(region.nodes);
     });
     const theirs = changed?.record;
     if (regions === undefined || theirs === undefined) return undefined;
     const others = regions.others.map((region) =>
-      region.founding === theirs.founding ? { ...region, nodes: nodesOf(theirs) } : region,
+      region.founding === theirs.founding
+        ? { ...idOfRegion(record, theirs), ...region, nodes: nodesOf(theirs) }
+        : region,
     );
     return (present) => withRegions(present, { ...regions, others });
   }
@@ -477,6 +485,14 @@ export class RegionPeers {
 /** The nodes of a region as others name them. */
 export function nodesOf({ members, removed = [] }: ClusterRecord): readonly RegionNode[] {
   return [...members, ...removed].map(({ id, address }) => ({ id, address }));
+}
+
+/** The id of another region, if it has one and the level of this region's record allows the field. */
+export function idOfRegion(
+  { level }: ClusterRecord,
+  { id }: Pick<OtherRegion, 'id'>,
+): Pick<OtherRegion, 'id'> {
+  return id === undefined || level < levelFor.clusterIds ? {} : { id };
 }
 
 function isForRegions(request: Request): request is RegionRequest {

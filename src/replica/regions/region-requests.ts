@@ -35,7 +35,7 @@ import type { Membership } from '../members/membership.ts';
 import type { MembersApi } from '../node-api.ts';
 import type { ScanOutcome, ScanPlace } from '../requests/request-outcomes.ts';
 import type { HomeApi } from './home-requests.ts';
-import { nodesOf, type RegionPeers } from './region-peers.ts';
+import { idOfRegion, nodesOf, type RegionPeers } from './region-peers.ts';
 import { lagOf } from './region-lag.ts';
 import { regionLimits } from './region-limits.ts';
 import type { FollowedRegion, Meeting, RegionsApi, RegionStatus } from './regions-api.ts';
@@ -69,6 +69,7 @@ export class RegionRequests implements RegionsApi {
     const { membership, members, config } = this.#options;
     const { record } = membership;
     return {
+      ...(record.id === undefined ? {} : { id: record.id }),
       founding: record.founding,
       version: record.version,
       level: record.level,
@@ -120,7 +121,7 @@ export class RegionRequests implements RegionsApi {
         const names = known.map((region) => region.name).join(', ');
         throw badRequest(`this region knows ${names} already, and there are at most ${regionsMax}`);
       }
-      const others = [...known, { name, founding, nodes, metAt }];
+      const others = [...known, { name, ...idOfRegion(record, other), founding, nodes, metAt }];
       const { homes, former } = knownRegions(record) ?? {};
       const regions = {
         here,
@@ -236,13 +237,16 @@ export class RegionRequests implements RegionsApi {
 }
 
 /** Two regions that know each other meet again: all nodes of the other one may have been replaced, or have begun anew. */
-function metAgain(record: ClusterRecord, { founding, nodes, version }: RegionOffer): ClusterRecord {
+function metAgain(record: ClusterRecord, offer: RegionOffer): ClusterRecord {
+  const { founding, nodes, version } = offer;
   const { regions } = record;
   const known = regions?.others.find((region) => region.founding === founding);
   if (regions === undefined || known === undefined) return record;
   const metAt = Math.min(known.metAt ?? 0, version);
-  if (metAt === known.metAt && JSON.stringify(known.nodes) === JSON.stringify(nodes)) return record;
-  const others = regions.others.map((region) => (region === known ? { ...known, nodes, metAt } : region));
+  const met = { name: known.name, ...idOfRegion(record, offer), founding, nodes, metAt };
+  const hasSameNodes = JSON.stringify(known.nodes) === JSON.stringify(nodes);
+  if (metAt === known.metAt && met.id === known.id && hasSameNodes) return record;
+  const others = regions.others.map((region) => (region === known ? met : region));
   return withRegions(record, { ...regions, others });
 }
 

@@ -11,7 +11,7 @@ import type { NodeId } from '../../core/config.ts';
 import { limits } from '../../core/limits.ts';
 import type { ClusterRecord } from '../../core/ring/cluster-record.ts';
 import type { StrangerTerms } from '../../core/ring/regions.ts';
-import type { Introduction, LifeRefusal, PeersRecord } from '../../ports/transport.ts';
+import type { ClusterOffer, Introduction, LifeRefusal, PeersRecord } from '../../ports/transport.ts';
 import type { ProcessScope } from '../kernel/process-scope.ts';
 import type { Scheduler } from '../kernel/scheduler.ts';
 import type { SimRandom } from '../kernel/sim-random.ts';
@@ -46,6 +46,9 @@ export interface ConnectedLife {
   isMember(id: NodeId): boolean;
   termsFor(stranger: ConnectedLife): StrangerTerms;
   canSpeakWith(peer: ConnectedLife): boolean;
+  offerTo(peer: ConnectedLife): ClusterOffer | undefined;
+  consider(peer: ConnectedLife, offer: ClusterOffer | undefined, direction: 'inbound' | 'outbound'): void;
+  isOfCluster(peer: ConnectedLife): boolean;
   judge(peer: Introduction): LifeRefusal | undefined;
   remember(peer: Introduction): Promise<void> | undefined;
   refusedBy(peer: NodeId, refusal: LifeRefusal): void;
@@ -129,6 +132,14 @@ export class SimConnection {
       const { transport } = to;
       if (!this.#isPossible(to)) return this.#fail();
       const delay = this.#network.delayMicros(transport.id, from.transport.id);
+      if (to === this.ends[1])
+        transport.consider(from.transport, from.transport.offerTo(transport), 'inbound');
+      if (!transport.isOfCluster(from.transport)) {
+        const offer = transport.offerTo(from.transport);
+        if (to === this.ends[1])
+          scheduler.after(delay, () => from.transport.consider(transport, offer, 'outbound'));
+        return this.#fail();
+      }
       const isMember = transport.isMember(from.transport.id);
       const { region, since } = isMember ? {} : transport.termsFor(from.transport);
       if (!isMember && region === undefined) {

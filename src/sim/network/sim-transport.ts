@@ -5,12 +5,14 @@
 
 import type { NodeId } from '../../core/config.ts';
 import { limits } from '../../core/limits.ts';
+import { isExpectedCluster } from '../../core/ring/cluster-id.ts';
 import { firstLevel, latestLevel } from '../../core/ring/cluster-level.ts';
 import { foundingVersion, knownRegions, type ClusterRecord } from '../../core/ring/cluster-record.ts';
 import { strangerTerms, type StrangerTerms } from '../../core/ring/regions.ts';
 import { isSameLife } from '../../core/node-life.ts';
 import type {
   Admission,
+  ClusterOffer,
   Introduction,
   LifeRefusal,
   PeerIdentity,
@@ -155,6 +157,36 @@ export class SimTransport implements Transport, ConnectedLife {
   /** Whether a peer speaks the level of the cluster. */
   canSpeakWith(peer: ConnectedLife): boolean {
     return peer.speaks >= this.record.level;
+  }
+
+  /** The cluster id of this node as a peer sees it; undefined without one. */
+  offerTo(peer: ConnectedLife): ClusterOffer | undefined {
+    const { cluster } = this.#admission;
+    if (cluster?.id === undefined) return undefined;
+    return { clusterId: cluster.id, disk: this.self.log.generation, hasMet: cluster.hasMet(peer.self) };
+  }
+
+  /** Lets this node adopt the cluster id of a member. */
+  consider(peer: ConnectedLife, offer: ClusterOffer | undefined, direction: 'inbound' | 'outbound'): void {
+    const { cluster } = this.#admission;
+    if (offer === undefined || cluster === undefined || cluster.id !== undefined) return;
+    if (!this.isListening || !this.isMember(peer.id) || this.#regionOf(peer) !== undefined) return;
+    if (!cluster.consider(peer.id, offer, direction)) return;
+    for (const { connection, end } of [...this.#open.values()]) {
+      connection.close(end, 'adopted a cluster id');
+      connection.closeFrom(end, 'adopted a cluster id');
+    }
+  }
+
+  /** Whether a peer has the cluster id that it must have. Nodes of unknown clusters are refused later. */
+  isOfCluster(peer: ConnectedLife): boolean {
+    const region = this.#regionOf(peer);
+    if (region === undefined && peer.record.founding !== this.record.founding) return true;
+    return isExpectedCluster(peer.offerTo(this)?.clusterId, { own: this.#admission.cluster?.id, region });
+  }
+
+  #regionOf({ record }: ConnectedLife): StrangerTerms['region'] {
+    return this.record.regions?.others.find(({ founding }) => founding === record.founding);
   }
 
   /** The reason to refuse a peer's life; undefined if it is accepted. */

@@ -13,6 +13,7 @@
  *
  *   {"format":1,"crc":"<8 hex digits>","state":{"vouched":"0-84,90","record":{…},"promised":{…},"ballot":{…},"accepted":{…}}}
  *   {"format":2,"crc":"<8 hex digits>","state":{"vouched":"0-255","head":{"version":2,"level":2}}}
+ *   {"format":5,"crc":"<8 hex digits>","state":{"vouched":"0-255","head":{"version":2,"id":"<32 hex digits>","level":5}}}
  *
  * The format is the level of the cluster (`core/ring/cluster-level.ts`): a program that doesn't speak it refuses the whole data
  * directory, and changes nothing. `crc` is the CRC-32 of the state as it is written. compat(0.1.0): that release kept only the
@@ -114,12 +115,24 @@ export class ClusterFile {
   }
 }
 
+/** The id of the cluster to which a data directory belongs; undefined if it has none yet. */
+export function clusterIdIn(state: ClusterState | undefined): string | undefined {
+  return (state?.record ?? state?.head)?.id;
+}
+
 /** The fields that store a record. */
 export function keeping(record: ClusterRecord): Pick<ClusterState, 'record' | 'head'> {
   if (!record.followsFile) return { record };
-  const { version, level, settings } = record;
+  const { version, id, level, settings } = record;
   if (version === foundingVersion) return {};
-  return { head: { version, level, ...(settings === undefined ? {} : { settings }) } };
+  return {
+    head: {
+      version,
+      ...(id === undefined ? {} : { id }),
+      level,
+      ...(settings === undefined ? {} : { settings }),
+    },
+  };
 }
 
 /** The format includes the level that this node has voted for, so that only programs of that level start. */

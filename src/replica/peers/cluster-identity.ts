@@ -1,0 +1,78 @@
+/**
+ * The cluster id that this node presents to its peers (`core/ring/cluster-id.ts`).
+ *
+ * Members connect only if their ids are equal. So a node whose cluster record has no id (its disk is empty or restored, or it
+ * missed the version that brought the id) must adopt the id first. The answer of a peer is no proof that the id is the right one,
+ * since addresses are reused. The node adopts the id of a member on one of two grounds:
+ *
+ * - The two have met before: one remembers the disk of the other. Generations of disks are random, too.
+ * - This node has never met that member, and each has reached the other at the address that it has for it. A stale address
+ *   leads one way only.
+ *
+ * A node that knows the member with another disk, and is not known to it, has data of another cluster, and stays out.
+ *
+ * An adopted id is not stored. The record that has it follows, and after a crash the node adopts it again.
+ */
+
+import type { NodeId } from '../../core/config.ts';
+import type { ClusterRecord } from '../../core/ring/cluster-record.ts';
+import type { Observer } from '../../ports/observer.ts';
+import type { ClusterAdmission, ClusterOffer, Introduction } from '../../ports/transport.ts';
+import type { LifeMemory } from './life-admission.ts';
+
+export class ClusterIdentity implements ClusterAdmission {
+  readonly #memory: Pick<LifeMemory, 'known'>;
+  readonly #observer: Observer;
+  #id: string | undefined;
+  /** The latest id that each member has offered in each direction. */
+  readonly #offered = { inbound: new Map<NodeId, string>(), outbound: new Map<NodeId, string>() };
+  /** Members whose id was declined, which is logged once. */
+  readonly #declined = new Set<NodeId>();
+
+  constructor(memory: Pick<LifeMemory, 'known'>, observer: Observer) {
+    this.#memory = memory;
+    this.#observer = observer;
+  }
+
+  get id(): string | undefined {
+    return this.#id;
+  }
+
+  /** Takes the id of the record that this node serves. An adopted id outlasts records without one. */
+  follow({ id }: Pick<ClusterRecord, 'id'>): void {
+    this.#id = id ?? this.#id;
+  }
+
+  hasMet({ id, log }: Introduction): boolean {
+    return this.#memory.known(id)?.log.generation === log.generation;
+  }
+
+  consider(peer: NodeId, offer: ClusterOffer, direction: 'inbound' | 'outbound'): boolean {
+    if (this.#id !== undefined) return false;
+    const { clusterId } = offer;
+    const knownDisk = this.#memory.known(peer)?.log.generation;
+    if (!offer.hasMet && knownDisk !== offer.disk) {
+      if (knownDisk !== undefined) {
+        // An inbound hello doesn't tell whether the peer has met this node.
+        if (direction === 'outbound') this.#logDeclined(peer, clusterId);
+        return false;
+      }
+      this.#offered[direction].set(peer, clusterId);
+      if (this.#offered.inbound.get(peer) !== this.#offered.outbound.get(peer)) return false;
+    }
+    this.#id = clusterId;
+    this.#observer.log('info', 'cluster-id.adopted', `adopts the cluster id ${clusterId} from ${peer}`, {
+      peer,
+    });
+    return true;
+  }
+
+  #logDeclined(peer: NodeId, clusterId: string): void {
+    if (this.#declined.has(peer)) return;
+    this.#declined.add(peer);
+    const message =
+      `${peer} belongs to cluster ${clusterId}, and this data directory was used with another ${peer}, so it may belong to ` +
+      'another cluster. Check the addresses; to make this node a member there, start it with an empty data directory';
+    this.#observer.log('warn', 'cluster-id.declined', message, { peer });
+  }
+}
