@@ -31,6 +31,8 @@ const exceptions = [
   'src/sim/kernel/alarm.ts',
   // Lets the real event loop empty the microtask queue between two simulated events.
   'src/sim/kernel/drain.ts',
+  // The Redis frontend takes its words as Buffers. No browser loads this file.
+  'src/sim/clients/sim-redis.ts',
 ];
 
 /** Tests and what they share (test/support) may import anything. */

@@ -9,6 +9,7 @@ import { isInParts, type MaybeParts, type Parts } from '../../core/parts.ts';
 import { MissingPages } from '../../core/pages/page-tree.ts';
 import { clientLimits } from '../client-limits.ts';
 import { CommandError, StoppedStep } from './reply.ts';
+import { stepClock } from './step-clock.ts';
 
 /** See `KeysToChange.versionOf`. */
 type VersionOf = () => string | undefined;
@@ -51,9 +52,9 @@ export class LongStep<Result> {
   }
 
   #nextPart(): Result | 'unfinished' {
-    const beganMs = processorMs();
+    const beganMs = stepClock.processorMs();
     const part = this.#parts?.next();
-    this.#usedMs += processorMs() - beganMs;
+    this.#usedMs += stepClock.processorMs() - beganMs;
     if (part?.done === true) return (this.#done = { result: part.value }).result;
     if (this.#usedMs > clientLimits.stepMsMax) throw tookTooLong(clientLimits.stepMsMax);
     return 'unfinished';
@@ -70,11 +71,11 @@ export class LongStep<Result> {
 /** Does all parts without a pause. Throws `StoppedStep` if they take too long. */
 function atOnce<Result>(work: MaybeParts<Result>): Result {
   if (!isInParts(work)) return work;
-  const untilMs = processorMs() + clientLimits.unpausedMsMax;
+  const untilMs = stepClock.processorMs() + clientLimits.unpausedMsMax;
   for (;;) {
     const part = work.next();
     if (part.done === true) return part.value;
-    if (processorMs() <= untilMs) continue;
+    if (stepClock.processorMs() <= untilMs) continue;
     work.return(undefined as Result);
     throw tookTooLong(clientLimits.unpausedMsMax);
   }
@@ -93,12 +94,4 @@ function tookTooLong(limitMs: number): StoppedStep {
         'nothing: let it do less at once',
     ),
   );
-}
-
-/** Processor time of this thread, so that what other processes take from it does not count; on Node 20 and 22 that of all. */
-export function processorMs(): number {
-  const { user, system } = Object.hasOwn(process, 'threadCpuUsage')
-    ? process.threadCpuUsage()
-    : process.cpuUsage();
-  return (user + system) / 1_000;
 }

@@ -2,10 +2,11 @@
  * Stops simulated code that uses the real world.
  *
  * While `body` runs, the real clocks, randomness, timers and `fetch` throw; afterwards they work again. A
- * simulation that used one of them could not be repeated.
+ * simulation that used one of them could not be repeated. The clocks of Lua scripts stand still, so a script never pauses.
  */
 
 import { StoreError } from '../../core/errors.ts';
+import { stepClock } from '../../frontends/redis/step-clock.ts';
 
 type Restore = () => void;
 
@@ -25,6 +26,7 @@ export function armAlarm(): Restore {
     ...globalNames.map((name) => replace(globalThis, name, forbidden(name))),
     replace(globalThis, 'Date', guardedDate(Date)),
     ...methods().map(([path, holder, name]) => replace(holder, name, forbidden(path))),
+    ...Object.keys(stepClock).map((name) => replace(stepClock, name, () => 0)),
   ];
   return () => {
     for (const restore of restores.reverse()) restore();

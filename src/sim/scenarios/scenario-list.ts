@@ -9,6 +9,7 @@ import { groupTransfers } from './group-transfers.ts';
 import { homeRequests } from './home-requests.ts';
 import { membersChange } from './members-change.ts';
 import { messages } from './messages.ts';
+import { mixedWrites } from './mixed-writes.ts';
 import { ownersMove } from './owners-move.ts';
 import { regions } from './regions.ts';
 import type { Scenario } from './scenario.ts';
@@ -28,6 +29,7 @@ const choices: readonly { readonly scenario: Scenario; readonly oneIn: number; r
   { scenario: ownersMove, oneIn: 12, stream: 'owners' },
   { scenario: groupTransfers, oneIn: 12, stream: 'groups' },
   { scenario: agreedChanges, oneIn: 5, stream: 'agreement' },
+  { scenario: mixedWrites, oneIn: 4, stream: 'mixed' },
   { scenario: membersChange, oneIn: 8, stream: 'members' },
   { scenario: deletesStayScenario, oneIn: 4, stream: 'scenario' },
   { scenario: messages, oneIn: 8, stream: 'messages' },

@@ -13,8 +13,8 @@
 import { readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { clientLimits } from '../../client-limits.ts';
-import { processorMs } from '../long-step.ts';
 import { CommandError } from '../reply.ts';
+import { stepClock } from '../step-clock.ts';
 import { LuaError, LuaMemory, LuaStack, outOfMemory, type LuaApi } from './lua-stack.ts';
 import { meteredModule } from './metered-module.ts';
 
@@ -205,8 +205,8 @@ export class LuaMachine {
     this.#mayPause = false;
     this.#hasPaused = false;
     this.#memory.copiedBytes = 0;
-    this.#beganMs = processorMs();
-    this.#checkMs = performance.now() + clientLimits.partMsMax;
+    this.#beganMs = stepClock.processorMs();
+    this.#checkMs = stepClock.monotonicMs() + clientLimits.partMsMax;
   }
 
   /**
@@ -229,10 +229,10 @@ export class LuaMachine {
   }
 
   #checkTime(): void {
-    const nowMs = performance.now();
+    const nowMs = stepClock.monotonicMs();
     if (nowMs <= this.#checkMs) return;
     this.#checkMs = nowMs + clientLimits.partMsMax;
-    if (processorMs() - this.#beganMs > clientLimits.unpausedMsMax) {
+    if (stepClock.processorMs() - this.#beganMs > clientLimits.unpausedMsMax) {
       throw new CommandError(
         `ERR the script was stopped after ${clientLimits.unpausedMsMax} ms in which its node could do nothing else, and ` +
           'has changed nothing. It pauses by itself, but not in what pcall, table.sort, string.gsub or a coroutine calls',

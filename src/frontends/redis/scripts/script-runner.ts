@@ -9,6 +9,7 @@ import type { Parts } from '../../../core/parts.ts';
 import { clientLimits } from '../../client-limits.ts';
 import type { KeyCell } from '../key-cell.ts';
 import { CommandError, StoppedStep, type Reply } from '../reply.ts';
+import { stepClock } from '../step-clock.ts';
 import type { KeptMemory } from './lua-machine.ts';
 import type { Script } from './script-cache.ts';
 import {
@@ -67,7 +68,7 @@ export class ScriptRunner {
    */
   *run(call: ScriptCall, cell: KeyCell): Parts<Reply> {
     const machine = this.#take();
-    const running = { call, beganMs: performance.now() };
+    const running = { call, beganMs: stepClock.monotonicMs() };
     this.#running.add(running);
     try {
       if (this.#killed.has(call)) throw killed();

@@ -1,0 +1,29 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+
+import type { LockGrant } from '../clients/mixed-history.ts';
+import { locksExclude } from './locks-exclude.ts';
+
+function grant(id: number, startMs: number, endMs: number): LockGrant {
+  return { id, key: 'lock', ttlMs: 1_000, startMicros: startMs * 1_000, endMicros: endMs * 1_000 };
+}
+
+function judge(...grants: LockGrant[]): string[] {
+  return locksExclude({ grants, driftPerMillion: 0 }).map(({ message }) => message);
+}
+
+test('a second holder within the TTL breaks the promise', () => {
+  assert.deepEqual(judge(grant(1, 0, 10), grant(2, 980, 990)), [
+    '#2 got the lock 990 ms after #1 had asked for it with a TTL of 1000 ms',
+  ]);
+});
+
+test('the TTL counts from the request, and ends with a release', () => {
+  assert.deepEqual(judge(grant(1, 0, 500), grant(2, 990, 1_000)), []);
+  assert.deepEqual(judge({ ...grant(1, 0, 10), releasedMicros: 20_000 }, grant(2, 15, 30)), []);
+  assert.equal(judge({ ...grant(1, 0, 10), releasedMicros: 40_000 }, grant(2, 15, 30)).length, 1);
+});
+
+test('a grant whose answer came after its TTL excludes no other', () => {
+  assert.deepEqual(judge(grant(1, 0, 1_500), grant(2, 1_100, 1_110)), []);
+});

@@ -1,0 +1,34 @@
+/**
+ * A lock has no second holder before its TTL has passed since the first holder sent its request, or before that holder
+ * releases it. This holds however far clocks are apart, unless one steps forward.
+ */
+
+import type { LockGrant } from '../clients/mixed-history.ts';
+import { byKey, type BrokenPromise } from './broken-promise.ts';
+
+/** Clocks and expiries count whole milliseconds. */
+const roundingMicros = 1_000;
+
+export function locksExclude(evidence: {
+  readonly grants: readonly LockGrant[];
+  /** Microseconds that a node's clock may gain each second. */
+  readonly driftPerMillion: number;
+}): BrokenPromise[] {
+  const heldUntil = ({ startMicros, ttlMs, releasedMicros = Infinity }: LockGrant): number => {
+    const ttlMicros = ttlMs * 1_000 - (ttlMs * evidence.driftPerMillion) / 1_000 - roundingMicros;
+    return Math.min(startMicros + ttlMicros, releasedMicros);
+  };
+  return [...byKey(evidence.grants)].flatMap(([key, grants]) => {
+    const ordered = grants.toSorted((left, right) => left.endMicros - right.endMicros);
+    return ordered.flatMap((second, index) => {
+      // An answer may be late, so the grant that was answered second may have been the first.
+      const first = ordered
+        .slice(0, index)
+        .find((other) => second.endMicros < heldUntil(other) && other.endMicros < heldUntil(second));
+      if (first === undefined) return [];
+      const afterMs = Math.floor((second.endMicros - first.startMicros) / 1_000);
+      const message = `#${second.id} got the lock ${afterMs} ms after #${first.id} had asked for it with a TTL of ${first.ttlMs} ms`;
+      return [{ promise: 'locks-exclude', key, message }];
+    });
+  });
+}

@@ -1,0 +1,234 @@
+/**
+ * Plain writes and atomic updates on the same keys (`clients/mixed-history.ts`):
+ *
+ * - A write takes effect at most once.
+ * - An acknowledged plain write or delete loses only to a client's write with a later timestamp: one that had not finished
+ *   when it began, allowing for clock skew. Failed conditions, reads, recovery and cache renewals are no client's writes.
+ * - A weak write, which only hints or `w=1` may have acknowledged, can take effect late. It can lose to an atomic update that
+ *   never saw it, and overwrite one made up to the clock skew later. A write that a quorum acknowledged can do neither.
+ * - Atomic updates and quorum reads are linearizable.
+ * - A key may be absent after its TTL, and in a cache at any time. A deleted value comes back in neither case.
+ *
+ * Each list names the writes that made it, so no search is needed: every answer is compared with every write that had
+ * taken effect before its request. Like the zones of Gibbons and Korach (1997), two lists must not interleave.
+ */
+
+import type { MixedOperation } from '../clients/mixed-history.ts';
+import { byKey, type BrokenPromise } from './broken-promise.ts';
+
+export interface MixedEvidence {
+  readonly operations: readonly MixedOperation[];
+  /** How far the timestamps of two nodes may be apart at one moment; `Infinity` if clocks are stepped. */
+  readonly skewMicros: number;
+  /** Whether a key is in a cache. */
+  readonly isEvictable: (key: string) => boolean;
+}
+
+export function onlyLaterWritesWin(evidence: MixedEvidence): BrokenPromise[] {
+  return [...byKey(evidence.operations)].flatMap(([key, operations]) => {
+    const history = new KeyHistory(operations, evidence.skewMicros, evidence.isEvictable(key));
+    const impossible = history.findImpossibleValues();
+    const messages = impossible.length > 0 ? impossible : [...history.findForks(), ...history.findLosses()];
+    return messages.map((message) => ({ promise: 'only-later-writes-win', key, message }));
+  });
+}
+
+/** A value that the key had at some moment during a linearizable operation. */
+interface Observation {
+  readonly by: MixedOperation;
+  readonly list: readonly number[];
+}
+
+class KeyHistory {
+  /** All operations that may have had an effect. */
+  readonly #operations: ReadonlyMap<number, MixedOperation>;
+  readonly #writes: readonly MixedOperation[];
+  readonly #observations: readonly Observation[];
+  readonly #skewMicros: number;
+  readonly #isEvictable: boolean;
+  /** For each write that was observed: the first end of such an observation, and the first id of its list. */
+  readonly #observed = new Map<number, { readonly byMicros: number; readonly head: number }>();
+  /** For each list, by its first id: the last start of an observation. */
+  readonly #currentAtMicros = new Map<number, number>();
+
+  constructor(operations: readonly MixedOperation[], skewMicros: number, isEvictable: boolean) {
+    const effective = operations.filter(({ outcome }) => outcome !== 'refused');
+    this.#operations = new Map(effective.map((operation) => [operation.id, operation]));
+    this.#writes = effective.filter(({ kind }) => kind !== 'read' && kind !== 'check');
+    this.#observations = effective.flatMap(observationsOf);
+    this.#skewMicros = skewMicros;
+    this.#isEvictable = isEvictable;
+    for (const { by, list } of this.#observations) {
+      const [head] = list;
+      if (head === undefined) continue;
+      this.#currentAtMicros.set(head, Math.max(by.startMicros, this.#currentAtMicros.get(head) ?? -Infinity));
+      for (const id of list) {
+        const byMicros = Math.min(by.endMicros, this.#observed.get(id)?.byMicros ?? Infinity);
+        this.#observed.set(id, { byMicros, head });
+      }
+    }
+  }
+
+  /** Finds values that no writes can have made. This is all that weak reads are judged by. */
+  findImpossibleValues(): string[] {
+    return [...this.#operations.values()].flatMap((reader) => {
+      const { seen = [] } = reader;
+      const wrong = seen.find((id, index) => {
+        const write = this.#operations.get(id);
+        if (write === undefined || write === reader || write.startMicros > reader.endMicros) return true;
+        const mayBegin = index === 0 && (write.kind === 'set' || write.kind === 'replace');
+        return !(mayBegin || write.kind === 'append') || seen.indexOf(id) !== index;
+      });
+      return wrong === undefined
+        ? []
+        : [`${describeOperation(reader)} saw ${show(seen)}, where #${wrong} cannot be`];
+    });
+  }
+
+  /** Finds writes that were applied to two values, and values that two updates have changed. */
+  findForks(): string[] {
+    const previous = new Map<number, number | undefined>();
+    const next = new Map<number, number>();
+    const messages = new Set<string>();
+    const noteNext = (id: number, successor: number): void => {
+      const other = next.get(id) ?? successor;
+      if (other !== successor)
+        messages.add(`both #${other} and #${successor} changed the value that #${id} left`);
+      next.set(id, other);
+    };
+    for (const { list } of this.#observations) {
+      for (const [index, id] of list.entries()) {
+        const before = list[index - 1];
+        if (previous.has(id) && previous.get(id) !== before) messages.add(`#${id} took effect twice`);
+        previous.set(id, before);
+        if (before !== undefined) noteNext(before, id);
+      }
+    }
+    for (const { id, kind, outcome, seen } of this.#writes) {
+      const last = seen?.at(-1);
+      const endsList = outcome === 'acknowledged' && (kind === 'replace' || kind === 'remove');
+      if (endsList && last !== undefined) noteNext(last, id);
+    }
+    return [...messages];
+  }
+
+  /** Finds answers that lack a write which had taken effect, although nothing later can have replaced it. */
+  findLosses(): string[] {
+    return this.#observations.flatMap((observation) => {
+      const { by, list } = observation;
+      const lost =
+        this.#writes.find((write) => this.#isLost(write, observation)) ?? this.#absenceBefore(observation);
+      if (lost === undefined) return [];
+      return [
+        `${describeOperation(by)} saw ${show(list)}, but no later write explains the loss of ${describeOperation(lost)}`,
+      ];
+    });
+  }
+
+  #isLost(write: MixedOperation, { by, list }: Observation): boolean {
+    if (write.kind === 'expire' || list.includes(write.id)) return false;
+    // To remove an absent key need not write anything.
+    if (write.kind === 'remove' && write.seen?.length === 0) return false;
+    const hadTakenEffect = this.#effectiveByMicros(write) < by.startMicros;
+    if (!hadTakenEffect && !(by.isSettled === true && isAcknowledgedBefore(write, by))) return false;
+    const head = this.#operations.get(list[0] ?? 0);
+    if (head === undefined) return !this.#mayBeAbsent(write, by);
+    if (hadTakenEffect) return !this.#mayReplace(head, write);
+    // A weak write that no request has seen loses to any write with a later timestamp.
+    const updates = this.#writes.filter(({ id, kind }) => list.includes(id) || kind === 'expire');
+    return !updates.some((update) => update.startMicros <= by.endMicros && this.#mayBeLater(update, write));
+  }
+
+  /** Finds a request that saw the key absent between two moments at which it had the same list. */
+  #absenceBefore({ by, list }: Observation): MixedOperation | undefined {
+    const head = this.#operations.get(list[0] ?? 0);
+    if (head === undefined) return undefined;
+    return this.#observations.find(({ by: earlier, list: seen }) => {
+      if (seen.length > 0 || earlier.endMicros >= by.startMicros) return false;
+      // Nodes learn of an eviction or an expiry one after the other.
+      if (this.#isEvictable || this.#writes.some((write) => this.#mayHaveExpired(write, earlier)))
+        return false;
+      return this.#effectiveByMicros(head) < earlier.startMicros;
+    })?.by;
+  }
+
+  /** Whether the key may be absent during `reader`, although `write` came before. */
+  #mayBeAbsent(write: MixedOperation, reader: MixedOperation): boolean {
+    if (this.#isEvictable || isDeletion(write)) return true;
+    const begun = this.#writes.filter(({ startMicros }) => startMicros <= reader.endMicros);
+    const hasExpiry = begun.some((other) => this.#mayHaveExpired(other, reader));
+    return begun.some((other) => {
+      if (isDeletion(other)) return this.#mayReplace(other, write);
+      // An append keeps the TTL of its key.
+      const mayExpire = this.#mayHaveExpired(other, reader) || (other.kind === 'append' && hasExpiry);
+      return mayExpire && this.#mayBeLater(other, write);
+    });
+  }
+
+  #mayHaveExpired({ startMicros, ttlMs }: MixedOperation, reader: MixedOperation): boolean {
+    return ttlMs !== undefined && startMicros + ttlMs * 1_000 <= reader.endMicros + this.#skewMicros;
+  }
+
+  /** Whether `winner`, which begins a list or deletes one, may have taken effect after `write` and its whole list. */
+  #mayReplace(winner: MixedOperation, write: MixedOperation): boolean {
+    const head = this.#observed.get(write.id)?.head;
+    if (head === winner.id || write.seen?.[0] === winner.id) return false;
+    const currentAtMicros = Math.max(
+      this.#currentAtMicros.get(head ?? 0) ?? -Infinity,
+      isPlain(write) ? -Infinity : write.startMicros,
+    );
+    return this.#effectiveByMicros(winner) >= currentAtMicros && this.#mayBeLater(winner, write);
+  }
+
+  /** Whether `winner` may have a later timestamp than `write`. */
+  #mayBeLater(winner: MixedOperation, write: MixedOperation): boolean {
+    const acknowledgedMicros = winner.outcome === 'acknowledged' ? winner.endMicros : Infinity;
+    return (
+      Math.min(acknowledgedMicros, this.#effectiveByMicros(winner)) + this.#skewMicros >= write.startMicros
+    );
+  }
+
+  /** The time by which a quorum certainly had the write, or a later one. */
+  #effectiveByMicros({ id, outcome, isWeak, endMicros }: MixedOperation): number {
+    const acknowledgedMicros = outcome === 'acknowledged' && isWeak !== true ? endMicros : Infinity;
+    return Math.min(acknowledgedMicros, this.#observed.get(id)?.byMicros ?? Infinity);
+  }
+}
+
+/** The values before and after an operation, as far as its answer tells them. */
+function observationsOf(by: MixedOperation): Observation[] {
+  const { id, kind, outcome, seen, isWeak } = by;
+  if (outcome !== 'acknowledged' || isWeak === true) return [];
+  const before = seen === undefined ? [] : [{ by, list: seen }];
+  if (kind === 'replace') return [...before, { by, list: [id] }];
+  return kind === 'append' && seen !== undefined ? [...before, { by, list: [...seen, id] }] : before;
+}
+
+function isAcknowledgedBefore(write: MixedOperation, reader: MixedOperation): boolean {
+  return write.outcome === 'acknowledged' && write.endMicros < reader.startMicros;
+}
+
+function isPlain({ kind }: MixedOperation): boolean {
+  return kind === 'set' || kind === 'delete';
+}
+
+function isDeletion({ kind }: MixedOperation): boolean {
+  return kind === 'delete' || kind === 'remove';
+}
+
+function show(list: readonly number[]): string {
+  return list.length === 0 ? 'no value' : `[${list.join(' ')}]`;
+}
+
+/** An operation in one line, for messages and stories. */
+export function describeOperation({
+  id,
+  kind,
+  isWeak,
+  outcome,
+  startMicros,
+  endMicros,
+}: MixedOperation): string {
+  const [startMs, endMs] = [startMicros, endMicros].map((micros) => (micros / 1_000).toFixed(1));
+  return `#${id} (${isWeak === true ? 'weak ' : ''}${kind}, ${startMs} to ${endMs} ms, ${outcome})`;
+}

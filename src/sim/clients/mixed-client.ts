@@ -1,0 +1,235 @@
+/**
+ * Sends the requests of the mixed workload as Redis commands or plain HTTP-style writes, and records them
+ * (`mixed-history.ts`). It reaches nodes through `MixedCluster`, which may be simulated or real.
+ */
+
+import type { QuorumSettings } from '../../core/config.ts';
+import type { SimRandom } from '../kernel/sim-random.ts';
+import type { LockGrant, MixedOperation } from './mixed-history.ts';
+
+type Outcome = MixedOperation['outcome'];
+type Commands = readonly (readonly string[])[];
+
+/** A cluster as its clients see it. Each request goes to some node, and is never sent again. */
+export interface MixedCluster {
+  readonly quorum: QuorumSettings;
+  /** Whether hints may count towards R and W: the quorum is sloppy, and there are more nodes than N. */
+  readonly isSloppy: boolean;
+  readonly nowMicros: () => number;
+  readonly sleep: (micros: number) => Promise<unknown>;
+  /**
+   * Sends Redis commands over one connection, and resolves to the last reply: null, a number, a text, an array, or
+   * `{ error }`. A lost connection is the error `UNKNOWN`.
+   */
+  readonly redis: (commands: Commands) => Promise<unknown>;
+  /** A plain write at `w=1`; without a value, a delete. */
+  readonly writeAtOne: (key: string, value: string | undefined) => Promise<Outcome>;
+  /** Called with each finished operation, and the name of its request. */
+  readonly onOperation?: (operation: MixedOperation, request: RequestName) => void;
+}
+
+interface Arguments {
+  readonly key: string;
+  readonly value: string;
+  readonly other: string;
+  readonly otherValue: string;
+  readonly ttl: string;
+}
+
+/** What a request does to one key. */
+type Effect = Pick<MixedOperation, 'kind' | 'seen'> & { readonly isUncertain?: boolean };
+
+interface RedisRequest {
+  readonly commands: (words: Arguments) => Commands;
+  /** What the request may do to its key, and to the other key if it has two. */
+  readonly kinds: readonly MixedOperation['kind'][];
+  readonly hasTtl?: true;
+  /** What the request did, where its reply tells more than `kinds`. */
+  readonly effects?: (reply: unknown) => readonly Effect[];
+}
+
+const appendScript = `local old = redis.call('GET', KEYS[1])
+redis.call('APPEND', KEYS[1], ARGV[1])
+return { old, redis.call('GET', KEYS[2]) }`;
+const releaseScript = `if redis.call('GET', KEYS[1]) == ARGV[1] then return redis.call('DEL', KEYS[1]) end
+return 0`;
+
+const redisRequests = {
+  get: { commands: ({ key }) => [['GET', key]], kinds: ['read'], effects: (reply) => [saw('read', reply)] },
+  set: { commands: ({ key, value }) => [['SET', key, value]], kinds: ['set'] },
+  'set-px': {
+    commands: ({ key, value, ttl }) => [['SET', key, value, 'PX', ttl]],
+    kinds: ['set'],
+    hasTtl: true,
+  },
+  unlink: {
+    commands: ({ key }) => [['UNLINK', key]],
+    kinds: ['delete'],
+    // UNLINK reads first, and need not write if it finds no value.
+    effects: (reply) => [{ kind: 'delete', isUncertain: reply === 0 }],
+  },
+  del: {
+    commands: ({ key }) => [['DEL', key]],
+    kinds: ['remove'],
+    effects: (reply) => [{ kind: 'remove', seen: reply === 0 ? [] : undefined }],
+  },
+  getdel: {
+    commands: ({ key }) => [['GETDEL', key]],
+    kinds: ['remove'],
+    effects: (reply) => [saw('remove', reply)],
+  },
+  pexpire: {
+    commands: ({ key, ttl }) => [['PEXPIRE', key, ttl]],
+    kinds: ['expire'],
+    hasTtl: true,
+    effects: (reply) => [reply === 0 ? saw('check', null) : { kind: 'expire' }],
+  },
+  getex: {
+    commands: ({ key, ttl }) => [['GETEX', key, 'PX', ttl]],
+    kinds: ['expire'],
+    hasTtl: true,
+    effects: (reply) => [saw(reply === null ? 'check' : 'expire', reply)],
+  },
+  append: { commands: ({ key, value }) => [['APPEND', key, value]], kinds: ['append'] },
+  getset: {
+    commands: ({ key, value }) => [['GETSET', key, value]],
+    kinds: ['replace'],
+    effects: (reply) => [saw('replace', reply)],
+  },
+  'set-nx': {
+    commands: ({ key, value }) => [['SET', key, value, 'NX', 'GET']],
+    kinds: ['replace'],
+    effects: (reply) => [saw(reply === null ? 'replace' : 'check', reply)],
+  },
+  'failing-condition': {
+    commands: ({ key, value }) => [['SET', key, value, 'IFEQ', 'no list', 'GET']],
+    kinds: ['check'],
+    effects: (reply) => [saw('check', reply)],
+  },
+  transaction: {
+    commands: ({ key, value, other, otherValue }) => [
+      ['MULTI'],
+      ['GET', key],
+      ['GET', other],
+      ['APPEND', key, value],
+      ['APPEND', other, otherValue],
+      ['EXEC'],
+    ],
+    kinds: ['append', 'append'],
+    effects: (reply) => [saw('append', itemOf(reply, 0)), saw('append', itemOf(reply, 1))],
+  },
+  script: {
+    commands: ({ key, value, other }) => [['EVAL', appendScript, '2', key, other, value]],
+    kinds: ['append', 'check'],
+    effects: (reply) => [saw('append', itemOf(reply, 0)), saw('check', itemOf(reply, 1))],
+  },
+} as const satisfies Record<string, RedisRequest>;
+
+export type RequestName = keyof typeof redisRequests | 'set-w1' | 'delete-w1';
+export const requestNames = [...Object.keys(redisRequests), 'set-w1', 'delete-w1'] as readonly RequestName[];
+
+export interface MixedRequest {
+  readonly name: RequestName;
+  readonly key: string;
+  /** The second key of a transaction or a script. */
+  readonly other?: string;
+  /** For requests that set a TTL. */
+  readonly ttlMs?: number;
+  readonly isSettled?: boolean;
+}
+
+export class MixedClient {
+  /** In the order of their ends. */
+  readonly operations: MixedOperation[] = [];
+  readonly grants: LockGrant[] = [];
+  readonly cluster: MixedCluster;
+  #lastId = 0;
+
+  constructor(cluster: MixedCluster) {
+    this.cluster = cluster;
+  }
+
+  /** Sends a request and records it. Any number may be under way. */
+  async send({ name, key, other = key, ttlMs, isSettled }: MixedRequest): Promise<Outcome> {
+    const { cluster } = this;
+    const id = this.#lastId + 1;
+    this.#lastId += 2;
+    const startMicros = cluster.nowMicros();
+    const words = { key, other, value: `${id},`, otherValue: `${id + 1},`, ttl: String(ttlMs) };
+    const { outcome, effects, hasTtl } = await this.#ask(name, words);
+    for (const [index, { kind, seen, isUncertain }] of effects.entries()) {
+      const operation: MixedOperation = {
+        id: id + index,
+        key: index === 0 ? key : other,
+        kind,
+        startMicros,
+        endMicros: cluster.nowMicros(),
+        outcome: isUncertain === true ? 'unknown' : outcome,
+        seen,
+        ttlMs: hasTtl ? ttlMs : undefined,
+        isWeak: this.#isWeak(name, kind),
+        isSettled,
+      };
+      this.operations.push(operation);
+      cluster.onOperation?.(operation, name);
+    }
+    return outcome;
+  }
+
+  async #ask(
+    name: RequestName,
+    words: Arguments,
+  ): Promise<{ readonly outcome: Outcome; readonly effects: readonly Effect[]; readonly hasTtl: boolean }> {
+    if (name === 'set-w1' || name === 'delete-w1') {
+      const outcome = await this.cluster.writeAtOne(words.key, name === 'set-w1' ? words.value : undefined);
+      return { outcome, effects: [{ kind: name === 'set-w1' ? 'set' : 'delete' }], hasTtl: false };
+    }
+    const request: RedisRequest = redisRequests[name];
+    const reply = await this.cluster.redis(request.commands(words));
+    const outcome = outcomeOf(reply);
+    const told = outcome === 'acknowledged' ? request.effects?.(reply) : undefined;
+    return {
+      outcome,
+      effects: told ?? request.kinds.map((kind) => ({ kind })),
+      hasTtl: request.hasTtl === true,
+    };
+  }
+
+  #isWeak(name: RequestName, kind: MixedOperation['kind']): boolean {
+    const { isSloppy, quorum } = this.cluster;
+    if (kind === 'read') return isSloppy || 2 * quorum.r <= quorum.n;
+    if (name === 'set-w1' || name === 'delete-w1') return isSloppy || quorum.w > 1;
+    return isSloppy && (kind === 'set' || kind === 'delete');
+  }
+
+  /** Tries to take a lock once. Half of the holders release it with a script, and the others let it expire. */
+  async lock(key: string, ttlMs: number, random: SimRandom): Promise<void> {
+    const { cluster } = this;
+    const id = ++this.#lastId;
+    const startMicros = cluster.nowMicros();
+    if ((await cluster.redis([['SET', key, String(id), 'NX', 'PX', String(ttlMs)]])) !== 'OK') return;
+    const grant: LockGrant = { id, key, ttlMs, startMicros, endMicros: cluster.nowMicros() };
+    this.grants.push(grant);
+    if (random.below(2) === 0) return;
+    await cluster.sleep(random.skewed(0, ttlMs * 2_000));
+    grant.releasedMicros = cluster.nowMicros();
+    await cluster.redis([['EVAL', releaseScript, '1', key, String(id)]]);
+  }
+}
+
+/** Every error but `UNKNOWN` says that nothing was done. */
+function outcomeOf(reply: unknown): Outcome {
+  if (typeof reply !== 'object' || reply === null || !('error' in reply)) return 'acknowledged';
+  return String(reply.error).startsWith('UNKNOWN') ? 'unknown' : 'refused';
+}
+
+/** A reply that is no list becomes one with an impossible id, which the checker reports. */
+function saw(kind: Effect['kind'], value: unknown): Effect {
+  if (value === null) return { kind, seen: [] };
+  const isList = typeof value === 'string' && /^(?:\d+,)+$/.test(value);
+  return { kind, seen: isList ? value.slice(0, -1).split(',').map(Number) : [0] };
+}
+
+function itemOf(reply: unknown, index: number): unknown {
+  return Array.isArray(reply) ? reply[index] : undefined;
+}

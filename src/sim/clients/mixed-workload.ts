@@ -1,0 +1,146 @@
+/**
+ * When the mixed workload sends which request (`mixed-client.ts`).
+ *
+ * A lost write shows only until the next one hides it. So there are many keys with few requests each, and each key draws
+ * its own kinds of requests. They come in bursts, some at the same moment and some one after the other.
+ */
+
+import type { SimRandom } from '../kernel/sim-random.ts';
+import { requestNames, type MixedClient, type RequestName } from './mixed-client.ts';
+
+export interface MixedWorkload {
+  readonly keys: readonly string[];
+  readonly durationMicros: number;
+  readonly random: SimRandom;
+}
+
+const burstsMax = 2;
+const writesPerBurstMax = 2;
+/** Each key has a kind of plain write, a kind of delete, and some further kinds of requests. */
+const furtherKindsMax = 3;
+/** Bounds of the pause between the requests of a burst: round trips of quick and slow networks, and a clock skew. */
+const gapsMicros = [1_000, 10_000, 100_000, 1_000_000];
+const lookAfterMicrosMax = 1_000_000;
+const rushMicros = 1_000_000;
+/** Most TTLs outlast the run, like those of sessions. */
+const longTtlMs = 86_400_000;
+const shortTtlMsMax = 3_000;
+const lockTtlsMs = [100, 300, 1_000];
+const contendersPerLock = 2;
+const settledTriesMax = 10;
+const settledPauseMicros = 300_000;
+
+/**
+ * Sends all requests on the keys, and resolves after the last answer. Half of the keys get a burst soon after
+ * `rushAfterMicros`, such as the moment at which a node returns.
+ */
+export async function sendMixedRequests(
+  client: MixedClient,
+  workload: MixedWorkload & { readonly rushAfterMicros?: number },
+): Promise<void> {
+  const { keys, durationMicros, rushAfterMicros } = workload;
+  const bursts = keys.flatMap((key) => {
+    const random = workload.random.fork(key);
+    const user = new KeyUser(client, { key, others: keys.filter((other) => other !== key), random });
+    const moments = Array.from({ length: random.between(1, burstsMax) }, () => random.below(durationMicros));
+    if (rushAfterMicros !== undefined && random.below(2) === 0) {
+      moments.push(rushAfterMicros + random.below(rushMicros));
+    }
+    // Most keys begin with a plain write, outside consensus.
+    return [
+      user.send(random.below(4) === 0 ? 'append' : 'set'),
+      ...moments.map((micros) => user.burst(micros)),
+    ];
+  });
+  await Promise.all(bursts);
+}
+
+/** The requests on one key. */
+class KeyUser {
+  readonly #client: MixedClient;
+  readonly #key: string;
+  readonly #others: readonly string[];
+  readonly #random: SimRandom;
+  readonly #names: readonly RequestName[];
+  readonly #hasShortTtls: boolean;
+
+  constructor(
+    client: MixedClient,
+    {
+      key,
+      others,
+      random,
+    }: { readonly key: string; readonly others: readonly string[]; readonly random: SimRandom },
+  ) {
+    this.#client = client;
+    this.#key = key;
+    this.#others = others;
+    this.#random = random;
+    this.#names = [
+      random.pick(['set', 'set-w1']),
+      random.pick(['del', 'getdel', 'unlink', 'delete-w1']),
+      ...Array.from({ length: random.between(1, furtherKindsMax) }, () => random.pick(requestNames)),
+    ];
+    this.#hasShortTtls = random.below(3) === 0;
+  }
+
+  async send(name: RequestName): Promise<void> {
+    const random = this.#random;
+    const ttlMs = this.#hasShortTtls && random.below(2) === 0 ? random.between(1, shortTtlMsMax) : longTtlMs;
+    await this.#client.send({ name, key: this.#key, other: random.pick(this.#others), ttlMs });
+  }
+
+  async burst(afterMicros: number): Promise<void> {
+    const random = this.#random;
+    const { sleep } = this.#client.cluster;
+    await sleep(afterMicros);
+    // A read may begin a repair or a renewal, which then races with the writes.
+    const sent = random.below(2) === 0 ? [this.send('get')] : [];
+    for (let left = random.between(1, writesPerBurstMax); left > 0; left--) {
+      if (random.below(3) === 0) await Promise.all(sent);
+      await sleep(random.below(random.pick(gapsMicros)));
+      sent.push(this.send(random.pick(this.#names)));
+    }
+    await Promise.all(sent);
+    await sleep(random.below(lookAfterMicrosMax));
+    await this.send(random.pick(['get', 'failing-condition']));
+  }
+}
+
+/** Lets clients contend for each key as a lock. These keys must get no other writes. */
+export async function contendForLocks(client: MixedClient, workload: MixedWorkload): Promise<void> {
+  const { sleep, nowMicros } = client.cluster;
+  const endMicros = nowMicros() + workload.durationMicros;
+  const contend = async (key: string, random: SimRandom): Promise<void> => {
+    const ttlMs = random.pick(lockTtlsMs);
+    while (nowMicros() < endMicros) {
+      await client.lock(key, ttlMs, random);
+      await sleep(random.between(1, ttlMs * 1_000));
+    }
+  };
+  await Promise.all(
+    workload.keys.flatMap((key) =>
+      Array.from({ length: contendersPerLock }, (_, index) =>
+        contend(key, workload.random.fork(`${key} ${index}`)),
+      ),
+    ),
+  );
+}
+
+/**
+ * Reads each key plainly and atomically. Call it once all hints are delivered and all replicas are equal. Resolves to the keys
+ * that could not be read.
+ */
+export async function readSettled(client: MixedClient, keys: readonly string[]): Promise<string[]> {
+  const unread: string[] = [];
+  for (const key of keys) {
+    for (const name of ['get', 'failing-condition'] as const) {
+      let triesLeft = settledTriesMax;
+      while ((await client.send({ name, key, isSettled: true })) !== 'acknowledged' && --triesLeft > 0) {
+        await client.cluster.sleep(settledPauseMicros);
+      }
+      if (triesLeft === 0) unread.push(key);
+    }
+  }
+  return unread;
+}

@@ -1,0 +1,94 @@
+/** The Redis frontends of simulated nodes. Commands and Lua scripts run as they do behind a connection, without sockets. */
+
+import { Access } from '../../frontends/access/access.ts';
+import { keysOf } from '../../frontends/redis/command.ts';
+import { commandOf } from '../../frontends/redis/command-table.ts';
+import { ClientPause } from '../../frontends/redis/connection/client-pause.ts';
+import { serveDistantCalls } from '../../frontends/redis/home/served-calls.ts';
+import { jsonOfReply } from '../../frontends/redis/protocol/reply-json.ts';
+import { figuresFromZero, serverOf } from '../../frontends/redis/redis-server.ts';
+import type { Reply } from '../../frontends/redis/reply.ts';
+import { runCall } from '../../frontends/redis/run-call.ts';
+import { Session, type ServerView } from '../../frontends/redis/session.ts';
+import { SingleValues } from '../../frontends/redis/siblings-for-redis.ts';
+import { replyOfThrown } from '../../frontends/redis/store-replies.ts';
+import { trackedCallOf } from '../../frontends/redis/tracking/tracking-commands.ts';
+import { RequestGathering } from '../../frontends/request-gathering.ts';
+import type { NodeApi } from '../../replica/node-api.ts';
+import type { ProcessScope } from '../kernel/process-scope.ts';
+import type { World } from '../kernel/simulation.ts';
+
+const observer = { log: () => {}, count: () => {} };
+
+export class SimRedis {
+  readonly #world: World;
+  /** The frontend of each node, for as long as the node lives. */
+  readonly #servers = new WeakMap<NodeApi, ServerView>();
+
+  constructor(world: World) {
+    this.#world = world;
+  }
+
+  /** A new session at a node, whose process is `scope`. */
+  sessionAt(node: NodeApi, scope: ProcessScope): Session {
+    const server = this.#servers.get(node) ?? this.#createServer(node, scope);
+    this.#servers.set(node, server);
+    return new Session({ id: 1, server, address: 'client:1', localAddress: 'node:1' });
+  }
+
+  #createServer(node: NodeApi, scope: ProcessScope): ServerView {
+    const { scheduler, random } = this.#world;
+    const wallNow = (): number => node.wallNow();
+    const after = (delayMs: number, callback: () => void): (() => void) =>
+      scheduler.after(Math.ceil(delayMs * 1_000), () => scope.enter(callback));
+    const gathering = new RequestGathering(new SingleValues(node), (send) => after(0, send));
+    const config = {
+      version: '',
+      valueBytesMax: 1 << 20,
+      access: new Access({ observer, now: () => 0 }),
+      get members() {
+        const ids = [node.id, ...node.peers().map(({ id }) => id)].toSorted();
+        return ids.map((id) => ({ ids: [id], host: id, port: 1 }));
+      },
+    };
+    const server = serverOf({ node, gathering, wallNow, after }, config, {
+      observer,
+      random: random.fork('redis'),
+      sessions: new Set(),
+      figures: figuresFromZero(),
+      pause: new ClientPause({ after, wallNow }, () => {}),
+    });
+    void server.keyEvents.follow();
+    serveDistantCalls(server);
+    return server;
+  }
+}
+
+/** Runs one command, or queues it in the session's transaction. Never rejects. */
+export async function runWords(session: Session, words: readonly Buffer[]): Promise<Reply> {
+  try {
+    const { server } = session;
+    const call = { command: commandOf(words), words };
+    const { command } = call;
+    const transaction = command.runsInTransaction === true ? undefined : session.transaction;
+    if (transaction !== undefined) return transaction.add(call, { bytes: 0, bytesMax: 0 });
+    const [key] = keysOf(command, words);
+    if (key !== undefined) server.clusterClients.noteKey(session, key);
+    return await server.tracking.run(session, trackedCallOf(call), () => runCall(session, call));
+  } catch (error) {
+    return replyOfThrown(error);
+  }
+}
+
+/** Runs commands one after the other, and resolves to the last reply in the form of `jsonOfReply`. */
+export async function runCommands(
+  session: Session,
+  commands: readonly (readonly string[])[],
+): Promise<unknown> {
+  let reply: Reply | undefined;
+  for (const command of commands) {
+    const words = command.map((word) => Buffer.from(word));
+    reply = await runWords(session, words);
+  }
+  return reply && jsonOfReply(reply);
+}
