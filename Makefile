@@ -7,7 +7,7 @@ NPM_RUN := npm run --silent
 INSTALLED := node_modules/.package-lock.json
 
 .DEFAULT_GOAL := help
-.PHONY: help install test fmt fmtcheck lint typecheck up down ps logs smoke demo sim bench compare build \
+.PHONY: help install test test-quick fmt fmtcheck lint typecheck up down ps logs smoke demo sim bench compare build \
 	docker-up docker-down clean
 
 help: ## this list
@@ -23,6 +23,9 @@ $(INSTALLED): package.json package-lock.json
 test: install ## every check and test, under ten minutes
 	@node scripts/fault-tools.mjs
 	@$(NPM_RUN) test
+
+test-quick: install ## format, types and the store's unit tests, under two minutes
+	@$(NPM_RUN) test-quick
 
 fmt: install ## format all files
 	@$(NPM_RUN) fmt

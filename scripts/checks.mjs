@@ -1,42 +1,40 @@
 /**
- * `make test`: runs every check of the repository and prints one summary. Quick checks run side by side. Then the unit
- * tests and the simulator have the time that the end-to-end tests leave, which mostly wait.
+ * `make test`: runs every check and test of the repository, each once, and prints one summary. `--quick` runs the fixed subset
+ * of `make test-quick`.
  *
  * Each check is an npm script and can be run alone. All of them run even if one fails, because a missing
- * blank must not hide a broken test. A test stage without tests counts as failed. Arguments select stages:
- * `npm test -- fmtcheck lint`.
+ * blank must not hide a broken test. A test stage without tests counts as failed. So does, in continuous integration, a skip that
+ * the platform does not force (`test/support/skips.ts`). Arguments select stages: `npm test -- fmtcheck lint`.
  */
 
 import { spawn } from 'node:child_process';
 import { constants, setPriority } from 'node:os';
-import { stripVTControlCharacters } from 'node:util';
+import { parseArgs, stripVTControlCharacters } from 'node:util';
 import { isSupported, tooOldMessage } from '../bin/runtime.mjs';
-import { isInContinuousIntegration } from './changed-files.mjs';
+import { isInContinuousIntegration, unsupportedMark } from './test-environment.mjs';
 
+const { values, positionals: wanted } = parseArgs({
+  options: { quick: { type: 'boolean', default: false } },
+  allowPositionals: true,
+});
 /** One row after the other; the stages of a row run at the same time. */
-const rows = [
-  ['fmtcheck', 'lint'],
-  ['test:unit', 'test:sim', 'test:e2e'],
-];
+const rows = values.quick
+  ? [['fmtcheck', 'typecheck', 'test:store']]
+  : [
+      ['fmtcheck', 'lint', 'typecheck'],
+      ['test:unit', 'test:sim', 'test:e2e'],
+    ];
 const stages = rows.flat();
-/** They need no answer in time, unlike the nodes of the end-to-end tests beside them. */
-const patient = ['test:unit', 'test:sim'];
-/** Fewer seeds than continuous integration plays: each scenario has a test, too, which takes its rare paths. */
-const quickSeeds = ['--seeds', '6'];
-/**
- * The stage that others run beside. Its output is shown as it comes, and theirs at their end, so that lines do not mix.
- * It has a standard input, which ends when nothing runs beside it any more.
- */
-const longest = 'test:e2e';
-/** @type {import('node:stream').Writable | undefined} */
-let inputOfLongest;
+/** They get only the CPU time that the end-to-end tests leave, whose nodes have real timeouts. */
+const background = ['test:unit', 'test:sim'];
+/** The output of these stages is shown as it comes, and that of the others at their end, so that lines do not mix. */
+const foreground = ['test:e2e', 'test:store'];
 
 if (!isSupported(process.versions.node)) {
   console.error(tooOldMessage(process.versions.node));
   process.exit(1);
 }
 
-const wanted = process.argv.slice(2);
 const unknown = wanted.filter((name) => !stages.includes(name));
 if (unknown.length > 0) {
   console.error(`no such check: ${unknown.join(', ')}; there are ${stages.join(', ')}`);
@@ -52,12 +50,7 @@ if (chosen.some((stage) => stage.startsWith('test:'))) {
   process.env['NODE_OPTIONS'] = await bundleProgram();
 }
 for (const row of rows) {
-  const due = row.filter((stage) => chosen.includes(stage));
-  const others = due.filter((stage) => stage !== longest).map(run);
-  const main = due.filter((stage) => stage === longest).map(run);
-  results.push(...(await Promise.all(others)));
-  inputOfLongest?.end();
-  results.push(...(await Promise.all(main)));
+  results.push(...(await Promise.all(row.filter((stage) => chosen.includes(stage)).map(run))));
 }
 
 console.log('');
@@ -76,21 +69,15 @@ process.exitCode = results.every(({ ok }) => ok) ? 0 : 1;
  * @param {string} stage
  */
 async function run(stage) {
-  const isShown = stage === longest || chosen.length === 1;
+  const isShown = foreground.includes(stage) || chosen.length === 1;
   if (isShown) console.log(`\n── ${stage} ──`);
   const startedMs = performance.now();
-  /** @type {string[]} */
-  const options = [];
-  if (stage === longest) options.push('--again-after-input');
-  if (stage === 'test:sim' && !isInContinuousIntegration()) options.push(...quickSeeds);
-  const script = stage === 'lint' && !isInContinuousIntegration() ? 'lint:changed' : stage;
-  const child = spawn('npm', ['run', '--silent', script, '--', ...options], {
-    stdio: [stage === longest ? 'pipe' : 'ignore', 'pipe', isShown ? 'inherit' : 'pipe'],
+  const child = spawn('npm', ['run', '--silent', stage], {
+    stdio: ['ignore', 'pipe', isShown ? 'inherit' : 'pipe'],
     shell: process.platform === 'win32',
     env: process.stdout.isTTY ? { ...process.env, FORCE_COLOR: '1' } : process.env,
   });
-  if (stage === longest) inputOfLongest = child.stdin ?? undefined;
-  if (patient.includes(stage) && child.pid !== undefined) {
+  if (background.includes(stage) && child.pid !== undefined) {
     setPriority(child.pid, constants.priority.PRIORITY_LOW);
   }
   let output = '';
@@ -131,15 +118,16 @@ function judge(output, exitedWell) {
     };
   }
   if (tests === 0) console.log('this stage ran no test, which counts as a failure');
-  const failed = count('fail') + count('cancelled');
+  const skips = [...new Set(Array.from(text.matchAll(/^\s*﹣ (.+)$/gm), ([, line = '']) => line))];
+  /** @param {string} skip */
+  const isRefused = (skip) => isInContinuousIntegration() && !skip.includes(`# ${unsupportedMark}`);
+  const failed = count('fail') + count('cancelled') + skips.filter(isRefused).length;
   const ok = exitedWell && failed === 0 && tests > 0;
-  const skips = new Set(Array.from(text.matchAll(/^\s*﹣ (.+)$/gm), ([, line]) => `skipped: ${line}`));
-  const remarks = text.match(/^(passed only when it ran alone|only with CI=true).+$/gm) ?? [];
   return {
     ok,
     passed: count('pass'),
     failed: ok ? 0 : Math.max(failed, 1),
     skipped: count('skipped'),
-    remarks: [...skips, ...remarks],
+    remarks: skips.map((skip) => `${isRefused(skip) ? '✘ must not be skipped in CI' : 'skipped'}: ${skip}`),
   };
 }

@@ -4,13 +4,14 @@
  * other servers.
  *
  * Missing ones are installed as Debian packages if apt-get exists and the user is root. Otherwise the tests
- * that need them are skipped, each with its reason.
+ * that need them are skipped, each with its reason, or fail in continuous integration.
  */
 
 import { spawnSync } from 'node:child_process';
 import { existsSync, mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
+import { browsers, findProgram } from './test-environment.mjs';
 
 /**
  * Each package, with a check that its programs exist. Of a package with `only`, these programs are copied and
@@ -23,11 +24,16 @@ const packages = [
   { name: 'nftables', isInstalled: () => isProgram('nft') },
   { name: 'strace', isInstalled: () => isProgram('strace') },
   { name: 'libfaketime', isInstalled: isFakeTimeInstalled },
-  { name: 'chromium-headless-shell', isInstalled: () => isProgram('chromium-headless-shell') },
+  { name: 'chromium-headless-shell', isInstalled: () => browsers.some(isProgram) },
   { name: 'redis-tools', isInstalled: () => isProgram('redis-cli') && isProgram('redis-benchmark') },
   { name: 'etcd-server', isInstalled: () => isProgram('etcd') },
   { name: 'nats-server', isInstalled: () => isProgram('nats-server') },
   { name: 'openssl', isInstalled: () => isProgram('openssl') },
+  { name: 'curl', isInstalled: () => isProgram('curl') },
+  { name: 'util-linux', isInstalled: () => ['nsenter', 'prlimit', 'unshare'].every(isProgram) },
+  { name: 'mount', isInstalled: () => isProgram('mount') },
+  { name: 'bsdutils', isInstalled: () => isProgram('script') },
+  { name: 'systemd', isInstalled: () => isProgram('systemd-analyze') },
   {
     name: 'prometheus',
     isInstalled: () => isProgram('prometheus') && isProgram('promtool'),
@@ -35,7 +41,7 @@ const packages = [
     only: ['prometheus', 'promtool'],
   },
 ];
-const boundMs = 120_000;
+const boundMs = 300_000;
 const copiesGoTo = '/usr/local/bin';
 
 const missing = packages.filter(({ isInstalled }) => !isInstalled());
@@ -44,17 +50,17 @@ if (process.platform === 'linux' && missing.length > 0) install();
 function install() {
   const list = missing.map(({ name }) => name).join(', ');
   if (process.getuid?.() !== 0 || !isProgram('apt-get')) {
-    console.log(`without ${list} some end-to-end tests are skipped; apt-get install them as root`);
+    console.log(`without ${list} some tests cannot run; apt-get install them as root`);
     return;
   }
-  console.log(`installing ${list}, for the end-to-end tests`);
+  console.log(`installing ${list}, for the tests`);
   const whole = missing.filter(({ only }) => only === undefined).map(({ name }) => name);
   const problems = [
     whole.length === 0 ? undefined : aptGet(['install', '-y', '--no-install-recommends', ...whole]),
     ...missing.map(({ name, only }) => (only === undefined ? undefined : copyPrograms(name, only))),
   ];
   for (const problem of problems) {
-    if (problem !== undefined) console.log(`not all can be installed, some tests are skipped: ${problem}`);
+    if (problem !== undefined) console.log(`not all can be installed, so some tests cannot run: ${problem}`);
   }
 }
 
@@ -109,8 +115,7 @@ function run(program, words, folder) {
 
 /** @param {string} name */
 function isProgram(name) {
-  const folders = [...(process.env['PATH'] ?? '').split(':'), '/usr/sbin', '/sbin'];
-  return folders.some((folder) => existsSync(`${folder}/${name}`));
+  return findProgram(name) !== undefined || existsSync(`/usr/sbin/${name}`);
 }
 
 function isFakeTimeInstalled() {

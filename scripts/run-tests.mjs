@@ -5,9 +5,7 @@
  *
  * The program is bundled first, since many tests start it.
  *
- * `--end-to-end` is for tests that often wait for what they start: there are half as many processes again. Their clocks
- * are real, so a busy machine can fail them: a file that failed runs once more in the end, alone, and that result counts.
- * With `--again-after-input` it waits for the end of the standard input, which tells that nothing else runs.
+ * Each file runs once, and its result is final. `--end-to-end` gives each file a process of its own.
  *
  * With `COSTS=1` in the environment a table shows how many seconds of processor time each file took.
  */
@@ -19,23 +17,17 @@ import { availableParallelism } from 'node:os';
 import path from 'node:path';
 import { parseArgs } from 'node:util';
 import { bundleProgram } from './bundle-program.mjs';
-import { restingTests } from './dear-tests.mjs';
 
 const { values, positionals } = parseArgs({
-  options: {
-    'end-to-end': { type: 'boolean', default: false },
-    'again-after-input': { type: 'boolean', default: false },
-  },
+  options: { 'end-to-end': { type: 'boolean', default: false } },
   allowPositionals: true,
 });
-const isEndToEnd = values['end-to-end'];
 /** The first file of a process costs a second more, since it loads the modules that all need. */
-const filesOfProcess = isEndToEnd ? 1 : 120;
-const processes = Math.ceil(Math.min(availableParallelism(), 4) * (isEndToEnd ? 1.5 : 1));
-const matching = [...new Set(positionals.flatMap((glob) => globSync(glob).toSorted()))];
-if (matching.length === 0) throw new Error('no test file matches');
-const resting = restingTests(matching);
-const files = matching.filter((file) => !resting.includes(file));
+const filesOfProcess = values['end-to-end'] ? 1 : 120;
+const processes = Math.min(availableParallelism(), 4);
+/** The files that no process has taken yet. */
+const left = [...new Set(positionals.flatMap((glob) => globSync(glob).toSorted()))];
+if (left.length === 0) throw new Error('no test file matches');
 // Compiled TypeScript sources, for the next processes and runs.
 const compileCache = path.join(import.meta.dirname, '../node_modules/.cache/mini-dynamo');
 /** @type {NodeJS.ProcessEnv} */
@@ -48,46 +40,22 @@ const environment = {
 /** Processor time by file. @type {Map<string, number>} */
 const costs = new Map();
 
-let failed = await run(files, { processes, isLast: !isEndToEnd });
-if (isEndToEnd && failed.length > 0) {
-  if (values['again-after-input']) await once(process.stdin.resume(), 'end');
-  const again = await run([...failed], { processes: 1, isLast: true });
-  for (const file of failed) if (!again.includes(file)) console.log(`passed only when it ran alone: ${file}`);
-  failed = again;
-}
-if (resting.length > 0) {
-  console.log(`only with CI=true, since nothing has changed that they look at: ${resting.join(', ')}`);
-}
+await Promise.all(Array.from({ length: processes }, runFiles));
 if (process.env['COSTS'] !== undefined) showCosts();
-if (failed.length > 0) process.exitCode = 1;
 
-/**
- * Takes the files one after the other, and resolves to those whose process failed.
- * @param {string[]} left
- * @param {{ processes: number, isLast: boolean }} options
- */
-async function run(left, { processes, isLast }) {
-  /** @type {string[]} */
-  const failures = [];
-  const runFiles = async () => {
-    while (left.length > 0) {
-      const { taken, output, end } = await runProcess(left);
-      // `checks.mjs` adds up the summaries of Node's runner by this mark, and a try that is made again must not count.
-      process.stdout.write(end === undefined || isLast ? output : output.replaceAll('ℹ', '·'));
-      if (end === undefined) continue;
-      console.log(`✘ ${end} of the process that ran ${taken.join(', ')}`);
-      failures.push(...taken);
-    }
-  };
-  await Promise.all(Array.from({ length: processes }, runFiles));
-  return failures;
+/** Starts one process after the other until no file is left. */
+async function runFiles() {
+  while (left.length > 0) {
+    const { taken, output, end } = await runProcess();
+    process.stdout.write(output);
+    if (end === undefined) continue;
+    console.log(`✘ ${end} of the process that ran ${taken.join(', ')}`);
+    process.exitCode = 1;
+  }
 }
 
-/**
- * Lets one process run some of the files. Its output waits for its end, so that lines of two processes do not mix.
- * @param {string[]} left
- */
-async function runProcess(left) {
+/** Lets one process run some of the files. Its output waits for its end, so that lines of two processes do not mix. */
+async function runProcess() {
   const child = fork(path.join(import.meta.dirname, 'test-process.mjs'), { silent: true, env: environment });
   /** @type {string[]} */
   const taken = [];

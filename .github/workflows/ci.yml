@@ -19,13 +19,11 @@ jobs:
     steps:
       - uses: actions/checkout@v5
         with:
-          # Tests take the former release from the history.
+          # Tests take the former releases from the history.
           fetch-depth: 0
-      - uses: actions/setup-node@v5
+      - uses: ./.github/actions/prepare
         with:
-          node-version: ${{ matrix.node }}
-          cache: npm
-      - run: make install
+          node: ${{ matrix.node }}
       # The pinned runtime steps aside, so that the Node of this row is the one that is tested.
       - run: rm node_modules/.bin/node
-      - run: make test
+      - run: .ci/run

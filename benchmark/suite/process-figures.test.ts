@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
+import { withoutLinux } from '../../test/support/skips.ts';
 import { cpuSecondsOf, ticksOf } from './process-figures.ts';
 
 test('the CPU fields are found behind a name with spaces and brackets', () => {
@@ -8,9 +9,7 @@ test('the CPU fields are found behind a name with spaces and brackets', () => {
   assert.equal(ticksOf(stat), 300);
 });
 
-const skip = process.platform !== 'linux' && 'only Linux has /proc';
-
-test('the CPU time of a process grows with its work', { skip }, () => {
+test('the CPU time of a process grows with its work', { skip: withoutLinux }, () => {
   const before = cpuSecondsOf([process.pid]) ?? Number.NaN;
   const start = process.cpuUsage();
   while (process.cpuUsage(start).user < 60_000);

@@ -3,6 +3,7 @@ import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import { test } from 'node:test';
 
+import { withoutPosix } from '../../test/support/skips.ts';
 import { programName, quoted } from './printed-command.ts';
 
 const words = [
@@ -16,7 +17,7 @@ const words = [
   '*',
 ];
 
-test('the shell reads a quoted word unchanged', { skip: process.platform === 'win32' }, () => {
+test('the shell reads a quoted word unchanged', { skip: withoutPosix }, () => {
   const script = `printf '%s\\n' ${words.map((word) => quoted(word)).join(' ')}`;
   assert.equal(execFileSync('sh', ['-c', script], { encoding: 'utf8' }), `${words.join('\n')}\n`);
   assert.equal(quoted('C:\\Program Files\\x', 'win32'), '"C:\\Program Files\\x"');

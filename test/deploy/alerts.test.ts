@@ -10,11 +10,12 @@ import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { test } from 'node:test';
 
+import { withoutProgram } from '../support/skips.ts';
 import { metrics } from '../../src/frontends/http/metric-table.ts';
 import { alertRules } from '../docs/deploy-files.ts';
 
 const rulesFile = path.join(import.meta.dirname, '../../deploy/alerts.yml');
-const skip = spawnSync('promtool', ['--version']).error !== undefined && 'promtool is not installed';
+const skip = withoutProgram('promtool');
 const day = 86_400;
 
 /** A value for each minute of two hours, in the notation of `promtool`: constant, or with a growth. */

@@ -11,6 +11,7 @@ import { DockerfileParser } from 'dockerfile-ast';
 import { parseAllDocuments } from 'yaml';
 import * as z from 'zod';
 
+import { withoutLinux, withoutProgram } from '../support/skips.ts';
 import { readNodesFile } from '../../src/cli/cluster/nodes-file.ts';
 import { exitCodes } from '../../src/cli/command-failure.ts';
 import { serveCommand } from '../../src/cli/commands/serve.ts';
@@ -28,7 +29,6 @@ function checkServe(words: readonly string[]): void {
 }
 
 const service = read('deploy/mini-dynamo.service');
-const hasSystemd = spawnSync('systemd-analyze', ['--version']).status === 0;
 
 test('the service starts a node as a user without rights, like the image', () => {
   const settings = new Map(
@@ -47,7 +47,7 @@ test('the service starts a node as a user without rights, like the image', () =>
 
 test(
   'systemd knows every setting of the service, and counts it as well protected',
-  { skip: hasSystemd ? false : 'this machine has no systemd-analyze' },
+  { skip: withoutLinux || withoutProgram('systemd-analyze') },
   () => {
     const folder = mkdtempSync(path.join(tmpdir(), 'mini-dynamo-service-'));
     try {

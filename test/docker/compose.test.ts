@@ -7,6 +7,7 @@ import path from 'node:path';
 import { test } from 'node:test';
 import { parse } from 'yaml';
 import * as z from 'zod';
+import { unsupported } from '../support/skips.ts';
 import { formatAddress } from '../../src/cli/address.ts';
 import { readNodesFile } from '../../src/cli/cluster/nodes-file.ts';
 
@@ -86,7 +87,7 @@ const hasCompose = client.status === 0;
 
 test(
   'docker compose itself accepts compose.yaml',
-  { skip: hasCompose ? false : 'this machine has no docker client with the compose plugin' },
+  { skip: !hasCompose && unsupported('there is no Docker with the compose plugin') },
   () => {
     const config = spawnSync('docker', ['compose', 'config', '--quiet'], {
       cwd: repository,

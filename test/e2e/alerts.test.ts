@@ -4,20 +4,21 @@
  */
 
 import assert from 'node:assert/strict';
-import { spawn, spawnSync } from 'node:child_process';
+import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import * as z from 'zod';
 
+import { withoutProgram } from '../support/skips.ts';
 import { freePorts } from '../../src/cli/cluster/free-ports.ts';
 import { ThrowawayCluster } from '../../src/cli/cluster/throwaway-cluster.ts';
 import { waitUntil } from '../../src/cli/cluster/wait-until.ts';
 import { alertRules } from '../docs/deploy-files.ts';
 import { boundMs } from './patience.ts';
 
-const skip = spawnSync('prometheus', ['--version']).error !== undefined && 'prometheus is not installed';
+const skip = withoutProgram('prometheus');
 const answerSchema = z.object({
   data: z.object({
     alerts: z.array(z.object({ state: z.string(), labels: z.record(z.string(), z.string()) })),

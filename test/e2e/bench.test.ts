@@ -1,6 +1,6 @@
 /**
  * The benchmark suite on a handful of keys: every workload of every server that is there is answered right, and what is
- * written down can be read. Nothing is timed. Servers that are missing are left out, and named.
+ * written down can be read. Nothing is timed. Without one of the servers the rest is checked, and the test counts as skipped.
  */
 
 import assert from 'node:assert/strict';
@@ -13,11 +13,13 @@ import { dirname, join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { test, type TestContext } from 'node:test';
 
+import { missing } from '../support/skips.ts';
 import { missingReason } from '../../benchmark/suite/contestants.ts';
 import { isOverload } from '../../benchmark/suite/fill.ts';
 import { outsideReferences } from '../../benchmark/suite/html/write-report.ts';
 import { readResults } from '../../benchmark/suite/results-file.ts';
 import { sectionNames, type Results } from '../../benchmark/suite/results.ts';
+import { browserProgram, withoutBrowser } from './browser.ts';
 
 const script = join(import.meta.dirname, '..', '..', 'benchmark', 'suite', 'main.ts');
 const boundMs = 600_000;
@@ -50,13 +52,6 @@ async function bench(
   assert.ok(results !== undefined);
   const report = join(folder, 'index.html');
   return { output, results, report, html: readFileSync(report, 'utf8') };
-}
-
-/** A browser that is there anyway; none is installed for this. */
-function findBrowser(): string | undefined {
-  return ['chromium-headless-shell', 'chromium', 'google-chrome'].find(
-    (name) => spawnSync(name, ['--version']).status === 0,
-  );
 }
 
 /** The report as a browser understands it: what it had to mend or leave out is missing or moved. */
@@ -98,15 +93,13 @@ test('every workload of every server that is there is answered right, and report
   assert.equal(measured.has('etcd'), missingReason('etcd') === undefined);
   assert.equal(measured.has('nats'), missingReason('nats') === undefined);
   assert.equal(measured.has('redis-plain'), missingReason('redis') === undefined);
-  for (const { name } of results.skipped) context.diagnostic(`not measured here: ${name}`);
+  const absent = (['etcd', 'nats', 'redis'] as const).filter((name) => missingReason(name) !== undefined);
+  if (absent.length > 0) context.skip(missing(absent.join(', ')));
   assert.deepEqual(outsideReferences(html), []);
   for (const { name } of results.servers) assert.ok(html.includes(name), name);
-  const browser = findBrowser();
-  if (browser === undefined) {
-    context.diagnostic('no browser is here to open the report with');
-    return;
-  }
-  const rendered = renderedBy(browser, report);
+  const noBrowser = withoutBrowser();
+  if (noBrowser !== false) return context.skip(noBrowser);
+  const rendered = renderedBy(browserProgram, report);
   for (const element of [/<section\b/g, /<svg\b/g, /<polyline\b/g, /<title>/g, /<td\b/g]) {
     assert.equal(countOf(rendered, element), countOf(html, element), String(element));
   }

@@ -1,18 +1,22 @@
 /** A real browser for the tests of pages: how it is started, and what axe-core finds wrong with a page. */
 
-import { existsSync, readFileSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { chromium, type Browser, type BrowserContextOptions, type Page } from 'playwright-core';
+import { browsers, findProgram } from '../../scripts/test-environment.mjs';
+import { missing } from '../support/skips.ts';
 import { boundMs } from './patience.ts';
 
-/** The first takes half as much processor time: the other one also draws windows, which nobody sees. */
-const programs = ['/usr/bin/chromium-headless-shell', '/usr/bin/chromium'];
-const program = programs.find((path) => existsSync(path)) ?? '';
-export const hasNoBrowser = program === '' && 'chromium-headless-shell is not installed';
+export const browserProgram = browsers.map(findProgram).find((path) => path !== undefined) ?? '';
 const axe = readFileSync(createRequire(import.meta.url).resolve('axe-core/axe.min.js'), 'utf8');
 
+/** False if there is a browser; otherwise as `missing`. */
+export function withoutBrowser(): string | false {
+  return browserProgram === '' && missing('chromium-headless-shell');
+}
+
 export function startBrowser(): Promise<Browser> {
-  return chromium.launch({ executablePath: program, timeout: boundMs });
+  return chromium.launch({ executablePath: browserProgram, timeout: boundMs });
 }
 
 export async function openPage(browser: Browser, options?: BrowserContextOptions): Promise<Page> {

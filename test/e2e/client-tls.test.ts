@@ -13,6 +13,7 @@ import { connect, type TLSSocket } from 'node:tls';
 import { createClient } from '@redis/client';
 import { Redis } from 'ioredis';
 
+import { missing } from '../support/skips.ts';
 import { logPathOf } from '../../src/cli/cluster/node-log.ts';
 import { ThrowawayCluster } from '../../src/cli/cluster/throwaway-cluster.ts';
 import { waitUntil } from '../../src/cli/cluster/wait-until.ts';
@@ -58,7 +59,7 @@ describe('nodes that speak TLS with clients and with each other', () => {
 
   function run(context: TestContext, program: string, ...words: readonly string[]): string {
     const { error, stdout, stderr } = spawnSync(program, words, { encoding: 'utf8' });
-    if (error !== undefined) context.skip(`${program} is not installed`);
+    if (error !== undefined) context.skip(missing(program));
     return error === undefined ? stdout + stderr : '';
   }
 
@@ -198,7 +199,7 @@ test('a node that asks for certificates lets in who has one, and the other nodes
     });
     return error === undefined ? stdout : undefined;
   };
-  if (curl() === undefined) return context.skip('curl is not installed');
+  if (curl() === undefined) return context.skip(missing('curl'));
   assert.equal(curl(), 'this node wants a certificate: the client has shown none\n');
   assert.equal(curl('--cert', fixture('client.crt'), '--key', fixture('client.key')), 'b');
 });

@@ -12,10 +12,10 @@ import type { Browser, BrowserContextOptions, Locator, Page } from 'playwright-c
 import { startCluster, type TestCluster } from '../../src/cli/cluster/test-cluster.ts';
 import { waitUntil } from '../../src/cli/cluster/wait-until.ts';
 import { tokenHashOf } from '../../src/frontends/access/password-hash.ts';
-import { accessibilityFaults, hasNoBrowser, openPage, startBrowser } from './browser.ts';
+import { accessibilityFaults, withoutBrowser, openPage, startBrowser } from './browser.ts';
 import { boundMs } from './patience.ts';
 
-describe('the console', { skip: hasNoBrowser }, () => {
+describe('the console', { skip: withoutBrowser() }, () => {
   let cluster: TestCluster;
   let browser: Browser;
   let page: Page;

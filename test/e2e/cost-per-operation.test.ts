@@ -13,6 +13,7 @@ import { existsSync } from 'node:fs';
 import { after, before, describe, test, type TestContext } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { getHeapStatistics } from 'node:v8';
+import { unsupported, withoutProgram } from '../support/skips.ts';
 import { ThrowawayCluster } from '../../src/cli/cluster/throwaway-cluster.ts';
 import { waitUntil } from '../../src/cli/cluster/wait-until.ts';
 import { budgets, syncsOfOnePut, type CostBudget } from './costs/cost-budgets.ts';
@@ -29,7 +30,7 @@ const syncedPuts = 100;
 const idleWindows = 5;
 const idleWindowMs = 600;
 
-const skip = existsSync('/proc/self/io') ? false : 'calls are counted from /proc, which only Linux has';
+const skip = !existsSync('/proc/self/io') && unsupported('calls are counted from /proc/self/io');
 
 describe('what an operation costs three nodes', { skip }, () => {
   let cluster: ThrowawayCluster;
@@ -175,7 +176,9 @@ async function countingSyncs(
   const attachedTo = (): number => output.match(/^strace: Process \d+ attached/gm)?.length ?? 0;
   while (!hasEnded && attachedTo() < nodes.length) await sleep(20);
   if (hasEnded) {
-    context.skip(`strace cannot be used here: ${output.trim().split('\n').at(-1) ?? 'it is not installed'}`);
+    context.skip(
+      withoutProgram('strace') || unsupported(`strace cannot attach: ${output.trim().split('\n').at(-1)}`),
+    );
     return undefined;
   }
   return {

@@ -17,7 +17,7 @@ import { build, stop } from 'esbuild';
 import { startCluster, type TestCluster } from '../../src/cli/cluster/test-cluster.ts';
 import { waitUntil } from '../../src/cli/cluster/wait-until.ts';
 import type { Client } from '../../src/client/client.ts';
-import { hasNoBrowser, openPage, startBrowser } from './browser.ts';
+import { withoutBrowser, openPage, startBrowser } from './browser.ts';
 import { boundMs } from './patience.ts';
 
 // An application has the package; here its client stands for it, as one module that also runs in a browser.
@@ -171,7 +171,7 @@ test('a route of Next.js makes an order once, however often it is sent', async (
   assert.deepEqual(await (await GET(new Request(`${url}?item=plums`))).json(), { left: 0 });
 });
 
-test('a page in a browser shows keys as they change', { skip: hasNoBrowser }, async () => {
+test('a page in a browser shows keys as they change', { skip: withoutBrowser() }, async () => {
   const { server } = await load<{ readonly server: Server }>('live-page.mjs');
   const browser = await startBrowser();
   const db = cluster.client();

@@ -14,6 +14,7 @@ import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { promisify } from 'node:util';
 
+import { unsupported, withoutLinux, withoutProgram } from '../support/skips.ts';
 import { hasStatus, statusText, type KeyClient } from '../../src/cli/asking/key-client.ts';
 import { healthOf } from '../../src/cli/asking/node-answer.ts';
 import { ThrowawayCluster } from '../../src/cli/cluster/throwaway-cluster.ts';
@@ -118,7 +119,7 @@ test('with one full disk of three, quorums are met by the others and asking for 
 });
 
 test('a node whose log lies on a full disk starts, serves and stops as any other', async (context) => {
-  if (!existsSync('/dev/full')) return context.skip('there is no /dev/full here');
+  if (!existsSync('/dev/full')) return context.skip(unsupported('there is no /dev/full'));
   const cluster = await ThrowawayCluster.create({ nodes: 1, settings: alone });
   context.after(() => cluster.remove());
   const full = openSync('/dev/full', 'w');
@@ -174,7 +175,8 @@ async function expectRead(client: KeyClient, key: string, value: string): Promis
 /** The folder of a small disk; undefined, with the test skipped aloud, where mounting is forbidden. */
 async function smallDisk(context: TestContext, size: string): Promise<string | undefined> {
   const disk = await mountSmallDisk(size);
-  if (disk.folder === undefined) context.skip(disk.problem);
+  if (disk.folder === undefined)
+    context.skip(withoutLinux || withoutProgram('mount') || unsupported(disk.problem));
   else context.after(disk.remove);
   return disk.folder;
 }
@@ -206,7 +208,9 @@ async function failSyncs(context: TestContext, pid: number): Promise<boolean> {
   );
   const problem = await Promise.race([failed, ended, attached]);
   if (problem === undefined) return true;
-  context.skip(`syncs cannot be made to fail here, strace: ${problem}`);
+  context.skip(
+    withoutLinux || withoutProgram('strace') || unsupported(`strace cannot make syncs fail: ${problem}`),
+  );
   return false;
 }
 

@@ -16,7 +16,7 @@ import { promisify } from 'node:util';
 import { gzipSync } from 'node:zlib';
 import type { Browser, Page } from 'playwright-core';
 import { startCluster, type TestCluster } from '../../src/cli/cluster/test-cluster.ts';
-import { accessibilityFaults, hasNoBrowser, openPage, startBrowser } from './browser.ts';
+import { accessibilityFaults, withoutBrowser, openPage, startBrowser } from './browser.ts';
 import { runCommand } from './run-command.ts';
 
 const picture = fileURLToPath(new URL('../../docs/playground.png', import.meta.url));
@@ -47,7 +47,7 @@ async function buildSite(): Promise<Map<string, Uint8Array>> {
   }
 }
 
-describe('the playground', { skip: hasNoBrowser }, () => {
+describe('the playground', { skip: withoutBrowser() }, () => {
   let cluster: TestCluster;
   let browser: Browser;
   let page: Page;

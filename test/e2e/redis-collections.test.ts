@@ -5,6 +5,7 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { missing } from '../support/skips.ts';
 import { redisVersion, startRedis } from '../../benchmark/redis-process.ts';
 import { hashCommands } from '../../src/frontends/redis/collections/hash-commands.ts';
 import { listCommands } from '../../src/frontends/redis/collections/list-commands.ts';
@@ -159,8 +160,7 @@ const isChoice = /^(?:hrandfield|srandmember|zrandmember|spop)$/;
 const isUnordered = /^(?:smembers|sscan)$/;
 
 test('random commands on collections get the replies of Redis', async (context) => {
-  if (redisVersion() === undefined)
-    return context.skip('there is no redis-server: apt-get install redis-tools');
+  if (redisVersion() === undefined) return context.skip(missing('redis-server'));
   const redis = await startRedis();
   context.after(() => redis.stop());
   const client = new RawRedisClient(Number(redis.urls[0]?.port));

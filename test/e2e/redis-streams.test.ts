@@ -1,10 +1,11 @@
 /**
  * Random commands on a stream get the same replies from this store's commands, on a short stream and on a long one, and
- * from a real Redis server. Where that is missing the test says so and is skipped.
+ * from a real Redis server.
  */
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { missing } from '../support/skips.ts';
 import { redisVersion, startRedis } from '../../benchmark/redis-process.ts';
 import { dumpCommands } from '../../src/frontends/redis/keys/dump-commands.ts';
 import { seededRandom } from '../../src/frontends/redis/seeded-random.ts';
@@ -13,8 +14,7 @@ import { commandsOnStreams, comparable, randomStreamCalls } from '../support/red
 import { multibulk, RawRedisClient } from '../support/redis/test-harness.ts';
 
 test('random commands on a stream get the replies of Redis', async (context) => {
-  if (redisVersion() === undefined)
-    return context.skip('there is no redis-server: apt-get install redis-tools');
+  if (redisVersion() === undefined) return context.skip(missing('redis-server'));
   const redis = await startRedis();
   context.after(() => redis.stop());
   const client = new RawRedisClient(Number(redis.urls[0]?.port));

@@ -5,11 +5,12 @@
  */
 
 import assert from 'node:assert/strict';
-import { spawn, spawnSync } from 'node:child_process';
+import { spawn } from 'node:child_process';
 import { after, before, describe, test, type TestContext } from 'node:test';
 import { createClient } from '@redis/client';
 import { Redis } from 'ioredis';
 
+import { withoutProgram } from '../support/skips.ts';
 import { hasStatus, statusText } from '../../src/cli/asking/key-client.ts';
 import { ThrowawayCluster } from '../../src/cli/cluster/throwaway-cluster.ts';
 import { waitUntil } from '../../src/cli/cluster/wait-until.ts';
@@ -308,9 +309,9 @@ async function answersOf<Answer>(
 
 /** Whether a program is there; without it the test is skipped aloud. */
 function hasTool(context: TestContext, name: string): boolean {
-  if (spawnSync(name, ['--version']).status === 0) return true;
-  context.skip(`${name} is not installed: apt-get install redis-tools`);
-  return false;
+  const reason = withoutProgram(name);
+  if (reason !== false) context.skip(reason);
+  return reason === false;
 }
 
 /** What a program of redis-tools writes; throws when it fails. */

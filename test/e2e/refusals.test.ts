@@ -9,6 +9,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 
+import { withoutLinux } from '../support/skips.ts';
 import { freePorts } from '../../src/cli/cluster/free-ports.ts';
 import { refusingPort } from '../support/platform/refusing-port.ts';
 import { mainPath, repositoryRoot, runCommand } from './run-command.ts';
@@ -89,7 +90,7 @@ test('the exit code is the same when nobody reads what is wrong', async () => {
 
 test(
   'arguments that are not UTF-8 are refused, since two keys would be one',
-  { skip: process.platform !== 'linux' },
+  { skip: withoutLinux },
   async (context) => {
     const port = await refusingPort(context);
     const program = join(repositoryRoot, 'bin', 'mini-dynamo.mjs');

@@ -10,12 +10,13 @@ import { after, before, describe, test, type TestContext } from 'node:test';
 import { createClient } from '@redis/client';
 import { Redis } from 'ioredis';
 
+import { missing } from '../support/skips.ts';
 import { hasStatus } from '../../src/cli/asking/key-client.ts';
 import { logPathOf } from '../../src/cli/cluster/node-log.ts';
 import { ThrowawayCluster } from '../../src/cli/cluster/throwaway-cluster.ts';
 import { waitUntil } from '../../src/cli/cluster/wait-until.ts';
 import { connect, StoreError } from '../../src/client/client.ts';
-import { hasNoBrowser, openPage, startBrowser } from './browser.ts';
+import { withoutBrowser, openPage, startBrowser } from './browser.ts';
 import { boundMs } from './patience.ts';
 import { runCommand, type CommandResult } from './run-command.ts';
 
@@ -62,7 +63,7 @@ describe('a cluster that gets users while it runs', () => {
   function run(context: TestContext, program: string, ...words: readonly string[]): string | undefined {
     const { error, stdout, stderr } = spawnSync(program, words, { encoding: 'utf8' });
     if (error === undefined) return stdout + stderr;
-    context.skip(`${program} is not installed`);
+    context.skip(missing(program));
     return undefined;
   }
 
@@ -146,24 +147,28 @@ describe('a cluster that gets users while it runs', () => {
     assert.deepEqual([up.code, up.stderr], [0, '']);
   });
 
-  test('the console works in a browser whose user has logged in', { skip: hasNoBrowser }, async (context) => {
-    const browser = await startBrowser();
-    context.after(() => browser.close());
-    const login = { httpCredentials: { username: 'ops', password: 'root' } };
-    const page = await openPage(browser, login);
-    await page.goto(urlOf('n1'));
-    await page.locator('.health', { hasText: 'All 3 nodes are up' }).waitFor();
-    await page.locator('#key').fill('cart/1');
-    await page.locator('#key').press('Enter');
-    await waitUntil(async () => (await page.locator('#value').inputValue()) === 'apples', { boundMs });
-    assert.equal(await page.locator('#value').inputValue(), 'apples');
+  test(
+    'the console works in a browser whose user has logged in',
+    { skip: withoutBrowser() },
+    async (context) => {
+      const browser = await startBrowser();
+      context.after(() => browser.close());
+      const login = { httpCredentials: { username: 'ops', password: 'root' } };
+      const page = await openPage(browser, login);
+      await page.goto(urlOf('n1'));
+      await page.locator('.health', { hasText: 'All 3 nodes are up' }).waitFor();
+      await page.locator('#key').fill('cart/1');
+      await page.locator('#key').press('Enter');
+      await waitUntil(async () => (await page.locator('#value').inputValue()) === 'apples', { boundMs });
+      assert.equal(await page.locator('#value').inputValue(), 'apples');
 
-    const other = { httpCredentials: { username: 'alice', password: 'secret' } };
-    const narrow = await openPage(browser, other);
-    await narrow.goto(urlOf('n1'));
-    await narrow.locator('.health', { hasText: 'The store works.' }).waitFor();
-    await narrow.getByRole('treeitem', { name: 'cart/' }).waitFor();
-  });
+      const other = { httpCredentials: { username: 'alice', password: 'secret' } };
+      const narrow = await openPage(browser, other);
+      await narrow.goto(urlOf('n1'));
+      await narrow.locator('.health', { hasText: 'The store works.' }).waitFor();
+      await narrow.getByRole('treeitem', { name: 'cart/' }).waitFor();
+    },
+  );
 
   test('a removed user is out within seconds, and a broken file changes nothing', async () => {
     const path = cluster.local.configPath;

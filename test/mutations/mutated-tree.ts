@@ -10,7 +10,7 @@ import path from 'node:path';
 import type { Mutation } from './mutation.ts';
 
 export const repository = path.join(import.meta.dirname, '../..');
-const copied = ['package.json', 'tsconfig.json', 'nodes.json', 'bin', 'docs', 'src', 'test'];
+const copied = ['package.json', 'tsconfig.json', 'nodes.json', 'bin', 'docs', 'scripts', 'src', 'test'];
 
 /** How often the text of a mutation occurs in its file; anything but 1 means that the list went stale. */
 export function occurrences(mutation: Mutation, root: string = repository): number {

@@ -14,6 +14,7 @@ import path from 'node:path';
 import { test } from 'node:test';
 import { promisify } from 'node:util';
 
+import { unsupported } from '../support/skips.ts';
 import manifest from '../../package.json' with { type: 'json' };
 import { bundle } from '../../scripts/bundle-program.mjs';
 import { nodeOfVersion } from '../support/releases/other-node.ts';
@@ -44,7 +45,7 @@ process.exit();
 
 test('no command asks for more than the oldest Node has that the package names', async (context) => {
   const oldest = await nodeOfVersion(`${manifest.engines.node.replace('>=', '')}.0`);
-  if (oldest === undefined) return context.skip('there is no such Node for this machine');
+  if (oldest === undefined) return context.skip(unsupported('npm has no Node for this platform'));
   const folder = await mkdtemp(path.join(tmpdir(), 'mini-dynamo-oldest-'));
   context.after(() => rm(folder, { recursive: true, force: true }));
   await bundle({ entryPoints: [program], outfile: path.join(folder, 'program.mjs') });

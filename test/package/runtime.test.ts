@@ -12,6 +12,7 @@ import { cpSync, existsSync, mkdirSync, mkdtempSync, rmSync, symlinkSync, writeF
 import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { after, before, describe, test } from 'node:test';
+import { unsupported, withoutLinux, withoutProgram } from '../support/skips.ts';
 import { isSupported, nodeMajorMin, pinnedRuntime, runtimePackages } from '../../bin/runtime.mjs';
 import { quoted } from '../../src/cli/printed-command.ts';
 import manifest from '../../package.json' with { type: 'json' };
@@ -72,7 +73,7 @@ for (const { title, argv } of oldNodes) {
 
   describe(
     title,
-    { skip: pinnedVersion() !== undefined ? false : 'no pinned runtime for this platform' },
+    { skip: pinnedVersion() === undefined && unsupported('there is no pinned runtime') },
     () => {
       test('goes on under the pinned runtime with the same arguments', () => {
         const result = spawnSync(executable, [...options, command('with'), 'put', 'a key', 'ü'], {
@@ -103,7 +104,7 @@ for (const { title, argv } of oldNodes) {
 
       test(
         'Ctrl+C comes once, also where the input is no terminal',
-        { skip: hasTerminal() ? false : 'there is no `script` of Linux, which makes a terminal' },
+        { skip: withoutLinux || withoutProgram('script') },
         async () => {
           const words = [executable, ...options, command('with'), '--count'].map((word) => quoted(word));
           const child = spawn('script', ['-qefc', `${words.join(' ')} < /dev/null`, '/dev/null']);
@@ -136,7 +137,7 @@ test('a Node that is new enough runs the program itself', () => {
 
 test(
   'the link that npm 10 removes is restored, and leads to the pinned runtime',
-  { skip: pinnedVersion() === undefined ? 'no pinned runtime for this platform' : false },
+  { skip: pinnedVersion() === undefined && unsupported('there is no pinned runtime') },
   () => {
     const checkout = path.join(folder, 'checkout');
     for (const name of ['bin', 'scripts']) {
@@ -213,8 +214,4 @@ function machineNodes(): OldNode[] {
     }
   }
   return [];
-}
-
-function hasTerminal(): boolean {
-  return process.platform === 'linux' && spawnSync('script', ['--version']).status === 0;
 }

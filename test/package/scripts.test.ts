@@ -2,13 +2,11 @@
 
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
-import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { globSync, readFileSync } from 'node:fs';
 import path from 'node:path';
 import { test } from 'node:test';
 import manifest from '../../package.json' with { type: 'json' };
 import runtime from '../../runtime/package.json' with { type: 'json' };
-import { restingTests, subjects } from '../../scripts/dear-tests.mjs';
 
 const repository = path.join(import.meta.dirname, '../..');
 const makefile = readFileSync(path.join(repository, 'Makefile'), 'utf8');
@@ -47,7 +45,7 @@ test('continuous integration runs make test and nothing else', () => {
   const lines = readFileSync(path.join(repository, '.ci/run'), 'utf8')
     .split('\n')
     .filter((line) => line !== '' && !line.startsWith('#'));
-  assert.deepEqual(lines, ['set -euo pipefail', 'cd "$(dirname "$0")/.."', 'make test']);
+  assert.deepEqual(lines, ['set -euo pipefail', 'cd "$(dirname "$0")/.."', 'CI=true make test']);
 });
 
 test('every dependency is pinned to one version', () => {
@@ -59,33 +57,10 @@ test('every dependency is pinned to one version', () => {
   );
 });
 
-test('dear tests all run in continuous integration, and elsewhere when what they look at has changed', (t) => {
-  const dear = Object.keys(subjects);
-  const named = [...dear, ...Object.values(subjects).flat()];
-  assert.deepEqual(
-    named.filter((name) => !existsSync(path.join(repository, name))),
-    [],
-  );
-
-  const folder = mkdtempSync(path.join(tmpdir(), 'mini-dynamo-dear-'));
-  const before = { folder: process.cwd(), ci: process.env['CI'] };
-  t.after(() => {
-    process.chdir(before.folder);
-    if (before.ci !== undefined) process.env['CI'] = before.ci;
-    rmSync(folder, { recursive: true });
-  });
-  process.chdir(folder);
-  delete process.env['CI'];
-  assert.deepEqual(restingTests(dear), [], 'without a history');
-  spawnSync('git', ['init', '--quiet']);
-  assert.deepEqual(restingTests(['test/e2e/redis.test.ts', ...dear]), dear);
-  mkdirSync('benchmark/suite', { recursive: true });
-  writeFileSync('benchmark/suite/fill.ts', '');
-  assert.deepEqual(
-    dear.filter((file) => !restingTests(dear).includes(file)),
-    ['test/e2e/bench.test.ts'],
-  );
-  process.env['CI'] = 'true';
-  assert.deepEqual(restingTests(dear), []);
-  delete process.env['CI'];
+test('make test runs every test file', () => {
+  const filesOf = (globs: readonly string[]): string[] =>
+    [...new Set(globSync(globs, { cwd: repository, exclude: ['**/node_modules', 'dist'] }))].toSorted();
+  const commands = `${manifest.scripts['test:unit']} ${manifest.scripts['test:e2e']}`;
+  const globs = Array.from(commands.matchAll(/"([^"]+)"/g), ([, glob = '']) => glob);
+  assert.deepEqual(filesOf(globs), filesOf(['**/*.test.*']));
 });

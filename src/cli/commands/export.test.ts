@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { test } from 'node:test';
 
+import { withoutPosix } from '../../../test/support/skips.ts';
 import { temporaryFolder } from '../../../test/support/frontends/stored-node.ts';
 import { startHarness } from '../../../test/support/frontends/test-harness.ts';
 import { childEnvironment } from '../cluster/compile-cache.ts';
@@ -15,7 +16,7 @@ const main = join(import.meta.dirname, '..', 'main.ts');
 
 test(
   'an export that finds no room ends with a whole line, and goes on behind it',
-  { skip: process.platform === 'win32' && 'there is no ulimit' },
+  { skip: withoutPosix },
   async (t) => {
     const { port } = await startHarness(t);
     using client = new PatientClient({ host: '127.0.0.1', port });

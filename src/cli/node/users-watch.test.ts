@@ -3,6 +3,7 @@ import { mkdtemp, open, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
+import { withoutLinux } from '../../../test/support/skips.ts';
 import { Access } from '../../frontends/access/access.ts';
 import { tokenHashOf } from '../../frontends/access/password-hash.ts';
 import { silentObserver, type Observer } from '../../ports/observer.ts';
@@ -69,7 +70,7 @@ test('changed users count at the next look, and a broken file keeps those before
 
 test(
   'a file that another one has replaced outside of the container is named in the log, once',
-  { skip: process.platform !== 'linux' && 'a path to a removed file needs Linux' },
+  { skip: withoutLinux },
   async (context) => {
     const folder = await mkdtemp(join(tmpdir(), 'mini-dynamo-users-'));
     context.after(() => rm(folder, { recursive: true }));

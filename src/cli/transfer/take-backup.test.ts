@@ -5,6 +5,7 @@ import { syncBuiltinESMExports } from 'node:module';
 import { join } from 'node:path';
 import { test } from 'node:test';
 
+import { unsupported } from '../../../test/support/skips.ts';
 import { backupOf, startStoredNode, temporaryFolder } from '../../../test/support/frontends/stored-node.ts';
 import { recordOf } from '../../../test/support/storage/store-contract-records.ts';
 import { copiesFolder, filesIn, StoreCopies } from '../../platform/disk/store-copies.ts';
@@ -232,7 +233,7 @@ test('a piece of a file that a busy node refuses is fetched again', async (t) =>
 
 test(
   'what root restores belongs to the owner of the data directory',
-  { skip: process.getuid?.() !== 0 && 'only root gives files away' },
+  { skip: process.getuid?.() !== 0 && unsupported('only root gives files away') },
   async (t) => {
     const folder = await temporaryFolder(t);
     const source = await startStoredNode(t, { id: 'n1', folder });

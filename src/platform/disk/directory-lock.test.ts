@@ -5,14 +5,13 @@ import { mkdtemp, readdir, readFile, rm, utimes, writeFile } from 'node:fs/promi
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
+import { withoutLinux } from '../../../test/support/skips.ts';
 import { StoreError } from '../../core/errors.ts';
 import { openPromise } from '../../core/open-promise.ts';
 import { lockDirectory } from './directory-lock.ts';
 import { isRunning, ownIdentity } from './process-identity.ts';
 
 const moduleUrl = new URL('./directory-lock.ts', import.meta.url).href;
-const linuxOnly =
-  process.platform === 'linux' ? false : 'lock files of other processes are told apart by /proc';
 
 /** Processes of the running test. They end with it, even if it fails. */
 const started: ChildProcess[] = [];
@@ -75,7 +74,7 @@ test('a second process gets the lock only after the first is killed, and learns 
   });
 });
 
-test('a stopped process still holds its lock', { skip: linuxOnly }, async () => {
+test('a stopped process still holds its lock', { skip: withoutLinux }, async () => {
   await withDirectory(async (directory) => {
     const { child } = await spawnHolder(directory);
     child.kill('SIGSTOP');
@@ -83,20 +82,24 @@ test('a stopped process still holds its lock', { skip: linuxOnly }, async () => 
   });
 });
 
-test('a lock file whose pid now belongs to another process is taken over', { skip: linuxOnly }, async () => {
-  await withDirectory(async (directory) => {
-    const own = ownIdentity();
-    await writeFile(join(directory, `lock-${process.ppid}-1-${own.realm}`), '{}');
-    await writeFile(join(directory, `lock-${own.pid}-1-${own.realm}`), '{}');
-    const release = await lockDirectory(directory);
-    assert.deepEqual(await readdir(directory), [`lock-${own.pid}-${own.startTime}-${own.realm}`]);
-    await release();
-  });
-});
+test(
+  'a lock file whose pid now belongs to another process is taken over',
+  { skip: withoutLinux },
+  async () => {
+    await withDirectory(async (directory) => {
+      const own = ownIdentity();
+      await writeFile(join(directory, `lock-${process.ppid}-1-${own.realm}`), '{}');
+      await writeFile(join(directory, `lock-${own.pid}-1-${own.realm}`), '{}');
+      const release = await lockDirectory(directory);
+      assert.deepEqual(await readdir(directory), [`lock-${own.pid}-${own.startTime}-${own.realm}`]);
+      await release();
+    });
+  },
+);
 
 test(
   'an empty lock file of a running process is respected: the name says it all',
-  { skip: linuxOnly },
+  { skip: withoutLinux },
   async () => {
     await withDirectory(async (directory) => {
       await spawnHolder(directory);
@@ -178,7 +181,7 @@ test('of processes that start at once at most one gets the lock', async () => {
   });
 });
 
-test('a process that ended does not run, nor does a zombie', { skip: linuxOnly }, async () => {
+test('a process that ended does not run, nor does a zombie', { skip: withoutLinux }, async () => {
   assert.equal(isRunning(ownIdentity()), true);
   // The shell becomes `sleep`, which never collects the exit status of the child that it inherits. Then the child ends.
   const parent = spawn('sh', ['-c', 'sleep 60 & echo $!; exec sleep 60'], {

@@ -4,6 +4,7 @@ import { once } from 'node:events';
 import { createServer as createHttpServer, type Server as HttpServer } from 'node:http';
 import { connect, type Socket } from 'node:net';
 import { test } from 'node:test';
+import { unsupported } from '../../../test/support/skips.ts';
 import { StoreError } from '../../core/errors.ts';
 import { encodePreface } from './handshake-codec.ts';
 import {
@@ -266,7 +267,7 @@ test('an address in use is CONFIG_INVALID and names it', () =>
 
 test(
   'a port is shared only with other servers that share it',
-  { skip: !canReusePort(process.platform, process.versions.node) },
+  { skip: !canReusePort(process.platform, process.versions.node) && unsupported('there is no SO_REUSEPORT') },
   async () => {
     const options = {
       host: '127.0.0.1',

@@ -7,6 +7,7 @@ import { readFile } from 'node:fs/promises';
 import { createServer, type AddressInfo, type Socket } from 'node:net';
 import { networkInterfaces } from 'node:os';
 import { test } from 'node:test';
+import { unsupported, withoutLinux } from '../../../test/support/skips.ts';
 import { limits } from '../../core/limits.ts';
 import { networkLimits } from '../network-limits.ts';
 import type { CancelTimer } from '../../ports/clock.ts';
@@ -268,44 +269,40 @@ test('a peer that accepts connections and stays silent costs one socket at a tim
   assert.equal(openMost, 1);
 });
 
-test(
-  'a paused peer costs one socket, however much is sent to it',
-  { skip: process.platform !== 'linux' },
-  async () => {
-    const child = spawnNode(
-      `
+test('a paused peer costs one socket, however much is sent to it', { skip: withoutLinux }, async () => {
+  const child = spawnNode(
+    `
     const port = new SharedPort({ host: '127.0.0.1', port: 0, protocols: transport.protocols, clock, observer });
     process.send(await port.listen());`,
-      { id: 'n2', peers: [{ id: 'n1', host: '127.0.0.1', port: 1 }] },
-    );
+    { id: 'n2', peers: [{ id: 'n1', host: '127.0.0.1', port: 1 }] },
+  );
+  try {
+    const port = Number(String(await once(child, 'message')).split(',')[0]);
+    const transport = transportOf({
+      self: { id: n1, incarnation: 1, life: 1, log: { generation: 'k3f9xa', since: 0, entries: 0 } },
+      peers: [{ id: n2, host: '127.0.0.1', port }],
+      queueBytesMax: 8_000_000,
+    });
+    const handler = new RecordingHandler();
+    await transport.start(handler);
     try {
-      const port = Number(String(await once(child, 'message')).split(',')[0]);
-      const transport = transportOf({
-        self: { id: n1, incarnation: 1, life: 1, log: { generation: 'k3f9xa', since: 0, entries: 0 } },
-        peers: [{ id: n2, host: '127.0.0.1', port }],
-        queueBytesMax: 8_000_000,
-      });
-      const handler = new RecordingHandler();
-      await transport.start(handler);
-      try {
-        await handler.untilCount('connected', 1);
-        child.kill('SIGSTOP');
-        let refused = 0;
-        while (refused < 2_000) {
-          if (transport.send(n2, new Uint8Array(10_000))) continue;
-          refused += 1;
-          if (refused % 100 === 0) await new Promise((resolve) => setImmediate(resolve));
-        }
-        assert.equal(await socketsTo(port), 1);
-        assert.equal(transport.isConnected(n2), true, 'a pause alone is for the heartbeats above to judge');
-      } finally {
-        await transport.stop();
+      await handler.untilCount('connected', 1);
+      child.kill('SIGSTOP');
+      let refused = 0;
+      while (refused < 2_000) {
+        if (transport.send(n2, new Uint8Array(10_000))) continue;
+        refused += 1;
+        if (refused % 100 === 0) await new Promise((resolve) => setImmediate(resolve));
       }
+      assert.equal(await socketsTo(port), 1);
+      assert.equal(transport.isConnected(n2), true, 'a pause alone is for the heartbeats above to judge');
     } finally {
-      child.kill('SIGKILL');
+      await transport.stop();
     }
-  },
-);
+  } finally {
+    child.kill('SIGKILL');
+  }
+});
 
 test('after stopping nothing keeps the process alive, whatever its connections were at', async (context) => {
   const silent = createServer((socket) => socket.on('error', () => {}).resume());
@@ -340,30 +337,34 @@ test('after stopping nothing keeps the process alive, whatever its connections w
 const hasIpv6 = Object.values(networkInterfaces()).some((addresses) =>
   addresses?.some((address) => address.address === '::1'),
 );
-test('nodes find each other by IPv6 addresses', { skip: !hasIpv6 && 'this machine has no ::1' }, async () => {
-  const acceptor = transportOf({
-    self: { id: n2, incarnation: 1, life: 1, log: { generation: 'k3f9xa', since: 0, entries: 0 } },
-    peers: [{ id: n1, host: '::1', port: 1 }],
-  });
-  const port = new SharedPort({
-    host: '::1',
-    port: 0,
-    protocols: acceptor.protocols,
-    clock: new SystemClock(),
-    observer: silentObserver,
-  });
-  const peers = [{ id: n2, host: '::1', port: await port.listen() }];
-  const dialler = transportOf({
-    self: { id: n1, incarnation: 1, life: 1, log: { generation: 'k3f9xa', since: 0, entries: 0 } },
-    peers,
-  });
-  const handlers = [new RecordingHandler(), new RecordingHandler()] as const;
-  await acceptor.start(handlers[0]);
-  await dialler.start(handlers[1]);
-  await Promise.all(handlers.map((handler) => handler.untilCount('connected', 1)));
-  await Promise.all([dialler.stop(), acceptor.stop()]);
-  port.close();
-});
+test(
+  'nodes find each other by IPv6 addresses',
+  { skip: !hasIpv6 && unsupported('there is no ::1') },
+  async () => {
+    const acceptor = transportOf({
+      self: { id: n2, incarnation: 1, life: 1, log: { generation: 'k3f9xa', since: 0, entries: 0 } },
+      peers: [{ id: n1, host: '::1', port: 1 }],
+    });
+    const port = new SharedPort({
+      host: '::1',
+      port: 0,
+      protocols: acceptor.protocols,
+      clock: new SystemClock(),
+      observer: silentObserver,
+    });
+    const peers = [{ id: n2, host: '::1', port: await port.listen() }];
+    const dialler = transportOf({
+      self: { id: n1, incarnation: 1, life: 1, log: { generation: 'k3f9xa', since: 0, entries: 0 } },
+      peers,
+    });
+    const handlers = [new RecordingHandler(), new RecordingHandler()] as const;
+    await acceptor.start(handlers[0]);
+    await dialler.start(handlers[1]);
+    await Promise.all(handlers.map((handler) => handler.untilCount('connected', 1)));
+    await Promise.all([dialler.stop(), acceptor.stop()]);
+    port.close();
+  },
+);
 
 /** A process that starts one transport, called `transport`, and then runs `script`. */
 function spawnNode(

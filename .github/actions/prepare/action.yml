@@ -1,0 +1,23 @@
+name: prepare
+description: Installs Node, the packages, and the programs that the tests need.
+
+inputs:
+  node:
+    description: The version of Node.
+    default: '26'
+
+runs:
+  using: composite
+  steps:
+    - uses: actions/setup-node@v5
+      with:
+        node-version: ${{ inputs.node }}
+        cache: npm
+    - run: make install
+      shell: bash
+    # In CI a test fails if its program is missing.
+    - run: sudo "$(command -v node)" scripts/fault-tools.mjs
+      shell: bash
+    # Fault tests create network namespaces and attach strace to nodes. Ubuntu allows neither by default, except to root.
+    - run: sudo sysctl --ignore kernel.apparmor_restrict_unprivileged_userns=0 kernel.yama.ptrace_scope=0
+      shell: bash

@@ -1,0 +1,74 @@
+/** What `make test` makes of failures and skips, shown on files that stand in for end-to-end tests. */
+
+import assert from 'node:assert/strict';
+import { spawnSync } from 'node:child_process';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import path from 'node:path';
+import { test } from 'node:test';
+
+const scripts = path.join(import.meta.dirname, '../../scripts');
+const imports = `
+import assert from 'node:assert/strict';
+import { existsSync, writeFileSync } from 'node:fs';
+import { describe, test } from 'node:test';
+import { unsupported, withoutProgram } from '${new URL('../support/skips.ts', import.meta.url).href}';
+test('passes', () => undefined);
+`;
+
+/** Runs the checks on one test file, with this value of the variable `CI`. */
+function check(source: string, ci: string): { readonly code: number | null; readonly said: string } {
+  const folder = mkdtempSync(path.join(tmpdir(), 'mini-dynamo-checks-'));
+  try {
+    writeFileSync(path.join(folder, 'one.test.mjs'), imports + source);
+    const command = `node "${path.join(scripts, 'run-tests.mjs')}" --end-to-end "*.test.mjs"`;
+    writeFileSync(path.join(folder, 'package.json'), JSON.stringify({ scripts: { 'test:e2e': command } }));
+    const { status, stdout, stderr } = spawnSync(
+      process.execPath,
+      [path.join(scripts, 'checks.mjs'), 'test:e2e'],
+      { cwd: folder, encoding: 'utf8', env: { ...process.env, NODE_TEST_CONTEXT: undefined, CI: ci } },
+    );
+    return { code: status, said: stdout + stderr };
+  } finally {
+    rmSync(folder, { recursive: true, force: true });
+  }
+}
+
+test('a failure is final, although a second run would pass', () => {
+  const source = `test('fails once', () => {
+    const isSecondRun = existsSync('was-here');
+    writeFileSync('was-here', '');
+    assert.ok(isSecondRun);
+  });`;
+  const { code, said } = check(source, '');
+  assert.equal(code, 1, said);
+  assert.match(said, /✘ test:e2e .*\n1 passed, 1 failed\n$/);
+});
+
+test('a missing program is a named skip for a developer, and a failure in CI', () => {
+  const source = `test('needs it', { skip: withoutProgram('no-such-program') }, () => undefined);`;
+  const local = check(source, '');
+  assert.equal(local.code, 0, local.said);
+  assert.match(
+    local.said,
+    /\nskipped: needs it .*no-such-program is missing\n1 passed, 0 failed, 1 skipped\n$/,
+  );
+  const ci = check(source, 'true');
+  assert.equal(ci.code, 1, ci.said);
+  assert.match(ci.said, /no-such-program is missing, and CI skips no test for that/);
+});
+
+test('CI accepts only skips that the platform forces', () => {
+  const source = `
+    test('forbidden', { skip: unsupported('no namespaces') }, () => undefined);
+    test('switched off', { skip: true }, () => undefined);
+    describe('all switched off', { skip: 'later' }, () => test('inner', () => undefined));`;
+  const { code, said } = check(source, 'true');
+  assert.equal(code, 1, said);
+  assert.match(said, /\nskipped: forbidden .*no namespaces\n/);
+  assert.match(
+    said,
+    /\n✘ must not be skipped in CI: switched off .*\n✘ must not be skipped in CI: all switched off /,
+  );
+  assert.match(said, /\n1 passed, 2 failed, /);
+});
