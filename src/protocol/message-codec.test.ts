@@ -248,6 +248,8 @@ const conditions = fc
         [flag]: true,
       })),
       ...[0, 4_000, Infinity].map((ms) => ({ ...condition, regionLag: { ms, partitions: 7 } })),
+      { ...condition, confirmedMs: 2 ** 47 },
+      { ...condition, confirmedMs: 1, regionLag: { ms: 5, partitions: 7 } },
     ),
   );
 

@@ -17,7 +17,8 @@
  *   condition     u48 wall ms of the sender's machine · u8 flags: 1 vouches, 2 takes records, 4 the sum stands
  *                 for none, 8 takes messages, 16 is new, 32 moves homes, 64 lacks a region, 128 has a slow disk
  *                 (a node ignores flags that it doesn't know) · u32 its epoch · u32 partitions to fetch ·
- *                 u32 records to hand over
+ *                 u32 records to hand over · optionally u32 ms · u32 partitions of its lag behind another region ·
+ *                 optionally, from level 5, u48 ms of its latest confirmed timestamp
  *   refused (134) u8 code length · code · message (UTF-8)
  *
  * The files of the other kinds have their numbers and fields. Requests have numbers below 128.
@@ -54,6 +55,7 @@ const pingFixedBytes = 6;
 const sumBytes = 12;
 const conditionBytes = 19;
 const regionLagBytes = 8;
+const confirmedBytes = 6;
 /** Stands for a region that is still being filled. Longer times are cut to this value. */
 const unknownLagMs = 0xffff_ffff;
 const kinds = { ping: 1, pong: 129, refused: 134 } as const;
@@ -133,9 +135,10 @@ function decodePing(bytes: Uint8Array): Ping {
 
 function encodePong(header: MessageHeader, { sharedSum, condition }: Pong): Uint8Array {
   if (condition === undefined && sharedSum === undefined) return newFrame(header, kinds.pong, 0);
-  const { regionLag } = condition ?? {};
-  const lagBytes = regionLag === undefined ? 0 : regionLagBytes;
-  const bytes = sumBytes + (condition === undefined ? 0 : conditionBytes + lagBytes);
+  const { regionLag, confirmedMs } = condition ?? {};
+  const optionalBytes =
+    (regionLag === undefined ? 0 : regionLagBytes) + (confirmedMs === undefined ? 0 : confirmedBytes);
+  const bytes = sumBytes + (condition === undefined ? 0 : conditionBytes + optionalBytes);
   const writer = beginFrame(header, kinds.pong, bytes);
   sum.write(writer, sharedSum ?? emptySum);
   if (condition === undefined) return writer.frame;
@@ -153,6 +156,7 @@ function encodePong(header: MessageHeader, { sharedSum, condition }: Pong): Uint
   if (regionLag !== undefined) {
     writer.uint32(Math.min(Math.round(regionLag.ms), unknownLagMs)).uint32(regionLag.partitions);
   }
+  if (confirmedMs !== undefined) writer.uint48(confirmedMs);
   return writer.frame;
 }
 
@@ -174,7 +178,8 @@ function decodePong(bytes: Uint8Array): Pong {
     ...((flags & 32) === 0 ? {} : { isMovingHomes: true }),
     ...((flags & 64) === 0 ? {} : { lacksRegion: true }),
     ...((flags & 128) === 0 ? {} : { hasSlowDisk: true }),
-    ...(reader.restBytes === 0 ? {} : { regionLag: decodeRegionLag(reader) }),
+    ...(reader.restBytes < regionLagBytes ? {} : { regionLag: decodeRegionLag(reader) }),
+    ...(reader.restBytes === 0 ? {} : { confirmedMs: reader.uint48() }),
   };
   return (flags & 4) === 0 ? { kind: 'pong', ...shared, condition } : { kind: 'pong', condition };
 }

@@ -254,6 +254,8 @@ export interface NodeApi {
   wallNow(): number;
   /** The time by which atomic updates set and judge expiries. */
   timeBounds(): TimeBounds;
+  /** The present on the scale of timestamps: ahead of `wallNow` after all clocks were ahead and set back. */
+  timestampNow(): number;
   /** Takes client requests in lists: all requests of one event-loop turn in one call. */
   readonly requests: ClientRequests;
   /** `put`, `get` and `delete` send a lone request and return a promise. */

@@ -12,6 +12,7 @@ test('clients of a node that has started wait for a majority, and until it serve
     config: () => config,
     clock: new ManualClock(),
     membersUp: () => 3,
+    hasHeardOwner: () => true,
     awaitsRecord: () => isBehind,
   });
   serving.start({ open: () => void (isOpen = true), close: () => void (isOpen = false) });

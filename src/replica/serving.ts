@@ -6,7 +6,8 @@
  *   configured quorums, and the node serves the epoch of the peers that it has met. It opens after `firstContactMsMax`
  *   at the latest, and a client that can't wait so long is refused and asks another node. A node that has met no peer
  *   by then serves the requests that it can fulfil alone. It refuses requests that need more holders than are up: they
- *   would only leave a copy here, stamped by a clock that no peer has confirmed.
+ *   would only leave a copy here, stamped by a clock that no peer has confirmed. A member that owns nothing
+ *   serves only once an owner has answered, since its timestamps might lie below those that the owners store.
  * - **While owners change** clients wait too. Peers that serve the next epoch already are answered once this node does.
  */
 
@@ -22,6 +23,8 @@ interface ServingOptions {
   readonly clock: Clock;
   /** The number of members that are up, this node included. */
   readonly membersUp: () => number;
+  /** False until this node has the cluster's latest timestamp: from its own disk if it is an owner, or else from an owner. */
+  readonly hasHeardOwner: () => boolean;
   /** True if a later record is about to come: a peer serves it, or the cluster is new and has not begun. */
   readonly awaitsRecord: () => boolean;
 }
@@ -59,7 +62,8 @@ export class Serving {
 
   /** True if a quorum needs peers that this node has yet to meet after its start. */
   isOutOfReach(quorum: number): boolean {
-    return !this.#hasMetPeers && !this.#waitsForPeers && this.#options.membersUp() < quorum;
+    if (this.#hasMetPeers || this.#waitsForPeers) return false;
+    return this.#options.membersUp() < quorum || !this.#options.hasHeardOwner();
   }
 
   /** Makes clients wait while owners change. */
@@ -88,9 +92,9 @@ export class Serving {
   }
 
   #look(): void {
-    const { config, membersUp, awaitsRecord } = this.#options;
+    const { config, membersUp, hasHeardOwner, awaitsRecord } = this.#options;
     const { members, quorum } = config();
-    const isMajority = this.#heard.size + 1 > members.length / 2;
+    const isMajority = this.#heard.size + 1 > members.length / 2 && hasHeardOwner();
     this.#hasMetPeers = isMajority && membersUp() >= Math.max(quorum.r, quorum.w) && !awaitsRecord();
     if (this.#hasMetPeers) this.#open();
   }

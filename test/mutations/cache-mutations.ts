@@ -18,9 +18,9 @@ export const cacheMutations: readonly Mutation[] = [
   {
     name: 'cache-ages-by-stamps',
     promise: 'and its ages are differences of stamps then, too',
-    file: 'src/replica/caches/serve-caches.ts',
-    find: 'Math.max(node.wallNow(), caches.latestMs)',
-    replace: 'node.wallNow()',
+    file: 'src/replica/peers/node-clock.ts',
+    find: 'this.isAheadOfMembers ? this.wallNow : this.nextMs',
+    replace: 'this.wallNow',
     tests: ofTrimmer,
   },
   {
@@ -99,7 +99,7 @@ export const cacheMutations: readonly Mutation[] = [
     name: 'ages-by-agreed-time',
     promise: 'a member whose clock is off does not let a cache grow past its size',
     file: 'src/replica/caches/cache-trimmer.ts',
-    find: '      node.wallNow(),\n    );',
+    find: '      node.timestampNow(),\n    );',
     replace: '    );',
     tests: ofTrimmer,
   },

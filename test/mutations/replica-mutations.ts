@@ -250,10 +250,10 @@ export const replicaMutations: readonly Mutation[] = [
     name: 'clock-bound-before-use',
     promise: 'no clock reading is used before a bound above it is on the disk',
     file: 'src/replica/peers/node-clock.ts',
-    find: `      await this.#saveBound(bound, promisedUntilMs);
+    find: `      await this.#saveBound(bound, promisedUntilMs, this.#confirmedToSave());
       this.#boundMs = Math.max(this.#boundMs, bound);`,
     replace: `      this.#boundMs = Math.max(this.#boundMs, bound);
-      this.#saveBound(bound, promisedUntilMs).catch(() => undefined);`,
+      this.#saveBound(bound, promisedUntilMs, this.#confirmedToSave()).catch(() => undefined);`,
     tests: ['src/replica/peers/node-clock.test.ts'],
   },
   {

@@ -35,4 +35,6 @@ export const levelFor = {
   recordFields: 5,
   /** The cluster record has a random id, which nodes compare before anything else. */
   clusterIds: 5,
+  /** Nodes store their latest confirmed timestamp, and heartbeats carry it while it lies ahead of the clocks. */
+  confirmedTimestamps: 5,
 } as const;

@@ -27,7 +27,7 @@ export async function playRounds(hold: Hold<PendingChange>, options: RoundOption
   }
   let end: RoundEnd;
   for (;;) {
-    end = await new Round(options, hold).play();
+    end = isClockUnchecked(options) ? 'failed' : await new Round(options, hold).play();
     if (end === 'done') hold.onDone();
     else for (const change of hold.left) change.needsClaim = true;
     if (end === 'failed' || hold.isFree) break;
@@ -45,6 +45,12 @@ export async function playRounds(hold: Hold<PendingChange>, options: RoundOption
   if (turns !== undefined) for (const endTurn of turns.values()) endTurn();
   if (end === 'failed') await pause(hold.left, nodeContext);
   hold.end();
+}
+
+/** A round that needs peers mints no ballot before one has told its time: a ballot of a wrong clock would block later writes. */
+function isClockUnchecked({ owners }: RoundOptions): boolean {
+  const { nodeContext, needed } = owners();
+  return !nodeContext.nodeClock.hasHeardPeer && needed.toClaim > 1;
 }
 
 /** Lets other nodes that want the records finish. The pause is random, and longer after each failure. */

@@ -6,6 +6,8 @@
  * partition is counted by the first of its owners that is up. The first member that is up adds these up, and raises the
  * cuts of caches that are too large. All others follow, and so does a node that was away. The greatest cut that any
  * node has told counts, so any number of nodes may trim.
+ *
+ * Ages and cuts are on the scale of timestamps, which goes on from the latest one after all clocks were set back.
  */
 
 import { ageToKeep, bytesOfPieces, joinedPieces, type AgePiece } from '../../core/caches/age-bytes.ts';
@@ -24,10 +26,14 @@ import type { Observer } from '../../ports/observer.ts';
 import type { CacheMeasure, StoreCaches } from '../../storage/caches/store-caches.ts';
 import { BackgroundTask } from '../background-task.ts';
 import type { NodeApi } from '../node-api.ts';
+import { aheadRate } from '../peers/node-clock.ts';
 import type { CachesApi, CachesStatus } from './caches-api.ts';
 
 export interface CacheTrimmerOptions {
-  readonly node: Pick<NodeApi, 'id' | 'members' | 'peers' | 'messages' | 'wallNow' | 'takesSteps' | 'ring'>;
+  readonly node: Pick<
+    NodeApi,
+    'id' | 'members' | 'peers' | 'messages' | 'wallNow' | 'timestampNow' | 'takesSteps' | 'ring'
+  >;
   readonly caches: StoreCaches;
   readonly timing: Timing;
   readonly clock: Clock;
@@ -62,6 +68,8 @@ const grownBytesPerMs = 200_000;
 const measuringShare = 0.05;
 /** The greatest share of a cache that is kept free for its growth until the next round. */
 const growthShareMax = 0.1;
+/** Timestamps further ahead than this are from clocks that were set back, and advance at `aheadRate`. */
+const aheadMsMin = 60_000;
 /** How long a report counts. */
 const reportMsMax = 15_000;
 
@@ -125,7 +133,7 @@ export class CacheTrimmer implements CachesApi {
         'it waits for';
       throw new StoreError('BAD_REQUEST', message, { retryable: true });
     }
-    const setAtMs = Math.max(Math.ceil(node.wallNow()), caches.settings.setAtMs + 1);
+    const setAtMs = Math.max(Math.ceil(node.timestampNow()), caches.settings.setAtMs + 1);
     await caches.follow({ caches: limits, setAtMs });
     await this.#publish({});
     this.#task.nudge();
@@ -168,7 +176,9 @@ export class CacheTrimmer implements CachesApi {
       caches.settings.caches.flatMap(({ prefix, bytes }, index) => {
         const ageMs = ageToKeep(this.#agesOf(reports, index) ?? [], bytes / 2);
         if (ageMs === undefined) return [];
-        return caches.cuts.namesIn(prefix).map((name): [string, number] => [name, node.wallNow() - ageMs]);
+        return caches.cuts
+          .namesIn(prefix)
+          .map((name): [string, number] => [name, node.timestampNow() - ageMs]);
       }),
     );
   }
@@ -183,13 +193,13 @@ export class CacheTrimmer implements CachesApi {
     const measure = await caches.measure(
       limits.map(({ prefix }) => prefix),
       this.#counted(record),
-      node.wallNow(),
+      node.timestampNow(),
     );
     const { atMs, ages, ...others } = measure;
     const measured = {
       ...others,
       version: record.version,
-      agoMs: Math.max(0, node.wallNow() - atMs),
+      agoMs: Math.max(0, node.timestampNow() - atMs),
       ages: ages.map((each) => each ?? null),
     };
     await this.#publish({ measured });
@@ -240,7 +250,7 @@ export class CacheTrimmer implements CachesApi {
     const atMs = clock.monotonicNow();
     if (report.measured !== undefined) this.#reports.set(report.node, { ...report, atMs });
     if (report.node === node.id || !node.takesSteps) return;
-    const latestMs = node.wallNow() - this.#youngestMs / 2;
+    const latestMs = node.timestampNow() - this.#youngestMs / 2;
     const cuts = report.cuts.filter(({ cutMs }) => cutMs <= latestMs);
     if (cuts.length < report.cuts.length) observer.count('caches.cuts-refused');
     const isNews = caches.cuts.higher(cuts).some(({ cutMs }) => cutMs > 0);
@@ -256,8 +266,10 @@ export class CacheTrimmer implements CachesApi {
 
   /** Values that are younger than this always stay: they may still be on their way, or rest on a claim. */
   get #youngestMs(): number {
-    const { requestTimeoutMs, clockSkewMsMax } = this.#options.timing;
-    return 3 * requestTimeoutMs + 2 * clockSkewMsMax;
+    const { node, timing } = this.#options;
+    const { requestTimeoutMs, clockSkewMsMax } = timing;
+    const isAhead = node.timestampNow() - node.wallNow() > aheadMsMin;
+    return 3 * requestTimeoutMs * (isAhead ? aheadRate : 1) + 2 * clockSkewMsMax;
   }
 
   /** The reports of all members that are up, heard after a time; undefined if one is missing. */
@@ -317,7 +329,7 @@ export class CacheTrimmer implements CachesApi {
       }
       const keptMs = Math.max(ageMs, this.#youngestMs);
       this.#left.set(prefix, bytesOfPieces(ages.filter(([each]) => each < keptMs)));
-      return [{ prefix, cutMs: Math.floor(node.wallNow() - keptMs) }];
+      return [{ prefix, cutMs: Math.floor(node.timestampNow() - keptMs) }];
     });
     const higher = caches.cuts.higher(cuts);
     if (higher.length === 0) return false;

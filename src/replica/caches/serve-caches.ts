@@ -7,7 +7,7 @@ import type { Observer } from '../../ports/observer.ts';
 import type { StoreCaches } from '../../storage/caches/store-caches.ts';
 import type { NodeApi } from '../node-api.ts';
 import type { ClosingOrder } from '../node-process.ts';
-import { CacheTrimmer, type CacheTrimmerOptions } from './cache-trimmer.ts';
+import { CacheTrimmer } from './cache-trimmer.ts';
 import { ConfirmedCaches, lossBy } from './confirmed-caches.ts';
 import { UsedKeys } from './used-keys.ts';
 
@@ -30,7 +30,7 @@ export async function serveCaches(
     const remedy = 'Give the size with its unit, or set it with "mini-dynamo settings --caches"';
     if (loss !== undefined) throw new StoreError('CONFIG_INVALID', `${loss}. ${remedy}`);
   }
-  const trimmer = new CacheTrimmer({ ...parts, node: byStamps(node, caches), timing: config.timing });
+  const trimmer = new CacheTrimmer({ ...parts, timing: config.timing });
   keyNews.usedKeys = new UsedKeys({ ...parts, trimmer });
   caches.listener = keyNews.ofGoneKeys;
   opened.add(async () => {
@@ -40,24 +40,4 @@ export async function serveCaches(
   await trimmer.start(founding);
   node.caches = new ConfirmedCaches(trimmer, parts);
   return trimmer;
-}
-
-/**
- * The ages of keys are differences of stamps. After all clocks were ahead and set back, stamps continue from the latest
- * one, so that one counts as the present.
- */
-function byStamps(node: NodeApi, caches: StoreCaches): CacheTrimmerOptions['node'] {
-  return {
-    id: node.id,
-    messages: node.messages,
-    get members() {
-      return node.members;
-    },
-    get takesSteps() {
-      return node.takesSteps;
-    },
-    peers: () => node.peers(),
-    ring: () => node.ring(),
-    wallNow: () => Math.max(node.wallNow(), caches.latestMs),
-  };
 }

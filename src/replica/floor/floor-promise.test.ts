@@ -106,7 +106,8 @@ describe('a promise', () => {
     clock.advance(5_000);
     const promised = await promise.extend();
     clock.setWall(wallMs - 60_000);
-    assert.equal(await promise.extend(), promised);
+    assert.equal(await promise.extend(), clock.wallNow() - 3_000, 'the floor stays behind the wall clock');
+    assert.equal(promise.promisedMs, promised);
   });
 
   test('is kept by the next life, which knows no more than its clock bound', async () => {

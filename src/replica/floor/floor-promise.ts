@@ -77,14 +77,20 @@ export class FloorPromise {
     return this.#promisedMs;
   }
 
-  /** Raises the promise as far as possible. Rejects when the clock bound can't be made durable. */
+  /**
+   * Raises the promise as far as possible, and resolves to the time up to which the floor may rise. Rejects when the clock
+   * bound can't be made durable.
+   */
   async extend(): Promise<number> {
+    // A reading of a wrong clock would stay on the disk, and keep this node from writing until its time has come.
+    if (!this.#nodeClock.hasHeardMajority) return 0;
     await this.#nodeClock.reserve();
     this.#nodeClock.mint();
     const nowMs = Math.min(this.#clock.wallNow(), this.#nodeClock.last.wallMs);
     const oldestMs = this.#writesUnderWay.oldestMs ?? Number.MAX_SAFE_INTEGER;
     this.#promisedMs = Math.max(this.#promisedMs, Math.min(nowMs - this.#lagMs, oldestMs - 1));
-    return this.#promisedMs;
+    // The promise lies ahead after clocks were set back. A floor up there would drop values that have not expired.
+    return Math.max(0, Math.min(this.#promisedMs, this.#clock.wallNow() - this.#lagMs));
   }
 
   /** Throws `STALE_VERSION` for a new write or hint whose stamp lies within the promised time. */

@@ -59,6 +59,11 @@ export class MajorityClock {
     this.#cached = undefined;
   }
 
+  /** True if this node is an owner, or has a reading of one. */
+  get hasHeardOwner(): boolean {
+    return this.#owners.hasSelf || this.#owners.peers.some((peer) => this.#differences.has(peer));
+  }
+
   /** Takes the latest reading of a peer's clock. */
   told(peer: NodeId, difference: ClockDifference): void {
     // The bounds so far lacked this clock, and may be far too high for that.

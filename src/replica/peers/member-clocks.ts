@@ -98,6 +98,16 @@ export class MemberClocks {
     this.#reachedLowMs = reached[this.#majority - 1] ?? 0;
   }
 
+  /** True once a majority of the clocks is known, this node's included. */
+  get hasMajority(): boolean {
+    return this.#differences.size + 1 >= this.#majority;
+  }
+
+  /** True once another clock is known that can outvote this node's, or if there is no other. */
+  get hasHeardPeer(): boolean {
+    return this.#differences.size > 0 || this.#majority === 1;
+  }
+
   /** The members' time in whole milliseconds, from the readings of this node's own clocks. */
   agreedMs(wallMs: number, monotonicMs: number): number {
     const highMs = monotonicMs + this.#highMs;

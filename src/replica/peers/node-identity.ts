@@ -57,9 +57,18 @@ export class NodeIdentity {
   }
 
   /** The bounds from which this node's clock continues, and the function that saves new bounds. */
-  get clockBounds(): Pick<NodeClockOptions, 'boundAtStartMs' | 'promisedUntilMs' | 'saveBound'> {
+  get clockBounds(): Pick<
+    NodeClockOptions,
+    'boundAtStartMs' | 'promisedUntilMs' | 'confirmedMs' | 'saveBound'
+  > {
     const { clockBoundAtStartMs: boundAtStartMs, promisedUntilMs } = this;
-    return { boundAtStartMs, promisedUntilMs, saveBound: (...bounds) => this.saveClockBound(...bounds) };
+    const { confirmedWallMs: confirmedMs = 0 } = this.#state;
+    return {
+      boundAtStartMs,
+      promisedUntilMs,
+      confirmedMs,
+      saveBound: (...bounds) => this.saveClockBound(...bounds),
+    };
   }
 
   get incarnation(): number {
@@ -86,6 +95,7 @@ export class NodeIdentity {
       incarnation: incarnationAfter(previous?.incarnation ?? 0),
       clockBoundWallMs: previous?.clockBoundWallMs ?? 0,
       promisedUntilWallMs: previous?.promisedUntilWallMs ?? 0,
+      confirmedWallMs: previous?.confirmedWallMs ?? 0,
     };
     await saveNodeState(disk, state);
     await keepReserve(disk);
@@ -114,12 +124,16 @@ export class NodeIdentity {
 
   /**
    * Makes it durable that clock readings below `wallMs` may have been used, and that stamps up to `promisedUntilWallMs` may
-   * have been promised in memory.
+   * have been promised in memory. `confirmedWallMs` is the latest confirmed reading.
    */
-  saveClockBound(wallMs: number, promisedUntilWallMs = this.#state.promisedUntilWallMs): Promise<void> {
+  saveClockBound(
+    wallMs: number,
+    promisedUntilWallMs = this.#state.promisedUntilWallMs,
+    confirmedWallMs = this.#state.confirmedWallMs ?? 0,
+  ): Promise<void> {
     const save = async (): Promise<void> => {
       if (this.#isOver) throw new StoreError('STOPPING', 'this life of the node is over');
-      const state = { ...this.#state, clockBoundWallMs: wallMs, promisedUntilWallMs };
+      const state = { ...this.#state, clockBoundWallMs: wallMs, promisedUntilWallMs, confirmedWallMs };
       await saveNodeState(this.#disk, state);
       this.#state = state;
     };

@@ -105,7 +105,6 @@ export class StoreCaches {
   #last: { readonly of: string; readonly measure: CacheMeasure } | undefined;
   #goneKeys = 0;
   #goneBytes = 0;
-  #latestMs = 0;
 
   constructor(options: { readonly disk: Disk; readonly clock: Clock; readonly observer: Observer }) {
     this.#disk = options.disk;
@@ -148,11 +147,6 @@ export class StoreCaches {
     this.#stop.abort();
     await Promise.all([this.#changing, this.#naming, this.#measuring]);
     this.#stop = new AbortController();
-  }
-
-  /** The latest stamp among the measured keys. */
-  get latestMs(): number {
-    return this.#latestMs;
   }
 
   get settings(): CacheSettings {
@@ -277,7 +271,6 @@ export class StoreCaches {
         const ages = byName.get(cache);
         if (ages === undefined) return;
         add(ages, atMs - wallMs, bytes);
-        this.#latestMs = Math.max(this.#latestMs, wallMs);
       });
     };
     if (byName.size > 0) await visitAll((ages, ageMs, bytes) => ages.add(ageMs, bytes));

@@ -32,6 +32,8 @@ export interface NodeState {
   readonly clockBoundWallMs: number;
   /** No later stamp was promised in memory, see `Store.promise`; 0 if there was no promise. */
   readonly promisedUntilWallMs: number;
+  /** The latest reading that a majority of the clocks has confirmed; absent before compatibility level 5. */
+  readonly confirmedWallMs?: number;
 }
 
 export const nodeStatePath = 'node-state.json';
@@ -101,6 +103,7 @@ function stateText(state: NodeState): string {
     incarnation: state.incarnation,
     clockBoundWallMs: state.clockBoundWallMs,
     ...(state.promisedUntilWallMs === 0 ? {} : { promisedUntilWallMs: state.promisedUntilWallMs }),
+    ...((state.confirmedWallMs ?? 0) === 0 ? {} : { confirmedWallMs: state.confirmedWallMs }),
   });
 }
 

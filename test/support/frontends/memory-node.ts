@@ -137,6 +137,10 @@ export class MemoryNode implements NodeApi {
     return exactTime(this.wallMs);
   }
 
+  timestampNow(): number {
+    return this.wallMs;
+  }
+
   wallNow(): number {
     return this.wallMs;
   }
