@@ -84,10 +84,10 @@ describe('what an operation costs three nodes', { skip }, () => {
     return cost;
   }
 
-  /** Counts again where a budget is exceeded: what other processes do makes an operation dearer, never cheaper. */
+  /** The minimum of a fixed number of samples: other processes make an operation more expensive, never cheaper. */
   async function leastCostOf(budget: CostBudget): Promise<Counts> {
     let least = await costOf(budget, warmUpOperations);
-    for (let round = 1; round < countingRounds && !isWithin(least, budget); round++) {
+    for (let round = 1; round < countingRounds; round++) {
       const next = await costOf(budget, 0);
       least = {
         reads: Math.min(least.reads, next.reads),
@@ -131,10 +131,6 @@ describe('what an operation costs three nodes', { skip }, () => {
     });
   });
 });
-
-function isWithin({ reads, writes, heapBytes }: Counts, budget: CostBudget): boolean {
-  return reads <= budget.readsMax && writes <= budget.writesMax && heapBytes <= budget.heapBytesMax;
-}
 
 /** What nodes without requests do in a second. */
 async function idleRate(nodes: readonly CountedNode[]): Promise<Counts> {
