@@ -1,13 +1,14 @@
 /** What released versions have stored opens whole (test/fixtures), also once the cluster has risen to the present level. */
 
 import assert from 'node:assert/strict';
-import { cp, mkdir, readFile, rm, writeFile } from 'node:fs/promises';
+import { cp, mkdir, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { gunzipSync } from 'node:zlib';
 
 import { Redis } from 'ioredis';
 
+import { pageOf } from '../../src/cli/asking/ask.ts';
 import { ThrowawayCluster } from '../../src/cli/cluster/throwaway-cluster.ts';
 import { waitUntil } from '../../src/cli/cluster/wait-until.ts';
 import { latestLevel } from '../../src/core/ring/cluster-level.ts';
@@ -16,11 +17,12 @@ import { boundMs } from './patience.ts';
 const segment = 'log/00000001-00000001.1.seg';
 const script = "return redis.call('GET',KEYS[1])";
 
-/** Opens the data of a fixture, and lets `look` at it once the cluster has risen to the present level. */
+/** Opens the data of a fixture, and lets `look` at it once the cluster has the present level and an id. */
 async function withFormerData(
   fixture: string,
   others: Readonly<Record<string, unknown>>,
-  look: (redis: Redis) => Promise<void>,
+  look: (redis: Redis, cluster: ThrowawayCluster) => Promise<void>,
+  beforeStart?: (cluster: ThrowawayCluster) => Promise<void>,
 ): Promise<void> {
   const settings = {
     clusterName: 'fixture',
@@ -31,24 +33,28 @@ async function withFormerData(
     groups: ['{}', 'bull:'],
     ...others,
   };
-  const cluster = await ThrowawayCluster.create({ nodes: 1, settings });
+  const root = join(import.meta.dirname, '../fixtures', fixture);
+  const ids = (await readdir(root)).filter((name) => /^n\d$/.test(name));
+  const cluster = await ThrowawayCluster.create({ nodes: ids.length, settings });
   try {
-    const from = join(import.meta.dirname, '../fixtures', fixture, 'n1');
-    const folder = cluster.dataDirectory('n1');
-    await mkdir(folder, { recursive: true });
-    await cp(from, folder, { recursive: true });
-    await writeFile(join(folder, segment), gunzipSync(await readFile(join(from, `${segment}.gz`))));
-    await rm(join(folder, `${segment}.gz`));
+    for (const id of ids) {
+      const [from, folder] = [join(root, id), cluster.dataDirectory(id)];
+      await mkdir(folder, { recursive: true });
+      await cp(from, folder, { recursive: true });
+      await writeFile(join(folder, segment), gunzipSync(await readFile(join(from, `${segment}.gz`))));
+      await rm(join(folder, `${segment}.gz`));
+    }
+    await beforeStart?.(cluster);
     await cluster.start();
     const { host, port } = cluster.node('n1').address;
     const redis = new Redis({ host, port });
     const hasRisen = async (): Promise<boolean> => {
-      const reply = await cluster.client('n1').request('GET', '/cluster');
-      return reply.kind === 'answered' && JSON.parse(reply.body.toString()).level === latestLevel;
+      const pages = await Promise.all(cluster.nodes.map(({ address }) => pageOf(address, 'GET /cluster')));
+      return pages.every((page) => page?.level === latestLevel && page.cluster_id !== null);
     };
     assert.ok(await waitUntil(hasRisen, { boundMs }));
     try {
-      await look(redis);
+      await look(redis, cluster);
     } finally {
       redis.disconnect();
     }
@@ -100,3 +106,47 @@ test('a node opens what commit db3acec4 has stored, with a step that it had not 
     assert.deepEqual(await redis.mget(keys.slice(3, 5)), ['1', '1']);
     assert.equal(await redis.pexpiretime('later'), 4_102_444_800_000);
   }));
+
+test('three nodes open what commit 4a021705 has stored, deliver its hints, and get a cluster id', () =>
+  withFormerData(
+    'level-4',
+    { n: 3, r: 2, w: 2, caches: { 'cache:': '10 MB' } },
+    async (redis, cluster) => {
+      const values = {
+        plain: 'hello',
+        counter: '2',
+        overwritten: 'plain',
+        '{shop}stock': '12',
+        later: '1',
+        session: 's',
+        expired: null,
+        gone: null,
+        dropped: null,
+        'cache:a': '1',
+        imported: 'old',
+        hinted: '1',
+        plain2: 'x',
+        from: '0',
+        to: '2',
+      };
+      assert.deepEqual(await redis.mget(Object.keys(values)), Object.values(values));
+      for (const key of ['later', 'session']) assert.equal(await redis.pexpiretime(key), 4_102_444_800_000);
+      assert.ok(await waitUntil(async () => (await cluster.client('n1').hintCount()) === 0, { boundMs }));
+      const held = await cluster
+        .client('n3')
+        .request('POST', '/internal/get', Buffer.from('{"key":"hinted"}'));
+      assert.ok(held.kind === 'answered' && JSON.parse(held.body.toString()).found);
+      const changes = redis.multi().incr('from').decr('to').hset('hash', 'f', 'w').incr('counter');
+      const changed = await changes.incr('hinted').append('imported', '!').incr('gone').exec();
+      assert.deepEqual(
+        changed?.map(([, answer]) => answer),
+        [1, 1, 0, 3, 2, 4, 1],
+      );
+      await redis.set('counter', '7');
+      assert.deepEqual(await redis.mget('counter', 'from', 'to'), ['7', '1', '1']);
+    },
+    async (cluster) => {
+      await cluster.start('n1');
+      assert.ok((await cluster.client('n1').hintCount()) > 0);
+    },
+  ));

@@ -46,7 +46,7 @@ test('the number of copies may change until the members have, and not any more',
   }
 });
 
-test('who was given up without a majority starts again where most members are with it, and else does not', async (t) => {
+test('a node that was given up starts again only if most members are with it, or the answers come from another cluster', async (t) => {
   const folder = await mkdtemp(join(tmpdir(), 'cluster-check-'));
   t.after(() => rm(folder, { recursive: true }));
   /** The page `/debug/ring` of each other member. */
@@ -70,5 +70,18 @@ test('who was given up without a majority starts again where most members are wi
   rings.n2 = { founding, epoch: 1, partitions_per_node: { n1: 16, n2: 16, n3: 16 } };
   await checkCluster(disk, settings);
   rings.n2 = { ...alone, partitions_per_node: { n2: 16, n3: 16 } };
+  await assert.rejects(checkCluster(disk, settings), /n1 is no member of the cluster any more/);
+
+  // An empty disk believes the cluster that answers at most addresses, and a used one only its own.
+  const [shop, staging] = ['a'.repeat(32), 'b'.repeat(32)];
+  rings.n2 = {};
+  rings.n3 = { ...alone, cluster_id: staging };
+  await checkCluster(disk, settings);
+  rings.n2 = rings.n3;
+  await assert.rejects(checkCluster(disk, settings), /n1 is no member of the cluster any more/);
+  const head = { version: 2, id: shop, level: 5 };
+  await (await ClusterFile.open(disk)).update(() => ({ vouched: new Set(), head }));
+  await checkCluster(disk, settings);
+  rings.n3 = { ...alone, cluster_id: shop };
   await assert.rejects(checkCluster(disk, settings), /n1 is no member of the cluster any more/);
 });

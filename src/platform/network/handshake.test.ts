@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import fc from 'fast-check';
 import type { NodeId } from '../../core/config.ts';
+import { levelFor } from '../../core/ring/cluster-level.ts';
 import type { StrangerTerms } from '../../core/ring/regions.ts';
 import type { SiblingPrefix } from '../../core/siblings/sibling-keys.ts';
 import { Handshake, type HandshakeOutcome, type Remembering } from './handshake.ts';
@@ -10,6 +11,7 @@ import {
   encodePreface,
   encodeRefusal,
   encodeWelcome,
+  HandshakeReader,
   spokenAt,
   spokenVersions,
   type Hello,
@@ -434,4 +436,33 @@ describe('bytes that are no handshake', () => {
       { numRuns: 500 },
     );
   });
+});
+
+test('cluster ids in hellos and refusals are read as they were written', () => {
+  const read = (message: Uint8Array): unknown => {
+    const reader = new HandshakeReader();
+    reader.push(Uint8Array.from([...encodePreface(), ...message]));
+    reader.next();
+    return reader.next();
+  };
+  const offers = fc.record(
+    {
+      clusterId: fc.stringMatching(/^[0-9a-f]{32}$/),
+      disk: fc.stringMatching(/^[a-z0-9]{1,32}$/),
+      hasMet: fc.boolean(),
+    },
+    { noNullPrototype: true },
+  );
+  fc.assert(
+    fc.property(fc.string({ maxLength: 64 }), offers, fc.nat(), (clusterName, offer, recordVersion) => {
+      const sent = hello(n1, { clusterName, clusterId: offer.clusterId });
+      assert.deepEqual(read(encodeHello(sent)), { kind: 'hello', hello: sent });
+      const earlier = { code: 'UNKNOWN_NODE', message: 'no', recordVersion } as const;
+      const refusal = { ...earlier, offer };
+      const { oldest } = spokenAt(levelFor.clusterIds);
+      assert.deepEqual(read(encodeRefusal(refusal, oldest)), { kind: 'refusal', refusal });
+      assert.deepEqual(read(encodeRefusal(refusal, oldest - 1)), { kind: 'refusal', refusal: earlier });
+    }),
+    { seed: 1 },
+  );
 });

@@ -4,9 +4,10 @@
 
 import type { NodeId } from '../../../src/core/config.ts';
 import { isSameLife, judgeLife, type LoggedLife } from '../../../src/core/node-life.ts';
-import type { Admission, Introduction, LifeRefusal } from '../../../src/ports/transport.ts';
+import type { Admission, ClusterAdmission, Introduction, LifeRefusal } from '../../../src/ports/transport.ts';
 
 export class RecordingAdmission implements Admission {
+  cluster: ClusterAdmission | undefined;
   /** The different refusals of this node's life by peers, such as `n2 knows 7.1: ROLLED_BACK`. */
   readonly refusals: string[] = [];
   /** Called at every refusal, even a repeated one. */

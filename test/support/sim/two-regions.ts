@@ -1,7 +1,7 @@
 /** Two clusters of three nodes in one simulation, with some way between them: `e1` to `e3`, and `u1` to `u3`. */
 
 import assert from 'node:assert/strict';
-import type { Timing } from '../../../src/core/config.ts';
+import type { NodeConfig, Timing } from '../../../src/core/config.ts';
 import { defaultTiming } from '../../../src/core/config.ts';
 import { equalSums } from '../../../src/core/tree/version-sum.ts';
 import type { NodeApi } from '../../../src/replica/node-api.ts';
@@ -31,11 +31,18 @@ export interface TwoRegions {
 
 /** Plays a story on two clusters that don't know each other yet. */
 export function playInRegions(
-  { seed = 7, timing = {} }: { readonly seed?: number; readonly timing?: Partial<Timing> },
+  {
+    seed = 7,
+    timing = {},
+    ...settings
+  }: { readonly seed?: number; readonly timing?: Partial<Timing> } & Pick<
+    NodeConfig,
+    'foundingLevel' | 'upgrade'
+  >,
   story: (regions: TwoRegions) => Promise<void>,
 ): Promise<void> {
   const body = async (world: World): Promise<void> => {
-    const config = { timing: { ...defaultTiming, ...timing } };
+    const config = { ...settings, timing: { ...defaultTiming, ...timing } };
     const eu = ordinaryCluster(world, { names: ['e1', 'e2', 'e3'], config });
     const us = ordinaryCluster(world, { names: ['u1', 'u2', 'u3'], config, network: eu.network });
     const both = [eu, us];

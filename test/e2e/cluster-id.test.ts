@@ -1,0 +1,148 @@
+/** What restore, regions, `--join` and earlier releases do with the id of a cluster, on real nodes. */
+
+import assert from 'node:assert/strict';
+import { readdir, readFile, rm } from 'node:fs/promises';
+import { join } from 'node:path';
+import { test } from 'node:test';
+
+import { formatAddress } from '../../src/cli/address.ts';
+import { pageOf } from '../../src/cli/asking/ask.ts';
+import { hasStatus } from '../../src/cli/asking/key-client.ts';
+import { freePorts } from '../../src/cli/cluster/free-ports.ts';
+import { joinCluster } from '../../src/cli/cluster/joined-node.ts';
+import { ThrowawayCluster } from '../../src/cli/cluster/throwaway-cluster.ts';
+import { waitUntil } from '../../src/cli/cluster/wait-until.ts';
+import { levelFor } from '../../src/core/ring/cluster-level.ts';
+import { nodeId } from '../support/platform/transport-contract-raw-peer.ts';
+import { formerProgram, withoutRelease } from '../support/releases/former-release.ts';
+import { releases } from '../support/releases/release-list.ts';
+import { boundMs } from './patience.ts';
+import { runCommand, startCommand } from './run-command.ts';
+import { asks, meet, regionOf } from './small-region.ts';
+
+/** Waits until all nodes have one id. */
+async function idOf({ nodes }: ThrowawayCluster): Promise<string> {
+  let ids: readonly (string | null | undefined)[] = [];
+  const areEqual = async (): Promise<boolean> => {
+    ids = await Promise.all(
+      nodes.map(async ({ address }) => (await pageOf(address, 'GET /cluster'))?.cluster_id),
+    );
+    return ids.every((id) => typeof id === 'string' && id === ids[0]);
+  };
+  assert.ok(await waitUntil(areEqual, { boundMs }), ids.join(', '));
+  return String(ids[0]);
+}
+
+async function restore(cluster: ThrowawayCluster, ...words: readonly string[]): Promise<void> {
+  assert.match(await asks(cluster, 'restore', ...words, '--data-dir', cluster.local.dataRoot), /restored to/);
+}
+
+async function untilValue(cluster: ThrowawayCluster, id: string, key: string): Promise<void> {
+  assert.ok(await waitUntil(async () => hasStatus(await cluster.client(id).get(key), 200), { boundMs }), key);
+}
+
+test('a restored cluster gets a new id, and a single restored node adopts that of its cluster', async (t) => {
+  const options = { nodes: 2, settings: { n: 2 } };
+  const [shop, copy] = [await ThrowawayCluster.create(options), await ThrowawayCluster.create(options)];
+  t.after(() => Promise.all([shop.remove(), copy.remove()]));
+  await shop.start();
+  const id = await idOf(shop);
+  assert.match(await asks(shop, 'members'), new RegExp(`^The cluster id is ${id}\\.$`, 'm'));
+  assert.ok(hasStatus(await shop.client('n1').put('price', '100'), 204));
+  const backup = join(shop.folder, 'backup');
+  assert.match(await asks(shop, 'backup', backup), /is a backup of the whole cluster/);
+
+  await shop.kill('n2');
+  await Promise.all([restore(copy, backup), restore(shop, backup, 'n2', '--replace')]);
+  await Promise.all([copy.start(), shop.start('n2')]);
+  assert.equal(await idOf(shop), id);
+  const copyId = await idOf(copy);
+  assert.notEqual(copyId, id);
+  await Promise.all([untilValue(shop, 'n2', 'price'), untilValue(copy, 'n2', 'price')]);
+
+  const addresses = [shop.node('n1'), copy.node('n2')].map(({ address }) => formatAddress(address));
+  const mixed = await ThrowawayCluster.create({
+    nodes: 2,
+    settings: { n: 2, nodes: addresses.map((addr, index) => ({ id: `n${index + 1}`, addr })) },
+  });
+  t.after(() => rm(mixed.folder, { recursive: true }));
+  const [status, refused] = await Promise.all([
+    asks(mixed, 'status'),
+    asks(mixed, 'backup', join(mixed.folder, 'backup')),
+  ]);
+  assert.match(status, new RegExp(`belong to different clusters.*: n1 to ${id}, n2 to ${copyId}`));
+  assert.match(refused, /^exit code 1: .*belong to different clusters/s);
+});
+
+test('a restored region is refused by the other one until it is added again', async (t) => {
+  const [eu, us] = [await regionOf('e1'), await regionOf('u1')];
+  t.after(() => Promise.all([eu.remove(), us.remove()]));
+  await Promise.all([eu.start(), us.start()]);
+  await meet(eu, us);
+  const id = await idOf(eu);
+  const backup = join(eu.folder, 'backup');
+  assert.match(await asks(eu, 'backup', backup), /is a backup of the whole cluster/);
+  await eu.kill('e1');
+  await restore(eu, backup, '--replace');
+  await eu.start();
+  const restoredId = await idOf(eu);
+  const isRefused = async (): Promise<boolean> =>
+    (await readFile(join(us.dataDirectory('u1'), 'node.log'), 'utf8')).includes(
+      `knows region eu as cluster ${id}, and e1 has ${restoredId}`,
+    );
+  assert.ok(await waitUntil(isRefused, { boundMs }));
+
+  await meet(eu, us);
+  const isStored = async (): Promise<boolean> => hasStatus(await eu.client('e1').put('later', '1'), 204);
+  assert.ok(await waitUntil(isStored, { boundMs }));
+  await untilValue(us, 'u1', 'later');
+});
+
+test('a member that announces its new address to another cluster is not taken in there', async (t) => {
+  const [shop, staging] = [await regionOf('n1'), await regionOf('n1')];
+  t.after(() => Promise.all([shop.remove(), staging.remove()]));
+  await Promise.all([shop.start(), staging.start()]);
+  const [shopId, stagingId] = [await idOf(shop), await idOf(staging)];
+  const [formerPort = 0, port] = await freePorts(2);
+  const workers = [
+    { ...shop.node('n1'), id: nodeId('n2'), address: { host: '127.0.0.1', port: formerPort } },
+  ];
+  const dataDirectory = join(shop.folder, 'n2');
+  const options = { zone: undefined, dataDirectory, certificate: undefined, hasNodesFile: false };
+  await joinCluster(workers, { ...options, through: shop.node('n1').address });
+
+  const through = formatAddress(staging.node('n1').address);
+  const words = ['--id', 'n2', '--data-dir', dataDirectory, '--addr', `127.0.0.1:${port}`, '--join', through];
+  const { code, stderr } = await runCommand(['serve', ...words], { cwd: dataDirectory });
+  assert.equal(code, 1);
+  assert.match(stderr, new RegExp(`belongs to cluster ${shopId}, and this is cluster ${stagingId}`));
+  assert.equal((await pageOf(staging.node('n1').address, 'GET /cluster'))?.members.length, 1);
+});
+
+for (const release of releases.filter(({ level }) => level === levelFor.clusterIds - 1)) {
+  const title = `a stranger of ${release.commit} does not get in, remembers no member, and is told to upgrade`;
+  test(title, { skip: withoutRelease(release) }, async (t) => {
+    const { main, folder } = await formerProgram(release);
+    const shop = await ThrowawayCluster.create({ nodes: 3 });
+    t.after(() => Promise.all([shop.remove(), rm(folder, { recursive: true, force: true })]));
+    await shop.start();
+    const id = await idOf(shop);
+    await shop.kill('n2');
+    // n1 dials the stranger, which dials n3.
+    const data = join(shop.folder, 'stranger');
+    const words = ['serve', '--id', 'n2', '--config', shop.local.configPath, '--data-dir', data];
+    const { child, result } = startCommand(words, { main });
+    t.after(() => child.kill('SIGKILL'));
+    let log = '';
+    for (const stream of [child.stdout, child.stderr]) stream?.on('data', (chunk) => (log += String(chunk)));
+    const isTold = (): Promise<boolean> =>
+      Promise.resolve(['n1', 'n3'].every((peer) => log.includes(`VERSION_UNSUPPORTED: ${peer} `)));
+    assert.ok(await waitUntil(isTold, { boundMs }), log);
+    child.kill('SIGTERM');
+    assert.equal((await result).code, 0);
+    assert.ok(!(await readdir(data)).includes('known-peers.json'));
+    await shop.start('n2');
+    await shop.connected();
+    assert.equal(await idOf(shop), id);
+  });
+}

@@ -1,0 +1,65 @@
+/** Lines that keep the nodes of two clusters apart, and let the members of one cluster in. */
+
+import type { Mutation } from './mutation.ts';
+
+const handshakes = ['src/platform/network/tcp-cluster-id.test.ts'];
+const stories = ['src/replica/peers/cluster-identity.test.ts'];
+
+export const clusterIdMutations: readonly Mutation[] = [
+  {
+    name: 'cluster-id-before-lives',
+    promise: 'a node of another cluster is refused before its life is judged or remembered',
+    file: 'src/platform/network/handshake-rules.ts',
+    find: 'judgeClusterId(hello, context) ?? judgeNode(hello, context)',
+    replace: 'judgeNode(hello, context) ?? judgeClusterId(hello, context)',
+    tests: handshakes,
+  },
+  {
+    name: 'cluster-id-of-refusals',
+    promise: 'a refusal from another cluster stops no node',
+    file: 'src/platform/network/tcp-transport.ts',
+    find: 'if (!isExpectedCluster(offer?.clusterId, { own: this.#admission.cluster?.id, region })) return;',
+    replace: '',
+    tests: handshakes,
+  },
+  {
+    name: 'cluster-id-both-directions',
+    promise: 'a node with an empty disk does not join a cluster that reaches it by a stale address',
+    file: 'src/replica/peers/cluster-identity.ts',
+    find: 'if (this.#offered.inbound.get(peer) !== this.#offered.outbound.get(peer)) return false;',
+    replace: '',
+    tests: handshakes,
+  },
+  {
+    name: 'cluster-id-not-for-foreign-data',
+    promise: 'a data directory of another cluster without an id brings no data in',
+    file: 'src/replica/peers/cluster-identity.ts',
+    find: 'if (knownDisk !== undefined) {',
+    replace: 'if (knownDisk === null) {',
+    tests: stories,
+  },
+  {
+    name: 'cluster-id-waits-for-all',
+    promise: 'a majority with empty disks does not shut out the member that has the data',
+    file: 'src/replica/members/level-rise.ts',
+    find: 'return lacksId(record) && record.members.every(({ id }) => spokenBy(id) !== undefined);',
+    replace: 'return lacksId(record);',
+    tests: stories,
+  },
+  {
+    name: 'cluster-id-of-regions',
+    promise: 'regions that met before they had ids learn each other’s',
+    file: 'src/replica/regions/region-peers.ts',
+    find: 'return hasGotId || JSON',
+    replace: 'return JSON',
+    tests: stories,
+  },
+  {
+    name: 'cluster-id-at-start',
+    promise: 'an answer from another cluster keeps no node from starting',
+    file: 'src/cli/node/cluster-check.ts',
+    find: ' && ring.cluster_id === clusterId',
+    replace: '',
+    tests: ['src/cli/node/cluster-check.test.ts'],
+  },
+];
