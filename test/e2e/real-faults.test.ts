@@ -8,7 +8,7 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
-import { test } from 'node:test';
+import { test, type TestContext } from 'node:test';
 
 import { missing, unsupported, withoutLinux, withoutProgram } from '../support/skips.ts';
 import { fakeClockLibrary } from './faults/fake-clock.ts';
@@ -25,23 +25,28 @@ const skip =
   withoutProgram('ip', 'nft', 'nsenter', 'strace', 'unshare') ||
   (fakeClockLibrary() === undefined && missing('libfaketime'));
 
-test(
-  'no promise is broken by real faults: a random mix, and each kind by itself',
-  { skip },
-  async (context) => {
-    const names = ['mix', ...stories.map(({ name }) => name)].join();
-    const options = ['--story', names, '--seed', String(seed), '--seconds', String(mixSeconds)];
-    const child = spawn(process.execPath, [programPath, ...options], { stdio: ['ignore', 'pipe', 'pipe'] });
-    // SIGTERM, so that the program takes its world with it.
-    const bound = setTimeout(() => child.kill('SIGTERM'), 4 * boundMs);
-    const closed = once(child, 'close');
-    const [stdout, stderr] = await Promise.all([text(child.stdout), text(child.stderr), closed]);
-    clearTimeout(bound);
-    if (child.exitCode === skippedExitCode) {
-      context.skip(unsupported(stdout.trim()));
-      return;
-    }
-    assert.equal(child.exitCode, 0, `node test/e2e/real-faults.ts ${options.join(' ')}\n${stdout}${stderr}`);
-    for (const line of stdout.match(/^.* operations .*$/gm) ?? []) context.diagnostic(line);
-  },
+test('no promise is broken by real faults: a random mix, and each kind by itself', { skip }, (context) =>
+  play(context, ['--story', ['mix', ...stories.map(({ name }) => name)].join()]),
 );
+
+test(
+  'no promise is broken by a random mix of real faults on five nodes, with sloppy quorums',
+  { skip },
+  (context) => play(context, ['--nodes', '5']),
+);
+
+async function play(context: TestContext, words: readonly string[]): Promise<void> {
+  const options = [...words, '--seed', String(seed), '--seconds', String(mixSeconds)];
+  const child = spawn(process.execPath, [programPath, ...options], { stdio: ['ignore', 'pipe', 'pipe'] });
+  // SIGTERM, so that the program takes its world with it.
+  const bound = setTimeout(() => child.kill('SIGTERM'), 4 * boundMs);
+  const closed = once(child, 'close');
+  const [stdout, stderr] = await Promise.all([text(child.stdout), text(child.stderr), closed]);
+  clearTimeout(bound);
+  if (child.exitCode === skippedExitCode) {
+    context.skip(unsupported(stdout.trim()));
+    return;
+  }
+  assert.equal(child.exitCode, 0, `node test/e2e/real-faults.ts ${options.join(' ')}\n${stdout}${stderr}`);
+  for (const line of stdout.match(/^.* operations .*$/gm) ?? []) context.diagnostic(line);
+}

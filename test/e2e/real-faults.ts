@@ -4,20 +4,29 @@
  *   node test/e2e/real-faults.ts --story partition,pause    stories, on one cluster; --story list names them
  *   node test/e2e/real-faults.ts --seed 7 --seconds 600     the story `mix`, its faults drawn from the seed
  *
- * The mix takes `--nodes N`; `--history FILE` writes what clients did in the format of `mini-dynamo
- * simulate --history`. Exit codes: 0 all promises kept, 1 one was broken, 77 this machine forbids it, and standard
- * output says why.
+ * In the mix, clients also send plain writes and atomic updates to the same keys. Its options:
+ *
+ *   --nodes 5                   three by default; each key has three replicas
+ *   --strict                    strict quorums instead of the default, sloppy ones
+ *   --upgrade-from 4a021705     the nodes begin with that release, and are upgraded one by one in the first half
+ *
+ * `--history FILE` writes what the clients of plain keys did in the format of `mini-dynamo simulate --history`. Exit codes: 0 all
+ * promises kept, 1 one was broken, 77 this machine forbids it, and standard output says why.
  */
 
 import { writeFileSync } from 'node:fs';
+import { rm } from 'node:fs/promises';
 import { parseArgs } from 'node:util';
 
 import { historyJson } from '../../src/sim/linearizability/history-json.ts';
 import type { BrokenPromise } from '../../src/sim/checkers/broken-promise.ts';
 import { SimRandom } from '../../src/sim/kernel/sim-random.ts';
+import { formerProgram } from '../support/releases/former-release.ts';
+import { supportedReleases, type Release } from '../support/releases/release-list.ts';
 import { fakeClockLibrary } from './faults/fake-clock.ts';
 import { CountedLoad } from './faults/counted-load.ts';
 import { FaultCluster, type FaultClusterOptions } from './faults/fault-cluster.ts';
+import { MixedLoad } from './faults/mixed-load.ts';
 import {
   endWithOutside,
   isInsideOwnNetwork,
@@ -27,8 +36,9 @@ import {
 } from './faults/own-network.ts';
 import { strikeAtRandom } from './faults/random-mix.ts';
 import { RecordedLoad } from './faults/recorded-load.ts';
+import { upgradeUnderFaults } from './faults/rolling-upgrade.ts';
 import { stories, type Story } from './faults/stories.ts';
-import { judge } from './faults/verdict.ts';
+import { awaitEqualReplicas, judge } from './faults/verdict.ts';
 
 const { values } = parseArgs({
   options: {
@@ -36,6 +46,10 @@ const { values } = parseArgs({
     seed: { type: 'string', default: String(Math.floor(Math.random() * 2 ** 32)) },
     seconds: { type: 'string', default: '15' },
     nodes: { type: 'string', default: '3' },
+    strict: { type: 'boolean', default: false },
+    'upgrade-from': { type: 'string' },
+    // The program of that release. It is installed outside, where there is a network.
+    'former-main': { type: 'string' },
     history: { type: 'string' },
   },
 });
@@ -64,7 +78,24 @@ async function runOutside(chosen: readonly Story[]): Promise<number> {
     return skippedExitCode;
   }
   // The seed may have been drawn just now.
-  return await runInOwnNetwork([import.meta.filename, ...process.argv.slice(2), '--seed', String(seed)]);
+  const words = [import.meta.filename, ...process.argv.slice(2), '--seed', String(seed)];
+  const commit = values['upgrade-from'];
+  if (commit === undefined) return await runInOwnNetwork(words);
+  if (chosen[0]?.name !== 'mix') throw new Error('--upgrade-from needs the story mix, as the first one');
+  const { main, folder } = await formerProgram(releaseOf(commit));
+  try {
+    return await runInOwnNetwork([...words, '--former-main', main]);
+  } finally {
+    await rm(folder, { recursive: true, force: true });
+  }
+}
+
+function releaseOf(commit: string): Release {
+  const release = supportedReleases.find((known) => known.commit === commit);
+  if (release !== undefined) return release;
+  throw new Error(
+    `--upgrade-from must be one of ${supportedReleases.map((known) => known.commit).join(', ')}`,
+  );
 }
 
 /** Plays the stories one after the other, until one breaks a promise. */
@@ -83,23 +114,33 @@ async function tell(story: Story, cluster: FaultCluster): Promise<number> {
   cluster.network.countAnew();
   const load = new RecordedLoad(cluster, story, new SimRandom(seed).fork('load'));
   const counted = new CountedLoad(cluster, story.name, new SimRandom(seed).fork('counts'));
+  const mixed =
+    story.mixesWrites === true
+      ? new MixedLoad(cluster, story.name, new SimRandom(seed).fork('mixed'))
+      : undefined;
   const { operations } = load.history;
   let playedMs = startedMs;
   let broken: readonly BrokenPromise[];
   try {
     await story.play(cluster, load);
-    await Promise.all([load.stop(), counted.stop()]);
+    await Promise.all([load.stop(), counted.stop(), mixed?.stop()]);
     playedMs = performance.now();
     broken = [...(await judge(cluster, load)), ...(await counted.judge())];
+    if (mixed !== undefined)
+      broken = [...broken, ...(await awaitEqualReplicas(cluster)), ...(await mixed.judge())];
     load.close();
   } finally {
     if (values.history !== undefined) writeFileSync(values.history, historyJson(operations));
   }
   console.log(
     `${story.name}, seed ${seed}: ${operations.length} operations (${summary(load)}), ${counted.summary}, ` +
+      (mixed === undefined ? '' : `${mixed.summary}, `) +
       `${await cluster.network.hitPackets()} packets hit; ` +
       `${((playedMs - startedMs) / 1000).toFixed(1)} s played, ${((performance.now() - playedMs) / 1000).toFixed(1)} s judged`,
   );
+  for (const key of new Set(broken.flatMap((each) => each.key ?? []))) {
+    for (const line of mixed?.historyOf(key) ?? []) console.log(`${key}: ${line}`);
+  }
   return conclude(story, broken, cluster);
 }
 
@@ -125,16 +166,20 @@ function summary(load: RecordedLoad): string {
 
 function randomMix(): Story {
   const startedMs = performance.now();
+  const formerMain = values['former-main'];
+  const onFault = (text: string): void =>
+    console.log(`${((performance.now() - startedMs) / 1000).toFixed(1).padStart(7)} s  ${text}`);
   return {
     name: 'mix',
     title: 'faults of all kinds, drawn from the seed',
-    options: { fakeClocks: true, nodes },
-    play: (cluster, _load) =>
-      strikeAtRandom(cluster, new SimRandom(seed).fork('faults'), {
-        seconds,
-        onFault: (text) =>
-          console.log(`${((performance.now() - startedMs) / 1000).toFixed(1).padStart(7)} s  ${text}`),
-      }),
+    options: { fakeClocks: true, nodes, quorumMode: values.strict ? 'strict' : undefined, formerMain },
+    mixesWrites: true,
+    async play(cluster) {
+      const random = new SimRandom(seed);
+      const phase = { seconds: formerMain === undefined ? seconds : seconds / 2, onFault };
+      if (formerMain !== undefined) await upgradeUnderFaults(cluster, random.fork('upgrade'), phase);
+      await strikeAtRandom(cluster, random.fork('faults'), phase);
+    },
   };
 }
 

@@ -15,9 +15,12 @@ import { waitUntilConnected } from '../../../src/cli/cluster/bring-up.ts';
 import { childEnvironment } from '../../../src/cli/cluster/compile-cache.ts';
 import { heapFlags } from '../../../src/cli/cluster/program-process.ts';
 import { openLocalCluster, type LocalCluster } from '../../../src/cli/cluster/local-cluster.ts';
+import { pageOf } from '../../../src/cli/asking/ask.ts';
 import { healthOf } from '../../../src/cli/asking/node-answer.ts';
 import { ThrowawayCluster } from '../../../src/cli/cluster/throwaway-cluster.ts';
 import { waitUntil } from '../../../src/cli/cluster/wait-until.ts';
+import type { NodeConfig } from '../../../src/core/config.ts';
+import { latestLevel } from '../../../src/core/ring/cluster-level.ts';
 import { boundMs } from '../patience.ts';
 import { mainPath } from '../run-command.ts';
 import { FakeClock, fakeClockLibrary } from './fake-clock.ts';
@@ -33,6 +36,11 @@ const limitAttemptsMax = 10;
 /** A node that lives on although its syncs fail is given up after this. */
 const endWithinMs = 15_000;
 
+/** Clocks that are at most this far off count as healthy. */
+export const smallClockOffsetMsMax = 200;
+/** How long after its clock is right again a node may still give timestamps from the wrong time. */
+const clockSettlesMs = 1_000;
+
 /** Shorter than the defaults, so that a story that waits for each of them takes seconds. */
 export const timing = {
   requestTimeoutMs: 1_000,
@@ -47,16 +55,32 @@ export interface FaultClusterOptions {
   readonly nodes?: number;
   /** Gives nodes clocks that can be set; needs libfaketime. */
   readonly fakeClocks?: boolean;
+  /** The default of the store unless told. */
+  readonly quorumMode?: NodeConfig['quorumMode'] | undefined;
+  /** The program of a former release, which each node runs until it is upgraded. */
+  readonly formerMain?: string | undefined;
 }
 
 export class FaultCluster extends ThrowawayCluster {
   readonly network: FaultNetwork;
   readonly #processes = new Map<string, ChildProcess>();
   readonly #clocks = new Map<string, FakeClock>();
+  /** Until when the clock of each node was far off, in `performance.now()`. */
+  readonly #farOffUntilMs = new Map<string, number>();
+  /** Timestamps never go back, so they stay ahead after a clock was. */
+  #wasFarAhead = false;
+  /** The programs of the nodes that run a former release. */
+  readonly #formerMains = new Map<string, string>();
+  #isUpgraded = false;
 
-  private constructor(network: FaultNetwork, local: LocalCluster, fakeClocks: boolean) {
+  private constructor(
+    network: FaultNetwork,
+    local: LocalCluster,
+    { fakeClocks = false, formerMain }: FaultClusterOptions,
+  ) {
     super(local, folder);
     this.network = network;
+    if (formerMain !== undefined) for (const id of this.ids) this.#formerMains.set(id, formerMain);
     const library = fakeClocks ? fakeClockLibrary() : undefined;
     if (library === undefined) return;
     for (const id of this.ids) this.#clocks.set(id, new FakeClock(join(folder, `${id}.clock`), library));
@@ -71,14 +95,42 @@ export class FaultCluster extends ThrowawayCluster {
       execFileSync('mount', ['-t', 'tmpfs', '-o', `size=${diskBytes}`, 'tmpfs', dataDirectoryOf(id)]);
     }
     const nodes = ids.map((id) => ({ id, addr: `${network.hostOf(id)}:${port}` }));
-    const file = { nodes, n: 3, r: 2, w: 2, quorumMode: 'strict', timing };
+    const file = { nodes, n: 3, r: 2, w: 2, quorumMode: options.quorumMode, timing };
     const config = join(folder, 'nodes.json');
     writeFileSync(config, JSON.stringify(file));
     const local = await openLocalCluster({ config, dataDir: join(folder, 'data') });
-    const cluster = new FaultCluster(network, local, options.fakeClocks === true);
+    const cluster = new FaultCluster(network, local, options);
     await cluster.start();
     await cluster.connected();
+    if (options.formerMain === undefined && !(await waitUntil(() => cluster.checkUpgraded(), { boundMs }))) {
+      throw new Error(`the new cluster does not reach the latest level\n${cluster.allLogs()}`);
+    }
     return cluster;
+  }
+
+  /** Whether hints may count towards R and W. */
+  get isSloppy(): boolean {
+    const { quorumMode, quorum } = this.local.settings.config;
+    return quorumMode === 'sloppy' && this.ids.length > quorum.n;
+  }
+
+  /** Whether `checkUpgraded` has succeeded. */
+  get isUpgraded(): boolean {
+    return this.#isUpgraded;
+  }
+
+  /** Asks all nodes whether they have the latest level and a cluster id. */
+  async checkUpgraded(): Promise<boolean> {
+    const pages = await Promise.all(this.nodes.map(({ address }) => pageOf(address, 'GET /cluster')));
+    this.#isUpgraded ||= pages.every((page) => page?.level === latestLevel && page.cluster_id !== null);
+    return this.#isUpgraded;
+  }
+
+  /** Stops a node as a deployment does, and starts it with the present program. */
+  async upgrade(id: string): Promise<void> {
+    await this.#end('SIGTERM', [id]);
+    this.#formerMains.delete(id);
+    await this.start(id);
   }
 
   isRunning(id: string): boolean {
@@ -93,8 +145,12 @@ export class FaultCluster extends ThrowawayCluster {
   }
 
   override async kill(...ids: readonly string[]): Promise<void> {
+    await this.#end('SIGKILL', ids);
+  }
+
+  async #end(signal: NodeJS.Signals, ids: readonly string[]): Promise<void> {
     const children = ids.filter((id) => this.isRunning(id)).flatMap((id) => this.#processes.get(id) ?? []);
-    for (const child of children) child.kill('SIGKILL');
+    for (const child of children) child.kill(signal);
     await Promise.all(children.map((child) => once(child, 'exit')));
   }
 
@@ -111,6 +167,15 @@ export class FaultCluster extends ThrowawayCluster {
     const clock = this.#clocks.get(id);
     if (clock === undefined) throw new Error(`${id} has the clock of this machine`);
     clock.set(offsetMs);
+    this.#wasFarAhead ||= offsetMs > smallClockOffsetMsMax;
+    if (Math.abs(offsetMs) > smallClockOffsetMsMax) this.#farOffUntilMs.set(id, Infinity);
+    else if (this.#farOffUntilMs.get(id) === Infinity)
+      this.#farOffUntilMs.set(id, performance.now() + clockSettlesMs);
+  }
+
+  /** Whether the timestamps of a node may have been far from real time since `sinceMs`, a time of `performance.now()`. */
+  wasClockFarOff(id: string, sinceMs: number): boolean {
+    return this.#wasFarAhead || (this.#farOffUntilMs.get(id) ?? -Infinity) >= sinceMs;
   }
 
   /**
@@ -183,8 +248,9 @@ export class FaultCluster extends ThrowawayCluster {
     const log = openSync(logPathOf(id), 'a');
     const [command, ...words] = this.network.commandOf(id);
     const options = ['--id', id, '--config', this.local.configPath, '--data-dir', dataDirectoryOf(id)];
+    const main = this.#formerMains.get(id) ?? mainPath;
     try {
-      return spawn(command, [...words, process.execPath, ...heapFlags, mainPath, 'serve', ...options], {
+      return spawn(command, [...words, process.execPath, ...heapFlags, main, 'serve', ...options], {
         stdio: ['ignore', log, log],
         env: { ...childEnvironment(), ...this.#clocks.get(id)?.environment },
       });

@@ -10,7 +10,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 
 import type { SimRandom } from '../../../src/sim/kernel/sim-random.ts';
 import { fakeClockLibrary } from './fake-clock.ts';
-import type { FaultCluster } from './fault-cluster.ts';
+import { smallClockOffsetMsMax, type FaultCluster } from './fault-cluster.ts';
 
 /** One fault: it lasts until `until` has passed, and then is taken back. */
 type Fault = (cluster: FaultCluster, random: SimRandom, lastsMs: number) => Promise<string>;
@@ -19,10 +19,10 @@ const hourMs = 3_600_000;
 
 const networkFaults: readonly Fault[] = [
   async (cluster, random, lastsMs) => {
-    const id = random.pick(cluster.ids);
-    await cluster.network.isolate(id);
+    const ids = minorityOf(cluster, random);
+    await cluster.network.isolate(...ids);
     await sleep(lastsMs);
-    return `${id} was cut off`;
+    return `cut off: ${ids.join(', ')}`;
   },
   async (cluster, random, lastsMs) => {
     const [from, to] = twoOf(cluster, random);
@@ -54,11 +54,11 @@ const networkFaults: readonly Fault[] = [
 
 const nodeFaults: readonly Fault[] = [
   async (cluster, random, lastsMs) => {
-    const id = random.pick(cluster.ids);
-    await cluster.kill(id);
+    const ids = minorityOf(cluster, random);
+    await cluster.kill(...ids);
     await sleep(lastsMs);
-    await cluster.start(id);
-    return `${id} was killed and started`;
+    await cluster.start(...ids);
+    return `killed and started: ${ids.join(', ')}`;
   },
   async (cluster, random, lastsMs) => {
     await cluster.kill(...cluster.ids);
@@ -67,11 +67,11 @@ const nodeFaults: readonly Fault[] = [
     return 'all nodes were killed and started';
   },
   async (cluster, random, lastsMs) => {
-    const id = random.pick(cluster.ids);
-    cluster.pause(id);
+    const ids = minorityOf(cluster, random);
+    for (const id of ids) cluster.pause(id);
     await sleep(lastsMs);
-    cluster.resume(id);
-    return `${id} was stopped`;
+    for (const id of ids) cluster.resume(id);
+    return `paused: ${ids.join(', ')}`;
   },
   async (cluster, random, lastsMs) => {
     const id = random.pick(cluster.ids);
@@ -94,7 +94,9 @@ const nodeFaults: readonly Fault[] = [
 const clockFaults: readonly Fault[] = [
   async (cluster, random, lastsMs) => {
     const id = random.pick(cluster.ids);
-    const offsetMs = random.chance(300_000) ? -hourMs : random.between(-200, 200);
+    const offsetMs = random.chance(300_000)
+      ? -hourMs
+      : random.between(-smallClockOffsetMsMax, smallClockOffsetMsMax);
     cluster.setClock(id, offsetMs);
     await sleep(lastsMs);
     cluster.setClock(id, 0);
@@ -106,7 +108,12 @@ const clockFaults: readonly Fault[] = [
 export async function strikeAtRandom(
   cluster: FaultCluster,
   random: SimRandom,
-  options: { readonly seconds: number; readonly onFault: (text: string) => void },
+  options: {
+    readonly seconds: number;
+    readonly onFault: (text: string) => void;
+    /** Runs after each fault of a node, while all nodes run. */
+    readonly betweenNodeFaults?: () => Promise<void>;
+  },
 ): Promise<void> {
   const deadline = performance.now() + options.seconds * 1000;
   async function strike(
@@ -119,17 +126,24 @@ export async function strikeAtRandom(
       const lastsMs = random.between(200, 1_800);
       const startedMs = performance.now();
       const text = await random.pick(faults)(cluster, random, lastsMs);
-      await after();
       options.onFault(`${text}, ${Math.round(performance.now() - startedMs)} ms`);
+      await after();
     }
   }
   const nothing = (): Promise<void> => Promise.resolve();
   const lanes = [
     strike(networkFaults, random.fork('network'), () => cluster.network.heal()),
-    strike(nodeFaults, random.fork('nodes'), nothing),
+    strike(nodeFaults, random.fork('nodes'), options.betweenNodeFaults ?? nothing),
   ];
   if (fakeClockLibrary() !== undefined) lanes.push(strike(clockFaults, random.fork('clocks'), nothing));
   await Promise.all(lanes);
+}
+
+/** One node of three, and up to two of five: then some keys have a single replica left, and hints acknowledge their writes. */
+function minorityOf({ ids }: FaultCluster, random: SimRandom): readonly string[] {
+  const left = [...ids];
+  const count = random.between(1, Math.max(1, (ids.length - 1) >>> 1));
+  return Array.from({ length: count }, () => left.splice(random.below(left.length), 1)).flat();
 }
 
 function twoOf(cluster: FaultCluster, random: SimRandom): readonly [string, string] {

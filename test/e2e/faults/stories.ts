@@ -17,6 +17,8 @@ export interface Story {
   readonly options?: FaultClusterOptions;
   /** How many owners each read and write asks; two of three unless told. */
   readonly quorum?: number;
+  /** Whether clients also mix plain writes and atomic updates on the same keys (`mixed-load.ts`). */
+  readonly mixesWrites?: boolean;
   /** The promises that this story must break: it shows that the checkers see it. */
   readonly breaks?: readonly string[];
   play(cluster: FaultCluster, load: RecordedLoad): Promise<void>;

@@ -10,6 +10,7 @@ import * as z from 'zod';
 import type { ReadOperation } from '../../../src/sim/clients/history.ts';
 import { crc32 } from '../../../src/core/crc32.ts';
 import { encodeRecord, type StoredRecord } from '../../../src/core/record/record.ts';
+import { pageOf } from '../../../src/cli/asking/ask.ts';
 import { hasStatus, statusText } from '../../../src/cli/asking/key-client.ts';
 import { requestNode } from '../../../src/cli/asking/node-client.ts';
 import { waitUntil } from '../../../src/cli/cluster/wait-until.ts';
@@ -23,6 +24,7 @@ import { keysAreRegisters } from '../../../src/sim/checkers/keys-are-registers.t
 import { noInventedValues } from '../../../src/sim/checkers/no-invented-values.ts';
 import { readsNeverGoBack } from '../../../src/sim/checkers/reads-never-go-back.ts';
 import { replicasConverge, type CopiesOfKey } from '../../../src/sim/checkers/replicas-converge.ts';
+import { brokenBy } from '../../../src/sim/scenarios/under-faults.ts';
 import { boundMs } from '../patience.ts';
 import { timing, type FaultCluster } from './fault-cluster.ts';
 import type { RecordedNode } from './recorded-client.ts';
@@ -61,14 +63,34 @@ export async function judge(cluster: FaultCluster, load: RecordedLoad): Promise<
   return [
     ...acknowledgedWritesSurvive({ history: faulty, finalReads }),
     ...noInventedValues({ history: history.operations }),
-    ...readsNeverGoBack({ history: history.operations, readQuorumsMeet: true }),
-    ...keysAreRegisters({ history: history.operations, stampsFollowTime: false }),
+    // Under a sloppy quorum a read may miss a write whose hints are on their way.
+    ...(cluster.isSloppy
+      ? []
+      : [
+          ...readsNeverGoBack({ history: history.operations, readQuorumsMeet: true }),
+          ...keysAreRegisters({ history: history.operations, stampsFollowTime: false }),
+        ]),
     ...causallyLaterWins({ history: history.operations }),
     ...clocksNeverRunBack({ history: history.operations }),
     ...hintsDrain({ hints }),
     ...replicasConverge({ copies }),
     ...everythingIsServed({ troubles: [], finalOperations: finalReads }),
   ];
+}
+
+/** Waits until anti-entropy finds all replicas equal; the nodes for which it does not break a promise. */
+export async function awaitEqualReplicas(cluster: FaultCluster): Promise<readonly BrokenPromise[]> {
+  let differing: readonly string[] = [];
+  const areEqual = async (): Promise<boolean> => {
+    const pages = await Promise.all(cluster.nodes.map(({ address }) => pageOf(address, 'GET /debug/ae')));
+    differing = cluster.ids.filter((_, index) => pages[index]?.owners.every(({ level }) => level) !== true);
+    return differing.length === 0;
+  };
+  await waitUntil(areEqual, { boundMs });
+  return brokenBy(
+    'replicas-converge',
+    differing.map((id) => `${id} still differs from other replicas`),
+  );
 }
 
 /** Reads until the node serves it, which may take a busy machine more than one request. */

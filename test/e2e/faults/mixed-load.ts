@@ -1,0 +1,187 @@
+/**
+ * The simulator's mixed workload on real nodes: plain writes (some at `w=1`), deletes, expiries, appends, failing conditions,
+ * transactions and scripts on the same keys. The simulator's checker judges it (`only-later-writes-win.ts`).
+ *
+ * A lost write shows only until the next one hides it, so the load comes in waves, each with keys of its own.
+ */
+
+import { Agent } from 'node:http';
+import { setTimeout as sleep } from 'node:timers/promises';
+
+import { requestNode } from '../../../src/cli/asking/node-client.ts';
+import { brokenBy } from '../../../src/sim/scenarios/under-faults.ts';
+import type { BrokenPromise } from '../../../src/sim/checkers/broken-promise.ts';
+import { describeOperation, onlyLaterWritesWin } from '../../../src/sim/checkers/only-later-writes-win.ts';
+import { MixedClient } from '../../../src/sim/clients/mixed-client.ts';
+import type { MixedOperation } from '../../../src/sim/clients/mixed-history.ts';
+import { readSettled, sendMixedRequests } from '../../../src/sim/clients/mixed-workload.ts';
+import type { SimRandom } from '../../../src/sim/kernel/sim-random.ts';
+import { smallClockOffsetMsMax, type FaultCluster } from './fault-cluster.ts';
+import { writeOutcomeOf } from './recorded-outcome.ts';
+import { RedisConnections } from './redis-connections.ts';
+
+const keysPerWave = 40;
+const waveEveryMs = 1_500;
+const waveMicros = 3_000_000;
+/** On a slow machine, further waves would only keep restarted nodes from catching up. */
+const wavesInFlightMax = 4;
+/** After an upgrade each wave also takes some keys that the former release has written. */
+const formerKeysPerWave = 10;
+const patienceMs = 10_000;
+const settledReaders = 16;
+
+export class MixedLoad {
+  readonly #cluster: FaultCluster;
+  readonly #nodes: SimRandom;
+  readonly #agent = new Agent({ keepAlive: true });
+  readonly #redis = new RedisConnections(patienceMs);
+  readonly #client: MixedClient;
+  readonly #keys: string[] = [];
+  /** Keys of requests whose coordinator had a clock that was far off. Their timestamps need not follow real time. */
+  readonly #skewedKeys = new Set<string>();
+  readonly #waves: Promise<void>;
+  /** When all nodes were seen at the latest compatibility level, from which on plain writes have the guarantee. */
+  #guaranteedFromMicros: number;
+  #isOver = false;
+
+  /** Starts at once, with keys of the story's name. */
+  constructor(cluster: FaultCluster, story: string, random: SimRandom) {
+    this.#cluster = cluster;
+    this.#nodes = random.fork('nodes');
+    this.#guaranteedFromMicros = cluster.isUpgraded ? 0 : Infinity;
+    this.#client = new MixedClient({
+      quorum: cluster.local.settings.config.quorum,
+      isSloppy: cluster.isSloppy,
+      nowMicros,
+      sleep: (micros) => sleep(micros / 1_000),
+      redis: (commands) =>
+        this.#atSomeNode(commands.flat(), (id) => this.#redis.send(cluster.node(id).address, commands)),
+      writeAtOne: (key, value) => this.#atSomeNode([key], (id) => this.#writeAtOne(id, key, value)),
+    });
+    this.#waves = this.#sendWaves(story, random);
+  }
+
+  async stop(): Promise<void> {
+    this.#isOver = true;
+    await this.#waves;
+  }
+
+  get summary(): string {
+    const { operations } = this.#client;
+    const writes = operations.filter(
+      ({ kind, outcome }) => outcome === 'acknowledged' && kind !== 'read' && kind !== 'check',
+    );
+    const plain = writes.filter(isPlainWrite);
+    const judged = plain.filter(
+      ({ key, startMicros }) => startMicros >= this.#guaranteedFromMicros && !this.#skewedKeys.has(key),
+    );
+    return (
+      `${operations.length} mixed on ${this.#keys.length} keys (${writes.length - plain.length} atomic updates and ` +
+      `${plain.length} plain writes acknowledged, ${judged.length} of these at the latest level and with bounded skew)`
+    );
+  }
+
+  /** Reads all keys, and judges the history. All hints must be delivered, and all replicas equal. */
+  async judge(): Promise<readonly BrokenPromise[]> {
+    const shares = Array.from({ length: settledReaders }, (_, reader) =>
+      this.#keys.filter((_key, index) => index % settledReaders === reader),
+    );
+    const unread = (await Promise.all(shares.map((keys) => readSettled(this.#client, keys)))).flat();
+    this.#agent.destroy();
+    this.#redis.close();
+    // Earlier levels may lose a plain write on a key with atomic updates.
+    const operations = this.#client.operations.map((operation): MixedOperation => {
+      const isUncovered = isPlainWrite(operation) && operation.startMicros < this.#guaranteedFromMicros;
+      return isUncovered && operation.outcome === 'acknowledged'
+        ? { ...operation, outcome: 'unknown' }
+        : operation;
+    });
+    // After a restart, timestamps may be ahead by the tolerated skew.
+    const skewMs = 2 * smallClockOffsetMsMax + this.#cluster.local.settings.config.timing.clockSkewMsMax;
+    const judge = (isSkewed: boolean): readonly BrokenPromise[] =>
+      onlyLaterWritesWin({
+        operations: operations.filter(({ key }) => this.#skewedKeys.has(key) === isSkewed),
+        skewMicros: isSkewed ? Infinity : skewMs * 1_000,
+        isEvictable: () => false,
+      });
+    return [
+      ...judge(false),
+      ...judge(true),
+      ...brokenBy(
+        'everything-is-served',
+        unread.map((key) => `${key} cannot be read`),
+      ),
+    ];
+  }
+
+  /** All operations on a key, one a line. */
+  historyOf(key: string): readonly string[] {
+    const operations = this.#client.operations.filter((operation) => operation.key === key);
+    return operations.map(
+      (operation) =>
+        `${describeOperation(operation)}${operation.seen ? ` saw [${operation.seen.join(' ')}]` : ''}`,
+    );
+  }
+
+  async #sendWaves(story: string, random: SimRandom): Promise<void> {
+    const waves: Promise<void>[] = [];
+    let formerKeys: string[] = [];
+    while (!this.#isOver) {
+      if (this.#guaranteedFromMicros === Infinity && this.#cluster.isUpgraded) {
+        this.#guaranteedFromMicros = nowMicros();
+        // Every second one, so that the others are read as the former release left them.
+        formerKeys = this.#keys.filter((_, index) => index % 2 === 0);
+      }
+      const fresh = Array.from(
+        { length: keysPerWave },
+        (_, index) => `${story}-mixed-${waves.length}-${index}`,
+      );
+      this.#keys.push(...fresh);
+      const keys = [...fresh, ...formerKeys.splice(0, formerKeysPerWave)];
+      waves.push(
+        sendMixedRequests(this.#client, {
+          keys,
+          durationMicros: waveMicros,
+          random: random.fork(`wave ${waves.length}`),
+        }),
+      );
+      await Promise.all([sleep(waveEveryMs), waves.at(-wavesInFlightMax)]);
+    }
+    await Promise.all(waves);
+  }
+
+  /** `words` include the keys of the request. */
+  async #atSomeNode<Answer>(
+    words: readonly string[],
+    send: (id: string) => Promise<Answer>,
+  ): Promise<Answer> {
+    const id = this.#nodes.pick(this.#cluster.ids);
+    const startMs = performance.now();
+    const answer = await send(id);
+    const isRead = words[0] === 'GET';
+    if (!isRead && this.#cluster.wasClockFarOff(id, startMs))
+      for (const word of words) this.#skewedKeys.add(word);
+    return answer;
+  }
+
+  async #writeAtOne(id: string, key: string, value: string | undefined): Promise<MixedOperation['outcome']> {
+    const reply = await requestNode(this.#cluster.node(id).address, {
+      path: `/kv/${key}?w=1`,
+      ...(value === undefined ? { method: 'DELETE' } : { method: 'PUT', body: Buffer.from(value) }),
+      headers: { accept: 'application/json' },
+      agent: this.#agent,
+      timeoutMs: patienceMs,
+    });
+    const { kind } = writeOutcomeOf(reply);
+    if (kind === 'stored') return 'acknowledged';
+    return kind === 'refused' || kind === 'not-sent' ? 'refused' : 'unknown';
+  }
+}
+
+function isPlainWrite({ kind }: MixedOperation): boolean {
+  return kind === 'set' || kind === 'delete';
+}
+
+function nowMicros(): number {
+  return Math.round(performance.now() * 1_000);
+}

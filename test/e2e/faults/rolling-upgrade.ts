@@ -1,0 +1,36 @@
+/** Upgrades the nodes one after the other while faults strike. */
+
+import assert from 'node:assert/strict';
+
+import { waitUntil } from '../../../src/cli/cluster/wait-until.ts';
+import type { SimRandom } from '../../../src/sim/kernel/sim-random.ts';
+import { boundMs } from '../patience.ts';
+import type { FaultCluster } from './fault-cluster.ts';
+import { strikeAtRandom } from './random-mix.ts';
+
+/** Takes about `seconds`. Resolves once the cluster has the latest level and an id; throws if it does not get there. */
+export async function upgradeUnderFaults(
+  cluster: FaultCluster,
+  random: SimRandom,
+  { seconds, onFault }: { readonly seconds: number; readonly onFault: (text: string) => void },
+): Promise<void> {
+  const startedMs = performance.now();
+  const left = [...cluster.ids];
+  const upgradeNext = async (): Promise<void> => {
+    for (const id of left.splice(0, 1)) {
+      await cluster.upgrade(id);
+      onFault(`${id} was upgraded`);
+    }
+  };
+  // The time after the last step is for the rise of the level, which then meets faults too.
+  const stepEveryMs = (seconds * 1_000) / (cluster.ids.length + 1);
+  const betweenNodeFaults = async (): Promise<void> => {
+    const step = cluster.ids.length - left.length + 1;
+    if (performance.now() - startedMs >= step * stepEveryMs) await upgradeNext();
+  };
+  await strikeAtRandom(cluster, random, { seconds, onFault, betweenNodeFaults });
+  while (left.length > 0) await upgradeNext();
+  const hasRisen = await waitUntil(() => cluster.checkUpgraded(), { boundMs });
+  assert.ok(hasRisen, `the level does not rise\n${cluster.allLogs()}`);
+  onFault('all nodes have the latest level and a cluster id');
+}
