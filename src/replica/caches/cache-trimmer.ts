@@ -55,8 +55,9 @@ interface Report {
 }
 
 interface Heard extends Report {
-  /** In monotonic time. */
+  /** In monotonic time, and on the scale of timestamps. */
   readonly atMs: number;
+  readonly atTimestampMs: number;
 }
 
 const channel = new TextEncoder().encode('caches');
@@ -248,7 +249,8 @@ export class CacheTrimmer implements CachesApi {
   #hear(report: Report): void {
     const { node, caches, clock, observer } = this.#options;
     const atMs = clock.monotonicNow();
-    if (report.measured !== undefined) this.#reports.set(report.node, { ...report, atMs });
+    if (report.measured !== undefined)
+      this.#reports.set(report.node, { ...report, atMs, atTimestampMs: node.timestampNow() });
     if (report.node === node.id || !node.takesSteps) return;
     const latestMs = node.timestampNow() - this.#youngestMs / 2;
     const cuts = report.cuts.filter(({ cutMs }) => cutMs <= latestMs);
@@ -266,10 +268,14 @@ export class CacheTrimmer implements CachesApi {
 
   /** Values that are younger than this always stay: they may still be on their way, or rest on a claim. */
   get #youngestMs(): number {
-    const { node, timing } = this.#options;
-    const { requestTimeoutMs, clockSkewMsMax } = timing;
-    const isAhead = node.timestampNow() - node.wallNow() > aheadMsMin;
-    return 3 * requestTimeoutMs * (isAhead ? aheadRate : 1) + 2 * clockSkewMsMax;
+    const { requestTimeoutMs, clockSkewMsMax } = this.#options.timing;
+    return 3 * requestTimeoutMs * this.#timestampRate + 2 * clockSkewMsMax;
+  }
+
+  /** How far timestamps advance in a millisecond. */
+  get #timestampRate(): number {
+    const { node } = this.#options;
+    return node.timestampNow() - node.wallNow() > aheadMsMin ? aheadRate : 1;
   }
 
   /** The reports of all members that are up, heard after a time; undefined if one is missing. */
@@ -290,11 +296,12 @@ export class CacheTrimmer implements CachesApi {
 
   /** The bytes of a cache in the cluster, by age; undefined until all nodes know its keys. */
   #agesOf(reports: readonly Heard[], index: number): readonly AgePiece[] | undefined {
-    const nowMs = this.#options.clock.monotonicNow();
-    const told = reports.flatMap(({ measured, atMs }) => {
+    const [nowMs, timestampMs] = [this.#options.clock.monotonicNow(), this.#options.node.timestampNow()];
+    const told = reports.flatMap(({ measured, atMs, atTimestampMs }) => {
       const pieces = measured?.ages[index] ?? undefined;
       if (measured === undefined || pieces === undefined) return [];
-      const agoMs = measured.agoMs + nowMs - atMs;
+      // Timestamps that lie ahead advance more slowly than time.
+      const agoMs = measured.agoMs + Math.min(nowMs - atMs, Math.max(0, timestampMs - atTimestampMs));
       return [pieces.map(([ageMs, bytes]): AgePiece => [ageMs + agoMs, bytes])];
     });
     return told.length === reports.length ? joinedPieces(told) : undefined;
