@@ -175,6 +175,14 @@ test('a node that hangs costs nobody a lock while another one answers', async ()
   assert.equal(store.held, undefined);
 });
 
+test('no work begins under a lock that has expired before a node answers', async () => {
+  const store = new LockStore();
+  const work = (): void => assert.fail('another client may have the lock');
+  // Each answer takes two milliseconds at least.
+  const locking = store.client().lock('job', work, { ttlMs: 2, waitMs: 50 });
+  await assert.rejects(store.until(locking), { code: 'LOCK_LOST' });
+});
+
 test('a lock that its caller gave up while it was written is given back', async () => {
   const store = new LockStore();
   const ending = new AbortController();

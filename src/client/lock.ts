@@ -120,7 +120,9 @@ class LockHolder {
     for (;;) {
       const failure = await this.#write(over, { signal });
       if (failure === undefined) {
-        if (wasLate || this.#safeMs > 0) return this.#version;
+        if (this.#safeMs > 0) return this.#version;
+        if (wasLate && this.#failover.remainingMs(deadline) <= 0)
+          throw new StoreError('LOCK_LOST', 'the nodes answer too slowly for a lock with this ttlMs');
         // Nodes that hang have used up the time of this lock, so it is renewed before the work begins.
         wasLate = true;
         over = this.#version;
@@ -201,7 +203,7 @@ class LockHolder {
     }
   }
 
-  /** The time for which the lock is certainly held. A node whose clock is ahead ends it early. */
+  /** The time for which the lock is certainly held, less a quarter of the TTL in which the work can stop. */
   get #safeMs(): number {
     return this.#failover.remainingMs(this.#deadline) - this.#ttlMs / 4;
   }
