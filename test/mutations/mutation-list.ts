@@ -4,6 +4,7 @@ import { accessMutations } from './access-mutations.ts';
 import { agreementMutations } from './agreement-mutations.ts';
 import { cacheMutations } from './cache-mutations.ts';
 import { clusterIdMutations } from './cluster-id-mutations.ts';
+import { clockMutations } from './clock-mutations.ts';
 import { edgeMutations } from './edge-mutations.ts';
 import { floorMutations } from './floor-mutations.ts';
 import { groupMutations } from './group-mutations.ts';
@@ -34,6 +35,7 @@ export const mutations: readonly Mutation[] = [
   ...groupMutations,
   ...stepMutations,
   ...cacheMutations,
+  ...clockMutations,
   ...membersMutations,
   ...clusterIdMutations,
   ...regionMutations,

@@ -321,3 +321,18 @@ test('collections are read as JSON, or as stored by who asks for that type', asy
   const odd = await request('GET', '/kv/s');
   assert.deepEqual([odd.body.toString(), odd.headers['content-type']], ['text', contentType]);
 });
+
+test('the ttl of an atomic update counts from the time of the majority, and that of a plain write from the own', async (t) => {
+  const { request, node } = await startHarness(t);
+  node.majorityAheadMs = 240;
+  await request('PUT', '/kv/lock?ttl=1000', { body: 'holder', headers: { 'If-None-Match': '*' } });
+  await request('POST', '/kv/count?add=1&ttl=1000');
+  await request('POST', '/keys', {
+    body: JSON.stringify({ changes: [{ key: 'one', value: 'v', ttl: 1_000 }] }),
+  });
+  await request('PUT', '/kv/plain?ttl=1000', { body: 'value' });
+  const ttlsMs: number[] = [];
+  for (const key of ['lock', 'count', 'one', 'plain'])
+    ttlsMs.push(Number((await request('GET', `/kv/${key}`)).headers['x-expires-at']) - node.wallMs);
+  assert.deepEqual(ttlsMs, [1_240, 1_240, 1_240, 1_000]);
+});

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 
-import { defaultTiming } from '../../core/config.ts';
+import { defaultTiming, type NodeId } from '../../core/config.ts';
 import { errorCodeOf } from '../../core/errors.ts';
 import { formerDot } from '../../core/record/former-dot.ts';
 import { ManualClock } from '../../../test/support/sim/manual-clock.ts';
@@ -25,6 +25,7 @@ async function make(
     readonly floorMaxMs?: number;
     readonly clock?: ManualClock;
     readonly floorLagMs?: number;
+    readonly members?: number;
   } = {},
 ): Promise<Made> {
   const { boundMs = 0, floorMaxMs = 0, clock = new ManualClock(wallMs), floorLagMs = 3_000 } = options;
@@ -32,6 +33,7 @@ async function make(
   const nodeClock = new NodeClock({
     clock,
     clockSkewMsMax: 500,
+    members: options.members ?? 1,
     boundAtStartMs: boundMs,
     saveBound: (bound) => {
       saved = bound;
@@ -99,6 +101,16 @@ describe('a promise', () => {
     assert.equal(await promise.extend(), wallMs + 4);
     writesUnderWay.end(wallMs + 5);
     assert.equal(await promise.extend(), wallMs + 7_000);
+  });
+
+  test('takes no reading from a clock that no majority has checked', async () => {
+    const { nodeClock, promise, boundMs } = await make({
+      members: 3,
+      clock: new ManualClock(wallMs + 7_200_000),
+    });
+    assert.deepEqual([await promise.extend(), nodeClock.last.wallMs, boundMs()], [0, 0, 0]);
+    nodeClock.told('n2' as NodeId, wallMs, nodeClock.monotonicNow);
+    assert.ok(Math.abs((await promise.extend()) - (wallMs - 3_000)) <= 1);
   });
 
   test('never sinks, even if the wall clock does', async () => {

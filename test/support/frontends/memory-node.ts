@@ -126,6 +126,8 @@ export class MemoryNode implements NodeApi {
   readyNow: Readiness = { ready: true, read: true, write: true, message: 'ready' };
   isCrowded = false;
   wallMs = 1_700_000_000_000;
+  /** How far the majority of the clocks is ahead of this node's. */
+  majorityAheadMs = 0;
   #counter = 0;
 
   constructor(siblings?: readonly SiblingPrefix[]) {
@@ -134,7 +136,7 @@ export class MemoryNode implements NodeApi {
   }
 
   timeBounds(): TimeBounds {
-    return exactTime(this.wallMs);
+    return { ...exactTime(this.wallMs), latestMs: this.wallMs + this.majorityAheadMs };
   }
 
   timestampNow(): number {
