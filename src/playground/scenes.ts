@@ -137,7 +137,7 @@ function purposeOf(
   if (request === 'get' || request === 'get-fingerprints') return 'read';
   if (request !== 'put') return undefined;
   if (hintFor !== undefined) return 'hint';
-  if (path === 'handoff') return 'handoff';
+  if (path === 'handoff' || path === 'replay') return 'handoff';
   return path === 'read' ? 'repair' : 'write';
 }
 
@@ -162,7 +162,7 @@ function clauseOfMessage(
     case 'handoff':
       return {
         name: `handoff ${from}`,
-        sentence: (from, to) => `Hinted handoff: ${from} gives ${to} the write that it kept.`,
+        sentence: (from, to) => `Hinted handoff: ${from} replays the write that it kept to ${to}.`,
       };
     case 'repair':
       return {

@@ -40,7 +40,10 @@ test('to watch a run does not change it, and shows hints, handoff and tombstones
       ['down', 'apples', false, []],
     ],
   );
-  assert.match(sentencesOf(reports.get('start n3')), /Hinted handoff: n1 gives n3 the write that it kept\./);
+  assert.match(
+    sentencesOf(reports.get('start n3')),
+    /Hinted handoff: n1 replays the write that it kept to n2 and n3\./,
+  );
 });
 
 test('a partition, read repair and anti-entropy are seen', async () => {

@@ -4,7 +4,7 @@
  *
  *   5    claim      u32 timeout ms · u32 CRC-32 of the run · run of claims (core/record/entry-run.ts)
  *   133  claimed    for each claim: u48 floor of its partition · u8 flags (1 a record follows, 2 ask for the
- *                   record, 4 a refusal follows) · its record or refusal (request-codec.ts)
+ *                   record, 4 a refusal follows, 8 a cutoff follows) · u48 eviction cutoff · its record or refusal (request-codec.ts)
  */
 
 import { decodeRun } from '../core/record/entry-run.ts';
@@ -24,6 +24,8 @@ const kinds = { claim: 5, claimed: 133 } as const;
 const recordFollows = 1;
 const askForRecord = 2;
 const refusalFollows = 4;
+const cutoffFollows = 8;
+const cutoffBytes = 6;
 const answerBytes = 7;
 
 function encodeClaim(header: MessageHeader, { timeoutMs, run }: ClaimRequest): Uint8Array {
@@ -40,20 +42,22 @@ function decodeClaim(bytes: Uint8Array): ClaimRequest {
 }
 
 function encodeClaimed(header: MessageHeader, reply: ClaimedReply): Uint8Array {
-  const { records, unsure, refusals, floorsMs } = reply;
+  const { records, unsure, refusals, floorsMs, cutoffsMs } = reply;
   const refused = new Map(refusals.map(({ index, code, message }) => [index, refusalBytes(code, message)]));
   const isCutOff = longTailOf(reply) !== undefined;
-  let length = records.length * answerBytes;
+  let length = records.length * (answerBytes + (cutoffsMs === undefined ? 0 : cutoffBytes));
   for (const refusal of refused.values()) length += refusal.length;
   if (!isCutOff) for (const record of records) length += record?.length ?? 0;
   const writer = beginFrame(header, kinds.claimed, length);
   for (const [index, record] of records.entries()) {
     writer.uint48(floorsMs[index] ?? 0);
     const refusal = refused.get(index);
-    if (refusal !== undefined) writer.uint8(refusalFollows).bytes(refusal);
-    else if (record === undefined) writer.uint8(unsure.has(index) ? askForRecord : 0);
-    else if (isCutOff) writer.uint8(recordFollows);
-    else writer.uint8(recordFollows).range(record);
+    const ofRecord = record === undefined ? (unsure.has(index) ? askForRecord : 0) : recordFollows;
+    const what = refusal === undefined ? ofRecord : refusalFollows;
+    if (cutoffsMs === undefined) writer.uint8(what);
+    else writer.uint8(what | cutoffFollows).uint48(cutoffsMs[index] ?? 0);
+    if (refusal !== undefined) writer.bytes(refusal);
+    else if (record !== undefined && !isCutOff) writer.range(record);
   }
   return writer.frame;
 }
@@ -62,19 +66,23 @@ function decodeClaimed(bytes: Uint8Array): ClaimedReply {
   const reader = bodyReader(bytes);
   const records: (StoredRecord | undefined)[] = [];
   const floorsMs: number[] = [];
+  const cutoffsMs: number[] = [];
   const unsure = new Set<number>();
   const refusals: RefusedRecord[] = [];
   while (reader.restBytes > 0) {
     const index = records.length;
     if (index >= limits.keysAtOnceMax) throw invalidFrame(`answers to more than ${index} claims`);
     floorsMs.push(reader.uint48());
-    const what = reader.uint8();
+    const flags = reader.uint8();
+    const what = flags & ~cutoffFollows;
+    cutoffsMs.push(flags === what ? 0 : reader.uint48());
     if (what > refusalFollows || what === 3) throw invalidFrame(`answer ${what} to a claim is unknown`);
     if (what === refusalFollows) refusals.push({ index, ...readRefusal(reader) });
     if (what === askForRecord) unsure.add(index);
     records.push(what === recordFollows ? readRecord(bytes, reader) : undefined);
   }
-  return { kind: 'claimed', records, unsure, refusals, floorsMs };
+  const reply = { kind: 'claimed', records, unsure, refusals, floorsMs } as const;
+  return cutoffsMs.some((cutoffMs) => cutoffMs > 0) ? { ...reply, cutoffsMs } : reply;
 }
 
 export const claimRequest = formOf('claim', kinds.claim, encodeClaim, decodeClaim);

@@ -247,7 +247,8 @@ export class RequestHandler {
       path: path === 'handoff' && isReturning?.(from.id) === true ? 'return' : path,
       waitedMs,
     } as const;
-    const storing = path === 'handoff' ? replica.takeOver(run, arrival) : replica.put(run, arrival);
+    const storing =
+      path === 'handoff' || path === 'replay' ? replica.takeOver(run, arrival) : replica.put(run, arrival);
     return storing.then((refusals) => ({ kind: 'stored', count: run.records.length, refusals }));
   }
 }

@@ -88,8 +88,8 @@ export const agreementMutations: readonly Mutation[] = [
     name: 'agreement-hints-acknowledge-no-plain-write',
     promise: 'a plain write of an agreed key is not acknowledged by a hint alone',
     file: 'src/replica/requests/coordinate-write.ts',
-    find: 'if (hintFor !== undefined && this.#agreed?.has(index) === true) {',
-    replace: 'if (index < 0) {',
+    find: 'hintFor === undefined || this.#agreed?.has(index) !== true',
+    replace: 'true',
     tests: [agreement],
   },
   {

@@ -111,20 +111,4 @@ export const cacheMutations: readonly Mutation[] = [
     replace: 'return { prefix, cutMs, isApart: false };',
     tests: ofTrimmer,
   },
-  {
-    name: 'used-value-is-no-news',
-    promise: 'a value that is written again because it was read loses against all writes since',
-    file: 'src/replica/caches/used-keys.ts',
-    find: 'writtenAs: dot,',
-    replace: '',
-    tests: ofUsedKeys,
-  },
-  {
-    name: 'used-value-of-all-owners',
-    promise: 'before that all owners that are up are asked for what they have',
-    file: 'src/replica/caches/used-keys.ts',
-    find: "await node.get({ key, r, quorumMode: 'strict' })",
-    replace: 'await node.get({ key })',
-    tests: ofUsedKeys,
-  },
 ];

@@ -10,6 +10,7 @@ import { floorMutations } from './floor-mutations.ts';
 import { groupMutations } from './group-mutations.ts';
 import { homeMutations } from './home-mutations.ts';
 import { healingMutations } from './healing-mutations.ts';
+import { lateWriteMutations } from './late-write-mutations.ts';
 import { membersMutations } from './members-mutations.ts';
 import type { Mutation } from './mutation.ts';
 import { logTailMutations } from './log-tail-mutations.ts';
@@ -31,6 +32,7 @@ import { workerMutations } from './worker-mutations.ts';
 export const mutations: readonly Mutation[] = [
   ...replicaMutations,
   ...agreementMutations,
+  ...lateWriteMutations,
   ...pageMutations,
   ...groupMutations,
   ...stepMutations,

@@ -82,8 +82,8 @@ export const replicaMutations: readonly Mutation[] = [
     name: 'late-refusal-keeps-the-hint',
     promise: 'a hint is dropped when its owner acknowledges late, not when it refuses late',
     file: 'src/replica/requests/coordinate-write.ts',
-    find: 'if (!refused.has(index)) this.#settleHint(index, owner',
-    replace: 'this.#settleHint(index, owner',
+    find: 'new Set(reply.refusals.map(({ index }) => index))',
+    replace: 'undefined',
     tests: ['src/replica/requests/slow-owner.test.ts'],
   },
   {

@@ -17,8 +17,8 @@ export const togetherMutations: readonly Mutation[] = [
     name: 'together-waits-for-w',
     promise: 'a write that came with others is acknowledged by W durable holders, not by the first',
     file: 'src/replica/requests/coordinate-write.ts',
-    find: 'if (!this.#tallies.isMet(index)) {',
-    replace: 'if (index < 0) {',
+    find: 'const isMet = this.#tallies.isMet(index);',
+    replace: 'const isMet = this.#tallies.agreed(index) > 0;',
     tests: [together],
   },
   {
@@ -41,8 +41,8 @@ export const togetherMutations: readonly Mutation[] = [
     name: 'together-hints',
     promise: 'an owner that misses many writes at once gets a hint for each',
     file: 'src/replica/requests/coordinate-write.ts',
-    find: 'else group.indexes.push(index);',
-    replace: '',
+    find: 'groups.get(name)?.indexes.push(index) === undefined',
+    replace: '!groups.has(name)',
     tests: [together],
   },
   {

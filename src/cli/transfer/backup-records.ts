@@ -21,6 +21,8 @@ import { openLogStore } from '../../storage/log-store.ts';
 import { partFrom, type CollectionPart } from '../../frontends/values/collection-parts.ts';
 import { longValueOf } from '../../frontends/values/key-value.ts';
 import { StoreError } from '../../core/errors.ts';
+import { adoptLateWrite } from '../../core/consensus/late-write.ts';
+import { mergeRecords } from '../../core/record/merge.ts';
 import { holdsGroup, keysOfGroup, type KeyContent } from '../../replica/groups/group-contents.ts';
 import { withPages, type TreePages } from '../../replica/pages/tree-pages.ts';
 import { PagesOfStores } from '../../replica/pages/pages-of-stores.ts';
@@ -66,7 +68,11 @@ export class BackupRecords implements AsyncDisposable {
     const range = treeRange(treeRoot(partition), this.partitions);
     for (let from: Token | undefined = range.first; from !== undefined;) {
       const page = await this.#page({ first: from, last: range.last });
-      const decided = await Promise.all(page.records.map((record) => this.#decided(record)));
+      const decided = await Promise.all(
+        page.records.map(async (record) =>
+          orLateWrite(await this.#decided(record), page.writes.get(keyText(record))),
+        ),
+      );
       yield decided.flatMap((record) => record ?? []);
       from = page.next;
     }
@@ -89,9 +95,12 @@ export class BackupRecords implements AsyncDisposable {
   }
 
   /** The first page of a range. It ends where the shortest page of a store ends. */
-  async #page(
-    range: TokenRange,
-  ): Promise<{ readonly records: readonly StoredRecord[]; readonly next: Token | undefined }> {
+  async #page(range: TokenRange): Promise<{
+    readonly records: readonly StoredRecord[];
+    /** The latest plain write of each key. A rewrite under a higher ballot may hide it until its hint is replayed. */
+    readonly writes: ReadonlyMap<string, StoredRecord>;
+    readonly next: Token | undefined;
+  }> {
     const pages = [
       ...this.#stores.map((store) => store.readRange(range, pageBytes)),
       ...this.#stores.flatMap((store) => store.hints().map(({ target }) => hintPage(store, target, range))),
@@ -99,13 +108,15 @@ export class BackupRecords implements AsyncDisposable {
     const read = await Promise.all(pages);
     const [next] = read.flatMap((page) => page.next ?? []).toSorted(compareTokens);
     const newest = new Map<string, StoredRecord>();
+    const writes = new Map<string, StoredRecord>();
     for (const record of read.flatMap(({ records }) => records)) {
       if (next !== undefined && compareTokens(record.token, next) >= 0) continue;
       const name = keyText(record);
       const held = newest.get(name);
       newest.set(name, held === undefined ? record : mergeHeld(held, record, zlibChecksum));
+      if (!record.agreed) writes.set(name, mergeRecords(writes.get(name) ?? record, record));
     }
-    return { records: [...newest.values()], next };
+    return { records: [...newest.values()], writes, next };
   }
 
   /**
@@ -126,6 +137,17 @@ export class BackupRecords implements AsyncDisposable {
   async [Symbol.asyncDispose](): Promise<void> {
     for (const store of this.#stores) await store.close();
   }
+}
+
+/** The record as it will be once a plain write has been replayed. */
+function orLateWrite(
+  record: StoredRecord | undefined,
+  write: StoredRecord | undefined,
+): StoredRecord | undefined {
+  if (write === undefined || (record !== undefined && (!record.agreed || holdsGroup(record)))) return record;
+  return adoptLateWrite(write.version, { base: record, floorMs: 0, cutoffMs: 0 }) === undefined
+    ? record
+    : write;
 }
 
 /** Throws `RECORD_CORRUPT` if a page is in no store. */

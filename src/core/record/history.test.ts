@@ -6,12 +6,11 @@ import type { Dot } from './dot.ts';
 import {
   ancestorsMax,
   fateOf,
-  firstWritten,
   historyAfter,
   isPlainValue,
   isValueOf,
-  lastStep,
   treeAncestorsMax,
+  writtenOf,
 } from './history.ts';
 import { decodeRecord, encodeRecord, type StoredRecord } from './record.ts';
 
@@ -67,7 +66,7 @@ test('a value that was written plainly can be told until a conditional change', 
 test('a tree lists more, and is read back with them', () => {
   const stamps = Array.from({ length: treeAncestorsMax + 3 }, (_, index) => 100 + index);
   const held = stamps.reduce<StoredRecord | undefined>((before, wallMs) => {
-    const history = historyAfter(before, false, undefined, treeAncestorsMax);
+    const history = historyAfter(before, false, treeAncestorsMax);
     return decodeRecord(encodeRecord({ key, dot: dotAt(wallMs), history, isTree: true }, crc32).bytes);
   }, undefined);
   assert.deepEqual(
@@ -132,13 +131,13 @@ test('repetitions leave half of the places to the versions before', () => {
 test('a value that was brought in tells when it was first written, until it is changed', () => {
   const written = { wallMs: 5, counter: 3 };
   for (const held of [line([10, 20]), undefined]) {
-    const history = historyAfter(held, false, written);
+    const history = { ...historyAfter(held), written };
     const brought = encodeRecord({ key, dot: dotAt(30), history }, crc32);
-    assert.deepEqual(firstWritten(brought), written);
-    assert.deepEqual(firstWritten(repeated(brought, [40, 50, 60])), written);
+    assert.deepEqual(writtenOf(brought), written);
+    assert.deepEqual(writtenOf(repeated(brought, [40, 50, 60])), written);
     assert.equal(isValueOf(repeated(brought, [40, 50]), dotAt(5)), false);
     const changed = line([70], repeated(brought, [40, 50])) ?? assert.fail();
-    assert.equal(firstWritten(changed), undefined);
+    assert.equal(writtenOf(changed).wallMs, 70);
     assert.deepEqual(
       [5, 20, 30, 35].map((wallMs) => fateOf(dotAt(wallMs), changed, 0)),
       ['never', held === undefined ? 'never' : 'took-effect', 'took-effect', 'never'],
@@ -146,39 +145,10 @@ test('a value that was brought in tells when it was first written, until it is c
   }
 });
 
-test('the time of the first write counts for no version that a node of level 1 has made of it', () => {
-  // A node of an earlier release lists all versions behind the one that it changes or repeats.
-  const madeOf = (held: StoredRecord, wallMs: number, repeats: boolean): StoredRecord => {
-    const dot = {
-      wallMs: held.wallMs,
-      counter: held.counter,
-      actorSum: crc32(new TextEncoder().encode('n1.a')),
-    };
-    const { ancestors = [], isWhole = false } = held.history ?? {};
-    return encodeRecord(
-      { key, dot: dotAt(wallMs), history: { ancestors: [dot, ...ancestors], isWhole, repeats } },
-      crc32,
-    );
-  };
-  for (const held of [line([10, 20]), undefined]) {
-    const history = historyAfter(held, false, { wallMs: 5, counter: 3 });
-    const brought = encodeRecord({ key, dot: dotAt(30), history }, crc32);
-    for (const repeats of [false, true]) {
-      const made = madeOf(brought, 40, repeats);
-      assert.equal(firstWritten(made), undefined);
-      assert.equal(firstWritten(line([50], made) ?? assert.fail()), undefined);
-      assert.deepEqual(
-        [25, 30, 35].map((wallMs) => fateOf(dotAt(wallMs), made, 0)),
-        ['never', 'took-effect', 'never'],
-      );
-    }
-  }
-});
-
 test('a value names the last step over several keys on which it rests, however many changes follow', () => {
   const step = { wallMs: 20, counter: 3 };
   const first = line([10]);
-  const history = historyAfter(first, false, undefined, ancestorsMax, step);
+  const history = { ...historyAfter(first), lastTransaction: step };
   const held = encodeRecord({ key, dot: dotAt(20), history }, crc32);
   const later = line(
     Array.from({ length: 2 * ancestorsMax }, (_, index) => 30 + index),
@@ -186,9 +156,9 @@ test('a value names the last step over several keys on which it rests, however m
   );
   const repeated = later && encodeRecord({ key, dot: dotAt(90), history: historyAfter(later, true) }, crc32);
   assert.deepEqual(
-    [first, held, later, repeated].map((record) => record && lastStep(record)),
+    [first, held, later, repeated].map((record) => record?.history?.lastTransaction),
     [undefined, step, step, step],
   );
   assert.equal(fateOf(dotAt(10), held, 0), 'took-effect');
-  assert.equal(firstWritten(held), undefined);
+  assert.equal(writtenOf(held).wallMs, 20);
 });

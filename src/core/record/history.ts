@@ -4,25 +4,20 @@
  * With it, a coordinator that got no answer to a write finds out whether the write took effect. Every agreed version is made from
  * the newest one that a majority of the owners holds. So the versions that took effect form one line, and an attempt that a later
  * version passed over never joins it.
- *
- * An imported value has one more entry, for the time at which it was first written. This time counts back from the greatest time,
- * so it is later than any attempt. compat(level 1): the entry also names the ancestor beside it, since nodes of that level take
- * it for an ancestor and pass it on to versions to which it doesn't apply.
- *
- * A value that rests on steps over several keys has such an entry for the last step. By it, another region that lacks a part of
- * the step refuses the rest (ring/homes.ts).
  */
 
 import { crc32 } from '../crc32.ts';
-import { compareTimes, wallMsMax, type HlcTime } from '../hybrid-logical-clock.ts';
+import { compareTimes, type HlcTime } from '../hybrid-logical-clock.ts';
 import { compareDots, type Dot } from './dot.ts';
+import { writtenTime } from './former-dot.ts';
+import type { TaggedFields } from './tagged-fields.ts';
 
 /** The dot of a version, with a CRC-32 of its actor to save room. */
 export interface Ancestor extends HlcTime {
   readonly actorSum: number;
 }
 
-export interface History {
+export interface History extends TaggedFields {
   /**
    * At most `ancestorsMax`, or `treeAncestorsMax` for a tree. A version that repeats its value lists earlier repetitions behind
    * the first ancestor, newest first: a client may have read the value under any of their dots. They are later than the first
@@ -49,13 +44,8 @@ export const ancestorsMax = 8;
  * coordinator asks for the fate of its own.
  */
 export const treeAncestorsMax = 64;
-/** Marks the entry for a step over several keys, in place of the CRC of an actor. */
-const sumOfSteps = crc32(new TextEncoder().encode('a step over several keys'));
 /** Further repetitions would displace ancestors, which tell the fate of writes. */
 const repetitionsMax = 4;
-
-/** A later time belongs to an additional entry, not to an ancestor. */
-const attemptMsMax = wallMsMax / 2;
 
 const encoder = new TextEncoder();
 
@@ -68,93 +58,63 @@ export function sumOfActor(actor: string): number {
   return lastActor.sum;
 }
 
-function ancestorOf({ wallMs, counter, actor }: Dot): Ancestor {
+export function ancestorOf({ wallMs, counter, actor }: Dot): Ancestor {
   return { wallMs, counter, actorSum: sumOfActor(actor) };
 }
 
-/** The entry for the first write of an imported value, in a history with this newest ancestor. */
-function entryOf(time: HlcTime, newest: Ancestor | undefined): Ancestor {
-  return { ...fromTheEnd(time), actorSum: crc32(encoder.encode(JSON.stringify(newest ?? {}))) };
-}
-
-/** Counts a time back from the greatest one; applied twice, it restores the time. */
-function fromTheEnd({ wallMs, counter }: HlcTime): HlcTime {
-  return { wallMs: wallMsMax - wallMs, counter };
-}
-
-/** The time of the last step over several keys on which a value rests; undefined if there was none. */
-export function lastStep({ history }: Pick<VersionWithHistory, 'history'>): HlcTime | undefined {
-  const entry = history?.ancestors.find(
-    ({ wallMs, actorSum }) => wallMs > attemptMsMax && actorSum === sumOfSteps,
-  );
-  return entry && fromTheEnd(entry);
+/**
+ * When a client last wrote the key. A rewrite keeps that time under its later ballot: a recovery round, a failed condition, a
+ * transaction that only read the key or was aborted, the renewal of a cached value. An imported value keeps the time of its source.
+ */
+export function writtenOf(version: VersionWithHistory): HlcTime {
+  const { history } = version;
+  if (history === undefined) return writtenTime(version);
+  // compat(level 4): a rewrite has the time of the version that it repeats as its first ancestor only.
+  return history.written ?? (history.repeats ? history.ancestors[0] : undefined) ?? version;
 }
 
 /**
- * The history of a version that is made from `held`, or repeats it. `written` is the time of the first write of an imported
- * value, and `step` that of a change of several keys. A version that replaces an unreadable one begins an incomplete history.
+ * The history of a version that is made from `held`, or repeats it. One that replaces an unreadable version begins an incomplete
+ * history.
  */
 export function historyAfter(
   held: VersionWithHistory | 'unreadable' | undefined,
   repeats = false,
-  written?: HlcTime,
   countMax = ancestorsMax,
-  step?: HlcTime,
 ): History {
-  const ancestors: Ancestor[] = [];
-  if (held === undefined || held === 'unreadable') {
-    if (written !== undefined) ancestors.push(entryOf(written, undefined));
-    if (step !== undefined) ancestors.push(entryOfStep(step));
-    return { ancestors, isWhole: held === undefined, repeats: false };
-  }
+  if (held === undefined || held === 'unreadable')
+    return { ancestors: [], isWhole: held === undefined, repeats: false };
   // Read once, since each access decodes it.
-  const { history } = held;
+  const { history, wallMs, counter, actor } = held;
   const { repetitions, steps } = partsOf(history);
   const repeatsAgain = repeats && history?.repeats === true;
   const newest = repeatsAgain ? steps[0] : ancestorOf(held);
-  const first = repeats ? firstWritten({ history }) : written;
-  const last = step ?? lastStep({ history });
-  if (newest !== undefined) ancestors.push(newest);
-  if (first !== undefined) ancestors.push(entryOf(first, newest));
-  if (last !== undefined) ancestors.push(entryOfStep(last));
+  const ancestors: Ancestor[] = [];
   if (newest !== undefined) {
+    ancestors.push(newest);
     if (repeatsAgain) ancestors.push(ancestorOf(held), ...repetitions.slice(0, repetitionsMax - 1));
     for (const earlier of steps) if (earlier !== newest) ancestors.push(earlier);
   }
   const isWhole = history?.isWhole === true && ancestors.length <= countMax;
   if (ancestors.length > countMax) ancestors.length = countMax;
-  return { ancestors, isWhole, repeats };
-}
-
-function entryOfStep(step: HlcTime): Ancestor {
-  const { wallMs, counter } = fromTheEnd(step);
-  return { wallMs, counter, actorSum: sumOfSteps };
+  return {
+    ancestors,
+    isWhole,
+    repeats,
+    written: repeats ? writtenOf({ wallMs, counter, actor, history }) : undefined,
+    valueWritten: repeats ? history?.valueWritten : undefined,
+    lastTransaction: history?.lastTransaction,
+  };
 }
 
 /** Separates the steps of the line from repetitions of the last step. */
 function partsOf(history: History | undefined): Record<'repetitions' | 'steps', readonly Ancestor[]> {
   if (history === undefined) return { repetitions: [], steps: [] };
-  const { ancestors: all, repeats } = history;
-  const ancestors = all.every(isAncestor) ? all : all.filter(isAncestor);
+  const { ancestors, repeats } = history;
   const newest = ancestors[0];
   if (!repeats || newest === undefined) return { repetitions: [], steps: ancestors };
   const isStep = (dot: Ancestor): boolean => compareTimes(dot, newest) <= 0;
   return { repetitions: ancestors.filter((dot) => !isStep(dot)), steps: ancestors.filter(isStep) };
-}
-
-function isAncestor({ wallMs }: Ancestor): boolean {
-  return wallMs <= attemptMsMax;
-}
-
-/** The time at which an imported value was first written; undefined for other values. */
-export function firstWritten({ history }: Pick<VersionWithHistory, 'history'>): HlcTime | undefined {
-  if (history === undefined) return undefined;
-  const [newest] = partsOf(history).steps;
-  for (const entry of history.ancestors) {
-    const time = fromTheEnd(entry);
-    if (entry.wallMs > attemptMsMax && isNamed(entry, entryOf(time, newest))) return time;
-  }
-  return undefined;
 }
 
 /** The version from which this one was made, or which it repeats; undefined if there was none. */

@@ -28,10 +28,17 @@ function text(from: number, to: number, lengths: { readonly minLength: number; r
 }
 
 const wallMs = fc.oneof(fc.constantFrom(0, 1, 2 ** 32, 2 ** 48 - 1), fc.nat({ max: 2 ** 31 }));
-const ancestor = fc.record({ wallMs, counter: fc.nat({ max: 0xffff }), actorSum: fc.nat(0xffff_ffff) });
+// Later times are those of hidden fields.
+const attemptMs = wallMs.map((each) => Math.min(each, 2 ** 47 - 1));
+const ancestor = fc.record({
+  wallMs: attemptMs,
+  counter: fc.nat({ max: 0xffff }),
+  actorSum: fc.nat(0xffff_ffff),
+});
 const history = fc
-  .tuple(fc.array(ancestor, { maxLength: 8 }), fc.boolean(), fc.boolean())
-  .map(([ancestors, isWhole, repeats]) => ({
+  .tuple(fc.array(ancestor, { maxLength: 8 }), fc.boolean(), fc.boolean(), fc.option(wallMs))
+  .map(([ancestors, isWhole, repeats, writtenMs]) => ({
+    ...(writtenMs === null ? {} : { written: { wallMs: writtenMs, counter: 1 } }),
     ancestors: ancestors.map((each) => ({ ...each })),
     isWhole,
     repeats,
@@ -161,6 +168,9 @@ test('the largest sizes fit the bytes promised for them', () => {
         ancestors: Array.from({ length: treeAncestorsMax }, () => ({ ...some.dot, actorSum: 1 })),
         isWhole: false,
         repeats: false,
+        written: some.dot,
+        valueWritten: some.dot,
+        lastTransaction: some.dot,
       },
       isTree: true,
     },
@@ -218,15 +228,13 @@ test('lengths that a forger made fit each other badly are refused before they ar
   );
 });
 
-test('a format, resolution, flag or reserved byte of a later version is refused as unsupported', () => {
+test('a format, resolution or flag of a later version is refused as unsupported', () => {
   const cases: readonly ((bytes: Uint8Array) => void)[] = [
     (bytes) => (bytes[4] = 2),
     (bytes) => (bytes[5] = 1),
     (bytes) => (bytes[versionOffset + 22] = 4),
     (bytes) => (bytes[versionOffset + 22] = 66),
     (bytes) => (bytes[versionOffset + 25] = 1),
-    (bytes) => (bytes[versionOffset + 26] = 1),
-    (bytes) => (bytes[versionOffset + 27] = 1),
   ];
   cases.forEach((change, index) =>
     assert.equal(disbelief(forged(change)), 'FORMAT_UNSUPPORTED', `case ${index}`),

@@ -33,6 +33,8 @@ export const levelFor = {
   quickChanges: 4,
   /** Records have tagged optional fields, such as the time at which their value was written. */
   recordFields: 5,
+  /** Hints of plain writes are replayed to a quorum, and promises tell the eviction cutoff. */
+  lateWrites: 5,
   /** The cluster record has a random id, which nodes compare before anything else. */
   clusterIds: 5,
   /** Nodes store their latest confirmed timestamp, and heartbeats carry it while it lies ahead of the clocks. */

@@ -9,7 +9,6 @@
 import type { NodeId } from '../config.ts';
 import { nodeOfActor } from '../record/dot.ts';
 import { beginsWith, type KeyBytes } from '../record/key-bytes.ts';
-import { lastStep } from '../record/history.ts';
 import type { StoredRecord } from '../record/record.ts';
 import { isOfStore, ledgerNodeOf } from '../steps/ledger.ts';
 import { anyRegion } from './prefix-homes.ts';
@@ -126,7 +125,7 @@ export class Homes {
     // cut off.
     if (entry === undefined || this.#ownNodes.has(nodeOfActor(version.actor))) return undefined;
     const { sinceMs, hadUpToMs = sinceMs } = entry;
-    const isPartOfStep = version.isOpen || (lastStep(version)?.wallMs ?? 0) > hadUpToMs;
+    const isPartOfStep = version.isOpen || (version.history?.lastTransaction?.wallMs ?? 0) > hadUpToMs;
     const isLate = version.wallMs > sinceMs || (isPartOfStep && entry.hadUpToMs !== undefined);
     return isLate ? { sinceMs, isPartOfStep } : undefined;
   }

@@ -18,6 +18,11 @@ export interface TokenRange {
   readonly last: Token;
 }
 
+export const allTokens: TokenRange = {
+  first: { high: 0, low: 0 },
+  last: { high: 0xffff_ffff, low: 0xffff_ffff },
+};
+
 const c1 = 0x239b961b;
 const c2 = 0xab0e9789;
 const c3 = 0x38b34ae5;

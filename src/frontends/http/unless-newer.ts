@@ -21,7 +21,6 @@ import {
   type ReadOutcome,
   type WriteOutcome,
 } from '../../replica/requests/request-outcomes.ts';
-import { firstWritten } from '../../core/record/history.ts';
 import { latestOfEntityTags } from './entity-tag.ts';
 import type { Replicas } from './key-headers.ts';
 
@@ -73,7 +72,7 @@ export async function writeFormer(
 
 /** The dot of a value that its owners agreed on, as if it had kept the time at which it was first written. */
 function firstDotOf({ record }: Exclude<ReadOutcome, { kind: 'unavailable' }>): Dot | undefined {
-  const time = record && firstWritten(record);
+  const time = record?.history?.written;
   return time && { ...time, actor: '' };
 }
 

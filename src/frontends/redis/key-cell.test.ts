@@ -2,8 +2,9 @@ import assert from 'node:assert/strict';
 import test from 'node:test';
 
 import { StoreError } from '../../core/errors.ts';
+import { noDot } from '../../core/record/dot.ts';
 import { exactTime } from '../../core/time-bounds.ts';
-import type { HeldValue } from '../../replica/requests/change-request.ts';
+import { heldOf, type HeldValue } from '../../replica/requests/change-request.ts';
 import { KeyCell } from './key-cell.ts';
 
 /** A key whose value has rotted on too many disks: every read of it fails. */
@@ -42,4 +43,14 @@ test('a cell without a value has no key until something is put there', () => {
   cell.put({ kind: 'string', bytes: Buffer.from('a'), contentType: '' });
   assert.equal(cell.isThere, true);
   assert.equal(cell.change.kind, 'put');
+});
+
+test('a change tells whether it only updates the expiry, even if it sets the same value', () => {
+  const value = new Uint8Array([1]);
+  const cell = cellOf(heldOf({ value, contentType: '', expiresAtMs: 0, dot: noDot }));
+  const change = { kind: 'put', value, contentType: '', expiresAtMs: 5_000 };
+  cell.expireAt(5_000);
+  assert.deepEqual(cell.change, { ...change, isExpiryOnly: true });
+  cell.putBytes(value);
+  assert.deepEqual(cell.change, { ...change, isExpiryOnly: false });
 });

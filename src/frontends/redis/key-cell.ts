@@ -91,6 +91,8 @@ export class KeyCell {
   #value: KeyValue | undefined;
   #expiresAtMs = 0;
   #changes = 0;
+  /** Those among the changes that only set the expiry. */
+  #expiryChanges = 0;
 
   constructor(held: HeldValue | undefined, step: StepOfCells, { name, database }: CellPlace = nowhere) {
     this.#held = held;
@@ -213,7 +215,9 @@ export class KeyCell {
       this.delete();
       return;
     }
-    if (expiresAtMs !== this.#expiresAtMs) this.#changes++;
+    if (expiresAtMs === this.#expiresAtMs) return;
+    this.#changes++;
+    this.#expiryChanges++;
     this.#expiresAtMs = expiresAtMs;
   }
 
@@ -255,11 +259,12 @@ export class KeyCell {
     if (this.#value === undefined) return { kind: 'delete' };
     const value = this.#value;
     const expiresAtMs = this.#expiresAtMs;
+    const isExpiryOnly = this.#changes === this.#expiryChanges;
     if (value.kind === 'string')
-      return { kind: 'put', value: value.bytes, contentType: value.contentType, expiresAtMs };
+      return { kind: 'put', value: value.bytes, contentType: value.contentType, expiresAtMs, isExpiryOnly };
     const stored = storedOf(value, this.treesFromBytes);
     return 'value' in stored
-      ? { kind: 'put', ...stored, expiresAtMs }
-      : Object.assign(stored, { expiresAtMs });
+      ? { kind: 'put', ...stored, expiresAtMs, isExpiryOnly }
+      : Object.assign(stored, { expiresAtMs, isExpiryOnly });
   }
 }

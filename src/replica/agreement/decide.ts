@@ -53,7 +53,7 @@ export interface Decided {
 }
 
 export interface Deciding {
-  readonly nodeContext: Pick<NodeContext, 'clock' | 'checksum' | 'config' | 'nodeClock'>;
+  readonly nodeContext: Pick<NodeContext, 'clock' | 'checksum' | 'placement' | 'config' | 'nodeClock'>;
   /** All records of the changes. */
   readonly parts: readonly Part[];
   /** The stamp of the round. The last change has this dot, and the others those before it. */
@@ -165,8 +165,7 @@ function stateOf(states: States, name: string): KeyState {
 function earlierOutcome(change: PendingChange, states: States): Outcome | undefined {
   let isForgotten = false;
   for (const { key, dot, outcome, isRefused } of change.attempts) {
-    const { newest, floorMs } = stateOf(states, key.name).grant;
-    const fate = fateOf(dot, newest, floorMs);
+    const fate = fateIn(stateOf(states, key.name).grant, dot);
     if (fate === 'took-effect') return outcome;
     isForgotten ||= fate === 'unknown' && !isRefused;
   }
@@ -182,15 +181,16 @@ function earlierOutcome(change: PendingChange, states: States): Outcome | undefi
   return undefined;
 }
 
-function fateOfRetry(
-  attempt: Dot,
-  { newest, floorMs, isUnreadable }: Grant,
-  { purpose }: PendingChange,
-): Fate {
+function fateIn({ newest, floorMs, cutoffMs = 0 }: Grant, attempt: Dot): Fate {
+  return fateOf(attempt, newest, Math.max(floorMs, cutoffMs));
+}
+
+function fateOfRetry(attempt: Dot, grant: Grant, { purpose }: PendingChange): Fate {
+  const { newest, isUnreadable } = grant;
   const isPlain = purpose === 'plain write';
   // A plain write replaces an unreadable value, even one that it wrote itself.
   if (isUnreadable === true) return isPlain ? 'never' : 'unknown';
-  const fate = fateOf(attempt, newest, floorMs);
+  const fate = fateIn(grant, attempt);
   // Plain writes may replace each other unseen. So the attempt took effect first, and was then replaced.
   const isOverwritten = isPlain && fate === 'unknown' && newest !== undefined && isPlainValue(newest);
   return isOverwritten ? 'took-effect' : fate;
@@ -248,7 +248,9 @@ function apply(
   for (const { key, change: made } of changes) {
     const record = change.recordOf(key);
     if (record === undefined || made.kind === 'keep') continue;
-    stateOf(states, record.name).apply(made, dot);
+    const state = stateOf(states, record.name);
+    if (state.supersedes(made)) continue;
+    state.apply(made, dot);
     changed.push(record);
   }
   return { kind: 'done', answer, dot: only === undefined ? dot : only.dot, acknowledged: required, required };
@@ -283,7 +285,7 @@ function withRecords(changes: readonly DecidedChange[], states: States, deciding
     const keepsName = isStep || (!isChanged && part.grant.newest?.history?.repeats !== true);
     if (!keepsName && state.dot !== undefined) rename(changes, state.dot, dot);
     const step = isChanged && changed > 1 ? dot : undefined;
-    const { record, pages: added } = state.record(part.key, own, nodeContext.checksum, step);
+    const { record, pages: added } = state.record(part.key, own, nodeContext, step);
     return { part, isChanged, record, added };
   });
   return { changes, parts, isStep };

@@ -4,17 +4,20 @@ import { StoreError } from '../../core/errors.ts';
 import { NewPages, versionName, type NewPage } from '../../core/pages/page-name.ts';
 import { treeName } from '../../core/pages/tree-name.ts';
 import { encodeTreeValue } from '../../core/pages/tree-value.ts';
-import type { HlcTime } from '../../core/hybrid-logical-clock.ts';
+import { compareTimes, type HlcTime } from '../../core/hybrid-logical-clock.ts';
 import type { Dot } from '../../core/record/dot.ts';
 import type { RunPage } from '../../core/record/entry-run.ts';
 import { compareWritten } from '../../core/record/former-dot.ts';
 import {
   ancestorsMax,
-  firstWritten,
   historyAfter,
   isValueOf,
   treeAncestorsMax,
+  writtenOf,
+  type History,
 } from '../../core/record/history.ts';
+import { hideFields } from '../../core/record/hidden-fields.ts';
+import { levelFor } from '../../core/ring/cluster-level.ts';
 import { keyOf, type TokenKey } from '../../core/record/key-bytes.ts';
 import type { Checksum } from '../../core/crc32.ts';
 import { encodeRecord, readsAsDeleted, type StoredRecord } from '../../core/record/record.ts';
@@ -25,6 +28,12 @@ import type { TreePages } from '../pages/tree-pages.ts';
 import type { Grant } from './owner-rounds.ts';
 
 type Content = Pick<VersionFields, 'value' | 'contentType' | 'expiresAtMs' | 'tombstone' | 'isTree'>;
+
+/** What the encoding of a record depends on. */
+export interface RecordFormat {
+  readonly checksum: Checksum;
+  readonly placement: { readonly level: number };
+}
 
 const noBytes = new Uint8Array(0);
 
@@ -44,7 +53,7 @@ export function heldValueOf(
     dot,
     isVersion: (seen) => isValueOf(record, seen),
     isFrom: (version) => {
-      const time = firstWritten(record);
+      const time = record.history?.written;
       return compareWritten(time === undefined ? dot : { ...time, actor: '' }, version) === 0;
     },
   };
@@ -92,8 +101,10 @@ export class KeyState {
   /** The version with which the tree of the key began; undefined if it has none. */
   readonly #began: Uint8Array | undefined;
   #isChanged = false;
-  /** When the value of the last change was first written, if it was brought in. */
+  /** When the value of the last change was first written, if it was imported. */
   #written: HlcTime | undefined;
+  /** When the value was written, if the last change only updated its expiry. */
+  #valueWritten: HlcTime | undefined;
 
   /** `pages` belong to the newest version, if that is a tree. */
   constructor(grant: Grant, nowMs: number, pages?: TreePages) {
@@ -123,12 +134,31 @@ export class KeyState {
     return this.#dot;
   }
 
+  /** When a client last wrote the key, even if that was a delete. An absent key may have been written up to its eviction cutoff. */
+  get #lastWritten(): HlcTime {
+    if (this.#isChanged && this.#dot !== undefined) return this.#written ?? this.#dot;
+    return this.#newest === undefined
+      ? { wallMs: this.grant.cutoffMs ?? 0, counter: 0 }
+      : writtenOf(this.#newest);
+  }
+
+  /** Whether a change restores a version from before the last write of the key. It must have no effect. */
+  supersedes(change: Change): boolean {
+    if (change.kind === 'keep' || change.written === undefined || this.#dot === undefined) return false;
+    return compareTimes(this.#lastWritten, change.written) > 0;
+  }
+
   apply(change: Change, dot: Dot): void {
     if (change.kind === 'keep') return;
+    const isExpiryOnly = change.kind !== 'delete' && change.isExpiryOnly === true;
+    const valueWritten =
+      isExpiryOnly && !this.#isChanged ? this.#newest?.history?.valueWritten : this.#valueWritten;
+    this.#valueWritten = isExpiryOnly ? (valueWritten ?? this.#lastWritten) : undefined;
     this.#isChanged = true;
     this.#isUnreadable = false;
     this.#dot = dot;
-    this.#written = change.written;
+    const { written } = change;
+    this.#written = written !== undefined && compareTimes(written, dot) < 0 ? written : undefined;
     if (change.kind === 'delete') {
       this.#held = undefined;
       return;
@@ -146,13 +176,13 @@ export class KeyState {
   record(
     key: TokenKey,
     dot: Dot,
-    checksum: Checksum,
+    { checksum, placement }: RecordFormat,
     step?: HlcTime,
   ): { readonly record: StoredRecord; readonly pages: readonly RunPage[] } {
     const { content, pages } = this.write(key.token, dot);
     const countMax = content.isTree === true ? treeAncestorsMax : ancestorsMax;
-    const base = this.grant.isUnreadable === true ? 'unreadable' : this.#newest;
-    const history = historyAfter(base, !this.#isChanged, this.#written, countMax, step);
+    const next = this.#history(countMax, step);
+    const history = placement.level >= levelFor.recordFields ? next : hideFields(next, countMax);
     const { value = noBytes, contentType = '', expiresAtMs = 0, tombstone = false, isTree = false } = content;
     const fields = { key: keyOf(key), dot, history, value, contentType, expiresAtMs, tombstone, isTree };
     return {
@@ -162,6 +192,16 @@ export class KeyState {
         record: encodeRecord({ key: name, dot, value: bytes }, checksum),
       })),
     };
+  }
+
+  #history(countMax: number, step: HlcTime | undefined): History {
+    const base = this.grant.isUnreadable === true ? 'unreadable' : this.#newest;
+    const history = historyAfter(base, !this.#isChanged, countMax);
+    // The tombstone that stands for an absent key is no delete of a client.
+    if (!this.#isChanged) return base === undefined ? { ...history, written: this.#lastWritten } : history;
+    const [written, valueWritten] = [this.#written, this.#valueWritten];
+    if (written === undefined && valueWritten === undefined && step === undefined) return history;
+    return { ...history, written, valueWritten, lastTransaction: step ?? history.lastTransaction };
   }
 
   /** The next version under this dot, and the pages that it adds; unchanged if no change wrote anything. */

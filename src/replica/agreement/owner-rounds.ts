@@ -26,6 +26,8 @@ export interface Grant {
   readonly newest: StoredRecord | undefined;
   /** The greatest stability floor among them. */
   readonly floorMs: number;
+  /** The greatest eviction cutoff among them, for a key in a cache. */
+  readonly cutoffMs?: number;
   /** Too few of them can read their copies, so a later version may be lost. */
   readonly isUnreadable?: boolean;
   /** An open version that some owner holds below the newest one, which is plain. */
@@ -88,6 +90,7 @@ export class OwnerRounds {
     let newest: StoredRecord | undefined;
     let open: StoredRecord | undefined;
     let floorMs = 0;
+    let cutoffMs = 0;
     return new Promise((resolve) => {
       const onAnswer = (owner: NodeId, held: Grant | undefined, isRefused: boolean): void => {
         if (told.isSettled() && granted.isSettled()) return;
@@ -100,13 +103,22 @@ export class OwnerRounds {
             open = held.newest;
         }
         floorMs = Math.max(floorMs, held?.floorMs ?? 0);
+        cutoffMs = Math.max(cutoffMs, held?.cutoffMs ?? 0);
         const counts = countsOf(holders, owner);
         granted.add(counts, held !== undefined);
         told.add(counts, held !== undefined && held.isUnreadable !== true);
         if (!told.isMet() && !(told.isSettled() && granted.isSettled())) return;
-        const value = newest && plainRecordOf(newest, clock.wallNow(), checksum);
+        // An owner that has not heard of an eviction yet may show a value whose delete the others have evicted.
+        const isEvicted = newest?.isOpen === false && cutoffMs > 0 && newest.wallMs <= cutoffMs;
+        const value = isEvicted ? undefined : newest && plainRecordOf(newest, clock.wallNow(), checksum);
         const openBelow = value?.agreed === true ? undefined : open;
-        const grant = { newest: value, floorMs, ...(told.isMet() ? {} : { isUnreadable: true }), openBelow };
+        const grant = {
+          newest: value,
+          floorMs,
+          cutoffMs,
+          ...(told.isMet() ? {} : { isUnreadable: true }),
+          openBelow,
+        };
         if (!told.isMet() && !granted.isMet()) resolve(undefined);
         else resolve(open === undefined ? grant : this.#withoutOpen(grant));
       };
@@ -212,10 +224,10 @@ export class OwnerRounds {
   }
 
   #onGranted(owner: NodeId, claim: Claim, reply: ClaimedReply, index: number): void {
-    const floorMs = reply.floorsMs[index] ?? 0;
+    const bounds = { floorMs: reply.floorsMs[index] ?? 0, cutoffMs: reply.cutoffsMs?.[index] ?? 0 };
     const newest = reply.records[index];
     if (newest !== undefined || !reply.unsure.has(index)) {
-      this.#answer(owner, claim, { newest, floorMs });
+      this.#answer(owner, claim, { newest, ...bounds });
       return;
     }
     // A record that is read later is at least as new as the one at the time of the grant.
@@ -223,7 +235,8 @@ export class OwnerRounds {
     const { requestTimeoutMs: timeoutMs } = config.timing;
     const onHeld = (held: HeldRecords | undefined): void => {
       if (held?.records.length !== 1) claim.onAnswer(owner, undefined, false);
-      else this.#answer(owner, claim, { newest: held.records[0], floorMs, isUnreadable: held.unsure.has(0) });
+      else
+        this.#answer(owner, claim, { newest: held.records[0], ...bounds, isUnreadable: held.unsure.has(0) });
     };
     const keys = [claim.record];
     if (owner === config.id) {

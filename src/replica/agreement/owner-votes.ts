@@ -19,6 +19,11 @@ export function ownersNeeded({ n, r, w }: NodeConfig['quorum']): OwnersNeeded {
   return { toClaim: Math.max(majorityOf(n), n - w + 1), toWrite: Math.max(majorityOf(n), w, n - r + 1) };
 }
 
+/** This many replicas include one from every prepare quorum, so no round can miss a plain write that they have taken. */
+export function plainWriteQuorum(quorum: NodeConfig['quorum']): number {
+  return quorum.n - ownersNeeded(quorum).toClaim + 1;
+}
+
 function majorityOf(owners: number): number {
   return Math.floor(owners / 2) + 1;
 }

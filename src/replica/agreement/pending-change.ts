@@ -28,8 +28,8 @@ export interface NamedKey extends TokenKey {
  * - `request`: a client wants it.
  * - `plain write`: the owners have refused a plain write. It counts as done if another plain write has replaced it unseen.
  * - `ledger`: a step enters or leaves its ledger.
- * - `last version`: it replaces the open version that a step has left, so it writes even if nothing changes.
- * - `settling`: it ends claims that other nodes left open.
+ * - `last version`: it replaces the open version that a step has left.
+ * - `settling`: it ends claims that other nodes left open, or settles a late write.
  */
 export type Purpose = 'request' | 'plain write' | 'ledger' | 'last version' | 'settling';
 
@@ -38,6 +38,8 @@ export interface WantedChange {
   readonly request: ChangeTogetherRequest<unknown>;
   readonly purpose: Purpose;
   readonly timeoutMs: number;
+  /** A plain write from a hint, which the round adopts unless it is superseded. Only for `settling`. */
+  readonly late?: StoredRecord | undefined;
   /** Called once. `written` is the version that the owners hold of a lone record, if the change is done. */
   readonly onOutcome: (outcome: Outcome, written?: StoredRecord) => void;
 }
@@ -105,6 +107,10 @@ export class PendingChange {
   /** Attempts of earlier requests for this change. */
   get retryOf(): readonly Dot[] {
     return this.request.retryOf ?? none;
+  }
+
+  get late(): StoredRecord | undefined {
+    return this.#wanted.late;
   }
 
   get isOfSeveral(): boolean {

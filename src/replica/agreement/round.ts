@@ -16,7 +16,7 @@
  * version (core/record/history.ts). If it did, its answers hold, and nothing is applied twice.
  */
 
-import { StoreError } from '../../core/errors.ts';
+import { assert, errorCodeOf, errorMessageOf, StoreError } from '../../core/errors.ts';
 import { fewestOwners, type Holders } from '../../core/quorum.ts';
 import { compareDots, type Dot } from '../../core/record/dot.ts';
 import type { RunPage } from '../../core/record/entry-run.ts';
@@ -35,6 +35,7 @@ import { canAgreeAtOnce } from './change-run.ts';
 import { decide, type Decided, type DecidedPart, type Part } from './decide.ts';
 import type { Hold } from './key-lines.ts';
 import { unreadable } from './key-state.ts';
+import { withLateWrite } from './late-writes.ts';
 import type { KeyTurns } from './key-turns.ts';
 import type { Grant, OwnerRounds } from './owner-rounds.ts';
 import type { WriteResult } from './owner-votes.ts';
@@ -121,11 +122,23 @@ export class Round {
       writesUnderWay.begin(stamp.dot.wallMs);
       return await this.#carryOut(copies ?? (await this.#claim(records, stamp.dot)), stamp);
     } catch (error) {
+      if (errorCodeOf(error) === 'INTERNAL') this.#onBug(error);
       for (const change of this.#hold.left) change.fail(refusalOf(error));
       return 'done';
     } finally {
       if (stamp !== undefined) writesUnderWay.end(stamp.dot.wallMs);
     }
+  }
+
+  /** A round whose invariant is broken sends nothing more. The simulator fails a run in which this is counted. */
+  #onBug(error: unknown): void {
+    const { observer } = this.#nodeContext;
+    observer.count('agreement.bugs');
+    observer.log(
+      'error',
+      'agreement.bug',
+      `a round was abandoned; please report this: ${errorMessageOf(error)}`,
+    );
   }
 
   /** Fails a change that can't be made here. */
@@ -145,7 +158,7 @@ export class Round {
   #wayOf(changes: readonly PendingChange[], records: readonly NamedKey[]): Stamp['restsOn'] {
     const { holdersOf, turns } = this.#options;
     if (changes.some(({ needsClaim }) => needsClaim)) return 'claim';
-    const mustWrite = records.length > 1 || changes.some(isLastVersion);
+    const mustWrite = records.length > 1 || changes.some(isRewrite);
     // Without a claim, these would displace the steps of other nodes.
     if (mustWrite && records.some(turns.isContended)) return 'claim';
     if (records.every(({ token }) => canAgreeAtOnce(this.#owners, holdersOf(token)))) return 'promise';
@@ -166,7 +179,8 @@ export class Round {
         return undefined;
       this.#hasOpenCopy ||= held !== newest;
       if (!this.#keepsPlainOut(stored.records[at])) (this.#unguarded ??= []).push(key);
-      parts.push(this.#partOf(key, { newest, floorMs: 0 }));
+      const cutoffMs = newest === undefined ? replica.promises.cutoffFor(key) : 0;
+      parts.push(this.#partOf(key, { newest, floorMs: 0, cutoffMs }));
     }
     return parts;
   }
@@ -281,7 +295,11 @@ export class Round {
       ({ grant: { newest } }) => newest !== undefined && compareDots(first, newest) <= 0,
     );
     if (changes.length === 0 || isOld) return failed;
-    const decided = await this.#decide(changes, parts, stamp);
+    const decided = await this.#decide(
+      changes,
+      isClaimed ? this.#withLateWrites(parts, changes) : parts,
+      stamp,
+    );
     // The next hold of these changes has their further records too.
     for (const change of changes) if (change.wanted.length > 0) change.want(change.wanted);
     if (decided === 'unfinished') return decided;
@@ -289,12 +307,15 @@ export class Round {
     if (decided === undefined) return failed;
     const only = decided.parts[0];
     if (only === undefined) return 'done';
+    // The tombstone for an absent key needs the eviction cutoff of a quorum.
+    if (!isClaimed && only.part.grant.newest === undefined && changes.some(isRewrite)) return failed;
     if (decided.parts.length === 1 && !only.isChanged) {
       // All changes were refused, and there is no readable value to write again.
       if (only.part.grant.isUnreadable === true) return this.#settle(decided, stamp);
-      if (!isClaimed && !this.#hasOpenCopy && !changes.some(isLastVersion))
+      if (!isClaimed && !this.#hasOpenCopy && !changes.some(isRewrite))
         return await this.#confirm(decided, only.part, stamp);
     }
+    assertProposal(decided, stamp);
     const pages = decided.parts.some(({ added }) => added.length > 0)
       ? await this.#sendAhead(decided)
       : undefined;
@@ -309,6 +330,18 @@ export class Round {
     return await (decided.isStep
       ? this.#writeStep(decided, only.part.key, stamp, pages)
       : this.#writeRecords(decided, stamp, pages));
+  }
+
+  #withLateWrites(parts: readonly Part[], changes: readonly PendingChange[]): readonly Part[] {
+    const { checksum, observer } = this.#nodeContext;
+    const writes = changes.flatMap(({ late }) => late ?? []);
+    const [part] = parts;
+    if (part === undefined || writes.length === 0) return parts;
+    assert(parts.length === 1, 'a late write has a round of one record');
+    const grant = writes.reduce((before, late) => withLateWrite(before, late, checksum), part.grant);
+    if (grant === part.grant) return parts;
+    observer.count('hints.adopted');
+    return [this.#partOf(part.key, grant)];
   }
 
   /** The changes that can be decided on the granted records. */
@@ -466,6 +499,7 @@ export class Round {
     const { checksum, observer } = this.#nodeContext;
     const { holdersOf, turns } = this.#options;
     const isClaimed = stamp.restsOn === 'claim';
+    assert(stamp.restsOn !== 'none', 'a ballot is prepared or promised before it is proposed');
     const span = this.#span;
     return new Promise((resolve) => {
       let worst: WriteResult = 'held';
@@ -518,6 +552,28 @@ const unanswered = {
   message: 'no answer tells whether these keys were changed',
 } as const;
 
-function isLastVersion({ purpose }: PendingChange): boolean {
-  return purpose === 'last version';
+function assertProposal({ parts, isStep }: Decided, { dot: ballot }: Stamp): void {
+  assert(
+    isStep || parts.length === 1 || !parts.some(({ isChanged }) => isChanged),
+    'several records change only in a transaction',
+  );
+  for (const { part, record } of parts) {
+    const base = part.grant.newest;
+    assert(
+      record.agreed && base?.isOpen !== true,
+      'a proposal is a consensus version, made from a resolved one',
+    );
+    assert(
+      base === undefined || compareDots(record, base) > 0,
+      'a proposal has a higher ballot than its base',
+    );
+    assert(
+      isStep ? compareDots(record, ballot) <= 0 : compareDots(record, ballot) === 0,
+      'a proposal has the ballot of its round',
+    );
+  }
+}
+
+function isRewrite({ request }: PendingChange): boolean {
+  return request.isRewrite === true;
 }

@@ -1,11 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
-import type { NodeId } from '../../core/config.ts';
 import { keyBytes } from '../../core/record/key-bytes.ts';
 import { silentObserver } from '../../ports/observer.ts';
 import { bytes, playOnStage, second, textOf } from '../../../test/support/replica/stage-harness-contract.ts';
-import type { NodeApi } from '../node-api.ts';
 import { UsedKeys } from './used-keys.ts';
 
 const key = bytes('cache:a');
@@ -18,12 +16,12 @@ test('a value that is written again loses against a write that its reader did no
     await stage.world.sleep(60 * second);
     const used = new UsedKeys({
       node: {
-        ...apiWith(node),
-        // Another client writes after the owners were asked.
-        get: async (request) => {
-          const read = await node.get(request);
+        isCrowded: false,
+        groupOf: () => undefined,
+        // Another client writes after the read.
+        change: async (request) => {
           await stage.node(2).put({ key, value: bytes('new') });
-          return read;
+          return await node.change(request);
         },
       },
       trimmer: { hasOldValues: true, oldBefore: () => node.wallNow() },
@@ -56,48 +54,3 @@ test('what a command only reads is used, also if it could change the key, and wh
     }
     assert.equal((await node(1).get({ key: unused })).kind, 'missing');
   }));
-
-test('all owners that are up are asked before a value is written again', () =>
-  playOnStage({}, async (stage) => {
-    const node = stage.node(1);
-    const written = await node.put({ key, value: bytes('old') });
-    assert.equal(written.kind, 'stored');
-    const asked: unknown[] = [];
-    const down = 'n3' as NodeId;
-    const used = new UsedKeys({
-      node: {
-        ...apiWith(node),
-        peers: () => node.peers().map((peer) => ({ ...peer, up: peer.id !== down || asked.length === 0 })),
-        get: ({ r, quorumMode }) => {
-          asked.push([r, quorumMode]);
-          return Promise.resolve({ kind: 'missing', digest: undefined, answered: 3, required: 3 });
-        },
-      },
-      trimmer: { hasOldValues: true, oldBefore: () => node.wallNow() + 1 },
-      observer: silentObserver,
-    });
-    for (let use = 0; use < 2; use++) {
-      used.onUse(keyBytes(key), written.dot);
-      await stage.world.sleep(second);
-    }
-    assert.deepEqual(asked, [
-      [3, 'strict'],
-      [2, 'strict'],
-    ]);
-  }));
-
-/** Its methods, so that some can be replaced. */
-function apiWith(node: NodeApi): ConstructorParameters<typeof UsedKeys>[0]['node'] {
-  return {
-    id: node.id,
-    isCrowded: false,
-    get: (request) => node.get(request),
-    put: (request) => node.put(request),
-    change: (request) => node.change(request),
-    groupOf: (name) => node.groupOf(name),
-    peers: () => node.peers(),
-    placementOf: (name) => node.placementOf(name),
-    ring: () => node.ring(),
-    wallNow: () => node.wallNow(),
-  };
-}

@@ -4,12 +4,11 @@
  * A value is old if it lies in the older half of its cache. So it is written at most twice while all others are
  * replaced, and the cache keeps nearly the same keys as one that evicts by last use.
  *
- * Such a write must lose against every other write, even if the reader has not seen that write. So all owners that
- * are up are asked first. Then the value is written as of some seconds ago, like a value from a backup
- * (core/record/former-dot.ts). Where the owners agree on changes, they agree on this one too.
+ * A renewal must lose against every write of a client, even one that only hints hold so far. A plain write can't, since it needs
+ * a later timestamp than the value. So a renewal is a rewrite by consensus, which keeps the time at which the value was written.
  */
 
-import { compareDots, type Dot } from '../../core/record/dot.ts';
+import type { Dot } from '../../core/record/dot.ts';
 import { writtenTime } from '../../core/record/former-dot.ts';
 import { copyOf, keyOf, keyText, type KeyBytes } from '../../core/record/key-bytes.ts';
 import type { Observer } from '../../ports/observer.ts';
@@ -19,10 +18,7 @@ import { changeTo } from '../requests/change-request.ts';
 import type { CacheTrimmer } from './cache-trimmer.ts';
 
 export interface UsedKeysOptions {
-  readonly node: Pick<
-    NodeApi,
-    'id' | 'get' | 'put' | 'change' | 'groupOf' | 'peers' | 'placementOf' | 'ring' | 'wallNow' | 'isCrowded'
-  >;
+  readonly node: Pick<NodeApi, 'change' | 'groupOf' | 'isCrowded'>;
   readonly trimmer: Pick<CacheTrimmer, 'oldBefore' | 'hasOldValues'>;
   readonly observer: Observer;
 }
@@ -60,37 +56,19 @@ export class UsedKeys implements UsedKeysListener {
   /** Writes a value again. If that fails, its next use tries it. */
   async #renew(key: Uint8Array, dot: Dot): Promise<void> {
     const { node, observer } = this.#options;
-    const up = new Set<string>(node.peers().flatMap((peer) => (peer.up ? [peer.id] : [])));
-    const r = node.placementOf(key).owners.filter((owner) => owner === node.id || up.has(owner)).length;
-    if (r < node.ring().quorum.r) return;
-    let isRenewed = false;
-    if (node.groupOf(key) === undefined) {
-      const read = await node.get({ key, r, quorumMode: 'strict' });
-      if (read.kind !== 'found' || compareDots(read.version.dot, dot) !== 0) return;
-      if (read.record?.agreed !== true) {
-        const { value, contentType, expiresAtMs } = read.version;
-        const outcome = await node.put({
-          key,
-          value,
-          contentType,
-          expiresAtMs,
-          writtenAs: dot,
-          context: dot,
-        });
-        isRenewed = outcome.kind === 'stored';
-        observer.count(isRenewed ? 'caches.kept' : 'caches.not-kept');
-        return;
-      }
-    }
+    // A key of a group has a dot of its own, which a rewrite of the group's record would not advance.
+    const isInGroup = node.groupOf(key) !== undefined;
     const outcome = await node.change({
       key,
+      isRewrite: !isInGroup,
       decide: (held) => {
-        const change =
-          held !== undefined && held.isVersion(dot) ? changeTo(held, writtenTime(held.dot)) : undefined;
-        return { change: change ?? { kind: 'keep' }, answer: change !== undefined };
+        const isUsed = held?.isVersion(dot) === true;
+        return {
+          change: isUsed && isInGroup ? changeTo(held, writtenTime(held.dot)) : { kind: 'keep' },
+          answer: isUsed,
+        };
       },
     });
-    isRenewed = outcome.kind === 'done' && outcome.answer;
-    observer.count(isRenewed ? 'caches.kept' : 'caches.not-kept');
+    observer.count(outcome.kind === 'done' && outcome.answer ? 'caches.kept' : 'caches.not-kept');
   }
 }

@@ -8,6 +8,7 @@
 
 import { countWithin } from '../../core/bytes.ts';
 import { compareDots, noDot, type Dot } from '../../core/record/dot.ts';
+import { compareWritten } from '../../core/record/former-dot.ts';
 import { pageLimits } from '../../core/pages/page-tree.ts';
 import { copyOf as copyOfKey, keyBytes, keyOf, keyText } from '../../core/record/key-bytes.ts';
 import type { WriteOutcome } from '../requests/request-outcomes.ts';
@@ -126,15 +127,16 @@ function dotBefore({ wallMs, counter, actor }: Dot): Dot {
 }
 
 /**
- * The present version, if a write of former content has to keep it: it is newer than the one that the client has read.
+ * The version to report if a write of former content must have no effect: the key was written or deleted since the client read it.
  */
 function newerThan(write: WriteRequest, heldOf: HeldKeys): Dot | undefined {
   const { options } = write;
   if (options?.writtenAs === undefined) return undefined;
   const held = heldOf(keyOf(write))?.dot;
-  const isSeen =
-    held !== undefined && options.context !== undefined && compareDots(held, options.context) <= 0;
-  return isSeen ? undefined : held;
+  const { context, writtenAs } = options;
+  if (held === undefined) return context;
+  const isSeen = context !== undefined && compareDots(held, context) <= 0;
+  return isSeen || compareWritten(held, writtenAs) < 0 ? undefined : held;
 }
 
 function outcomeOf(outcome: ChangeOutcome<Dots>, index: number): WriteOutcome {

@@ -11,11 +11,13 @@ import { BackgroundTask } from '../background-task.ts';
 import type { NodeApi, ReadTogether } from '../node-api.ts';
 import { replicaLimits } from '../replica-limits.ts';
 import type { ChangeOutcome, ChangeTogetherRequest } from '../requests/change-request.ts';
+import type { StoredRecord } from '../../core/record/record.ts';
+import { deleteFor, writeFor } from '../requests/client-request.ts';
+import type { WriteOutcome } from '../requests/request-outcomes.ts';
+import { allTokens } from '../../core/ring/token.ts';
 import { GroupIntake } from './group-intake.ts';
 import { GroupedKeys } from './grouped-keys.ts';
 import type { RecordRequests } from './outside-keys.ts';
-
-const allTokens = { first: { high: 0, low: 0 }, last: { high: 0xffff_ffff, low: 0xffff_ffff } };
 
 export interface NodeGroupsOptions {
   readonly records: RecordRequests;
@@ -75,6 +77,20 @@ export class NodeGroups extends GroupedKeys {
     const read = await super.readTogether(request);
     if (read.kind !== 'read') return read;
     return { ...read, held: this.#options.node.messages.keyNews.notingUses(read.held) };
+  }
+
+  /**
+   * Takes a late write into the group that its key has joined since, unless the key was written or deleted there. Resolves to
+   * whether the write is settled, which it is at once for a key outside of groups.
+   */
+  replay(write: StoredRecord): Promise<boolean> {
+    if (!this.#keys.has(write)) return Promise.resolve(true);
+    const { dot, value, contentType, expiresAtMs, tombstone } = write.version;
+    const request = { key: write.key, value, contentType, expiresAtMs, writtenAs: dot, context: dot };
+    return new Promise((resolve) => {
+      const onOutcome = ({ kind }: WriteOutcome): void => resolve(kind === 'stored');
+      this.requests.put([tombstone ? deleteFor(request, onOutcome) : writeFor(request, onOutcome)]);
+    });
   }
 
   /** Whether a new cluster still waits for the groups of its nodes file. */

@@ -10,7 +10,7 @@ import type { NodeId } from '../../core/config.ts';
 import type { ErrorCode } from '../../core/errors.ts';
 import { runOf } from '../../core/record/entry-run.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
-import type { RefusedRecord } from '../../protocol/messages.ts';
+import type { PutRequest, RefusedRecord } from '../../protocol/messages.ts';
 import type { NodeContext } from '../node-context.ts';
 
 /** The result of handing over records. */
@@ -27,13 +27,14 @@ export async function handOver(
   { calls, config, replica, checksum }: Pick<NodeContext, 'calls' | 'config' | 'replica' | 'checksum'>,
   receiver: NodeId,
   records: readonly StoredRecord[],
+  path: PutRequest['path'] = 'handoff',
 ): Promise<HandOver> {
   const run = runOf(records, checksum);
   if (receiver === config.id) {
-    const refusals = await replica.takeOver(run, { origin: replica.arrivals.originOf('handoff', receiver) });
+    const refusals = await replica.takeOver(run, { origin: replica.arrivals.originOf(path, receiver), path });
     return { kind: 'answered', refusals: codesOf(refusals, records.length) };
   }
-  const request = { kind: 'put', hintFor: undefined, path: 'handoff', ageMsMax: undefined, run } as const;
+  const request = { kind: 'put', hintFor: undefined, path, ageMsMax: undefined, run } as const;
   const result = await calls.askOne(receiver, request, config.timing.requestTimeoutMs);
   if (result.kind === 'refused') return { kind: 'failed', reason: `${result.code}: ${result.message}` };
   if (result.kind !== 'stored') return { kind: 'failed', reason: result.kind };

@@ -2,7 +2,8 @@
  * Hinted handoff (DeCandia et al. 2007, §4.6): records kept for an absent owner go to it when it is back.
  *
  * Invariant: a hint is removed only after its owner has acknowledged the record as durable, or has refused it
- * as older than the stability floor, below which nothing can be missing. Each target has its own task, so an
+ * as older than the stability floor, below which nothing can be missing. The hint of a plain write stays until a quorum
+ * has its outcome too (replay-writes.ts). Each target has its own task, so an
  * absent one delays no other. A task sleeps until its target is heard again, sends messages of many
  * records at the pace that the target can take, and backs off when the target fails or refuses. Hints that an
  * interruption leaves behind stay in the store, and the node's next life delivers them.
@@ -13,23 +14,33 @@ import { StoreError, type ErrorCode } from '../../core/errors.ts';
 import { replicaLimits } from '../replica-limits.ts';
 import { limits } from '../../core/limits.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
+import { allTokens, tokenAfter, type Token } from '../../core/ring/token.ts';
 import { sleep } from '../../ports/clock.ts';
 import type { Store } from '../../storage/store.ts';
 import { BackgroundTask } from '../background-task.ts';
 import type { NodeContext } from '../node-context.ts';
 import { HandoffPace } from './handoff-pace.ts';
-import { cutIntoBatches, handOver, isSettled } from './hand-over.ts';
+import { cutIntoBatches, isSettled } from './hand-over.ts';
+import { deliverHints } from './replay-writes.ts';
 
 /** How long an idle task sleeps when nothing nudges it. */
 const idleMs = 1_000;
+
+interface Pass {
+  readonly next: Token;
+  /** Whether the pass has removed any hint. */
+  readonly hasSettled: boolean;
+  /** Why a hint has stayed; empty if none has. */
+  readonly reason: string;
+}
 
 export class HintedHandoff {
   readonly #nodeContext: NodeContext;
   readonly #store: Store;
   readonly #tasks = new Map<NodeId, BackgroundTask>();
   readonly #paces = new Map<NodeId, HandoffPace>();
-  /** How many hints each target refused. Reads go past them to the hints behind. */
-  readonly #refused = new Map<NodeId, number>();
+  /** How far the pass through each target's hints has come. Hints that stay must not hold up those after them. */
+  readonly #passes = new Map<NodeId, Pass>();
   #delivered = 0;
 
   constructor(options: { readonly nodeContext: NodeContext; readonly store: Store }) {
@@ -70,10 +81,13 @@ export class HintedHandoff {
     for (const task of this.#tasks.values()) task.start();
   }
 
-  /** A target was heard again: its hints go out at once. */
-  onTargetUp(target: NodeId): void {
-    this.#paces.get(target)?.targetUp();
-    this.#tasks.get(target)?.nudge();
+  /** A peer was heard again: hints go out at once, since it may be their target or complete their quorum. */
+  onPeerUp(): void {
+    for (const { target } of this.#store.hints()) {
+      this.#passes.delete(target);
+      this.#paces.get(target)?.targetUp();
+      this.#tasks.get(target)?.nudge();
+    }
   }
 
   async stop(): Promise<void> {
@@ -84,33 +98,40 @@ export class HintedHandoff {
   async #deliver(target: NodeId, signal: AbortSignal): Promise<number> {
     const { config, clock, isUp } = this.#nodeContext;
     const pace = this.#paces.get(target);
+    const pass = this.#passes.get(target) ?? { next: allTokens.first, hasSettled: false, reason: '' };
+    this.#passes.delete(target);
     const waiting = this.#store.hints().find((hint) => hint.target === target)?.count ?? 0;
     if (pace === undefined || waiting === 0 || !isUp(target)) return idleMs;
-    const refusedBefore = this.#refused.get(target) ?? 0;
-    const records = await this.#store.readHints(target, pace.batch + refusedBefore);
+    const records = await this.#store.readHints(target, pace.batch, { ...allTokens, first: pass.next });
     const frameBytes = Math.min(replicaLimits.hintReplayFrameBytes, config.valueBytesMax);
     const batches = cutIntoBatches(records, { recordsMax: limits.hintReplayBatchMax, bytesMax: frameBytes });
-    let refused = 0;
     let settled = 0;
     let pauseMs = idleMs;
     let reason = '';
     for (const batch of batches) {
       if (signal.aborted) return 0;
-      if (settled > 0) await sleep(clock, pauseMs, signal);
+      if (batch !== batches[0]) await sleep(clock, pauseMs, signal);
       const startMs = clock.monotonicNow();
-      const outcome = await handOver(this.#nodeContext, target, batch);
+      const outcome = await deliverHints(this.#nodeContext, { target, signal }, batch);
       if (outcome.kind === 'failed') return this.#backOff(target, pace, outcome.reason);
       const { refusals } = outcome;
       await Promise.all(batch.map((record, index) => this.#settle(target, record, refusals[index])));
       const kept = refusals.filter((refusal) => !isSettled(refusal));
-      refused += kept.length;
       settled += batch.length - kept.length;
       reason = kept[0] ?? reason;
       const bytes = batch.reduce((sum, record) => sum + record.length, 0);
-      pauseMs = pace.delivered({ bytes, tookMs: clock.monotonicNow() - startMs });
+      const tookMs = clock.monotonicNow() - startMs;
+      pauseMs = kept.length < batch.length ? pace.delivered({ bytes, tookMs }) : tookMs;
     }
-    this.#refused.set(target, refused);
-    return settled === 0 && refused > 0 ? this.#backOff(target, pace, reason) : pauseMs;
+    const last = records.at(-1);
+    const next = last && tokenAfter(last.token);
+    const further = { hasSettled: pass.hasSettled || settled > 0, reason: reason || pass.reason };
+    if (next !== undefined) {
+      this.#passes.set(target, { next, ...further });
+      return pauseMs;
+    }
+    if (further.reason === '') return further.hasSettled ? 0 : idleMs;
+    return further.hasSettled ? config.timing.hintRetryMsMin : this.#backOff(target, pace, further.reason);
   }
 
   /** Removes a hint that its target has stored, or has refused as below the stability floor. */
@@ -130,11 +151,11 @@ export class HintedHandoff {
   #backOff(target: NodeId, pace: HandoffPace, reason: string): number {
     const pauseMs = pace.failed();
     if (pace.failures === 1) {
-      const message = `${target} did not take its hints: ${reason}`;
+      const message = `hints for ${target} are not delivered yet: ${reason}`;
       this.#nodeContext.observer.log('info', 'handoff.delayed', message, { target, pauseMs });
     }
     if (pauseMs >= this.#nodeContext.config.timing.hintRetryMsMax) {
-      throw new StoreError('QUORUM_NOT_MET', `${target} keeps refusing its hints: ${reason}`, {
+      throw new StoreError('QUORUM_NOT_MET', `hints for ${target} can't be delivered: ${reason}`, {
         retryable: true,
       });
     }

@@ -7,7 +7,8 @@
  *   later version, durably. Until then it stays, because it may be the last copy.
  * - Hints for a target that has lost the key to another owner, or has left the cluster. That target would
  *   never take them, and the oldest hint holds back every stability floor. An owner that is away or refuses
- *   gets a hint of its own, kept here like any other, so the other owners get the write without waiting.
+ *   gets a hint of its own, kept here like any other, so the other owners get the write without waiting. All owners
+ *   get one for a plain write that no quorum has settled (replay-writes.ts).
  */
 
 import type { NodeId } from '../../core/config.ts';
@@ -21,6 +22,7 @@ import type { Store } from '../../storage/store.ts';
 import { BackgroundTask } from '../background-task.ts';
 import type { NodeContext } from '../node-context.ts';
 import { cutIntoBatches, handOver, isSettled } from './hand-over.ts';
+import { needsQuorum, replayWrites } from './replay-writes.ts';
 import type { HealingPace } from './healing-pace.ts';
 
 /** How often misplaced records are looked for; refused or undelivered ones are tried again then. */
@@ -109,7 +111,7 @@ export class OwnershipHygiene {
       const startMs = this.#nodeContext.clock.monotonicNow();
       let left = 0;
       for (const batch of this.#batchesOf(hints)) {
-        const placed = await this.#placeAtOwners(partition, batch);
+        const placed = await this.#placeAtOwners(partition, batch, signal);
         await Promise.all(placed.map((record) => this.#store.removeHint(target, record)));
         this.#noteHandedOver(placed.length);
         left += batch.length - placed.length;
@@ -123,8 +125,11 @@ export class OwnershipHygiene {
   async #placeAtOwners(
     partition: number,
     records: readonly StoredRecord[],
+    signal: AbortSignal,
   ): Promise<readonly StoredRecord[]> {
     const { placement, isUp } = this.#nodeContext;
+    const writes = records.filter((record) => needsQuorum(this.#nodeContext, record));
+    const replayed = await replayWrites(this.#nodeContext, { signal }, writes);
     // Absent owners come first: if there is no room for their hints, the others are spared
     // the same records at every look.
     const owners = placement
@@ -134,19 +139,23 @@ export class OwnershipHygiene {
     for (const owner of owners) {
       const refused = isUp(owner) ? await this.#refusedBy(owner, placed) : new Set(placed);
       const hinted = await Promise.all(
-        placed.map(async (record) => !refused.has(record) || (await this.#keepHint(owner, record))),
+        placed.map(async (record) => {
+          const isDone = !refused.has(record) && isSettled(replayed.get(record));
+          return isDone || (await this.#keepHint(owner, record, isSettled(replayed.get(record))));
+        }),
       );
       placed = placed.filter((_, index) => hinted[index] === true);
     }
     return placed;
   }
 
-  async #keepHint(owner: NodeId, record: StoredRecord): Promise<boolean> {
+  async #keepHint(owner: NodeId, record: StoredRecord, isReplayed: boolean): Promise<boolean> {
     try {
       await this.#store.putHint(owner, record);
       return true;
     } catch (error) {
-      if (isSettled(errorCodeOf(error))) return true;
+      const code = errorCodeOf(error);
+      if (isSettled(code) || (code === 'AGREED' && isReplayed)) return true;
       this.#lastError = `no hint for ${owner} can be kept: ${errorMessageOf(error)}`;
       return false;
     }

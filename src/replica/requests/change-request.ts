@@ -56,6 +56,8 @@ export type Change =
       readonly contentType?: string | undefined;
       readonly expiresAtMs?: number | undefined;
       readonly written?: HlcTime | undefined;
+      /** The value is the held one, with another expiry. A delete that arrives late still wins over this change. */
+      readonly isExpiryOnly?: boolean;
     }
   /** The value is a long collection. See `NodeApi.treesFromBytes`. */
   | {
@@ -64,8 +66,9 @@ export type Change =
       readonly contentType: string;
       readonly expiresAtMs?: number | undefined;
       readonly written?: HlcTime | undefined;
+      readonly isExpiryOnly?: boolean;
     }
-  /** `written` tells when a value, or this delete, was first written, if that was before. */
+  /** `written` is the original time of an imported value or delete. The change has no effect if the key was written since. */
   | { readonly kind: 'delete'; readonly written?: HlcTime | undefined };
 
 /** The change that leaves a key with this value. */
@@ -114,6 +117,8 @@ export interface ChangeRequest<Answer> extends Pick<RequestOptions, 'timeoutMs' 
   readonly retryOf?: readonly Dot[] | undefined;
   /** True if the new version must be later than all that this node has seen, of any key. By default only the key's own count. */
   readonly isLatest?: boolean;
+  /** True if the record is written under a new ballot even if nothing changes. It keeps the time at which it was written. */
+  readonly isRewrite?: boolean;
   /**
    * How much longer the owners are asked about a change that may have taken effect. By default the client gets `unknown` at
    * once.
@@ -157,7 +162,7 @@ export interface DecisionOnKeys<Answer> {
 export interface ChangeTogetherRequest<Answer>
   extends
     Pick<RequestOptions, 'timeoutMs' | 'client'>,
-    Pick<ChangeRequest<Answer>, 'retryOf' | 'patienceMs' | 'isLatest'> {
+    Pick<ChangeRequest<Answer>, 'retryOf' | 'patienceMs' | 'isLatest' | 'isRewrite'> {
   /** The first key of the step, of which the outcome tells. */
   readonly key: Uint8Array;
   /** Further keys of the step, as far as they are known. Keys of one group are quickest. */

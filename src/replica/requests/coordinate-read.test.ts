@@ -136,6 +136,7 @@ async function startCoordinator(
     turns: new TurnKeeper(clock, defaultTiming),
     agreement: {
       finish: () => assert.fail('nothing is agreed on here'),
+      replay: () => assert.fail('there are no hints'),
       adopt: () => assert.fail('nothing comes from another region'),
       settle: () => assert.fail('nothing is agreed on here'),
     },

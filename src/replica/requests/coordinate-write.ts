@@ -7,6 +7,8 @@
  * it had answered "unreachable". Each node counts once for a write, so a hint counts only on a node that
  * holds nothing else of that write.
  *
+ * W copies may be too few to survive consensus on the key (write-copies.ts). The answer then waits for further hints.
+ *
  * An owner that is up but overloaded must not cause a storm of hints. It has at least the configured time,
  * however impatient the client is. A late acknowledgement cancels the hint, and hints that the quorum does
  * not need are kept at a limited rate.
@@ -21,6 +23,7 @@ import {
   countsOf,
   inAfter,
   inBefore,
+  inBoth,
   OwnerTallies,
   type BothCounts,
   type Holders,
@@ -31,6 +34,9 @@ import type { RefusedRecord, Reply } from '../../protocol/messages.ts';
 import { preferenceOf, sendRecords, type NodeContext } from '../node-context.ts';
 import type { WriteOutcome } from './request-outcomes.ts';
 import type { CallResult } from '../peers/remote-calls.ts';
+import { plainWriteQuorum } from '../agreement/owner-votes.ts';
+import { needsQuorum } from '../healing/replay-writes.ts';
+import { WriteCopies } from './write-copies.ts';
 import { placeHint } from './routing.ts';
 import type { WriteRequest } from './client-request.ts';
 
@@ -84,6 +90,8 @@ interface AskedHolder {
   readonly indexes: readonly number[];
 }
 
+const noHints: readonly never[] = [];
+
 class CoordinatedWrites {
   readonly #nodeContext: NodeContext;
   readonly #batch: WriteBatch;
@@ -101,11 +109,11 @@ class CoordinatedWrites {
   #ownersAsked: readonly NodeId[] = [];
   /** For single writes with hints: all nodes that hold them or were asked to. */
   #holders: Map<number, Set<NodeId>> | undefined;
-  /**
-   * By write and owner: whether a late acknowledgement came, or this node kept a hint. When both have
-   * happened, the hint is dropped.
-   */
-  #late: Map<string, 'acknowledged' | 'hinted'> | undefined;
+  readonly #copies: WriteCopies;
+  /** Hints that this node keeps. Each is dropped once its owner and a quorum have the write. */
+  #ownHints: readonly { readonly index: number; readonly owner: NodeId }[] = noHints;
+  /** Writes that W nodes hold, but not safely: whether further hints have been asked for. */
+  #unsafe: Map<number, 'waiting' | 'hinted'> | undefined;
   /** Writes to keys whose owners agree on changes. */
   #agreed: Set<number> | undefined;
   /** Writes that were refused because a disk is full. */
@@ -129,6 +137,10 @@ class CoordinatedWrites {
     this.#stampMs = batch.run.records[0]?.wallMs ?? 0;
     this.#all = positions(length);
     this.#tallies = new OwnerTallies(batch.holders, batch.w, length);
+    this.#copies = new WriteCopies(batch.holders, {
+      w: batch.w,
+      quorum: plainWriteQuorum(nodeContext.config.quorum),
+    });
     this.#isAnswered = new Array<boolean>(length).fill(false);
     this.#unanswered = length;
   }
@@ -192,6 +204,7 @@ class CoordinatedWrites {
       const refusal = result.kind === 'refused' ? result : undefined;
       this.#onMissed(asked, indexes, () => refusal);
     }
+    this.#cancelHints();
     this.#doneWithOne();
   }
 
@@ -202,33 +215,84 @@ class CoordinatedWrites {
       refusals.length === 0
         ? undefined
         : new Map(refusals.map((refusal) => [indexes[refusal.index] ?? -1, refusal]));
-    const { regionSending } = this.#nodeContext;
-    let met = 0;
+    if (hintFor === undefined) this.#copies.addReplica(holder, refused);
+    else
+      this.#noteHints(
+        asked,
+        hintFor,
+        indexes.filter((index) => refused?.has(index) !== true),
+      );
+    let acknowledged = 0;
     for (const index of indexes) {
       if (refused?.has(index) === true) continue;
-      if (hintFor !== undefined && holder === this.#nodeContext.config.id) {
-        this.#settleHint(index, hintFor, 'hinted');
-      }
-      if (counts === 0) continue;
-      // The next round of the owners would pass over a write that only a hint has.
-      if (hintFor !== undefined && this.#agreed?.has(index) === true) {
-        this.#countMiss(counts, index);
-        continue;
-      }
-      this.#tallies.add(counts, true, index);
-      if (this.#isAnswered[index] === true) continue;
-      if (!this.#tallies.isMet(index)) {
-        if (this.#tallies.isOver(index)) this.#giveUp(index, 'missed');
-        continue;
-      }
-      met++;
-      const { w: required } = this.#batch;
-      this.#resolve(index, { kind: 'stored', dot: this.#dotOf(index), acknowledged: required, required });
-      const record = regionSending && this.#batch.run.records[index];
-      if (record !== undefined) regionSending?.send(record);
+      // Once an owner is known to refuse the write, a round gives it a stronger guarantee than a hint.
+      const isCounted = hintFor === undefined || this.#agreed?.has(index) !== true;
+      this.#tallies.add(counts, isCounted, index);
+      if (this.#conclude(index)) acknowledged++;
     }
-    if (met > 0) this.#nodeContext.observer.count('puts.acknowledged', met);
+    if (acknowledged > 0) this.#nodeContext.observer.count('puts.acknowledged', acknowledged);
     if (refused !== undefined) this.#onMissed(asked, [...refused.keys()], (index) => refused.get(index));
+  }
+
+  #noteHints({ holder }: AskedHolder, owner: NodeId, indexes: readonly number[]): void {
+    for (const index of indexes) this.#copies.addHint(index, holder);
+    if (holder === this.#nodeContext.config.id)
+      this.#ownHints = [...this.#ownHints, ...indexes.map((index) => ({ index, owner }))];
+  }
+
+  /** Acts on the answers for a write so far. Returns true if it is acknowledged now. */
+  #conclude(index: number): boolean {
+    if (this.#isAnswered[index] === true) return false;
+    const isMet = this.#tallies.isMet(index);
+    if (isMet && this.#isSafe(index)) {
+      const { regionSending } = this.#nodeContext;
+      const { w: required, run } = this.#batch;
+      this.#resolve(index, { kind: 'stored', dot: this.#dotOf(index), acknowledged: required, required });
+      const record = regionSending && run.records[index];
+      if (record !== undefined) regionSending?.send(record);
+      return true;
+    }
+    if (this.#agreed?.has(index) === true && this.#tallies.isSettled(index)) this.#agree(index);
+    else if (isMet && this.#unsafe?.get(index) !== 'hinted') this.#secureSoon(index);
+    else if (this.#tallies.isOver(index)) this.#giveUp(index, 'missed');
+    return false;
+  }
+
+  #isSafe(index: number): boolean {
+    if (this.#copies.isSafe(index)) return true;
+    const record = this.#batch.run.records[index];
+    return record !== undefined && !needsQuorum(this.#nodeContext, record);
+  }
+
+  /**
+   * Usually the next answer makes such a write safe, so it gets a moment. A client that has asked for fewer copies than a quorum
+   * does not want to wait for that.
+   */
+  #secureSoon(index: number): void {
+    const { clock, config } = this.#nodeContext;
+    const mayWait = !this.#tallies.isOver(index) && this.#batch.w >= plainWriteQuorum(config.quorum);
+    this.#unsafe ??= new Map();
+    if (!mayWait) return this.#secure([index]);
+    const isTimed = [...this.#unsafe.values()].includes('waiting');
+    this.#unsafe.set(index, 'waiting');
+    if (isTimed) return;
+    clock.startTimer(Math.min(config.timing.hedgeAfterMs, this.#leftMs / 2), () =>
+      this.#secure([...(this.#unsafe ?? [])].flatMap(([at, state]) => (state === 'waiting' ? [at] : []))),
+    );
+  }
+
+  /** Asks for the hints that make writes safe, even if hinted handoff is switched off. */
+  #secure(indexes: readonly number[]): void {
+    const hints = indexes.flatMap((index) => {
+      this.#unsafe?.set(index, 'hinted');
+      if (this.#isAnswered[index] === true) return [];
+      return this.#copies
+        .missingHints(index, this.#nodeContext.config.id)
+        .map((hint) => ({ ...hint, index, counts: inBoth }));
+    });
+    // The tally of a write is open as long as one of its hints is.
+    for (const { index, counts } of hints) this.#tallies.ask(counts, index);
+    this.#askForHints(hints);
   }
 
   /**
@@ -250,14 +314,10 @@ class CoordinatedWrites {
     });
     // Hints come before the failure is counted, or the write would be given up too early.
     if (this.#nodeContext.config.hintedHandoff !== false) this.#keepHints(asked, toHint);
-    if (asked.counts === 0) return;
-    for (const index of indexes) this.#countMiss(asked.counts, index);
-  }
-
-  #countMiss(counts: BothCounts, index: number): void {
-    this.#tallies.add(counts, false, index);
-    if (this.#agreed?.has(index) === true && !this.#tallies.canBeMet(index)) this.#agree(index);
-    if (this.#tallies.isOver(index)) this.#giveUp(index, 'missed');
+    for (const index of indexes) {
+      this.#tallies.add(asked.counts, false, index);
+      this.#conclude(index);
+    }
   }
 
   #note(index: number, { code, message }: Pick<RefusedRecord, 'code' | 'message'>): void {
@@ -276,14 +336,19 @@ class CoordinatedWrites {
   /** Asks other nodes to keep hints for an owner that did not get the records. */
   #keepHints(failed: AskedHolder, indexes: readonly number[]): void {
     const hintFor = failed.hintFor ?? failed.holder;
-    const groups = new Map<string, AskedHolder & { readonly indexes: number[] }>();
-    for (const index of indexes) {
+    const hints = indexes.flatMap((index) => {
       const found = this.#hintHolderOf(index, hintFor, failed);
-      if (found === undefined) continue;
-      const name = `${found.holder} ${found.counts}`;
-      const group = groups.get(name);
-      if (group === undefined) groups.set(name, { ...found, hintFor, indexes: [index] });
-      else group.indexes.push(index);
+      return found === undefined ? [] : [{ ...found, hintFor, index }];
+    });
+    this.#askForHints(hints);
+  }
+
+  #askForHints(hints: readonly (Omit<AskedHolder, 'indexes'> & { readonly index: number })[]): void {
+    const groups = new Map<string, AskedHolder & { readonly indexes: number[] }>();
+    for (const { index, ...hint } of hints) {
+      const name = `${hint.holder} ${hint.hintFor} ${hint.counts}`;
+      if (groups.get(name)?.indexes.push(index) === undefined)
+        groups.set(name, { ...hint, indexes: [index] });
     }
     for (const { holder, ...what } of groups.values()) this.#ask([holder], what);
   }
@@ -345,18 +410,19 @@ class CoordinatedWrites {
   /** The owner was only slow: drops the hints that this node has kept for it. */
   #onLateReply(owner: NodeId, reply: Reply): void {
     if (reply.kind !== 'stored' || reply.count !== this.#all.length) return;
-    const refused = new Set(reply.refusals.map(({ index }) => index));
-    for (const index of this.#all) if (!refused.has(index)) this.#settleHint(index, owner, 'acknowledged');
+    this.#copies.addReplica(owner, new Set(reply.refusals.map(({ index }) => index)));
+    this.#cancelHints();
   }
 
-  #settleHint(index: number, owner: NodeId, what: 'acknowledged' | 'hinted'): void {
-    const name = `${index} ${owner}`;
-    this.#late ??= new Map();
-    const before = this.#late.get(name);
-    this.#late.set(name, what);
-    const record = this.#batch.run.records[index];
-    if (before === undefined || before === what || record === undefined) return;
-    void this.#nodeContext.replica.cancelHint(owner, record);
+  #cancelHints(): void {
+    if (this.#ownHints.length === 0) return;
+    this.#ownHints = this.#ownHints.filter(({ index, owner }) => {
+      const record = this.#batch.run.records[index];
+      if (record === undefined || !this.#copies.isAt(index, owner)) return true;
+      if (!this.#copies.hasQuorum(index) && needsQuorum(this.#nodeContext, record)) return true;
+      void this.#nodeContext.replica.cancelHint(owner, record);
+      return false;
+    });
   }
 
   /**
@@ -389,7 +455,7 @@ class CoordinatedWrites {
     const usualAdvice =
       code === 'DISK_FULL'
         ? 'The disk of an owner is full: delete keys, or give it more space.'
-        : 'Read the key, or write again.';
+        : `${acknowledged < required ? '' : 'Too few nodes could store a hint of it. '}Read the key, or write again.`;
     this.#resolve(index, {
       kind: 'unknown',
       code,

@@ -2,9 +2,9 @@
  * Reads that meet an open version (core/record/open-version.ts): the ledger of its step tells which record counts. They
  * never wait for the step.
  *
- * 1. If the ledger names the step, its entry decides.
+ * 1. If the ledger says that the step has committed, the record behind it counts.
  * 2. Otherwise the step has not taken effect, or did so long ago that it has left the ledger. Then most owners have
- *    later versions, so the key is read again.
+ *    later versions, so the key is read again. An abort proves no more: a slow node may note one after the step has left.
  * 3. If the second read finds an open version too, the record before that one is the answer: it was the value at some
  *    time between the two reads.
  */
@@ -68,14 +68,14 @@ export async function readOpen(
       return { kind: 'missing', digest: record?.version, record, answered, required };
     return { kind: 'found', version: record.version, record, answered, required };
   };
-  const { ledger, before, behind } = openVersionOf(open);
+  const { ledger, behind } = openVersionOf(open);
   const read = await readLedger(nodeContext, { ledger, dot: open.version.dot }, deadlineMs);
   if (read === undefined) {
     const message =
       'too few nodes can tell whether a change of several keys took effect. Try again when more are up.';
     return { kind: 'unavailable', code: 'QUORUM_NOT_MET', answered, required, message };
   }
-  if (read.entry !== undefined) return outcomeOf(read.entry.tookEffect ? behind : before);
+  if (read.entry?.tookEffect === true) return outcomeOf(behind);
   const again = await readMajority(nodeContext, open, deadlineMs);
   if (again.kind === 'unavailable' || again.record?.isOpen !== true) return again;
   return outcomeOf(openVersionOf(again.record).before);

@@ -10,6 +10,7 @@
  */
 
 import type { NodeId } from '../../core/config.ts';
+import { assert } from '../../core/errors.ts';
 import { compareDots, formatDot, type Dot } from '../../core/record/dot.ts';
 import { copyOf, keyBytes, keyText } from '../../core/record/key-bytes.ts';
 import { openVersionOf, type CountingRecord } from '../../core/record/open-version.ts';
@@ -110,6 +111,8 @@ export class StepLedgers {
   }
 
   giveUp(dot: Dot): void {
+    const state = this.#steps.get(formatDot(dot));
+    assert(state !== 'open' && state !== 'closed', 'a committed transaction is never aborted');
     this.#steps.delete(formatDot(dot));
     this.#steps.set(formatDot(dot), 'ended');
     if (this.#steps.size <= replicaLimits.stepsRemembered) return;
@@ -167,6 +170,8 @@ export class StepLedgers {
   /** Writes the last versions of a step that took effect. Then it may leave the ledger. */
   async close({ dot, ledger, keys }: Step): Promise<void> {
     const name = formatDot(dot);
+    const state = this.#steps.get(name);
+    assert(state !== 'refused' && state !== 'ended', 'an aborted transaction is never rolled forward');
     this.#steps.set(name, 'open');
     const closed = await this.#closeAll(keys);
     if (!closed.every(Boolean)) {
@@ -192,8 +197,13 @@ export class StepLedgers {
     if (state === undefined || state === 'under-way') return undefined;
     const record = openVersionOf(open)[state === 'open' || state === 'closed' ? 'behind' : 'before'];
     if (record !== undefined && compareDots(record, dot) === 0) return record;
-    const { clock, checksum } = this.#options.nodeContext();
-    return new KeyState({ newest: record, floorMs: 0 }, clock.wallNow()).record(open, dot, checksum).record;
+    const nodeContext = this.#options.nodeContext();
+    const cutoffMs = nodeContext.replica.promises.cutoffFor(open);
+    return new KeyState({ newest: record, floorMs: 0, cutoffMs }, nodeContext.clock.wallNow()).record(
+      open,
+      dot,
+      nodeContext,
+    ).record;
   }
 
   /**

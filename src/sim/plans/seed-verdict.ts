@@ -1,7 +1,7 @@
 /** Runs one seed, from its number to its verdict. */
 
 import { crc32 } from '../../core/crc32.ts';
-import { errorMessageOf, isError } from '../../core/errors.ts';
+import { assert, errorMessageOf, isError } from '../../core/errors.ts';
 import { SiblingKeys } from '../../core/siblings/sibling-keys.ts';
 import { openLogStore } from '../../storage/log-store.ts';
 import type { BrokenPromise } from '../checkers/broken-promise.ts';
@@ -53,6 +53,10 @@ export function judgeSeed(seed: number, options: SeedOptions = {}): SeedVerdict 
     const { result, traceHash, virtualMicros } = runWorld(
       { seed, narrator, traceLog, sometimes, otherRelease },
       (world) => scenarioNamed(plan.scenario).play({ world, plan, openStore: logStoreOf(plan), history }),
+    );
+    assert(
+      sometimes.read('agreement.bugs') === 0,
+      'no round breaks an invariant; the trace logs it as agreement.bug',
     );
     return { seed, traceHash, virtualMicros, sometimes, ...result };
   } catch (error) {

@@ -43,4 +43,4 @@ both lock n1 lock/apples ada | lock n3 lock/apples linus
 
 kill n1 n2
 add n3 stock/apples 1
-    unknown, QUORUM_NOT_MET: the owners of the key (n1, n2, n3; down: n1, n2) did not agree within 2000 ms; the change may have taken effect, or may yet
+    refused, QUORUM_NOT_MET: 2 owners of the key must be up to agree (n1, n2, n3; down: n1, n2); nothing was changed

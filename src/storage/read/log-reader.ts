@@ -14,7 +14,7 @@ import { mergeHeld } from '../../core/siblings/sibling-record.ts';
 import { storageLimits } from '../storage-limits.ts';
 import { rejection, type MaybePromise } from '../../core/maybe-promise.ts';
 import type { StoredRecord, VersionDigest } from '../../core/record/record.ts';
-import { compareTokens, type Token, type TokenRange } from '../../core/ring/token.ts';
+import { allTokens, compareTokens, type Token, type TokenRange } from '../../core/ring/token.ts';
 import type { EntryPlace, EntryReader } from '../log/entry-reader.ts';
 import type { KeySpace, LogIndex } from '../index/log-index.ts';
 import type { LogTail } from '../log/log-tail.ts';
@@ -25,11 +25,6 @@ import type { OldestHint } from '../store.ts';
 
 /** Copied, since every read uses it. */
 const { synchronousReadBytesMax } = storageLimits;
-
-const allTokens: TokenRange = {
-  first: { high: 0, low: 0 },
-  last: { high: 0xffff_ffff, low: 0xffff_ffff },
-};
 
 export class LogReader {
   readonly #index: LogIndex;

@@ -104,6 +104,7 @@ function judge(state: AcceptorState, record: StoredRecord, path: MergePath): Nac
   const { dot } = record.version;
   switch (path) {
     case 'write':
+    case 'replay':
       return agreed ? judgeAccept(state, dot) : judgePlainWrite(state);
     case 'change':
       return judgeFastAccept(state, { ballot: dot, base: baseOf(record) });

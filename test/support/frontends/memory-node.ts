@@ -311,7 +311,7 @@ export class MemoryNode implements NodeApi {
       {
         ...content,
         key,
-        history: historyAfter(undefined, false, change.kind === 'keep' ? undefined : change.written),
+        history: { ...historyAfter(undefined), written: change.kind === 'keep' ? undefined : change.written },
       },
       dot,
     );

@@ -14,6 +14,7 @@ import type { SimNode } from '../../../src/sim/sim-node.ts';
 import { runWorld, type World } from '../../../src/sim/kernel/simulation.ts';
 import type { Clock } from '../../../src/ports/clock.ts';
 import { openLogStore } from '../../../src/storage/log-store.ts';
+import type { StoreCaches } from '../../../src/storage/caches/store-caches.ts';
 import type { Store } from '../../../src/storage/store.ts';
 import type { NodeApi } from '../../../src/replica/node-api.ts';
 import type { ReadOutcome } from '../../../src/replica/requests/request-outcomes.ts';
@@ -44,7 +45,7 @@ export interface StageOptions extends Partial<Omit<SharedConfig, 'timing'>> {
   readonly clockOffsetMs?: (id: NodeId) => number;
   readonly hintBytesPerTargetMax?: number;
   /** Wraps the store of every node. */
-  readonly aroundStore?: (store: Store, clock: Clock) => Store;
+  readonly aroundStore?: (store: Store, clock: Clock, caches: StoreCaches | undefined) => Store;
 }
 
 /** Plays a story on a cluster whose nodes have known each other for two seconds. */
@@ -91,7 +92,7 @@ export function playOnStage(options: StageOptions, story: (stage: Stage) => Prom
           valueBytesMax: config.valueBytesMax,
           ...(hintBytesPerTargetMax === undefined ? {} : { hintBytesPerTargetMax }),
         });
-        return aroundStore(store, ports.clock);
+        return aroundStore(store, ports.clock, ports.caches);
       },
     });
     const first = cluster.nodes.slice(0, started);

@@ -1,0 +1,64 @@
+import assert from 'node:assert/strict';
+import test from 'node:test';
+import { crc32 } from '../crc32.ts';
+import { hideFields } from './hidden-fields.ts';
+import { ancestorOf, ancestorsMax, fateOf, historyAfter, writtenOf, type History } from './history.ts';
+import { decodeRecord, encodeRecord, type StoredRecord } from './record.ts';
+
+const key = new TextEncoder().encode('hits');
+const dotAt = (wallMs: number) => ({ wallMs, counter: 0, actor: 'n1.a' });
+const written = { wallMs: 5, counter: 3 };
+const lastTransaction = { wallMs: 20, counter: 7 };
+
+function stored(wallMs: number, history: History): StoredRecord {
+  const record = encodeRecord({ key, dot: dotAt(wallMs), history: hideFields(history, ancestorsMax) }, crc32);
+  return decodeRecord(record.bytes);
+}
+
+const first = stored(10, historyAfter(undefined));
+
+test('fields are hidden in the bytes that level 4 has stored', () => {
+  const record = stored(30, { ...historyAfter(first), written, lastTransaction });
+  assert.equal(
+    Buffer.from(record.bytes).toString('hex'),
+    '000000540100000401000000686974739debb9600000000000000000001e00000000000000000604000300006e312e61' +
+      '00000000000a0000eea68869fffffffffffa0003e4a85848ffffffffffeb0007b64c3d5f',
+  );
+  assert.deepEqual(record.history, {
+    ancestors: [ancestorOf(first)],
+    isWhole: true,
+    repeats: false,
+    written,
+    lastTransaction,
+  });
+});
+
+test('a rewrite needs no entry for the time of the version that it repeats', () => {
+  const again = stored(50, historyAfter(stored(40, historyAfter(first, true)), true));
+  assert.equal(again.history?.written, undefined);
+  assert.equal(writtenOf(again).wallMs, 10);
+});
+
+test('hidden fields displace the oldest ancestors', () => {
+  let held = first;
+  for (let count = 1; count < ancestorsMax; count++) held = stored(10 + count, historyAfter(held));
+  const record = stored(30, { ...historyAfter(held), written });
+  assert.deepEqual(
+    [10, 11].map((wallMs) => fateOf(dotAt(wallMs), record, 0)),
+    ['unknown', 'took-effect'],
+  );
+});
+
+test('the time of an import counts for no version that a node of level 1 has made of it', () => {
+  for (const held of [first, undefined]) {
+    const { ancestors, isWhole } = hideFields({ ...historyAfter(held), written }, ancestorsMax);
+    // Such a node lists all entries after the version that it changes.
+    const history = { ancestors: [ancestorOf(dotAt(30)), ...ancestors], isWhole, repeats: false };
+    const made = encodeRecord({ key, dot: dotAt(40), history }, crc32);
+    assert.equal(writtenOf(made).wallMs, 40);
+    assert.deepEqual(
+      [25, 30, 35].map((wallMs) => fateOf(dotAt(wallMs), made, 0)),
+      ['never', 'took-effect', 'never'],
+    );
+  }
+});

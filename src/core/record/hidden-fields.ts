@@ -1,0 +1,63 @@
+/**
+ * compat(level 4): before records had tagged fields, two of them were stored as false ancestors. Such records are read for ever,
+ * and written until the cluster has level 5.
+ *
+ * The time of a false ancestor counts back from the greatest time, so it is later than any attempt. In place of an actor's
+ * checksum, `lastTransaction` has a constant, and `written` a checksum of the newest true ancestor: nodes of level 1 take it for an
+ * ancestor, and pass it on to versions to which it doesn't apply.
+ */
+
+import { crc32 } from '../crc32.ts';
+import { compareTimes, wallMsMax, type HlcTime } from '../hybrid-logical-clock.ts';
+import type { Ancestor, History } from './history.ts';
+
+/** Stored on disk. */
+const transactionMark = 0xb64c3d5f;
+const attemptMsMax = wallMsMax / 2;
+const encoder = new TextEncoder();
+
+/** A history of at most `countMax` ancestors and no tagged fields. It loses `valueWritten`. */
+export function hideFields(history: History, countMax: number): History {
+  const { repeats, written, lastTransaction } = history;
+  const [newest, ...older] = history.ancestors;
+  const ancestors = newest === undefined ? [] : [newest];
+  const isImplied =
+    repeats && written !== undefined && newest !== undefined && compareTimes(written, newest) === 0;
+  if (written !== undefined && !isImplied)
+    ancestors.push({ ...fromTheEnd(written), actorSum: markOf(newest) });
+  if (lastTransaction !== undefined)
+    ancestors.push({ ...fromTheEnd(lastTransaction), actorSum: transactionMark });
+  ancestors.push(...older);
+  const isWhole = history.isWhole && ancestors.length <= countMax;
+  return { ancestors: ancestors.slice(0, countMax), isWhole, repeats };
+}
+
+/** Turns the false ancestors of a stored history into fields. */
+export function revealFields(history: History): History {
+  if (history.ancestors.every(isTrue)) return history;
+  const ancestors = history.ancestors.filter(isTrue);
+  const marked = (mark: number): HlcTime | undefined => {
+    const entry = history.ancestors.find((each) => !isTrue(each) && each.actorSum === mark);
+    return entry && fromTheEnd(entry);
+  };
+  return {
+    ...history,
+    ancestors,
+    written: marked(markOf(ancestors[0])),
+    lastTransaction: marked(transactionMark),
+  };
+}
+
+function isTrue({ wallMs }: Ancestor): boolean {
+  return wallMs <= attemptMsMax;
+}
+
+function markOf(newest: Ancestor | undefined): number {
+  const named = newest && { wallMs: newest.wallMs, counter: newest.counter, actorSum: newest.actorSum };
+  return crc32(encoder.encode(JSON.stringify(named ?? {})));
+}
+
+/** Counts a time back from the greatest one; applied twice, it restores the time. */
+function fromTheEnd({ wallMs, counter }: HlcTime): HlcTime {
+  return { wallMs: wallMsMax - wallMs, counter };
+}

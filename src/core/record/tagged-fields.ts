@@ -1,0 +1,76 @@
+/**
+ * The optional fields of a version, from compatibility level 5 on. Big-endian:
+ *
+ *   field  0  u8   tag
+ *          1  u16  length of the content
+ *          3       content
+ *
+ *   tag  field            content
+ *   1    written          u48 wall milliseconds · u16 counter
+ *   2    valueWritten     the same
+ *   3    lastTransaction  the same
+ *
+ * A reader skips tags that it doesn't know, so a later release can add a field that earlier ones may ignore. One that they must
+ * not ignore needs a new level.
+ */
+
+import { readUint16, readUint48, writeUint16, writeUint48 } from '../bytes.ts';
+import { StoreError } from '../errors.ts';
+import type { HlcTime } from '../hybrid-logical-clock.ts';
+
+export interface TaggedFields {
+  /** When a client last wrote the key, if the version's dot is not that time. Rewrites keep it; see `writtenOf`. */
+  readonly written?: HlcTime | undefined;
+  /** When a client last wrote the value itself, if only its expiry has been updated since. */
+  readonly valueWritten?: HlcTime | undefined;
+  /**
+   * The ballot of the last multi-key transaction on which the value rests. By it, a region that lacks a part of the transaction
+   * refuses the rest (ring/homes.ts).
+   */
+  readonly lastTransaction?: HlcTime | undefined;
+}
+
+/** In the order of their tags, from 1. */
+const names = ['written', 'valueWritten', 'lastTransaction'] as const;
+const headBytes = 3;
+const timeBytes = 8;
+
+/** The most that this release writes. */
+export const taggedBytesMax = names.length * (headBytes + timeBytes);
+
+export function taggedBytes({ written, valueWritten, lastTransaction }: TaggedFields): number {
+  const count =
+    Number(written !== undefined) +
+    Number(valueWritten !== undefined) +
+    Number(lastTransaction !== undefined);
+  return count * (headBytes + timeBytes);
+}
+
+export function writeTagged(fields: TaggedFields, target: Uint8Array, start: number): void {
+  let at = start;
+  for (const [index, name] of names.entries()) {
+    const time = fields[name];
+    if (time === undefined) continue;
+    target[at] = index + 1;
+    writeUint16(target, at + 1, timeBytes);
+    writeUint48(target, at + headBytes, time.wallMs);
+    writeUint16(target, at + headBytes + 6, time.counter);
+    at += headBytes + timeBytes;
+  }
+}
+
+/** Reads the fields from `start` to before `end`. Throws `RECORD_INVALID` unless they fill exactly these bytes. */
+export function readTagged(source: Uint8Array, start: number, end: number): TaggedFields {
+  const fields: { -readonly [Name in keyof TaggedFields]: HlcTime } = {};
+  for (let at = start; at < end;) {
+    const content = at + headBytes;
+    const next = content > end ? content : content + readUint16(source, at + 1);
+    const name = names[(source[at] ?? 0) - 1];
+    if (next > end || (name !== undefined && next - content !== timeBytes))
+      throw new StoreError('RECORD_INVALID', `the field with tag ${source[at]} has a wrong length`);
+    if (name !== undefined)
+      fields[name] = { wallMs: readUint48(source, content), counter: readUint16(source, content + 6) };
+    at = next;
+  }
+  return fields;
+}

@@ -1,0 +1,152 @@
+/** Deleted keys stay deleted, beside renewals, imports and eviction. */
+
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { set, SplitReplicas } from '../../../test/support/replica/split-replicas.ts';
+import {
+  apiOf,
+  bytes,
+  playOnStage,
+  second,
+  textOf,
+  type StageOptions,
+} from '../../../test/support/replica/stage-harness-contract.ts';
+import { keyBytes } from '../../core/record/key-bytes.ts';
+import { silentObserver } from '../../ports/observer.ts';
+import type { SimNode } from '../../sim/sim-node.ts';
+import type { StoreCaches } from '../../storage/caches/store-caches.ts';
+import type { Store } from '../../storage/store.ts';
+import { UsedKeys } from './used-keys.ts';
+
+const cachesOf = new Map<Store | undefined, StoreCaches | undefined>();
+const withCache: StageOptions = {
+  caches: [{ prefix: 'cache:', bytes: 1_000_000 }],
+  aroundStore: (store, _, caches) => {
+    cachesOf.set(store, caches);
+    return store;
+  },
+};
+
+/** Reads a key, and returns the function that starts its renewal. */
+async function used(machine: SimNode, key: Uint8Array): Promise<() => void> {
+  const node = apiOf(machine);
+  const read = await node.get({ key });
+  assert.ok(read.kind === 'found');
+  const trimmer = { hasOldValues: true, oldBefore: () => Infinity };
+  return () =>
+    new UsedKeys({ node, trimmer, observer: silentObserver }).onUse(keyBytes(key), read.version.dot);
+}
+
+/** Tells these nodes alone that everything written until then is evicted. */
+async function evict(nodes: readonly SimNode[], agoMs = 0): Promise<void> {
+  const cutMs = Math.max(...nodes.map((node) => apiOf(node).wallNow())) - agoMs;
+  for (const node of nodes) await cachesOf.get(node.store)?.raise([{ prefix: 'cache:', cutMs }]);
+}
+
+for (const nodes of [3, 5, 9]) {
+  test(`a renewal beside a delete never revives the key, on ${nodes} nodes`, () =>
+    playOnStage({ nodes, ...withCache }, async (stage) => {
+      const keys = Array.from({ length: 40 }, (_, at) => bytes(`cache:${at}`));
+      for (const key of keys) await stage.node(1).put({ key, value: bytes('old') });
+      await stage.world.sleep(10 * second);
+      for (const [at, key] of keys.entries()) {
+        (await used(stage.machine(1), key))();
+        await stage.world.sleep(at * 100);
+        const deleted = await stage
+          .node(2)
+          .change({ key, decide: () => ({ change: { kind: 'delete' }, answer: 0 }) });
+        assert.equal(deleted.kind, 'done');
+      }
+      await stage.world.sleep(5 * second);
+      for (const key of keys) assert.equal(textOf(await stage.node(3).get({ key })), 'missing');
+    }));
+}
+
+test('a renewal loses to a delete that only hints hold', () =>
+  playOnStage({ nodes: 5, ...withCache }, async (stage) => {
+    const key = new SplitReplicas(stage, 'cache:a');
+    const [a] = key.replicas;
+    await key.write(a, 'old');
+    await key.split(key.replicas);
+    await key.write(key.other(0), undefined);
+    await stage.world.sleep(20 * second);
+    (await used(a, key.key))();
+    await stage.world.sleep(second);
+    // The delete is older than the cutoff, and the renewal is not.
+    await evict(key.replicas, 10_000);
+    assert.equal(textOf(await apiOf(a).get({ key: key.key })), 'old');
+    assert.equal(await key.settled(), 'missing');
+  }));
+
+test('a hinted value does not return after the delete that followed it was evicted', () =>
+  playOnStage({ nodes: 5, ...withCache }, async (stage) => {
+    const key = new SplitReplicas(stage, 'cache:a');
+    const [a] = key.replicas;
+    await key.split(key.replicas);
+    await key.write(key.other(0), 'hinted');
+    await key.update(a, () => ({ kind: 'delete' }));
+    await evict(key.replicas);
+    await stage.world.sleep(3 * second);
+    await key.rewrite(a);
+    assert.equal(await key.settled(), 'missing');
+  }));
+
+for (const [path, isLatest] of [
+  ['the fast path', false],
+  ['a prepare', true],
+] as const) {
+  test(`a replica that missed a delete and its eviction does not revive the value by ${path}`, () =>
+    playOnStage({ ...withCache, antiEntropy: false, hintedHandoff: false }, async (stage) => {
+      const key = new SplitReplicas(stage, 'cache:a');
+      const [a, b, c] = key.replicas;
+      await key.update(a, set('old'));
+      await key.split([c]);
+      await key.update(a, () => ({ kind: 'delete' }));
+      await evict([a, b]);
+      await stage.world.sleep(3 * second);
+      // Its trimmer would hear of the cutoff within a second.
+      await c.caches?.stop();
+      await key.split();
+      const outcome = await apiOf(c).change({
+        key: key.key,
+        isLatest,
+        decide: (held) => ({ change: set('new')(), answer: held !== undefined }),
+      });
+      assert.deepEqual(outcome.kind === 'done' && outcome.answer, false);
+    }));
+}
+
+for (const groups of [[], ['restored:']]) {
+  test(`an import does not undo a delete that came after its read, with ${groups.length} groups`, () =>
+    playOnStage({ nodes: 5, groups }, async (stage) => {
+      const key = new SplitReplicas(stage, 'restored:a');
+      const node = stage.node(1);
+      await key.write(key.replicas[0], 'old');
+      const read = await node.get({ key: key.key });
+      assert.ok(read.kind === 'found');
+      const { dot } = read.version;
+      await stage.world.sleep(10 * second);
+      await key.update(key.replicas[1], () => ({ kind: 'delete' }));
+      await key.write(stage.machine(1), 'imported', {
+        writtenAs: { ...dot, wallMs: dot.wallMs + 1 },
+        context: dot,
+      });
+      assert.equal(await key.settled(), 'missing');
+    }));
+}
+
+test('an import replaces an older value that was only rewritten since', () =>
+  playOnStage({ nodes: 5 }, async (stage) => {
+    const key = new SplitReplicas(stage);
+    await key.write(key.replicas[0], 'old');
+    const read = await stage.node(1).get({ key: key.key });
+    assert.ok(read.kind === 'found');
+    const { dot } = read.version;
+    await stage.world.sleep(10 * second);
+    await key.rewrite(key.replicas[1]);
+    await key.write(stage.machine(1), 'imported', {
+      writtenAs: { ...dot, wallMs: dot.wallMs + 1 },
+      context: dot,
+    });
+    assert.equal(await key.settled(), 'imported');
+  }));

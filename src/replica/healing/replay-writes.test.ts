@@ -1,0 +1,267 @@
+/** Plain writes that no quorum of replicas took, beside consensus on the same key. */
+
+import assert from 'node:assert/strict';
+import { describe, test } from 'node:test';
+import { hintsAt, set, SplitReplicas } from '../../../test/support/replica/split-replicas.ts';
+import {
+  apiOf,
+  bytes,
+  kill,
+  playOnStage,
+  second,
+  textOf,
+  type Stage,
+  type StageOptions,
+} from '../../../test/support/replica/stage-harness-contract.ts';
+import { crc32 } from '../../core/crc32.ts';
+import { encodeRecord, type StoredRecord } from '../../core/record/record.ts';
+import { tokenOf } from '../../core/ring/token.ts';
+import { latestLevel } from '../../core/ring/cluster-level.ts';
+import type { Change, HeldValue } from '../requests/change-request.ts';
+
+function play(
+  options: StageOptions,
+  story: (key: SplitReplicas, stage: Stage) => Promise<void>,
+): Promise<void> {
+  return playOnStage({ nodes: 5, ...options }, (stage) => story(new SplitReplicas(stage), stage));
+}
+
+function expire(held: HeldValue | undefined): Change {
+  const { value, dot } = held ?? assert.fail('the key is there');
+  return { kind: 'put', value, expiresAtMs: dot.wallMs + 3_600_000, isExpiryOnly: true };
+}
+
+function plainWrite({ key }: SplitReplicas, wallMs: number): StoredRecord {
+  return encodeRecord({ key, dot: { wallMs, counter: 0, actor: 'n9.x' }, value: bytes('new') }, crc32);
+}
+
+const previousLevel = { foundingLevel: latestLevel - 1, upgrade: 'manual' } as const;
+
+for (const [name, options] of [
+  ['five nodes', {}],
+  ['nine nodes', { nodes: 9 }],
+  ['five nodes of the previous level', previousLevel],
+] as const) {
+  describe(`a write that only hints acknowledged, on ${name},`, () => {
+    for (const value of ['new', undefined]) {
+      test(`wins over an earlier atomic update and its later rewrites: ${value ?? 'a delete'}`, () =>
+        play(options, async (key) => {
+          const [a] = key.replicas;
+          await key.update(a, set('old'));
+          await key.split(key.replicas);
+          await key.write(key.other(0), value);
+          for (let count = 0; count < 12; count++) await key.rewrite(a);
+          assert.equal(await key.settled(), value ?? 'missing');
+        }));
+    }
+
+    test('wins over the rewrite of an absent key', () =>
+      play(options, async (key) => {
+        await key.split(key.replicas);
+        await key.write(key.other(0), 'new');
+        await key.rewrite(key.replicas[0]);
+        assert.equal(await key.settled(), 'new');
+      }));
+
+    test('loses to a later atomic update', () =>
+      play(options, async (key) => {
+        await key.split(key.replicas);
+        await key.write(key.other(0), 'hinted');
+        await key.update(key.replicas[0], set('later'));
+        await key.rewrite(key.replicas[1]);
+        assert.equal(await key.settled(), 'later');
+      }));
+  });
+}
+
+test('of two hinted writes the later one wins, although the earlier one was adopted after it was made', () =>
+  play({ nodes: 7 }, async (key) => {
+    const [early, late] = [key.others.slice(0, 2), key.others.slice(2)];
+    await key.update(key.replicas[0], set('old'));
+    await key.split(early, late);
+    await key.write(key.other(0), 'first');
+    await key.write(key.other(2), 'second');
+    await key.split(late);
+    assert.equal(textOf(await apiOf(key.replicas[0]).get({ key: key.key })), 'first');
+    assert.equal(await key.settled(), 'second');
+  }));
+
+test('a hinted write takes effect once, however many holders replay it', () =>
+  play({}, async (key) => {
+    const [a] = key.replicas;
+    await key.update(a, set('old'));
+    await key.split(key.replicas);
+    await key.write(key.other(0), 'new');
+    await key.split([key.other(0)]);
+    await key.update(a, (held) => ({
+      kind: 'put',
+      value: bytes(`${new TextDecoder().decode(held?.value)}+1`),
+    }));
+    assert.equal(await key.settled(), 'new+1');
+  }));
+
+test('an adopted write keeps the version under which it was acknowledged', () =>
+  play({}, async (key) => {
+    await key.update(key.replicas[0], set('old'));
+    await key.split(key.replicas);
+    const written = await apiOf(key.other(0)).put({ key: key.key, value: bytes('new') });
+    assert.ok(written.kind === 'stored');
+    await key.settled();
+    await key.update(key.replicas[0], (held) => set(`${held?.isVersion(written.dot)}`)());
+    assert.equal(await key.settled(), 'true');
+  }));
+
+test('a hint stays while only one replica has its write', () =>
+  play({}, async (key) => {
+    const [a, b, c] = key.replicas;
+    await key.write(a, 'old');
+    await key.split(key.replicas);
+    await key.write(key.other(0), 'new');
+    await key.rewrite(a);
+    await key.split([a, b]);
+    await key.split([a, b]);
+    assert.equal(hintsAt(key.other(0)) + hintsAt(key.other(1)), 3);
+    assert.equal(await key.settled(), 'new');
+    assert.equal(hintsAt(c), 0);
+  }));
+
+for (const hintedHandoff of [true, false]) {
+  test(`a write at w=1 at a cut-off replica survives a rewrite and a restart, with hintedHandoff ${hintedHandoff}`, () =>
+    play({ nodes: 3, quorumMode: 'strict', hintedHandoff }, async (key, { cluster }) => {
+      const [a, , c] = key.replicas;
+      await key.split([c]);
+      await key.update(a, set('old'));
+      await key.write(c, 'new', { w: 1 });
+      await key.rewrite(a);
+      kill(c);
+      cluster.start(c);
+      assert.equal(await key.settled(), 'new');
+    }));
+}
+
+test('the hint of a write at w=1 is dropped once a quorum has the write', () =>
+  play({ nodes: 3 }, async (key, stage) => {
+    for (const number of [2, 3]) stage.slowDown(number, 80);
+    const tookMs = await stage.timeMs(() => stage.node(1).put({ key: key.key, value: bytes('new'), w: 1 }));
+    assert.ok(tookMs < 40, `${tookMs} ms`);
+    assert.equal(stage.node(1).hints().count, 1);
+    await stage.world.sleep(second / 5);
+    const { count, cancelled } = stage.node(1).hints();
+    assert.deepEqual({ count, cancelled }, { count: 0, cancelled: 1 });
+  }));
+
+test('a write at one replica and one fallback survives the loss of the fallback’s disk', () =>
+  play({}, async (key, { cluster }) => {
+    const [a, , c] = key.replicas;
+    const holder = key.other(0);
+    await key.write(a, 'old');
+    await key.split([c, holder]);
+    await key.write(holder, 'new');
+    await key.rewrite(a);
+    kill(holder);
+    holder.replaceDisk();
+    cluster.start(holder);
+    assert.equal(await key.settled(), 'new');
+  }));
+
+test('with one replica down, writes that the other two take get one hint each', () =>
+  play({}, async (key) => {
+    const [a, b] = key.replicas;
+    await key.split([b]);
+    for (let count = 0; count < 20; count++) await key.write(a, `value ${count}`);
+    const written = [...key.replicas, ...key.others].map((node) => apiOf(node).hints().written);
+    assert.equal(Math.max(...written), 20);
+    assert.equal(written.filter((count) => count > 0).length, 1);
+  }));
+
+test('a replica that has lost its disk does not settle a replayed write', () =>
+  play({}, async (key, { cluster }) => {
+    const [a, b, c] = key.replicas;
+    await key.write(a, 'old');
+    await key.split([a, b], [c]);
+    await key.write(key.other(0), 'new');
+    await key.rewrite(a);
+    await key.split([a], [b], [c]);
+    kill(b);
+    b.replaceDisk();
+    await key.split([a]);
+    cluster.start(b);
+    await key.split([a]);
+    await key.split([a]);
+    assert.equal(hintsAt(key.other(0)) + hintsAt(key.other(1)), 3);
+    assert.equal(await key.settled(), 'new');
+  }));
+
+test('the hint of a rewrite does not replace the hint of a write that it lacks', () =>
+  play({ nodes: 3, antiEntropy: false }, async (key) => {
+    const [a, , c] = key.replicas;
+    await key.update(a, set('old'));
+    const store = a.store ?? assert.fail();
+    const rewritten = await store.get(key.key, tokenOf(key.key));
+    assert.ok(rewritten !== undefined);
+    await key.split([c]);
+    await store.putHint(c.id, plainWrite(key, rewritten.wallMs + 1));
+    await key.rewrite(a);
+    assert.equal(await key.settled(), 'new');
+
+    await key.split([c]);
+    await key.rewrite(a);
+    await assert.rejects(store.putHint(c.id, plainWrite(key, rewritten.wallMs + 2)), { code: 'AGREED' });
+  }));
+
+test('a hinted write survives when its target is no replica of the key any more', () =>
+  play({}, async (key, stage) => {
+    const [a] = key.replicas;
+    await key.update(a, set('old'));
+    await key.other(0).store?.putHint(key.other(1).id, plainWrite(key, apiOf(a).wallNow()));
+    await stage.world.sleep(second / 10);
+    await key.rewrite(a);
+    assert.equal(await key.settled(), 'new');
+  }));
+
+test('a hinted write reaches a key that has joined a group since', () =>
+  play({}, async (key) => {
+    const [a] = key.replicas;
+    await key.write(a, 'old');
+    await key.split(key.others);
+    await key.write(key.other(0), 'new');
+    await apiOf(a).members.set({ groups: ['sess'] });
+    await key.split(key.others);
+    await apiOf(a).get({ key: key.key });
+    assert.equal(await key.settled(), 'new');
+  }));
+
+describe('beside a sliding expiry', () => {
+  const story =
+    (value: string | undefined, then: (key: SplitReplicas) => Promise<void>) =>
+    async (key: SplitReplicas) => {
+      await key.write(key.replicas[0], 'old');
+      await key.split(key.replicas);
+      await key.write(key.other(0), value);
+      for (const node of key.replicas) await key.update(node, expire);
+      await key.rewrite(key.replicas[0]);
+      await then(key);
+    };
+
+  test('a hinted delete wins', () =>
+    play(
+      {},
+      story(undefined, async (key) => assert.equal(await key.settled(), 'missing')),
+    ));
+
+  test('a hinted delete loses once the value is written again', () =>
+    play(
+      {},
+      story(undefined, async (key) => {
+        await key.update(key.replicas[0], set('old'));
+        await key.update(key.replicas[0], expire);
+        assert.equal(await key.settled(), 'old');
+      }),
+    ));
+
+  test('a hinted value loses', () =>
+    play(
+      {},
+      story('new', async (key) => assert.equal(await key.settled(), 'old')),
+    ));
+});

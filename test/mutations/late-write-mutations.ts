@@ -1,0 +1,182 @@
+/** Lines that keep plain writes and deletes safe where they meet consensus. */
+
+import type { Mutation } from './mutation.ts';
+
+const ofReplay = ['src/replica/healing/replay-writes.test.ts'];
+const ofDeletes = ['src/replica/caches/deleted-keys.test.ts'];
+const replay = 'src/replica/healing/replay-writes.ts';
+const lateWrite = 'src/core/consensus/late-write.ts';
+const copies = 'src/replica/requests/write-copies.ts';
+const keyState = 'src/replica/agreement/key-state.ts';
+const appender = 'src/storage/write/appender.ts';
+
+export const lateWriteMutations: readonly Mutation[] = [
+  {
+    name: 'late-rewrites-keep-written',
+    promise: 'a rewrite keeps the time at which its value was written',
+    file: 'src/core/record/history.ts',
+    find: 'repeats ? writtenOf({ wallMs, counter, actor, history }) : undefined',
+    replace: 'repeats ? { wallMs, counter } : undefined',
+    tests: ofReplay,
+  },
+  {
+    name: 'late-absent-key-is-not-written',
+    promise: 'the rewrite of an absent key is no delete of a client',
+    file: keyState,
+    find: 'base === undefined ? { ...history, written: this.#lastWritten } : history',
+    replace: 'history',
+    tests: ofReplay,
+  },
+  {
+    name: 'late-adopted',
+    promise: 'a round adopts a write that is later than the last write of a client',
+    file: lateWrite,
+    find: 'compareTimes(written, writtenOf(base)) > 0',
+    replace: 'compareTimes(written, base) > 0',
+    tests: ofReplay,
+  },
+  {
+    name: 'late-superseded',
+    promise: 'a round adopts no write that a client has overwritten',
+    file: lateWrite,
+    find: 'base === undefined || compareTimes(written, writtenOf(base)) > 0',
+    replace: 'dot.wallMs > 0',
+    tests: ofReplay,
+  },
+  {
+    name: 'late-delete-wins-over-expiry',
+    promise: 'a hinted delete wins over later updates of the expiry',
+    file: keyState,
+    find: 'change.isExpiryOnly === true',
+    replace: 'false',
+    tests: ofReplay,
+  },
+  {
+    name: 'late-expiry-of-redis',
+    promise: 'an EXPIRE tells the store that it leaves the value as it is',
+    file: 'src/frontends/redis/key-cell.ts',
+    find: '    this.#expiryChanges++;\n',
+    replace: '',
+    tests: ['src/frontends/redis/key-cell.test.ts'],
+  },
+  {
+    name: 'late-hint-waits-for-quorum',
+    promise: 'a hint stays until a quorum has the outcome of its write',
+    file: replay,
+    find: 'if (isTaken || !isSettled(ofTarget)) return ofTarget;',
+    replace: 'return ofTarget;',
+    tests: ofReplay,
+  },
+  {
+    name: 'late-lost-disk-has-no-vote',
+    promise: 'a replica that has lost its disk settles no replayed write',
+    file: 'src/replica/replica.ts',
+    find: "if (arrival.path === 'replay') this.#checkVote(record);",
+    replace: '',
+    tests: ofReplay,
+  },
+  {
+    name: 'late-w1-has-a-hint',
+    promise: 'a write at fewer replicas than a quorum is in a hint before it is acknowledged',
+    file: copies,
+    find: 'hints === 0 && this.#w >= this.#quorum',
+    replace: 'hints === 0',
+    tests: ofReplay,
+  },
+  {
+    name: 'late-w-hints',
+    promise: 'without a quorum it takes W hints',
+    file: copies,
+    find: 'hints >= this.#w',
+    replace: 'hints >= 1',
+    tests: ofReplay,
+  },
+  {
+    name: 'late-cancel-waits-for-quorum',
+    promise: 'the answer of one replica cancels no hint',
+    file: 'src/replica/requests/coordinate-write.ts',
+    find: 'if (!this.#copies.hasQuorum(index) && needsQuorum(this.#nodeContext, record)) return true;',
+    replace: '',
+    tests: ofReplay,
+  },
+  {
+    name: 'late-hint-is-not-replaced',
+    promise: 'the hint of a consensus version never replaces that of a plain write',
+    file: appender,
+    find: 'if (record.agreed) return this.#unchanged({ changed: false, held: record.version });',
+    replace: '',
+    tests: ofReplay,
+  },
+  {
+    name: 'late-hint-is-not-hidden',
+    promise: 'a plain write below the hint of a consensus version is refused',
+    file: appender,
+    find: "throw new ClaimedError('AGREED', hinted.dot);",
+    replace: 'this.#operations++;',
+    tests: ofReplay,
+  },
+  {
+    name: 'late-after-members-change',
+    promise: 'a hint for a former replica is replayed to a quorum too',
+    file: 'src/replica/healing/ownership-hygiene.ts',
+    find: 'records.filter((record) => needsQuorum(this.#nodeContext, record))',
+    replace: 'records.slice(0, 0)',
+    tests: ofReplay,
+  },
+  {
+    name: 'late-into-groups',
+    promise: 'a late write reaches the group that its key has joined',
+    file: 'src/replica/groups/node-groups.ts',
+    find: 'if (!this.#keys.has(write)) return Promise.resolve(true);',
+    replace: 'if (write.length > 0) return Promise.resolve(true);',
+    tests: ofReplay,
+  },
+  {
+    name: 'late-import-yields',
+    promise: 'an import has no effect on a key that was written or deleted since',
+    file: 'src/replica/agreement/decide.ts',
+    find: 'if (state.supersedes(made)) continue;',
+    replace: '',
+    tests: ofDeletes,
+  },
+  {
+    name: 'late-import-yields-in-groups',
+    promise: 'an import does not revive a key that was deleted from its group since the read',
+    file: 'src/replica/groups/group-writes.ts',
+    find: 'if (held === undefined) return context;',
+    replace: 'if (held === undefined) return undefined;',
+    tests: ofDeletes,
+  },
+  {
+    name: 'late-renewal-is-a-rewrite',
+    promise: 'a renewal is no write of a client',
+    file: 'src/replica/caches/used-keys.ts',
+    find: 'isUsed && isInGroup ? changeTo(held, writtenTime(held.dot))',
+    replace: 'isUsed ? changeTo(held)',
+    tests: ofDeletes,
+  },
+  {
+    name: 'late-evicted-base-fast',
+    promise: 'the fast path builds on no evicted version',
+    file: 'src/core/consensus/acceptor.ts',
+    find: 'if (base !== undefined && mayBeForgotten(state, base)) return claimed(ballot);',
+    replace: '',
+    tests: ofDeletes,
+  },
+  {
+    name: 'late-evicted-base-prepared',
+    promise: 'a prepared round builds on no evicted version',
+    file: 'src/replica/agreement/owner-rounds.ts',
+    find: 'isEvicted ? undefined : newest &&',
+    replace: 'newest &&',
+    tests: ofDeletes,
+  },
+  {
+    name: 'late-evicted-key-was-written',
+    promise: 'an absent key of a cache may have been written up to the cutoff',
+    file: keyState,
+    find: 'this.grant.cutoffMs ?? 0',
+    replace: '0',
+    tests: ['src/replica/agreement/key-state.test.ts'],
+  },
+];

@@ -1,0 +1,107 @@
+/** One key on a simulated cluster, with the roles that its nodes have for it, for stories in which the network splits. */
+
+import assert from 'node:assert/strict';
+import type { NodeId } from '../../../src/core/config.ts';
+import type { NodeApi } from '../../../src/replica/node-api.ts';
+import type { Change, HeldValue } from '../../../src/replica/requests/change-request.ts';
+import type { PutRequest } from '../../../src/replica/requests/request-outcomes.ts';
+import type { SimNode } from '../../../src/sim/sim-node.ts';
+import { apiOf, bytes, second, textOf, type Stage } from './stage-harness-contract.ts';
+
+export class SplitReplicas {
+  readonly key: Uint8Array;
+  readonly replicas: readonly [SimNode, SimNode, SimNode];
+  /** The nodes that are no replicas, in the order in which they get hints. */
+  readonly others: readonly SimNode[];
+  readonly #stage: Stage;
+
+  constructor(stage: Stage, name = 'session') {
+    this.#stage = stage;
+    this.key = bytes(name);
+    const { owners, fallbacks } = stage.node(1).placementOf(this.key);
+    const machines = (ids: readonly NodeId[]): SimNode[] =>
+      ids.flatMap((id) => stage.nodes.find((node) => node.id === id) ?? []);
+    const [a, b, c] = machines(owners);
+    assert.ok(a !== undefined && b !== undefined && c !== undefined);
+    this.replicas = [a, b, c];
+    this.others = machines(fallbacks);
+  }
+
+  other(index: number): SimNode {
+    return this.others[index] ?? assert.fail(`no node ${index} beside the replicas`);
+  }
+
+  /** Cuts each side off from all other nodes, and waits until all have noticed. */
+  async split(...sides: readonly (readonly SimNode[])[]): Promise<void> {
+    const { cluster, world } = this.#stage;
+    cluster.network.heal();
+    for (const side of sides) {
+      const rest = cluster.nodes.filter((node) => !side.includes(node));
+      cluster.network.partition(
+        side.map(({ id }) => id),
+        rest.map(({ id }) => id),
+      );
+    }
+    await world.sleep(4 * second);
+  }
+
+  /** A plain write, or without a value a plain delete, that must be acknowledged. */
+  async write(node: SimNode, value: string | undefined, options: Partial<PutRequest> = {}): Promise<void> {
+    const request = { key: this.key, ...options };
+    const api = apiOf(node);
+    const outcome = await (value === undefined
+      ? api.delete(request)
+      : api.put({ ...request, value: bytes(value) }));
+    assert.equal(outcome.kind, 'stored', JSON.stringify(outcome));
+    await this.#stage.world.sleep(second / 10);
+  }
+
+  /** An atomic update that must succeed. */
+  async update(node: SimNode, change: (held: HeldValue | undefined) => Change): Promise<void> {
+    await this.#change(apiOf(node), change, false);
+  }
+
+  /** Writes the value again under a higher ballot, as recovery and failed conditions do. */
+  async rewrite(node: SimNode): Promise<void> {
+    await this.#change(apiOf(node), () => ({ kind: 'keep' }), true);
+  }
+
+  async #change(
+    api: NodeApi,
+    change: (held: HeldValue | undefined) => Change,
+    isRewrite: boolean,
+  ): Promise<void> {
+    const outcome = await api.change({
+      key: this.key,
+      isRewrite,
+      decide: (held) => ({ change: change(held), answer: 0 }),
+    });
+    assert.equal(outcome.kind, 'done', JSON.stringify(outcome));
+    await this.#stage.world.sleep(second / 10);
+  }
+
+  /** Heals the network, and returns what all nodes read once no hint is left. */
+  async settled(): Promise<string | undefined> {
+    const { cluster, world } = this.#stage;
+    cluster.network.heal();
+    await world.sleep(8 * second);
+    const running = cluster.nodes.filter(({ api }) => api !== undefined);
+    assert.ok(
+      await cluster.waitUntil(() => running.every((node) => hintsAt(node) === 0), 60 * second),
+      'hints drain',
+    );
+    const read = new Set<string | undefined>();
+    for (const node of running) read.add(textOf(await apiOf(node).get({ key: this.key })));
+    assert.equal(read.size, 1, [...read].join());
+    return [...read][0];
+  }
+}
+
+export function hintsAt(node: SimNode): number {
+  return apiOf(node).hints().count;
+}
+
+/** The update that sets a value. */
+export function set(value: string): () => Change {
+  return () => ({ kind: 'put', value: bytes(value) });
+}
