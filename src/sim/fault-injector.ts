@@ -31,6 +31,7 @@ const oldDiskMicrosMax = 6_000_000;
 const clockStepMsMin = 3_600_000;
 export const clockStepMsMax = 3 * clockStepMsMin;
 const clockStepMicrosMax = 6_000_000;
+export const clockLagMsMax = 3_000;
 /** Within this time members have told each other their clocks, unless their links fail. */
 const clockHeardMicros = 2_000_000;
 /** A rolling restart goes on with the next node if one has not come back within this time. */
@@ -46,6 +47,7 @@ export class FaultInjector {
   #isRolling = false;
   /** Clocks that are off, including repaired clocks that other nodes may still believe to be wrong. */
   #wrongClocks = 0;
+  #hasLagged = false;
   readonly #endReadErrors = new Map<NodeId, () => void>();
 
   /** `stream` names the random numbers to use, so that a second cluster gets other faults. */
@@ -89,6 +91,7 @@ export class FaultInjector {
       clockJumps: () => this.#setClock(this.#someNode()),
       clockSteps: () => void this.#stepClock(),
       clockStepsOfAll: () => void this.#stepAllClocks(),
+      clockLags: () => this.#lagClock(),
       bitRot: () => this.#rot(),
       oldDisks: () => void this.#setBackDisk(),
       emptyDisks: () => this.#random.pick(this.#frailNodes()).replaceDisk(),
@@ -110,6 +113,7 @@ export class FaultInjector {
   stop(): void {
     this.#stopped = true;
     const { network, nodes } = this.#cluster;
+    const { clockSteps, clockStepsOfAll, clockLags } = this.#plan.faults;
     network.heal();
     network.conditions = healthyLink;
     for (const node of nodes) {
@@ -117,7 +121,7 @@ export class FaultInjector {
       node.latency = ordinaryDisk;
       node.disk.clearFaults();
       node.disk.lyingFolder = undefined;
-      if (this.#plan.faults.clockSteps || this.#plan.faults.clockStepsOfAll) this.#setClock(node);
+      if (clockSteps || clockStepsOfAll || clockLags) this.#setClock(node);
       if (this.#plan.faults.fullDisks) node.disk.capacityBytes = Number.POSITIVE_INFINITY;
       if (node.scope?.isPaused === true) node.scope.resume();
       this.#cluster.start(node);
@@ -221,6 +225,15 @@ export class FaultInjector {
     if (!this.#stopped) this.#setClock(node);
     await this.#world.sleep(clockHeardMicros);
     this.#wrongClocks -= 1;
+  }
+
+  #lagClock(): void {
+    if (this.#hasLagged) return;
+    this.#hasLagged = true;
+    const { id, hardware } = this.#someNode();
+    const byMs = this.#random.between(1, clockLagMsMax);
+    this.#world.note(`the clock of ${id} is set back by ${byMs} ms`);
+    hardware.jump(-byMs);
   }
 
   async #stepAllClocks(): Promise<void> {

@@ -110,6 +110,7 @@ const planSchema = object({
     pauseMicrosMax: micros,
     pipelinePerMillion: perMillion.default(0),
   }),
+  mixedKeys: integer(0, 100_000).default(0),
   conditions: object({
     delayMicrosMin: micros,
     delayMicrosMax: micros,
@@ -179,6 +180,7 @@ function contradictionsOf(plan: SwarmPlan): string[] {
       workload.putPerMillion + workload.deletePerMillion > 1_000_000,
       'plan.workload.putPerMillion + deletePerMillion must be at most 1000000',
     ],
+    [plan.mixedKeys === 1, 'plan.mixedKeys is 1, but transactions need two keys'],
     [workload.valueBytesMin > workload.valueBytesMax, 'plan.workload.valueBytesMin is above valueBytesMax'],
     [
       conditions.delayMicrosMin > conditions.delayMicrosMax,

@@ -17,7 +17,7 @@ export function drawPlan(random: SimRandom): SwarmPlan {
   const quorum = drawQuorum(random, Math.min(nodes, random.pick([3, 3, 5])));
   const frailNodes = random.below(4) === 0 ? frailNodesMax(quorum) : 0;
   const durability = drawDurability(random);
-  return {
+  const plan: SwarmPlan = {
     scenario: 'durable-writes',
     nodes,
     zones: drawZones(random.fork('zones'), nodes),
@@ -36,6 +36,7 @@ export function drawPlan(random: SimRandom): SwarmPlan {
     // This draw has its own stream, so that the plans of known seeds stay the same.
     hintedHandoff: random.fork('hints').below(6) !== 0,
     workload: drawWorkload(random),
+    mixedKeys: 0,
     conditions: drawConditions(random),
     disk: random.below(4) === 0 ? { ...ordinaryDisk, syncMicrosMax: 30_000 } : ordinaryDisk,
     clockOffsetMsMax: random.pick([0, 20, 200]),
@@ -51,6 +52,9 @@ export function drawPlan(random: SimRandom): SwarmPlan {
     logTailBytes: random.fork('tail').pick([0, 2_048, 8_192]),
     ...drawUpgrade(random.fork('upgrade')),
   };
+  // The guarantee for mixed writes needs synced writes, the latest level, and disks that are not set back.
+  const mayMix = durability.mode === 'always' && plan.upgradedAtMicros === undefined && !plan.faults.oldDisks;
+  return mayMix && random.fork('mixed keys').below(3) === 0 ? { ...plan, mixedKeys: 18 } : plan;
 }
 
 function drawUpgrade(random: SimRandom): Pick<SwarmPlan, 'upgradedAtMicros'> {

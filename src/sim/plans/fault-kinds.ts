@@ -54,6 +54,8 @@ const kinds = {
   clockSteps: ({ random }) => random.below(8) === 0,
   /** All wall clocks are set hours forwards together, and corrected after a while. */
   clockStepsOfAll: ({ random }) => random.fork('clocks').below(12) === 0,
+  /** One wall clock is set back by seconds, and stays behind until the faults end. Only `mixed-writes` switches it on. */
+  clockLags: () => false,
   /** Bits flip in the durable log and checkpoints of frail nodes. */
   bitRot: ({ isFrail, on }) => isFrail && on(),
   /** Frail nodes come back with an older state of their disk, as from a backup. */

@@ -33,6 +33,7 @@ export const ordinaryPlan: SwarmPlan = {
     pauseMicrosMax: 2_000_000,
     pipelinePerMillion: 100_000,
   },
+  mixedKeys: 0,
   conditions: healthyLink,
   disk: ordinaryDisk,
   clockOffsetMsMax: 20,

@@ -104,6 +104,8 @@ function addSizes(plan: SwarmPlan, add: Add): void {
     if (plan.frailNodes > frailNodesMax(less)) continue;
     add(`nodes ${fewer}`, { nodes: fewer, quorum: less });
   }
+  for (const mixedKeys of [0, 6, 18])
+    if (mixedKeys < plan.mixedKeys) add(`mixedKeys ${mixedKeys}`, { mixedKeys });
   if (plan.zones > 1) add('one zone', { zones: 1 });
   const less = (field: keyof Workload, to: number): void => {
     if (to < workload[field]) add(`${field} ${to}`, { workload: { ...workload, [field]: to } });

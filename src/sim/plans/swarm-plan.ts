@@ -44,6 +44,8 @@ export interface SwarmPlan {
   /** Without hints, anti-entropy alone must bring owners the writes that they missed. */
   readonly hintedHandoff: boolean;
   readonly workload: Workload;
+  /** Keys that get mixed writes beside the scenario's own workload (`mixed-load.ts`): 0, or at least 2. */
+  readonly mixedKeys: number;
   readonly conditions: LinkConditions;
   readonly disk: DiskLatency;
   readonly clockOffsetMsMax: number;
@@ -88,15 +90,17 @@ export function powerTakesWrites(plan: SwarmPlan): boolean {
   return plan.durability.mode !== 'always' && (powerLosses || powerLossesOfAll || armedCrashes);
 }
 
-/**
- * The plan with quorums of owners only, any two of which share a replica, and with disks that keep acknowledged data. Otherwise
- * only the survival of writes is promised.
- */
-export function withStrictQuorums(plan: SwarmPlan): SwarmPlan {
+/** Whether hints may count towards R and W. Then a read may miss an acknowledged write until the hints are delivered. */
+export function isSloppy({ quorumMode, nodes, quorum }: SwarmPlan): boolean {
+  return quorumMode === 'sloppy' && nodes > quorum.n;
+}
+
+/** The plan with R a majority, and with disks that keep acknowledged data. It stays sloppy or strict. */
+export function withMajorityReads(plan: SwarmPlan): SwarmPlan {
   const { n } = plan.quorum;
   const majority = Math.ceil((n + 1) / 2);
   const r = Math.max(plan.quorum.r, majority);
   const quorum = { n, r, w: Math.max(plan.quorum.w, n - r + 1) };
   const faults = { ...plan.faults, bitRot: false, oldDisks: false, emptyDisks: false, lyingSyncs: false };
-  return { ...plan, quorumMode: 'strict', quorum, durability: { mode: 'always' }, frailNodes: 0, faults };
+  return { ...plan, quorum, durability: { mode: 'always' }, frailNodes: 0, faults };
 }

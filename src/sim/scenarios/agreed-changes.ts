@@ -3,6 +3,8 @@
  * reads. Meanwhile nodes crash or lose their disks, and clocks and networks misbehave as the seed's plan
  * says.
  *
+ * Under a sloppy quorum, a plain write counts as taking effect later or never, and reads ask for a strict quorum.
+ *
  * In half of the runs the keys come into a group meanwhile.
  *
  * After an unknown outcome, a client asks again and names its attempts. In the end everything is repaired, and no claim may be
@@ -20,9 +22,10 @@ import { nameGroup } from '../clients/name-group.ts';
 import { keyName } from '../clients/workload.ts';
 import { hasTrees } from '../other-release.ts';
 import { plannedCluster, shortPages } from '../plans/planned-cluster.ts';
-import { frailNodesMax, withStrictQuorums, type SwarmPlan } from '../plans/swarm-plan.ts';
+import { frailNodesMax, isSloppy, withMajorityReads, type SwarmPlan } from '../plans/swarm-plan.ts';
 import type { SimRandom } from '../kernel/sim-random.ts';
 import { rest } from './rest.ts';
+import { mixedCaches, MixedLoad } from './mixed-load.ts';
 import type { Scenario, ScenarioReport, ScenarioRun } from './scenario.ts';
 import { brokenBy, workUnderFaults, startWithinMicros } from './under-faults.ts';
 
@@ -52,29 +55,30 @@ export const agreedChanges: Scenario = {
 };
 
 /**
- * The plan of a seed with strict quorums, and with frail disks as far as quorums allow. The durability level
+ * The plan of a seed with majority reads, and with frail disks as far as quorums allow. The durability level
  * stays as drawn, because agreed versions are synced at every level.
  */
 function withAgreedChanges(plan: SwarmPlan): SwarmPlan {
-  const strict = withStrictQuorums(plan);
-  const frailNodes = Math.min(plan.frailNodes, frailNodesMax(strict.quorum));
+  const sound = withMajorityReads(plan);
+  const frailNodes = Math.min(plan.frailNodes, frailNodesMax(sound.quorum));
   // An empty disk has no vote. A disk that is set back is believed until its node meets a peer that has heard
   // of its later life.
   const { emptyDisks, bitRot } = plan.faults;
   const faults = {
-    ...strict.faults,
+    ...sound.faults,
     ...(frailNodes > 0 ? { emptyDisks, bitRot } : {}),
   };
   const timing = { ...plan.timing, requestTimeoutMs: Math.min(plan.timing.requestTimeoutMs, 1_000) };
-  return { ...strict, scenario: 'agreed-changes', durability: plan.durability, frailNodes, timing, faults };
+  return { ...sound, scenario: 'agreed-changes', durability: plan.durability, frailNodes, timing, faults };
 }
 
 async function play({ world, plan, openStore, history }: ScenarioRun): Promise<ScenarioReport> {
-  const cluster = plannedCluster(world, plan, openStore);
+  const cluster = plannedCluster(world, plan, openStore, mixedCaches(plan));
   await cluster.startAll(startWithinMicros);
   const random = world.random.fork('changing clients');
   const operations: ListOperation[] = [];
-  const run = { world, cluster, plan, operations, history, homes: homesOf(world) };
+  const run = { world, cluster, plan, operations, history, homes: homesOf(world), isSloppy: isSloppy(plan) };
+  const mixed = new MixedLoad(run);
   // Keys are agreed on from the start, since plain writes before that would have weaker promises.
   const first = new ListClient(run, random.fork('first changes'));
   for (let key = 0; key < keys; key++) await first.repeat(keyName(key), 'append');
@@ -86,7 +90,9 @@ async function play({ world, plan, openStore, history }: ScenarioRun): Promise<S
   const isNamed = naming.below(2) === 0 && hasTrees(world);
   const options = { world, cluster, random: naming, withinMicros, hasFirst: false, isOver: () => isOver };
   const grouping = isNamed ? nameGroup('', options) : undefined;
-  const faults = await workUnderFaults(run, () => Promise.all(Array.from({ length: clients }, work)));
+  const faults = await workUnderFaults(run, () =>
+    mixed.beside(() => Promise.all(Array.from({ length: clients }, work))),
+  );
   isOver = true;
   await grouping;
   const troubles = [...(await cluster.whenUpgraded(upgradedWithinMicros)), ...(await rest(run))];
@@ -99,7 +105,11 @@ async function play({ world, plan, openStore, history }: ScenarioRun): Promise<S
     }
   }
   troubles.push(...(await rest(run)));
-  return reportOf(operations, { faults, troubles, broken: changesFormOneLine(operations) });
+  return reportOf(operations, {
+    faults,
+    troubles,
+    broken: [...changesFormOneLine(operations), ...(await mixed.judge())],
+  });
 }
 
 /** The report of a run that changed lists. */
@@ -119,6 +129,8 @@ export function reportOf(
 interface Run extends AgreeingRun {
   readonly plan: SwarmPlan;
   readonly operations: ListOperation[];
+  /** Whether hints may count towards R and W. */
+  readonly isSloppy: boolean;
   /** Changes a list through a node; `changeList` by default. */
   readonly ask?: typeof changeList;
 }
@@ -202,7 +214,7 @@ export class ListClient {
     const node = this.#random.pick(this.#run.cluster.nodes);
     let list: readonly number[] | undefined;
     const outcome = await this.#agreeing.client.call(node, async (api) => {
-      const read = await api.get({ key: encoder.encode(key) });
+      const read = await api.get({ key: encoder.encode(key), quorumMode: 'strict' });
       if (read.kind !== 'found') return read;
       const pages = api.pagesOf(read);
       const found = await withPages(pages, () => listIn(read.version.value, pages?.trees));
@@ -221,7 +233,7 @@ export class ListClient {
     const { id, key } = operation;
     const request = { key: encoder.encode(key), value: encoder.encode(String(id)) };
     const outcome = await this.#agreeing.client.call(this.#agreeing.nodeFor(key), (api) => api.put(request));
-    if (outcome.kind === 'stored') end({ dot: outcome.dot, list: [id] });
+    if (outcome.kind === 'stored' && !this.#run.isSloppy) end({ dot: outcome.dot, list: [id] });
     else operation.isRefused = outcome.kind === 'refused' || outcome.kind === 'not-sent';
   }
 

@@ -2,7 +2,7 @@
  * A cache is filled again and again while clients read some of its keys all the time. Nodes crash, are cut
  * off, are upgraded, and their networks and disks misbehave. One node is away while the cut rises.
  *
- * Quorums are strict and meet. Once everything is mended the cache is filled several times more. In the end
+ * Once everything is mended the cache is filled several times more. In the end
  * all owners hold the same versions, within the size of the cache. Keys in use are still there, and evicted
  * keys were never shown again.
  */
@@ -26,6 +26,7 @@ import type { SwarmPlan } from '../plans/swarm-plan.ts';
 import type { SimCluster } from '../sim-cluster.ts';
 import { withFloors } from './deletes-stay.ts';
 import { rest } from './rest.ts';
+import { mixedCaches, MixedLoad } from './mixed-load.ts';
 import type { Scenario, ScenarioReport, ScenarioRun } from './scenario.ts';
 import { brokenBy, startWithinMicros, workUnderFaults } from './under-faults.ts';
 
@@ -60,7 +61,10 @@ function planFrom(drawn: SwarmPlan): SwarmPlan {
 }
 
 async function play({ world, plan, openStore, history }: ScenarioRun): Promise<ScenarioReport> {
-  const cluster = plannedCluster(world, plan, openStore, { caches: [{ prefix, bytes: bytesMax }] });
+  const cluster = plannedCluster(world, plan, openStore, {
+    caches: [{ prefix, bytes: bytesMax }, ...(mixedCaches(plan).caches ?? [])],
+  });
+  const mixed = new MixedLoad({ world, cluster, plan });
   const random = world.random.fork('caches');
   await cluster.startAll(startWithinMicros);
   const watch = new CutWatch(world, cluster, plan);
@@ -69,7 +73,7 @@ async function play({ world, plan, openStore, history }: ScenarioRun): Promise<S
   let reading = reader.run();
   const faults = await workUnderFaults({ world, cluster, plan }, async () => {
     const leaving = takeOneAway(world, cluster, history);
-    await runWorkload({ world, cluster, workload: plan.workload, history });
+    await mixed.beside(() => runWorkload({ world, cluster, workload: plan.workload, history }));
     await leaving;
   });
   reader.isStopped = true;
@@ -101,6 +105,7 @@ async function play({ world, plan, openStore, history }: ScenarioRun): Promise<S
       ...cachesKeepTheirSize({ bytes, bytesMax }),
       ...usedKeysStay({ missing: await reader.missing(), isFull: bytes > bytesMax / 2 }),
       ...replicasConverge({ copies: [], sums: sumsOf(cluster, plan.partitions) }),
+      ...(await mixed.judge()),
     ],
     operations: history.operations.length,
     acknowledged: history.operations.filter((operation) => operation.end?.outcome.kind === 'stored').length,

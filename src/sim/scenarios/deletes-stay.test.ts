@@ -11,7 +11,7 @@ import { membersChange } from './members-change.ts';
 test('deletes are forgotten, and the keys stay deleted when old disks come back', async () => {
   // A fixed plan, because the drawn ones change when new faults are added.
   const faults = { ...noFaults, kills: true, powerLosses: true, partitions: true, gracefulRestarts: true };
-  const plan = withFloors({ ...ordinaryPlan, faults });
+  const plan = withFloors({ ...ordinaryPlan, quorumMode: 'strict', faults });
   const paths = ['floor.forgotten', 'away.old-disk', 'floor.strays-dropped'];
   await playRarePaths(plan, { paths, firstSeed: 4 });
 });

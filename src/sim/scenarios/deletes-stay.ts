@@ -4,8 +4,8 @@
  * away for a hundred floor periods. It comes back with its own disk or, if a disk may be lost, with a disk
  * from an earlier life.
  *
- * Quorums are strict and meet. In the end everything is repaired, the floor passes the last write, and the
- * disks are searched for remains of deleted keys.
+ * In the end everything is repaired, the floor passes the last write, every key is read, and the disks are searched for
+ * remains of deleted keys. Earlier reads are judged too, unless the quorum is sloppy.
  */
 
 import { clientLimits } from '../../frontends/client-limits.ts';
@@ -21,9 +21,10 @@ import type { DiskSnapshot } from '../disk/sim-disk.ts';
 import type { SimNode } from '../sim-node.ts';
 import type { SimRandom } from '../kernel/sim-random.ts';
 import type { World } from '../kernel/simulation.ts';
-import { frailNodesMax, withStrictQuorums, type SwarmPlan } from '../plans/swarm-plan.ts';
+import { frailNodesMax, isSloppy, withMajorityReads, type SwarmPlan } from '../plans/swarm-plan.ts';
 import { keyNames, runWorkload } from '../clients/workload.ts';
 import { hasFloorPast, latestWallMs, rest } from './rest.ts';
+import { mixedCaches, MixedLoad } from './mixed-load.ts';
 import type { Scenario, ScenarioReport, ScenarioRun } from './scenario.ts';
 import { workUnderFaults, startWithinMicros, type StageWithClients } from './under-faults.ts';
 import { acknowledgedWritesSurvive } from '../checkers/acknowledged-writes-survive.ts';
@@ -58,7 +59,7 @@ export function withFloors(plan: SwarmPlan): SwarmPlan {
   const requestTimeoutMs = Math.min(plan.timing.requestTimeoutMs, 500);
   const { workload, faults } = plan;
   return {
-    ...withStrictQuorums(plan),
+    ...withMajorityReads(plan),
     scenario: 'deletes-stay',
     durability: { mode: 'always' },
     frailNodes: 0,
@@ -89,13 +90,14 @@ export function withFloors(plan: SwarmPlan): SwarmPlan {
 }
 
 async function play({ world, plan, openStore, history }: ScenarioRun): Promise<ScenarioReport> {
-  const cluster = plannedCluster(world, plan, openStore);
+  const cluster = plannedCluster(world, plan, openStore, mixedCaches(plan));
   const random = world.random.fork('deletes stay');
   await cluster.startAll(startWithinMicros);
   const away = new NodeAway({ world, cluster, plan, random, history });
+  const mixed = new MixedLoad({ world, cluster, plan });
   const faults = await workUnderFaults({ world, cluster, plan }, async () => {
     const leaving = away.run();
-    await runWorkload({ world, cluster, workload: plan.workload, history });
+    await mixed.beside(() => runWorkload({ world, cluster, workload: plan.workload, history }));
     await leaving;
     await runWorkload({ world, cluster, workload: { ...plan.workload, operationsPerClient: 10 }, history });
   });
@@ -105,7 +107,7 @@ async function play({ world, plan, openStore, history }: ScenarioRun): Promise<S
   const client = new SimClient({ world, history, random: random.fork('last reads') });
   const finalReads = await readAll(cluster, client, { plan, random });
   const nodes = await tombstonesOf(cluster, finalReads, plan);
-  const judged = withForgottenDeletes(history.operations);
+  const judged = isSloppy(plan) ? [] : withForgottenDeletes(history.operations);
   const judgedReads = withForgottenDeletes(finalReads, history.operations);
   const readQuorumsMeet = 2 * plan.quorum.r > plan.quorum.n;
   return {
@@ -117,6 +119,7 @@ async function play({ world, plan, openStore, history }: ScenarioRun): Promise<S
       ...replicasConverge({ copies: [], sums }),
       ...tombstonesGo({ nodes }),
       ...everythingIsServed({ troubles, finalOperations: finalReads, withinMicros: 10_000_000 }),
+      ...(await mixed.judge()),
     ],
     operations: history.operations.length,
     acknowledged: faulty.filter((operation) => operation.end?.outcome.kind === 'stored').length,
@@ -141,7 +144,9 @@ class NodeAway {
     const { world, history } = options;
     this.#client = new SimClient({ world, history, random: this.#random.fork('travel') });
     this.#valueBytes = options.plan.workload.valueBytesMin;
-    this.#mayLoseItsDisk = frailNodesMax(options.plan.quorum) > 0 && this.#random.below(2) === 0;
+    const { quorum, mixedKeys } = options.plan;
+    // A disk that is set back has forgotten its promises, which atomic updates rest on.
+    this.#mayLoseItsDisk = frailNodesMax(quorum) > 0 && mixedKeys === 0 && this.#random.below(2) === 0;
   }
 
   async run(): Promise<void> {

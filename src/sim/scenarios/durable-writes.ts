@@ -35,8 +35,9 @@ import { plannedCluster } from '../plans/planned-cluster.ts';
 import { SimClient } from '../clients/sim-client.ts';
 import type { SimCluster } from '../sim-cluster.ts';
 import type { World } from '../kernel/simulation.ts';
-import { losesDurableBytes, powerTakesWrites, type SwarmPlan } from '../plans/swarm-plan.ts';
+import { isSloppy, losesDurableBytes, powerTakesWrites, type SwarmPlan } from '../plans/swarm-plan.ts';
 import { rest } from './rest.ts';
+import { mixedCaches, MixedLoad } from './mixed-load.ts';
 import type { Scenario, ScenarioReport, ScenarioRun } from './scenario.ts';
 import {
   impatientMicrosMin,
@@ -122,6 +123,7 @@ class DurableWrites {
   readonly #cluster: SimCluster;
   readonly #history: History;
   readonly #client: SimClient;
+  readonly #mixed: MixedLoad;
   readonly #troubles: string[] = [];
   /** Nodes whose disks may have lost durable data, so their copies prove nothing. */
   readonly #frail: ReadonlySet<string>;
@@ -130,7 +132,8 @@ class DurableWrites {
     this.#world = world;
     this.#plan = plan;
     this.#history = history;
-    this.#cluster = plannedCluster(world, plan, openStore);
+    this.#cluster = plannedCluster(world, plan, openStore, mixedCaches(plan));
+    this.#mixed = new MixedLoad({ world, plan, cluster: this.#cluster });
     const frail = losesDurableBytes(plan) ? this.#cluster.nodes.slice(0, plan.frailNodes) : [];
     this.#frail = new Set(frail.map((node) => node.id));
     const random = world.random.fork('checking client');
@@ -203,6 +206,7 @@ class DurableWrites {
           finalOperations: finalReads,
           withinMicros: servedWithinMicros,
         }),
+        ...(await this.#mixed.judge()),
       ],
       operations: operations.length,
       acknowledged: faultyHistory.filter((operation) => operation.end?.outcome.kind === 'stored').length,
@@ -224,12 +228,18 @@ class DurableWrites {
     const injector = new FaultInjector({ world, cluster, plan: this.#plan });
     injector.start();
     const areImpatient = this.#plan.faults.pauses;
-    await runWorkload({ world, cluster, workload, history: this.#history, areImpatient });
+    await this.#mixed.beside(() =>
+      runWorkload({ world, cluster, workload, history: this.#history, areImpatient }),
+    );
     injector.stop();
     watch.stop();
     // Clients notice one paused node after the other.
     const impatience = areImpatient ? { requestsOfClient: pauseMicrosMax / impatientMicrosMin } : {};
-    const bounds = { clients: requestsAtOnceMax(workload), nodes: this.#plan.nodes, ...impatience };
+    const bounds = {
+      clients: requestsAtOnceMax(workload) + 2 * this.#plan.mixedKeys,
+      nodes: this.#plan.nodes,
+      ...impatience,
+    };
     return { bounds, samples: watch.samples, faults: injector.injected };
   }
 
@@ -238,7 +248,7 @@ class DurableWrites {
     const { r, n } = this.#plan.quorum;
     const readQuorumsMeet = 2 * r > n;
     const holdersKeep = this.#frail.size === 0 && !powerTakesWrites(this.#plan);
-    const registers = this.#quorumsAlwaysMeet() && holdersKeep;
+    const registers = !isSloppy(this.#plan) && holdersKeep;
     // A disk that lies or is set back loses its node's clock bound too, which the node notices only when it meets a peer.
     const { lyingSyncs, oldDisks } = this.#plan.faults;
     const forgetful: ReadonlySet<string> = lyingSyncs || oldDisks ? this.#frail : new Set();
@@ -402,11 +412,6 @@ class DurableWrites {
   #noClockIsSet(): boolean {
     const { clockSteps, clockStepsOfAll } = this.#plan.faults;
     return !clockSteps && !clockStepsOfAll;
-  }
-
-  /** Without spare nodes, or under `strict`, only owners count, and any R of them meet any W. */
-  #quorumsAlwaysMeet(): boolean {
-    return this.#plan.quorumMode === 'strict' || this.#plan.nodes === this.#plan.quorum.n;
   }
 }
 

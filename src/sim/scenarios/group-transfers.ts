@@ -12,6 +12,7 @@ import { plannedCluster } from '../plans/planned-cluster.ts';
 import { agreedChanges, reportOf } from './agreed-changes.ts';
 import type { SwarmPlan } from '../plans/swarm-plan.ts';
 import { rest } from './rest.ts';
+import { mixedCaches, MixedLoad } from './mixed-load.ts';
 import type { Scenario, ScenarioReport, ScenarioRun } from './scenario.ts';
 import { workUnderFaults, startWithinMicros } from './under-faults.ts';
 
@@ -53,7 +54,7 @@ function mayFail({ quorum: { n, w }, conditions }: SwarmPlan, group: string): bo
 }
 
 async function play({ world, plan, openStore, history }: ScenarioRun): Promise<ScenarioReport> {
-  const cluster = plannedCluster(world, plan, openStore, { groups: ['{}'] });
+  const cluster = plannedCluster(world, plan, openStore, { groups: ['{}'], ...mixedCaches(plan) });
   await cluster.startAll(startWithinMicros);
   const transfers = new Transfers({ world, cluster, history, homes: homesOf(world) });
   await transfers.open();
@@ -67,11 +68,9 @@ async function play({ world, plan, openStore, history }: ScenarioRun): Promise<S
     }
   };
   const stage = { world, cluster, plan };
-  const faults = await workUnderFaults(stage, () =>
-    Promise.all(
-      Array.from({ length: clients }, (_, index) => work(transfers.client(random.fork(`client ${index}`)))),
-    ),
-  );
+  const mixed = new MixedLoad(stage);
+  const all = Array.from({ length: clients }, (_, index) => transfers.client(random.fork(`client ${index}`)));
+  const faults = await workUnderFaults(stage, () => mixed.beside(() => Promise.all(all.map(work))));
   const troubles = await rest(stage);
   if (!hasBegun) troubles.push('groups do not begin');
   const last = transfers.client(random.fork('last'));
@@ -84,5 +83,9 @@ async function play({ world, plan, openStore, history }: ScenarioRun): Promise<S
     }
   }
   troubles.push(...(await rest(stage)));
-  return reportOf(transfers.operations, { faults, troubles, broken: transfers.judge() });
+  return reportOf(transfers.operations, {
+    faults,
+    troubles,
+    broken: [...transfers.judge(), ...(await mixed.judge())],
+  });
 }

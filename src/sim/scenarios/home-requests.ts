@@ -11,7 +11,7 @@ import { SimClient } from '../clients/sim-client.ts';
 import type { NodeApi } from '../../replica/node-api.ts';
 import type { ChangeOutcome } from '../../replica/requests/change-request.ts';
 import type { SimRandom } from '../kernel/sim-random.ts';
-import { withStrictQuorums, type SwarmPlan } from '../plans/swarm-plan.ts';
+import { isSloppy, withMajorityReads, type SwarmPlan } from '../plans/swarm-plan.ts';
 import type { SimCluster } from '../sim-cluster.ts';
 import { changeList, ListClient, type ListRequest } from './agreed-changes.ts';
 import type { Scenario, ScenarioReport, ScenarioRun } from './scenario.ts';
@@ -47,7 +47,7 @@ export const homeRequests: Scenario = { name: 'home-requests', rarePaths, planFr
  * its new home have reached its stamps.
  */
 function planFrom(drawn: SwarmPlan): SwarmPlan {
-  const { upgradedAtMicros: _, ...plan } = withStrictQuorums(drawn);
+  const { upgradedAtMicros: _, ...plan } = withMajorityReads(drawn);
   const timing = { ...plan.timing, requestTimeoutMs: Math.min(plan.timing.requestTimeoutMs, 1_000) };
   const faults = { ...plan.faults, clockSteps: false, clockStepsOfAll: false };
   return { ...plan, scenario: 'home-requests', timing, faults };
@@ -69,6 +69,7 @@ async function play(run: ScenarioRun): Promise<ScenarioReport> {
     broken: [
       ...(taken === undefined ? changesFormOneLine(operations) : await taken.judge(operations, decidedByUs)),
       ...brokenBy('requests-reach-their-home', troubles),
+      ...(await stage.mixed.judge()),
     ],
     operations: operations.length,
     acknowledged: operations.filter(({ endMicros }) => endMicros !== undefined).length,
@@ -155,7 +156,14 @@ class DistantLists {
     const { operations } = this;
     const ask: typeof changeList = (api, request) => this.#ask(api, request, random);
     return new ListClient(
-      { ...this.#run, cluster: { nodes, waitUntil }, operations, homes: undefined, ask },
+      {
+        ...this.#run,
+        cluster: { nodes, waitUntil },
+        operations,
+        homes: undefined,
+        ask,
+        isSloppy: isSloppy(this.#run.plan),
+      },
       random,
     );
   }

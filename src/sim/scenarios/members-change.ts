@@ -7,7 +7,7 @@
  *
  * Then up to half of the nodes are cut off, and the others remove them while clients write and delete on both
  * sides. Under `sloppy` quorums each side acknowledges alone. The removed nodes come back, hand over their
- * records, and end.
+ * records, and end. Clusters that are too small to lose a member only grow.
  *
  * In the end no hint is left, every record lies on its owners and nowhere else, no acknowledged write or delete is
  * missing, and the stability floor has passed the last write.
@@ -22,6 +22,7 @@ import { plannedCluster, plannedMember } from '../plans/planned-cluster.ts';
 import type { SwarmPlan } from '../plans/swarm-plan.ts';
 import { withFloors } from './deletes-stay.ts';
 import { rest } from './rest.ts';
+import { mixedCaches, MixedLoad } from './mixed-load.ts';
 import type { Scenario, ScenarioReport, ScenarioRun } from './scenario.ts';
 import { startWithinMicros, workUnderFaults, type StageWithClients } from './under-faults.ts';
 import { acknowledgedWritesSurvive } from '../checkers/acknowledged-writes-survive.ts';
@@ -65,23 +66,23 @@ function withChangingMembers(plan: SwarmPlan): SwarmPlan {
   return {
     ...withQuickFloors,
     scenario: 'members-change',
-    quorumMode: plan.quorumMode,
     hintedHandoff: true,
     workload: { ...workload, operationsPerClient: Math.ceil(workload.operationsPerClient / (changes + 1)) },
   };
 }
 
 async function play({ world, plan, openStore, history }: ScenarioRun): Promise<ScenarioReport> {
-  const cluster = plannedCluster(world, plan, openStore);
+  const cluster = plannedCluster(world, plan, openStore, mixedCaches(plan));
   const random = world.random.fork('members change');
   const troubles: string[] = [];
   let members: readonly Member[] = Array.from({ length: plan.nodes }, (_, index) =>
     plannedMember(plan, index + 1),
   );
   await cluster.startAll(startWithinMicros);
+  const mixed = new MixedLoad({ world, cluster, plan }, { membersChange: true });
   const letThingsFail = (): Promise<number> =>
     workUnderFaults({ world, cluster, plan }, () =>
-      runWorkload({ world, cluster, workload: plan.workload, history }),
+      mixed.beside(() => runWorkload({ world, cluster, workload: plan.workload, history })),
     );
   let faults = await letThingsFail();
   for (let change = 0; change < changes; change++) {
@@ -107,6 +108,7 @@ async function play({ world, plan, openStore, history }: ScenarioRun): Promise<S
         finalReads: withForgottenDeletes(finalReads, history.operations),
       }),
       ...everythingIsServed({ troubles, finalOperations: finalReads }),
+      ...(await mixed.judge()),
     ],
     operations: history.operations.length,
     acknowledged: faulty.filter((operation) => operation.end?.outcome.kind === 'stored').length,

@@ -14,8 +14,9 @@ import { plannedCluster } from '../plans/planned-cluster.ts';
 import type { SwarmPlan } from '../plans/swarm-plan.ts';
 import type { SimCluster } from '../sim-cluster.ts';
 import type { SimNode } from '../sim-node.ts';
+import { mixedCaches, MixedLoad } from './mixed-load.ts';
 import type { Scenario, ScenarioReport, ScenarioRun } from './scenario.ts';
-import { brokenBy, startWithinMicros, whileFaultsStrike } from './under-faults.ts';
+import { brokenBy, startWithinMicros, workUnderFaults } from './under-faults.ts';
 
 const rarePaths = ['messages.missed', 'messages.heard'];
 
@@ -38,7 +39,7 @@ function withMessages(plan: SwarmPlan): SwarmPlan {
 }
 
 async function play({ world, plan, openStore, history }: ScenarioRun): Promise<ScenarioReport> {
-  const cluster = plannedCluster(world, plan, openStore);
+  const cluster = plannedCluster(world, plan, openStore, mixedCaches(plan));
   await cluster.startAll(startWithinMicros);
   const random = world.random.fork('publishers');
   const heard: Heard[] = [];
@@ -62,15 +63,20 @@ async function play({ world, plan, openStore, history }: ScenarioRun): Promise<S
       });
     }
   };
-  const faults = await whileFaultsStrike({ world, cluster, plan }, () =>
-    Promise.all(Array.from({ length: publishers }, (_, name) => publish(name, random.fork(`${name}`)))),
-  );
+  const mixed = new MixedLoad({ world, cluster, plan });
+  const publishAll = (): Promise<unknown> =>
+    Promise.all(Array.from({ length: publishers }, (_, name) => publish(name, random.fork(`${name}`))));
+  const faults = await workUnderFaults({ world, cluster, plan }, () => mixed.beside(publishAll));
   isOver = true;
   await Promise.all(listening);
   const most = heard.reduce((sum, { texts }) => sum + texts.length, 0);
   world.sometimes.count('messages.heard', most);
   world.sometimes.count('messages.missed', published * cluster.nodes.length - most);
-  const broken = [...heard.flatMap(disorderIn), ...(await missedAtRest(world, cluster))];
+  const broken = [
+    ...heard.flatMap(disorderIn),
+    ...(await missedAtRest(world, cluster)),
+    ...(await mixed.judge()),
+  ];
   return { broken, operations: published, acknowledged: published, faults };
 }
 
@@ -113,7 +119,6 @@ function disorderIn({ node, texts }: Heard): BrokenPromise[] {
 
 /** Lets every node publish after all have recovered, and finds missing messages. */
 async function missedAtRest(world: World, cluster: SimCluster): Promise<BrokenPromise[]> {
-  cluster.failedStarts.length = 0;
   if (!(await cluster.startAll(startWithinMicros)))
     return brokenBy('messages-arrive', ['some node does not start', ...cluster.failedStarts]);
   await world.sleep(restMicros);

@@ -11,7 +11,7 @@ import type { Operation } from '../clients/history.ts';
 import { KeyRegister } from '../linearizability/key-register.ts';
 import { logStoreOf, planOfSeed } from '../plans/seed-verdict.ts';
 import { runWorld } from '../kernel/simulation.ts';
-import { withStrictQuorums, type SwarmPlan } from '../plans/swarm-plan.ts';
+import { withMajorityReads, type SwarmPlan } from '../plans/swarm-plan.ts';
 
 /** Without a quorum of writes, or without write-back, some of these seeds break a promise. */
 const seeds = 4;
@@ -28,7 +28,7 @@ async function historyOf(
 }
 
 function strictPlan(seed: number): SwarmPlan {
-  return withStrictQuorums(planOfSeed(seed, 'durable-writes'));
+  return { ...withMajorityReads(planOfSeed(seed, 'durable-writes')), quorumMode: 'strict', mixedKeys: 0 };
 }
 
 async function assertLinearizable(discipline: WriteDiscipline): Promise<void> {

@@ -4,7 +4,8 @@
  * Plans are applied through any node and sometimes cancelled, while nodes crash, disks fail and networks
  * misbehave as the seed's plan says.
  *
- * Quorums are strict and meet, so no acknowledged write may be missing at any time, and no read may go back. Some clients append
+ * No acknowledged write may be missing in the end. Under a strict quorum none may be missing at any time, and no read may go
+ * back. A cluster that is too small to lose a member grows first. Some clients append
  * to lists by agreement of the owners, and no change may be lost or doubled. Others write a key that keeps siblings, without any
  * loss, or move amounts between the keys of a group. In many runs the other keys come into a group meanwhile. In the end no
  * change is left under way, every record lies on its owners and nowhere else, and the stability floor has passed the last write.
@@ -43,6 +44,7 @@ import type { SimNode } from '../sim-node.ts';
 import { ListClient } from './agreed-changes.ts';
 import { withFloors } from './deletes-stay.ts';
 import { rest } from './rest.ts';
+import { mixedCaches, MixedLoad } from './mixed-load.ts';
 import type { Scenario, ScenarioReport, ScenarioRun } from './scenario.ts';
 import { brokenBy, startWithinMicros, mendMicros } from './under-faults.ts';
 import { acknowledgedWritesSurvive } from '../checkers/acknowledged-writes-survive.ts';
@@ -60,6 +62,7 @@ const rarePaths = [
   'ownership.handed-over',
 ];
 
+/** Larger clusters grow by one node. */
 const nodesMax = 6;
 const listKeys = ['list', 'long list'] as const;
 const listClients = 2;
@@ -80,7 +83,7 @@ const answerWithinMicros = 15_000_000;
 
 export const ownersMove: Scenario = { name: 'owners-move', rarePaths, planFrom: withMovingOwners, play };
 
-/** The plan of a seed with quick floors and strict quorums, and with the workload spread over the changes. */
+/** The plan of a seed with quick floors, and with the workload spread over the changes. */
 function withMovingOwners(plan: SwarmPlan): SwarmPlan {
   const withQuickFloors = withFloors(plan);
   const { operationsPerClient, burstMax, pauseMicrosMax } = withQuickFloors.workload;
@@ -100,10 +103,16 @@ function withMovingOwners(plan: SwarmPlan): SwarmPlan {
 async function play({ world, plan, openStore, history }: ScenarioRun): Promise<ScenarioReport> {
   // Transfers take much of the time of a run.
   const hasTransfers = hasTrees(world) && world.random.fork('has transfers').below(3) === 0;
-  const cluster = plannedCluster(world, plan, openStore, { groups: hasTransfers ? ['{}'] : [] });
+  const cluster = plannedCluster(world, plan, openStore, {
+    groups: hasTransfers ? ['{}'] : [],
+    ...mixedCaches(plan),
+  });
   await cluster.startAll(startWithinMicros);
   const changes: ListOperation[] = [];
-  const lists = { world, cluster, plan, operations: changes, history, homes: homesOf(world) };
+  // Any cluster may grow beyond N nodes.
+  const isSloppy = plan.quorumMode === 'sloppy';
+  const lists = { world, cluster, plan, operations: changes, history, homes: homesOf(world), isSloppy };
+  const mixed = new MixedLoad(lists, { membersChange: true });
   // The key is agreed on from the start, since plain writes before that would have weaker promises.
   for (const key of listKeys)
     await new ListClient(lists, world.random.fork('first change')).repeat(key, 'append');
@@ -132,7 +141,7 @@ async function play({ world, plan, openStore, history }: ScenarioRun): Promise<S
   const transferring = Array.from({ length: hasTransfers ? transferClients : 0 }, (_, index) =>
     keepStepping(transfers.client(world.random.fork(`transfer client ${index}`)), mover, world),
   );
-  await runWorkload({ world, cluster, workload: plan.workload, history });
+  await mixed.beside(() => runWorkload({ world, cluster, workload: plan.workload, history }));
   mover.stop();
   await Promise.all([moving, grouping, ...changing, ...writing, ...transferring]);
   injector.stop();
@@ -168,12 +177,15 @@ async function play({ world, plan, openStore, history }: ScenarioRun): Promise<S
       ...transfers.judge(),
       ...brokenBy('changes-end', troubles),
       ...(await misplacedIn(cluster, plan)),
-      ...readsNeverGoBack({ history: withForgottenDeletes(history.operations), readQuorumsMeet }),
+      ...(isSloppy
+        ? []
+        : readsNeverGoBack({ history: withForgottenDeletes(history.operations), readQuorumsMeet })),
       ...acknowledgedWritesSurvive({
         history: faulty,
         finalReads: withForgottenDeletes(finalReads, history.operations),
       }),
       ...everythingIsServed({ troubles: [], finalOperations: finalReads }),
+      ...(await mixed.judge()),
     ],
     operations: history.operations.length,
     acknowledged: faulty.filter((operation) => operation.end?.outcome.kind === 'stored').length,
@@ -408,7 +420,7 @@ class Mover {
     switch (this.#random.below(6)) {
       case 0:
       case 1:
-        if (this.#cluster.nodes.length >= nodesMax) return;
+        if (this.#cluster.nodes.length >= Math.max(nodesMax, this.#plan.nodes + 1)) return;
         await this.#join(at);
         break;
       case 2:

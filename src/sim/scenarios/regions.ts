@@ -6,9 +6,9 @@
  * on there, and the former home begins anew and follows. Before that it comes back on its old disks, and must end.
  *
  * In the end all owners in both regions hold the same versions, the stability floor has passed the last
- * write, and the home has every acknowledged write and delete. The follower never showed an older version
- * after a newer one, and no region lost a write of its own clients. Writes that had reached both regions
- * outlive the loss of one.
+ * write, and the home has every acknowledged write and delete. No region lost a write of its own clients, and
+ * writes that had reached both regions outlive the loss of one. Unless the quorum is sloppy, no region ever showed an older
+ * version after a newer one.
  */
 
 import { acknowledgedWritesSurvive } from '../checkers/acknowledged-writes-survive.ts';
@@ -28,7 +28,7 @@ import { formatDot } from '../../core/record/dot.ts';
 import { sumsOf } from '../held-by-nodes.ts';
 import type { SimRandom } from '../kernel/sim-random.ts';
 import type { World } from '../kernel/simulation.ts';
-import type { SwarmPlan } from '../plans/swarm-plan.ts';
+import { isSloppy, type SwarmPlan } from '../plans/swarm-plan.ts';
 import type { SimCluster } from '../sim-cluster.ts';
 import { withFloors } from './deletes-stay.ts';
 import type { Scenario, ScenarioReport, ScenarioRun } from './scenario.ts';
@@ -106,7 +106,7 @@ async function play(run: ScenarioRun): Promise<ScenarioReport> {
   );
   const judged = { home, follower, ofHome, first: history, ofFollower, freed, mayBeLost, troubles };
   return {
-    broken: await story.judge(judged),
+    broken: [...(await story.judge(judged)), ...(home === eu ? await story.mixed.judge() : [])],
     operations: history.operations.length,
     acknowledged: history.operations.filter(({ end }) => end?.outcome.kind === 'stored').length,
     faults,
@@ -240,14 +240,18 @@ class RegionStory extends TwoRegions {
     const areEqual = (): boolean => replicasConverge({ copies: [], sums: sumsNow() }).length === 0;
     await home.waitUntil(areEqual, equalWithinMicros, 200_000);
     return [
-      ...deletesStay({ history: judged, readQuorumsMeet }),
       ...acknowledgedWritesSurvive({
         history: certain,
         finalReads: withForgottenDeletes(here, certain, [...mayBeLost]),
       }),
-      ...readsNeverGoBack({ history: judged, readQuorumsMeet }),
-      ...readsNeverGoBack({ history: judgedThere, readQuorumsMeet }),
-      ...followersNeverGoBack({ reads: ofFollower.operations, writes: all }),
+      ...(isSloppy(this.#plan)
+        ? []
+        : [
+            ...deletesStay({ history: judged, readQuorumsMeet }),
+            ...readsNeverGoBack({ history: judged, readQuorumsMeet }),
+            ...readsNeverGoBack({ history: judgedThere, readQuorumsMeet }),
+            ...followersNeverGoBack({ reads: ofFollower.operations, writes: all }),
+          ]),
       ...replicasConverge({ copies: [], sums: sumsNow() }),
       ...regionsShowTheSame(here, there),
       ...everythingIsServed({ troubles, finalOperations: [...here, ...there], withinMicros: 10_000_000 }),

@@ -16,6 +16,7 @@ import { plannedCluster, plannedMember } from '../plans/planned-cluster.ts';
 import type { SwarmPlan } from '../plans/swarm-plan.ts';
 import type { SimCluster } from '../sim-cluster.ts';
 import { rest } from './rest.ts';
+import { mixedCaches, MixedLoad } from './mixed-load.ts';
 import type { Scenario, ScenarioReport, ScenarioRun } from './scenario.ts';
 import { siblings } from './siblings.ts';
 import { brokenBy, startWithinMicros, mendMicros, letHoursPass, whileFaultsStrike } from './under-faults.ts';
@@ -27,6 +28,7 @@ const stepsOfClient = 40;
 const stepPauseMicrosMax = 3_000_000;
 const changePauseMicros = { min: 100_000, max: 2_000_000 };
 const settledWithinMicros = 60_000_000;
+/** Larger clusters grow by one node. */
 const nodesMax = 6;
 
 export const settingsChange: Scenario = {
@@ -37,7 +39,7 @@ export const settingsChange: Scenario = {
 };
 
 async function play({ world, plan, openStore, history }: ScenarioRun): Promise<ScenarioReport> {
-  const cluster = plannedCluster(world, plan, openStore);
+  const cluster = plannedCluster(world, plan, openStore, mixedCaches(plan));
   const random = world.random.fork('settings');
   const key = new ChangingKey({ world, cluster, plan, history });
   const members = Array.from({ length: plan.nodes }, (_, index) => plannedMember(plan, index + 1));
@@ -47,9 +49,12 @@ async function play({ world, plan, openStore, history }: ScenarioRun): Promise<S
       await key.step(client);
     }
   };
+  const mixed = new MixedLoad({ world, cluster, plan }, { membersChange: true });
   const work = (phase: string): Promise<number> => {
     const own = Array.from({ length: clients }, (_, index) => random.fork(`${phase} of client ${index}`));
-    return whileFaultsStrike({ world, cluster, plan }, () => Promise.all(own.map(stepAll)));
+    return whileFaultsStrike({ world, cluster, plan }, () =>
+      mixed.beside(() => Promise.all(own.map(stepAll))),
+    );
   };
   cluster.changeMembers(members, rules.plain);
   await cluster.startAll(startWithinMicros);
@@ -80,6 +85,7 @@ async function play({ world, plan, openStore, history }: ScenarioRun): Promise<S
     broken: [
       ...brokenBy('settings-come-to-rest', troubles),
       ...(await key.judge(random.fork('last readers'))),
+      ...(await mixed.judge()),
     ],
     operations: key.count,
     acknowledged: key.acknowledged,
@@ -119,7 +125,7 @@ class Operator {
     const { nodes } = this.#cluster;
     await this.#client.call(this.#random.pick(nodes), async ({ members }) => {
       try {
-        if (nodes.length < nodesMax && this.#random.below(2) === 0) {
+        if (nodes.length < Math.max(nodesMax, this.#plan.nodes + 1) && this.#random.below(2) === 0) {
           const joining = plannedMember(this.#plan, members.record.members.length + 1);
           await members.join([{ ...joining, address: '', clients: '', disk: '' }]);
           this.startJoined();

@@ -11,6 +11,7 @@ import { plannedCluster } from '../plans/planned-cluster.ts';
 import { frailNodesMax, type SwarmPlan } from '../plans/swarm-plan.ts';
 import { withFloors } from './deletes-stay.ts';
 import { rest } from './rest.ts';
+import { mixedCaches, MixedLoad } from './mixed-load.ts';
 import type { Scenario, ScenarioReport, ScenarioRun } from './scenario.ts';
 import { brokenBy, workUnderFaults, startWithinMicros } from './under-faults.ts';
 
@@ -32,11 +33,11 @@ function withSiblings(plan: SwarmPlan): SwarmPlan {
   const { clockSteps, clockStepsOfAll, emptyDisks, bitRot, oldDisks } = plan.faults;
   const frail = frailNodes > 0 ? { emptyDisks, bitRot, oldDisks } : {};
   const faults = { ...floors.faults, clockSteps, clockStepsOfAll, ...frail };
-  return { ...floors, scenario: 'siblings', quorumMode: plan.quorumMode, frailNodes, faults };
+  return { ...floors, scenario: 'siblings', frailNodes, faults };
 }
 
 async function play({ world, plan, openStore, history }: ScenarioRun): Promise<ScenarioReport> {
-  const cluster = plannedCluster(world, plan, openStore);
+  const cluster = plannedCluster(world, plan, openStore, mixedCaches(plan));
   await cluster.startAll(startWithinMicros);
   const random = world.random.fork('writers of siblings');
   const run = { world, cluster, plan, history };
@@ -49,14 +50,18 @@ async function play({ world, plan, openStore, history }: ScenarioRun): Promise<S
       await (client.below(5) === 0 ? plainSet.add() : writer.step());
     }
   };
-  const faults = await workUnderFaults(run, () =>
-    Promise.all(Array.from({ length: clients }, (_, index) => work(random.fork(`client ${index}`)))),
-  );
+  const mixed = new MixedLoad(run);
+  const own = Array.from({ length: clients }, (_, index) => random.fork(`client ${index}`));
+  const faults = await workUnderFaults(run, () => mixed.beside(() => Promise.all(own.map(work))));
   const troubles = await rest({ world, cluster, plan });
   world.sometimes.count('plain-set.added', plainSet.added.size);
   world.sometimes.count('plain-set.lost', await plainSet.countLost());
   return {
-    broken: [...brokenBy('siblings-come-to-rest', troubles), ...(await writes.judge())],
+    broken: [
+      ...brokenBy('siblings-come-to-rest', troubles),
+      ...(await writes.judge()),
+      ...(await mixed.judge()),
+    ],
     operations: writes.count,
     acknowledged: writes.acknowledged,
     faults,

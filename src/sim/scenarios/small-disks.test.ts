@@ -8,6 +8,6 @@ import { smallDisks } from './small-disks.ts';
 
 test('disks that filled up free themselves when values are deleted, whatever happens to the nodes', async () => {
   const faults = { ...noFaults, kills: true, powerLosses: true, armedCrashes: true, tornWrites: true };
-  const plan = smallDisks.planFrom({ ...ordinaryPlan, faults, faultPauseMicros: 2_000_000 });
+  const plan = smallDisks.planFrom({ ...ordinaryPlan, nodes: 3, faults, faultPauseMicros: 2_000_000 });
   await playRarePaths(plan, { paths: smallDisks.rarePaths, firstSeed: 1 });
 });

@@ -10,9 +10,10 @@ import { SimClient } from '../clients/sim-client.ts';
 import type { SimRandom } from '../kernel/sim-random.ts';
 import type { World } from '../kernel/simulation.ts';
 import { plannedCluster } from '../plans/planned-cluster.ts';
-import { withStrictQuorums, type SwarmPlan } from '../plans/swarm-plan.ts';
+import { withMajorityReads, type SwarmPlan } from '../plans/swarm-plan.ts';
 import type { SimCluster } from '../sim-cluster.ts';
 import type { SimNode } from '../sim-node.ts';
+import { mixedCaches, MixedLoad } from './mixed-load.ts';
 import type { Scenario, ScenarioReport, ScenarioRun } from './scenario.ts';
 import { brokenBy, startWithinMicros, workUnderFaults, type StageWithClients } from './under-faults.ts';
 
@@ -37,10 +38,8 @@ export const smallDisks: Scenario = { name: 'small-disks', rarePaths, planFrom: 
 function withSmallDisks(plan: SwarmPlan): SwarmPlan {
   const { faults } = plan;
   return {
-    ...withStrictQuorums(plan),
+    ...withMajorityReads(plan),
     scenario: 'small-disks',
-    nodes: 3,
-    quorum: { n: 3, r: 2, w: 2 },
     faultPauseMicros: Math.max(plan.faultPauseMicros, faultPauseMicrosMin),
     durability: { mode: 'always' },
     segmentBytesMax,
@@ -63,16 +62,18 @@ function withSmallDisks(plan: SwarmPlan): SwarmPlan {
 }
 
 async function play({ world, plan, openStore, history }: ScenarioRun): Promise<ScenarioReport> {
-  const cluster = plannedCluster(world, plan, openStore);
+  const cluster = plannedCluster(world, plan, openStore, mixedCaches(plan));
   const random = world.random.fork('small disks');
   await cluster.startAll(startWithinMicros);
   for (const { disk } of cluster.nodes) disk.capacityBytes = disk.usedBytes + roomBytes;
   const writer = new Writer({ world, cluster, plan, history, random });
   let count = 0;
-  const faults = await workUnderFaults({ world, cluster, plan }, async () => {
+  const mixed = new MixedLoad({ world, cluster, plan });
+  const fillAndDelete = async (): Promise<void> => {
     count = await writer.fill('value');
     for (let number = keysKept; number < count; number++) await writer.insist('delete', `value-${number}`);
-  });
+  };
+  const faults = await workUnderFaults({ world, cluster, plan }, () => mixed.beside(fillAndDelete));
   const faulty = [...history.operations];
   const troubles: string[] = [];
   if (!(await cluster.startAll(startWithinMicros)))
@@ -99,6 +100,7 @@ async function play({ world, plan, openStore, history }: ScenarioRun): Promise<S
         history: faulty,
         finalReads: withForgottenDeletes(finalReads, history.operations),
       }),
+      ...(await mixed.judge()),
     ],
     operations: history.operations.length,
     acknowledged: faulty.filter((operation) => operation.end?.outcome.kind === 'stored').length,

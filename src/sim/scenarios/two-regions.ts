@@ -12,6 +12,7 @@ import { plannedCluster } from '../plans/planned-cluster.ts';
 import type { SwarmPlan } from '../plans/swarm-plan.ts';
 import { farApart, meet } from '../region-clusters.ts';
 import type { SimCluster } from '../sim-cluster.ts';
+import { mixedCaches, MixedLoad } from './mixed-load.ts';
 import { rest } from './rest.ts';
 import type { ScenarioRun } from './scenario.ts';
 import { startWithinMicros, workUnderFaults } from './under-faults.ts';
@@ -25,6 +26,8 @@ export class TwoRegions {
   readonly eu: SimCluster;
   readonly us: SimCluster;
   readonly random: SimRandom;
+  /** Mixed writes in `eu`. */
+  readonly mixed: MixedLoad;
   readonly #world: World;
   readonly #plan: SwarmPlan;
 
@@ -32,8 +35,13 @@ export class TwoRegions {
     this.#world = world;
     this.#plan = plan;
     this.random = world.random.fork('regions');
-    this.eu = plannedCluster(world, plan, openStore, { letter: 'e' });
-    this.us = plannedCluster(world, plan, openStore, { letter: 'u', network: this.eu.network });
+    this.eu = plannedCluster(world, plan, openStore, { letter: 'e', ...mixedCaches(plan) });
+    this.us = plannedCluster(world, plan, openStore, {
+      letter: 'u',
+      network: this.eu.network,
+      ...mixedCaches(plan),
+    });
+    this.mixed = new MixedLoad({ world, plan, cluster: this.eu });
   }
 
   get #sides(): readonly [one: SimCluster['network']['members'], other: SimCluster['network']['members']] {
@@ -77,7 +85,7 @@ export class TwoRegions {
     const there = new FaultInjector({ world, plan, cluster: this.us, stream: 'faults there' });
     const here = await workUnderFaults({ world, plan, cluster: this.eu }, async () => {
       there.start();
-      await Promise.all([work(), hasCuts ? this.#cutNowAndThen() : undefined]);
+      await Promise.all([this.mixed.beside(work), hasCuts ? this.#cutNowAndThen() : undefined]);
       there.stop();
     });
     this.us.failedStarts.length = 0;

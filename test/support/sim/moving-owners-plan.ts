@@ -19,6 +19,7 @@ const faults = {
 export const movingOwnersPlan = ownersMove.planFrom({
   ...ordinaryPlan,
   nodes: 4,
+  quorumMode: 'strict',
   partitions: 8,
   faults,
   // Few keys and many clients, so that a lost write or an old read is noticed.

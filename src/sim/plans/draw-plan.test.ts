@@ -1,0 +1,41 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+
+import { grouped } from '../checkers/broken-promise.ts';
+import { mixedCaches } from '../scenarios/mixed-load.ts';
+import { scenarios } from '../scenarios/scenario-list.ts';
+import { planOfSeed } from './seed-verdict.ts';
+import { isSloppy, type SwarmPlan } from './swarm-plan.ts';
+
+type Wanted = readonly [what: string, isDrawn: (plan: SwarmPlan) => boolean];
+
+const hasMixedWrites = (plan: SwarmPlan): boolean =>
+  plan.mixedKeys > 0 && mixedCaches(plan).caches !== undefined;
+
+const wanted: readonly Wanted[] = [
+  ...[1, 2, 3, 4, 5, 6, 7, 8, 9].map((count): Wanted => [`${count} nodes`, ({ nodes }) => nodes === count]),
+  ['hints that count towards W', isSloppy],
+  [
+    'a strict quorum on more than N nodes',
+    (plan) => plan.quorumMode === 'strict' && plan.nodes > plan.quorum.n,
+  ],
+  ['W=1 with several replicas', ({ quorum }) => quorum.w === 1 && quorum.n > 1],
+  ['mixed writes and a cache under a sloppy quorum', (plan) => hasMixedWrites(plan) && isSloppy(plan)],
+  [
+    'mixed writes and a cache under a strict quorum',
+    (plan) => hasMixedWrites(plan) && plan.quorumMode === 'strict',
+  ],
+];
+
+const plans = Array.from({ length: 4_000 }, (_, seed) => planOfSeed(seed));
+const byScenario = grouped(plans, ({ scenario }) => scenario);
+
+for (const { name } of scenarios) {
+  test(`seeds draw ${name} with 1 to 9 nodes, sloppy and strict, W=1, caches and mixed writes`, () => {
+    const missing = wanted.filter(([, isDrawn]) => byScenario.get(name)?.some(isDrawn) !== true);
+    assert.deepEqual(
+      missing.map(([what]) => what),
+      [],
+    );
+  });
+}

@@ -1,0 +1,154 @@
+/**
+ * Mixed writes on a simulated cluster: plain writes (some at `w=1`), deletes, expiries, appends, failing conditions,
+ * transactions, Lua scripts and reads on the same keys, half of them in a cache that renews and evicts.
+ *
+ * `mixed-writes` plays them alone. Every other scenario plays them beside its own clients, on keys of their own, if its
+ * plan has `mixedKeys`. Only what clients were told is judged (`only-later-writes-win.ts`).
+ */
+
+import type { NodeConfig } from '../../core/config.ts';
+import type { BrokenPromise } from '../checkers/broken-promise.ts';
+import { describeOperation, onlyLaterWritesWin } from '../checkers/only-later-writes-win.ts';
+import { History } from '../clients/history.ts';
+import { MixedClient, type MixedCluster } from '../clients/mixed-client.ts';
+import { readSettled, sendMixedRequests } from '../clients/mixed-workload.ts';
+import { SimClient } from '../clients/sim-client.ts';
+import { runCommands, SimRedis } from '../clients/sim-redis.ts';
+import { latestLevel } from '../../core/ring/cluster-level.ts';
+import { clockLagMsMax } from '../fault-injector.ts';
+import { isSloppy, losesDurableBytes, type SwarmPlan } from '../plans/swarm-plan.ts';
+import { rest } from './rest.ts';
+import { brokenBy, type Stage } from './under-faults.ts';
+
+const second = 1_000_000;
+const besideMicros = 12 * second;
+const levelWithinMicros = 60 * second;
+const cachePrefix = 'mixed-cache:';
+/** With these sizes a key stays in the cache for half of the run, and is renewed if it is read after a quarter. */
+const cacheBytes = 4_000;
+const fillers = 24;
+const fillerBytes = 300;
+
+const encoder = new TextEncoder();
+
+/** The cache that the mixed keys of a plan need, for `plannedCluster`. */
+export function mixedCaches({ mixedKeys }: SwarmPlan): Pick<NodeConfig, 'caches'> {
+  return mixedKeys === 0 ? {} : { caches: [{ prefix: cachePrefix, bytes: cacheBytes }] };
+}
+
+export class MixedLoad {
+  readonly client: MixedClient;
+  readonly keys: readonly string[];
+  readonly #stage: Stage;
+  #rounds = 0;
+  #endMicros = 0;
+
+  /** `membersChange`: nodes join, and others are lost with their disks. */
+  constructor(stage: Stage, { membersChange = false }: { readonly membersChange?: boolean } = {}) {
+    const { world, plan } = stage;
+    this.#stage = stage;
+    this.client = new MixedClient(connect(stage, { membersChange }));
+    // Nodes of another release keep the cluster below the level that the guarantee needs.
+    const count = world.otherRelease === undefined ? plan.mixedKeys : 0;
+    this.keys = Array.from({ length: count }, (_, index) => keyName(index));
+  }
+
+  /** Does a scenario's own work, with mixed writes beside it from the moment at which the cluster has the latest level. */
+  async beside(work: () => Promise<unknown>): Promise<void> {
+    const { cluster } = this.#stage;
+    const isLatest = (): boolean =>
+      cluster.nodes.every(({ api }) => api?.members.record.level === latestLevel);
+    const mix = async (): Promise<void> => {
+      if (this.keys.length === 0) return;
+      if (this.#rounds > 0 || (await cluster.waitUntil(isLatest, levelWithinMicros)))
+        await this.send(besideMicros);
+    };
+    await Promise.all([work(), mix()]);
+  }
+
+  /** Sends a round of requests on all keys, and fills the cache meanwhile. */
+  async send(durationMicros: number, rush: { readonly rushAfterMicros?: number } = {}): Promise<void> {
+    const { world } = this.#stage;
+    const random = world.random.fork(`mixed writes ${++this.#rounds}`);
+    const fill = async (_: unknown, index: number): Promise<void> => {
+      await world.sleep(Math.floor((index * durationMicros) / fillers));
+      await this.client.cluster.redis([['SET', `${cachePrefix}filler-${index}`, 'x'.repeat(fillerBytes)]]);
+    };
+    await Promise.all([
+      sendMixedRequests(this.client, { keys: this.keys, durationMicros, random, ...rush }),
+      ...Array.from({ length: fillers }, fill),
+    ]);
+    this.#endMicros = world.scheduler.nowMicros;
+  }
+
+  /** Waits until the cluster is at rest, reads every key, and judges all requests. Call it after the last fault. */
+  async judge(): Promise<BrokenPromise[]> {
+    if (this.#rounds === 0) return [];
+    const troubles = await rest(this.#stage);
+    const unread = troubles.length === 0 ? await readSettled(this.client, this.keys) : [];
+    return [
+      ...onlyLaterWritesWin({
+        operations: this.client.operations,
+        skewMicros: skewMicrosOf(this.#stage.plan, this.#endMicros),
+        isEvictable: (key) => key.startsWith(cachePrefix),
+      }),
+      ...brokenBy('changes-come-to-rest', [...troubles, ...unread.map((key) => `${key} cannot be read`)]),
+    ];
+  }
+}
+
+/** Of six keys, three are in the cache and one has a `{tag}`; every second one of these is in the cache too. */
+function keyName(index: number): string {
+  if (index % 6 === 5) return `${index % 12 === 5 ? 'mixed:' : cachePrefix}{${index % 24}}${index}`;
+  return `${index % 2 === 0 ? cachePrefix : 'mixed:'}${index}`;
+}
+
+/** Clocks differ by their offsets and their drift. After a restart, timestamps may be ahead by the tolerated skew. */
+function skewMicrosOf(plan: SwarmPlan, elapsedMicros: number): number {
+  if (plan.faults.clockSteps || plan.faults.clockStepsOfAll) return Infinity;
+  const driftMicros = (elapsedMicros * plan.clockDriftPerMillionMax) / second;
+  const lagMs = plan.faults.clockLags ? clockLagMsMax : 0;
+  return 2 * driftMicros + 1_000 * (2 * plan.clockOffsetMsMax + lagMs + plan.timing.clockSkewMsMax);
+}
+
+/** The simulated cluster as clients see it. Each request goes to a random node. */
+function connect(
+  { world, cluster, plan }: Stage,
+  { membersChange }: { readonly membersChange: boolean },
+): MixedCluster {
+  const random = world.random.fork('mixed clients');
+  const client = new SimClient({ world, history: new History(), random: random.fork('travel') });
+  const frontends = new SimRedis(world);
+  const mayLoseDisk = membersChange || losesDurableBytes(plan);
+  return {
+    quorum: plan.quorum,
+    isSloppy: membersChange ? plan.quorumMode === 'sloppy' : isSloppy(plan),
+    nowMicros: () => world.scheduler.nowMicros,
+    sleep: (micros) => world.sleep(micros),
+    redis: async (commands) => {
+      const node = random.pick(cluster.nodes);
+      const answer = await client.call(node, async (api) => {
+        if (node.scope === undefined) return { kind: 'not-sent' } as const;
+        const reply = await runCommands(frontends.sessionAt(api, node.scope), commands);
+        return { kind: 'reply', reply } as const;
+      });
+      if (answer.kind === 'reply') return answer.reply;
+      return { error: answer.kind === 'lost' ? 'UNKNOWN no answer' : 'TRYAGAIN not sent' };
+    },
+    writeAtOne: async (key, value) => {
+      const request = { key: encoder.encode(key), w: 1 };
+      const { kind } = await client.call(random.pick(cluster.nodes), (api) =>
+        value === undefined ? api.delete(request) : api.put({ ...request, value: encoder.encode(value) }),
+      );
+      if (kind === 'refused' || kind === 'not-sent') return 'refused';
+      // Nothing is guaranteed if the only holder may lose its disk.
+      return kind === 'stored' && !mayLoseDisk ? 'acknowledged' : 'unknown';
+    },
+    onOperation: (operation, request) => {
+      if (operation.outcome === 'acknowledged') world.sometimes.count(`mixed.${request}`);
+      if (world.narrator?.concerns(encoder.encode(operation.key)) !== true) return;
+      const seen = operation.seen === undefined ? '' : `, saw [${operation.seen.join(' ')}]`;
+      world.narrator.tell(`client: ${request} ${describeOperation(operation)}${seen}`);
+    },
+  };
+}
