@@ -39,6 +39,14 @@ export const clusterIdMutations: readonly Mutation[] = [
     tests: stories,
   },
   {
+    name: 'cluster-id-empty-disk-doubts',
+    promise: 'a node with an empty disk carries no data of a stranger without an id into its cluster',
+    file: 'src/platform/network/address-answers.ts',
+    find: "return answer !== 'without-id' && [...this.#answers.values()].includes('with-id');",
+    replace: 'return false;',
+    tests: handshakes,
+  },
+  {
     name: 'cluster-id-waits-for-all',
     promise: 'a majority with empty disks does not shut out the member that has the data',
     file: 'src/replica/members/level-rise.ts',

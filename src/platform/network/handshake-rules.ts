@@ -22,6 +22,8 @@ export interface HandshakeContext {
   readonly cluster?: Pick<ClusterAdmission, 'id' | 'hasMet'> | undefined;
   /** Called before a hello is judged, if its sender has a cluster id, the right cluster name, and a trusted channel. */
   readonly onClusterId?: (hello: Hello & { readonly clusterId: string }) => void;
+  /** See `AddressAnswers.doubts`. */
+  readonly doubts?: (id: NodeId) => boolean;
   /** A dialler sends this in place of its hello. */
   readonly refusal?: HandshakeRefusal;
   /** The node that this end dialled; undefined if it accepted the connection. */
@@ -77,7 +79,16 @@ export function judgeClusterId(hello: Hello, context: HandshakeContext): Handsha
   // Such a node is refused as unknown. If its region was given up, it learns that from the refusal.
   if (!isMember && region === undefined && hello.fingerprint !== own.fingerprint) return undefined;
   const [claimed, ownId] = [hello.clusterId, context.cluster?.id];
-  if (isExpectedCluster(claimed, { own: ownId, region })) return undefined;
+  if (isExpectedCluster(claimed, { own: ownId, region })) {
+    const isUnproven = isMember && founding === undefined && ownId === undefined;
+    if (!isUnproven || context.cluster?.hasMet(hello) !== false || context.doubts?.(hello.id) !== true)
+      return undefined;
+    return refusal(
+      'NO_CLUSTER_ID',
+      `neither ${own.id} nor ${hello.id} has a cluster id, and ${own.id} has not found such a node at its address for ` +
+        `${hello.id} yet. If this stays, they belong to different clusters: check the addresses`,
+    );
+  }
   if (region !== undefined) {
     return refusal(
       'WRONG_CLUSTER',

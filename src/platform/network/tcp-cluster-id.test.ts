@@ -62,8 +62,9 @@ for (const [channel, withMembers] of [
       remember(stranger, dialler, 'other', 9);
       misdirect(dialler, stranger);
       const handlers = [await start(stranger, staging), await start(dialler, shop)];
-      await stranger.observer.untilLogged(
-        'peer.refused',
+      await stranger.observer.untilCounted('peers.refused', 1);
+      assert.match(
+        stranger.observer.messages('peer.refused')[0] ?? '',
         /^WRONG_CLUSTER: n2 belongs to cluster b+, n1 to cluster a+:/,
       );
       await dialler.observer.untilLogged('peer.refused-us', /^WRONG_CLUSTER/);
@@ -94,7 +95,10 @@ for (const [who, diallerId, acceptorId] of [
     withClusters(async ([dialler], [, acceptor]) => {
       misdirect(dialler, acceptor);
       const handlers = [await start(acceptor, acceptorId), await start(dialler, diallerId)];
-      await acceptor.observer.untilCounted('peers.refused', 3);
+      await Promise.race([
+        acceptor.observer.untilCounted('peers.refused', 3),
+        acceptor.observer.untilCounted('peers.connected', 1),
+      ]);
       assert.match(acceptor.observer.messages('peer.refused')[0] ?? '', /^NO_CLUSTER_ID/);
       assert.deepEqual(
         [dialler.admission.cluster?.id, acceptor.admission.cluster?.id],
@@ -107,6 +111,37 @@ for (const [who, diallerId, acceptorId] of [
       );
     }));
 }
+
+test('a node with an empty disk lets no stranger without an id in before it has adopted the id of its cluster', () =>
+  withClusters(async ([member, empty], [stranger, elsewhere]) => {
+    misdirect(stranger, empty);
+    // The member's address for the empty node is stale as well, so the adoption has to wait.
+    misdirect(member, elsewhere);
+    await start(member, shop);
+    await start(stranger, undefined);
+    const handler = await start(empty, undefined);
+    await Promise.race([empty.observer.untilCounted('peers.refused', 3), handler.untilCount('connected', 1)]);
+    assert.deepEqual([handler.events, empty.admission.known(n1)], [[], undefined]);
+    misdirect(member, empty);
+    await handler.untilCount('connected', 1);
+    assert.equal(empty.admission.cluster?.id, shop);
+  }));
+
+test('founders connect although the address of a third one leads to another cluster', () =>
+  withTcpMembers(
+    [n1, n2, nodeId('n3')],
+    async ([first, second, stranger]) => {
+      assert.ok(first !== undefined && second !== undefined && stranger !== undefined);
+      stranger.transport.setPeers([], record);
+      await start(stranger, staging);
+      const handler = await start(second, undefined);
+      await second.observer.untilLogged('peer.refused-us', /^NO_CLUSTER_ID/);
+      await start(first, undefined);
+      await handler.untilCount('connected', 1);
+      assert.deepEqual([second.transport.isConnected(n1), second.admission.cluster?.id], [true, undefined]);
+    },
+    { record },
+  ));
 
 test('a data directory of another cluster without an id stays out, even at the right address', () =>
   withClusters(async ([member, stranger]) => {

@@ -29,6 +29,7 @@ import type {
   TransportHandler,
 } from '../../ports/transport.ts';
 import { LifeAdmission } from '../../replica/peers/life-admission.ts';
+import { AddressAnswers } from './address-answers.ts';
 import { LogThrottle } from './log-throttle.ts';
 import {
   levelOf,
@@ -110,6 +111,7 @@ export class TcpTransport implements Transport {
   /** Handshakes with peers that dial this node. */
   readonly #accepted = new Set<SocketHandshake>();
   #cancelKnocking: CancelTimer = () => undefined;
+  readonly #answers = new AddressAnswers();
   readonly #logThrottle = new LogThrottle();
   #queued: PeerConnection[] = [];
   /** Set while `flushAfter` runs, which flushes the queued frames itself. */
@@ -152,7 +154,7 @@ export class TcpTransport implements Transport {
     for (const peer of this.#peers.values()) this.#dial(peer);
     const { cluster } = this.#admission;
     if (cluster !== undefined && cluster.id === undefined) {
-      for (const { id } of this.#peers.values()) this.#knockForClusterId(id);
+      for (const { id } of this.#peers.values()) if (this.#knockForClusterId(id)) this.#answers.expect(id);
     }
     this.#knockLater();
     return Promise.resolve();
@@ -203,17 +205,18 @@ export class TcpTransport implements Transport {
     });
   }
 
-  /** A node adopts a cluster id after handshakes in both directions, so the end that doesn't dial knocks. */
-  #knockForClusterId(id: NodeId): void {
+  /** A node adopts a cluster id after handshakes in both directions, so the end that doesn't dial knocks. True if it does. */
+  #knockForClusterId(id: NodeId): boolean {
     const peer = this.#peers.get(id);
-    if (peer !== undefined && peer.founding === undefined && dials(id, this.#options.self.id))
-      this.#knock(peer);
+    if (peer === undefined || peer.founding !== undefined || !dials(id, this.#options.self.id)) return false;
+    this.#knock(peer);
+    return true;
   }
 
   #knock(peer: PeerAddress): void {
     const channel = this.#channelTo(peer);
     this.#shakeHands(channel, this.#contextFor(peer.id), (end) => {
-      if (end.kind === 'refused-by-peer') this.#consider(peer.id, end.refusal.offer, 'outbound');
+      this.#onAnswer(peer.id, end);
       const isTold = end.kind === 'refused-by-peer' && end.refusal.code === 'UNKNOWN_NODE';
       // A peer that doesn't know this node yet can't dial it.
       if (isTold || end.kind === 'open') this.#onHandshakeEnd(end, channel.socket, { dialled: peer.id });
@@ -336,7 +339,10 @@ export class TcpTransport implements Transport {
       random,
       handshakeTimeoutMs,
       context: this.#contextFor(address.id),
-      onEnd: (end, socket) => this.#onHandshakeEnd(end, socket, { dialled: address.id }),
+      onEnd: (end, socket) => {
+        this.#onAnswer(address.id, end);
+        return this.#onHandshakeEnd(end, socket, { dialled: address.id });
+      },
     });
   }
 
@@ -362,6 +368,7 @@ export class TcpTransport implements Transport {
         const offer = { clusterId, disk: log.generation, hasMet: false };
         if (dialled === undefined) this.#consider(id, offer, 'inbound');
       },
+      doubts: (id) => dialled === undefined && this.#answers.doubts(id),
       dialled,
       isMember: (id) => this.#peers.has(id),
       otherCluster: (id) => this.#peers.get(id)?.founding,
@@ -370,6 +377,12 @@ export class TcpTransport implements Transport {
       judgeLife: (peer) => this.#admission.judge(peer, (known) => this.#isPresent(peer.id, known)),
       remember: (peer) => this.#admission.remember(peer),
     };
+  }
+
+  /** A handshake that this node dialled has ended, and may have shown the cluster id of a member. */
+  #onAnswer(id: NodeId, end: HandshakeEnd): void {
+    if (this.#peers.get(id)?.founding === undefined) this.#answers.note(id, end);
+    if (end.kind === 'refused-by-peer') this.#consider(id, end.refusal.offer, 'outbound');
   }
 
   /** Lets this node adopt the cluster id of a member. Nodes of other regions have other ids. */
@@ -408,7 +421,6 @@ export class TcpTransport implements Transport {
         return undefined;
       }
       case 'refused-by-peer':
-        if (dialled !== undefined) this.#consider(dialled, end.refusal.offer, 'outbound');
         // A dialled address belongs to its peer. For an accepted connection, the hello names the node.
         this.#tellRefusal(end.peer?.id ?? dialled, end.refusal);
         this.#logOnce(source, 'warn', 'peer.refused-us', `${end.refusal.code}: ${end.refusal.message}`);
