@@ -93,20 +93,25 @@ test('with one full disk of three, quorums are met by the others and asking for 
   await cluster.start();
   await cluster.connected();
   const value = 'x'.repeat(64 * kibibyte);
-  let acknowledged = '';
-  const full = await waitUntil(
-    async () => {
-      acknowledged = `fill-${Math.random()}`;
-      const reply = await cluster.client('n1').put(acknowledged, value);
-      assert.ok(hasStatus(reply, 204), statusText(reply));
-      return (await healthOf(cluster.node('n3').address)).kind === 'no';
-    },
-    { boundMs, everyMs: 0 },
-  );
-  assert.ok(full, 'n3 never said that its disk is full');
-  const all = await cluster.client('n1').put('all', value, '?w=3');
-  assert.ok(!hasStatus(all, 204), 'a write was acknowledged as held by a node without space');
-  assert.match(statusText(all), /^50[37] .*"outcome":"unknown"/);
+  let refusal = '';
+  // A batch of writes may be refused where a single one still fits. So each write waits for n3, and is judged by what n3 holds.
+  const isFull = async (): Promise<boolean> => {
+    const key = `fill-${Math.random()}`;
+    const all = await cluster.client('n1').put(key, value, '?w=3');
+    if (hasStatus(all, 204)) {
+      const held = await cluster.client('n3').localRecord(key);
+      assert.equal(held.kind, 'value', 'a write was acknowledged as held by a node without space');
+      return false;
+    }
+    refusal = statusText(all);
+    const health = await healthOf(cluster.node('n3').address);
+    return health.kind === 'no' && health.message.includes('DISK_FULL');
+  };
+  assert.ok(await waitUntil(isFull, { boundMs, everyMs: 0 }), 'n3 never said that its disk is full');
+  assert.match(refusal, /^50[37] .*"outcome":"unknown"/);
+  const acknowledged = 'by-the-others';
+  const quorum = await cluster.client('n1').put(acknowledged, value);
+  assert.ok(hasStatus(quorum, 204), statusText(quorum));
   // It still stamps writes and passes them on, and so it is ready.
   const [through, ready] = [
     await cluster.client('n3').put('through-n3', value),
