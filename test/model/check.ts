@@ -1,0 +1,34 @@
+/**
+ * Searches a model from the command line, and exits 1 if a guarantee fails although all rules hold.
+ *
+ *   node test/model/check.ts                                     the configurations of the test, with their numbers of states
+ *   node test/model/check.ts 3 consensus DEL+hint+round EXPIRE+round INCR+fast      any other (configurations.ts)
+ *   node test/model/check.ts xy:xy xy:xy xy:                     transactions
+ *   node test/model/check.ts --without W3                        the shortest counter-examples without a rule
+ */
+
+import { parseArgs } from 'node:util';
+import { registers, searchConfiguration, transactions } from './configurations.ts';
+import { removals, searchWithout } from './removed-rules.ts';
+
+const { values, positionals } = parseArgs({
+  options: { without: { type: 'string' } },
+  allowPositionals: true,
+});
+const { without } = values;
+
+if (without === undefined) {
+  const all = [...Object.values(registers), ...Object.values(transactions)];
+  for (const text of positionals.length > 0 ? [positionals.join(' ')] : all) {
+    const { states, counterExample } = searchConfiguration(text);
+    console.log(
+      `${text}: ${states.toLocaleString('en')} states, ${counterExample === undefined ? 'all guarantees hold' : `\n${counterExample}`}`,
+    );
+    if (counterExample !== undefined) process.exitCode = 1;
+  }
+} else {
+  const chosen = removals.filter(({ fault }) => fault.startsWith(without));
+  if (chosen.length === 0) throw new Error(`docs/consensus.md has no rule ${without}`);
+  for (const removal of chosen)
+    console.log(`${removal.fault}\n${searchWithout(removal).counterExample ?? 'No guarantee fails.'}\n`);
+}

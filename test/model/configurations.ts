@@ -1,0 +1,107 @@
+/**
+ * The configurations that the test searches completely, in the notation that `check.ts` takes for larger ones.
+ *
+ * A register: the number of replicas, what they hold at first (`nothing`, `plain` or `consensus`), any of `crashes`, `evicts`,
+ * `sharesHintSlot` and `forgetsHistory`, and the clients. A client is a command with what it may do:
+ *
+ *   +round  run one prepared round; twice for a retry
+ *   +fast   begin on the fast path
+ *   +hint   leave a hint, whose holder may run one round; twice for two
+ *
+ * Transactions: for each client the keys that it reads, a colon, and those of them that it writes.
+ */
+
+import { registerModel } from './register-model.ts';
+import type { Client, Command, Configuration } from './register-state.ts';
+import { search, type SearchResult } from './search.ts';
+import { actorsMax, roundsMax } from './timestamps.ts';
+import { transactionModel, type TransactionClient } from './transaction-model.ts';
+
+export const registers = {
+  retry: '3 consensus INCR+round+round INCR+round',
+  conditions: '3 consensus INCR+round REWRITE+round REWRITE+round',
+  'short history': '3 consensus forgetsHistory INCR+round+round INCR+round',
+  read: '3 plain SET INCR+round GET',
+  'new key': '3 nothing crashes SET INCR+fast+round GET',
+  crash: '3 consensus crashes INCR+fast INCR+fast+round',
+  'first update': '3 plain crashes INCR+round INCR+fast SET',
+  finish: '3 plain SET+round INCR+round',
+  'two finishes': '3 plain SET+round DEL+round',
+  'hint and rewrite': '3 plain SET+hint REWRITE+round',
+  'hint and update': '3 plain SET+hint INCR+round',
+  'hint and crash': '3 plain crashes SET+hint INCR+fast+round',
+  'hint and finish': '3 consensus SET+hint+round INCR+round',
+  'hint and expiry': '3 plain SET+hint EXPIRE+round',
+  'two hints': '3 consensus SET+hint SET+hint',
+  logout: '3 plain DEL+hint EXPIRE+round+round',
+  'sliding expiry': '3 consensus DEL+hint EXPIRE+round EXPIRE+fast',
+  'logout and rewrite': '3 consensus DEL+hint EXPIRE+fast REWRITE+fast',
+  'finished logout': '3 consensus DEL+hint+round EXPIRE+round',
+  'logout and login': '3 consensus sharesHintSlot DEL+hint SET+hint EXPIRE+round',
+  eviction: '3 plain evicts DEL INCR+fast+round',
+  'evicted hint': '3 consensus evicts SET+hint REWRITE+round',
+  renewal: '3 plain evicts DEL+hint REWRITE+round',
+  'absent key': '3 nothing evicts SET+hint REWRITE+fast',
+  'five, fast': '5 consensus INCR+fast+round INCR+fast+round',
+  'five, hint': '5 plain SET+hint REWRITE+round',
+} as const;
+
+export const transactions = {
+  'write skew': 'xy:x xy:y x:x',
+  'snapshot read': 'xy:xy x:x xy:',
+} as const;
+
+export type RegisterName = keyof typeof registers;
+export type TransactionName = keyof typeof transactions;
+
+/** Searches a configuration of either kind with all rules. */
+export function searchConfiguration(text: string): SearchResult {
+  return text.includes(':')
+    ? search(transactionModel(parseTransactions(text)))
+    : search(registerModel(parseRegister(text)));
+}
+
+const initials = ['nothing', 'plain', 'consensus'] as const;
+const flags = ['crashes', 'evicts', 'sharesHintSlot', 'forgetsHistory'] as const;
+
+/** Throws if the text is no configuration of a register. */
+export function parseRegister(text: string): Configuration {
+  const [replicas = '', first, ...words] = text.split(' ');
+  const initial = initials.find((each) => each === first);
+  if (!/^[1-9]$/.test(replicas) || initial === undefined)
+    throw new Error(`"${text}" must begin with 1 to 9 replicas and one of ${initials.join(', ')}`);
+  const set = flags.filter((flag) => words.includes(flag));
+  const clients = words.filter((word) => !set.some((flag) => flag === word)).map(parseClient);
+  if (clients.length + clients.filter(({ holderRounds }) => holderRounds !== undefined).length > actorsMax)
+    throw new Error(`a configuration has at most ${actorsMax} clients and hints`);
+  // The model does not cover what a read shows while a cutoff spreads.
+  if (set.includes('evicts') && clients.some(({ command }) => command === 'GET'))
+    throw new Error('GET is not modelled together with eviction');
+  return {
+    replicas: Number(replicas),
+    initial,
+    clients,
+    ...Object.fromEntries(set.map((flag) => [flag, true])),
+  };
+}
+
+function parseClient(word: string): Client {
+  const [command, ...options] = word.split('+');
+  const count = (option: string): number => options.filter((each) => each === option).length;
+  const isValid = /^((SET|DEL)(\+round|\+hint)*|(INCR|EXPIRE|REWRITE)(\+round|\+fast)+|GET)$/.test(word);
+  if (!isValid || count('round') > roundsMax || count('hint') > roundsMax)
+    throw new Error(`"${word}" is no client`);
+  const client = { command: command as Command, rounds: count('round'), isFast: count('fast') > 0 };
+  return count('hint') === 0 ? client : { ...client, holderRounds: count('hint') };
+}
+
+/** Throws if the text is no configuration of transactions. */
+export function parseTransactions(text: string): readonly TransactionClient[] {
+  const keysIn = (names: string): TransactionClient['reads'] =>
+    ([0, 1] as const).filter((key) => names.includes('xy'.charAt(key)));
+  return text.split(' ').map((word) => {
+    if (!/^(x:x?|y:y?|xy:x?y?)$/.test(word)) throw new Error(`"${word}" is no transaction`);
+    const [reads = '', writes = ''] = word.split(':');
+    return { reads: keysIn(reads), writes: keysIn(writes) };
+  });
+}

@@ -1,0 +1,34 @@
+/** The rules of docs/consensus.md keep its guarantees in every state of each small configuration, and none of them can be left out. */
+
+import assert from 'node:assert/strict';
+import { readFileSync } from 'node:fs';
+import { describe, it } from 'node:test';
+import { registers, searchConfiguration, transactions } from './configurations.ts';
+import { removals, searchWithout } from './removed-rules.ts';
+
+describe('with all rules, every reachable state keeps the guarantees', () => {
+  for (const text of [...Object.values(registers), ...Object.values(transactions)]) {
+    it(text, (t) => {
+      const { states, counterExample } = searchConfiguration(text);
+      if (counterExample !== undefined) assert.fail(`\n${counterExample}`);
+      assert.ok(states > 1_000, `only ${states} states: the clients make no progress`);
+      t.diagnostic(`${states} states`);
+    });
+  }
+});
+
+describe('without a rule, the search finds a violation', () => {
+  for (const removal of removals) {
+    it(removal.fault, (t) => {
+      const { states, counterExample } = searchWithout(removal);
+      assert.ok(counterExample !== undefined, `all ${states} states of "${removal.in}" keep the guarantees`);
+      t.diagnostic(`\n${counterExample}`);
+    });
+  }
+
+  it('which is tried for every rule of the specification', () => {
+    const specification = readFileSync(new URL('../../docs/consensus.md', import.meta.url), 'utf8');
+    const specified = [...specification.matchAll(/^\| ([APFWCT]\d) \|/gm)].map(([, id]) => id);
+    assert.deepEqual([...new Set(removals.map(({ fault }) => fault.slice(0, 2)))], specified);
+  });
+});

@@ -1,0 +1,122 @@
+/**
+ * The guarantees of docs/consensus.md, checked in every state of the register model.
+ *
+ * They speak of what clients see. In any state a new round could run alone at any prepare quorum, and would answer with the highest
+ * version there. So that version has to fit all answers so far.
+ */
+
+import { isLinearizable, maskOf, type Operation } from './linearizable.ts';
+import type { Rules } from './register-rules.ts';
+import type { Actor, Configuration, Replica, State } from './register-state.ts';
+import type { Version } from './versions.ts';
+
+type Found = Pick<Version, 'value' | 'changedAt' | 'valueChangedAt'>;
+
+export function invariantsOf(
+  configuration: Configuration,
+  rules: Rules,
+): (state: State) => string | undefined {
+  const quorums = subsets(configuration.replicas, rules.quorums(configuration.replicas).prepare);
+  const first = configuration.initial === 'nothing' ? '' : '0';
+  return (state) => {
+    const checked: (Version | undefined)[] = [];
+    for (const quorum of quorums) {
+      const base = baseAt(
+        state.replicas.filter((_, at) => quorum.includes(at)),
+        rules,
+      );
+      if (checked.includes(base)) continue;
+      checked.push(base);
+      // The absence of a key stands for every write up to the cutoff.
+      const found = base?.value
+        ? base
+        : { value: '', changedAt: Math.max(base?.changedAt ?? 0, state.cutoffMs), valueChangedAt: 0 };
+      const problem =
+        lostWrite(state, found, configuration) ??
+        undoneWrite(state, found) ??
+        wrongOrder(state, { first, last: found.value });
+      if (problem !== undefined)
+        return `a round at ${quorum.map((at) => `R${at + 1}`).join(' and ')} would read "${found.value}". ${problem}`;
+    }
+    return undefined;
+  };
+}
+
+function baseAt(quorum: readonly Replica[], rules: Rules): Version | undefined {
+  let base: Version | undefined;
+  let cutoffMs = 0;
+  for (const { held, cutoffMs: own } of quorum) {
+    if (held !== undefined && (base === undefined || rules.isHigher(held, base))) base = held;
+    cutoffMs = Math.max(cutoffMs, own);
+  }
+  return base !== undefined && rules.isEvicted(base, cutoffMs) ? undefined : base;
+}
+
+/** G1. A write that only its hint has acknowledged counts as unanswered. Once there is a cutoff, an eviction may come anywhere. */
+function wrongOrder(
+  { actors, cutoffMs }: State,
+  values: { first: string; last: string },
+): string | undefined {
+  const operations = actors.map((actor) => operationOf(actor, actors));
+  if (cutoffMs > 0) operations.push({ after: 0, isAnswered: false, apply: () => '' });
+  return isLinearizable(operations, values)
+    ? undefined
+    : 'No order of the commands explains that and their answers (G1).';
+}
+
+function operationOf(
+  { name, command, after, answer, write }: Actor,
+  actors: readonly Actor[],
+): Operation | undefined {
+  if (after === undefined) return undefined;
+  const isAnswered = answer !== undefined;
+  if (write !== undefined) {
+    const yieldsTo = maskOf(actors, (other) => (other.write?.wallMs ?? 0) > write.wallMs);
+    return { after, isAnswered, yieldsTo, apply: () => write.value };
+  }
+  const apply = (value: string): string | undefined =>
+    isAnswered && answer !== value ? undefined : valueAfter({ name, command }, value);
+  return { after, isAnswered, apply };
+}
+
+/** What a command does to a value. */
+export function valueAfter({ name, command }: Pick<Actor, 'name' | 'command'>, value: string): string {
+  if (command === 'SET') return name;
+  if (command === 'DEL') return '';
+  return command === 'INCR' || (command === 'EXPIRE' && value !== '') ? value + name : value;
+}
+
+/** G2 and G3. They hold once the write's hint is gone, and with it every hint that has taken its slot. */
+function lostWrite(
+  { actors }: State,
+  found: Found,
+  { sharesHintSlot = false }: Configuration,
+): string | undefined {
+  for (const { name, command, write, isAcknowledged } of actors) {
+    if (write === undefined || !isAcknowledged) continue;
+    const later = actors.filter(
+      (other) => other.write === write || (sharesHintSlot && (other.write?.wallMs ?? 0) > write.wallMs),
+    );
+    if (later.some(({ holdsHint }) => holdsHint)) continue;
+    if (found.changedAt < write.wallMs)
+      return `The acknowledged ${command} of ${name} is lost to an earlier write (G2).`;
+    // A later write that has taken the slot of a DEL may lose to an EXPIRE in its turn.
+    const isReplaced = later.some((other) => other.write !== write && other.command === 'SET');
+    if (command === 'DEL' && !isReplaced && found.value !== '' && found.valueChangedAt < write.wallMs)
+      return `The acknowledged DEL of ${name} is lost to an EXPIRE (G3).`;
+  }
+  return undefined;
+}
+
+/** G4. */
+function undoneWrite({ shownAt }: State, found: Found): string | undefined {
+  return found.changedAt < shownAt
+    ? 'An earlier write has replaced one that a client has seen (G4).'
+    : undefined;
+}
+
+function subsets(count: number, size: number): readonly (readonly number[])[] {
+  if (size === 0) return [[]];
+  if (count < size) return [];
+  return [...subsets(count - 1, size), ...subsets(count - 1, size - 1).map((rest) => [...rest, count - 1])];
+}

@@ -1,0 +1,63 @@
+/**
+ * The rules of docs/consensus.md as the register model uses them. The acceptor, the quorum sizes, histories and new versions
+ * (versions.ts) are the product's own code. A test removes a rule by replacing one member (removed-rules.ts).
+ */
+
+import * as acceptor from '../../src/core/consensus/acceptor.ts';
+import type { Dot } from '../../src/core/record/dot.ts';
+import { fateOf, isPlainValue, type Fate } from '../../src/core/record/history.ts';
+import { ownersNeeded, plainWriteQuorum } from '../../src/replica/agreement/owner-votes.ts';
+import { adopt, rewrite, update, type Round, type Version } from './versions.ts';
+
+export interface Quorums {
+  readonly prepare: number;
+  readonly accept: number;
+  /** The replicas that must take a plain write to meet every prepare quorum. */
+  readonly plain: number;
+  readonly read: number;
+}
+
+export const rules = {
+  judgePrepare: acceptor.judgePrepare,
+  judgeAccept: acceptor.judgeAccept,
+  judgeFastAccept: acceptor.judgeFastAccept,
+  judgePlainWrite: acceptor.judgePlainWrite,
+  judgeRepair: acceptor.judgeRepair,
+  judgeWriteBack: acceptor.judgeWriteBack,
+  mayProposeFast: acceptor.mayProposeFast,
+
+  /** With R and W a majority, as by default. */
+  quorums(n: number): Quorums {
+    const majority = Math.floor(n / 2) + 1;
+    const quorum = { n, r: majority, w: majority };
+    const { toClaim, toWrite } = ownersNeeded(quorum);
+    return { prepare: toClaim, accept: toWrite, plain: plainWriteQuorum(quorum), read: majority };
+  },
+  isHigher: (version: Version, other: Version): boolean => version.wallMs > other.wallMs,
+  isEvicted: (base: Version, cutoffMs: number): boolean => base.wallMs <= cutoffMs,
+  isStale: (write: Version, cutoffMs: number): boolean => write.wallMs <= cutoffMs,
+  fateOf: (attempt: Dot, { base, cutoffMs }: Round): Fate => fateOf(attempt, base, cutoffMs),
+  fateOfPlainWrite(write: Version, { base, cutoffMs }: Round): Fate {
+    const fate = fateOf(write, base, cutoffMs);
+    return fate === 'unknown' && base !== undefined && isPlainValue(base) ? 'took-effect' : fate;
+  },
+  update,
+  rewrite,
+  adopt,
+
+  /** A round that changes nothing still runs its accept phase. */
+  acceptsRewrites: true,
+  mayUseFastPath: ({ prepare }: Quorums): boolean => prepare <= 2,
+  mayRewriteFast: (own: Version | undefined): boolean => own !== undefined,
+  promisesToItself: true,
+  storesOwnCopyLast: true,
+  promisesOnDisk: (own: Version | undefined): boolean => own?.agreed !== true,
+  writesBack: true,
+  hintsBeforeAcknowledging: true,
+  keepsHintUntilAccepted: true,
+  keepsHintOverConsensusHint: true,
+  /** The holder's ballot is above the timestamp of its hint. */
+  observesHint: true,
+};
+
+export type Rules = typeof rules;

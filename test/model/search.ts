@@ -1,0 +1,119 @@
+/**
+ * An explicit-state model checker: a breadth-first search of every reachable state, so the first violation has a shortest trace.
+ *
+ * Like TLC, it remembers a state by a fingerprint. With 53 bits, the chance that two of a million states collide is below 1 in 10,000.
+ */
+
+export interface Model<State> {
+  readonly initial: State;
+  /** Every step that is enabled in a state, always in the same order. */
+  steps(state: State): readonly Step<State>[];
+  /** Equal for states that behave alike. */
+  fingerprint(state: State): number;
+  /** The invariant that a state violates, as a sentence. */
+  violation(state: State): string | undefined;
+}
+
+export interface Step<State> {
+  readonly next: State;
+  /** One line of a counter-example that ends in `last`. */
+  readonly describe: (last: State) => string;
+}
+
+export interface SearchResult {
+  /** Distinct states visited: all reachable ones, unless there is a counter-example. */
+  readonly states: number;
+  /** Numbered steps, then the violation. */
+  readonly counterExample: string | undefined;
+}
+
+/** The steps from the initial state, last first, each by its position in `Model.steps`. */
+interface Path {
+  readonly position: number;
+  readonly before: Path | undefined;
+}
+
+export function search<State>(model: Model<State>): SearchResult {
+  const seen = new FingerprintSet();
+  seen.add(model.fingerprint(model.initial));
+  let frontier: { readonly state: State; readonly path?: Path }[] = [{ state: model.initial }];
+  while (frontier.length > 0) {
+    const deeper: typeof frontier = [];
+    for (const { state, path: before } of frontier) {
+      let position = -1;
+      for (const { next } of model.steps(state)) {
+        position++;
+        if (!seen.add(model.fingerprint(next))) continue;
+        const path = { position, before };
+        if (model.violation(next) !== undefined)
+          return { states: seen.size, counterExample: describePath(model, path) };
+        deeper.push({ state: next, path });
+      }
+    }
+    frontier = deeper;
+  }
+  return { states: seen.size, counterExample: undefined };
+}
+
+function describePath<State>(model: Model<State>, path: Path): string {
+  const positions: number[] = [];
+  for (let at: Path | undefined = path; at !== undefined; at = at.before) positions.unshift(at.position);
+  let state = model.initial;
+  const steps = positions.map((position) => {
+    const step = model.steps(state)[position];
+    if (step === undefined) throw new Error('the steps of the model are not deterministic');
+    state = step.next;
+    return step;
+  });
+  const lines = steps.map((step, at) => `${String(at + 1).padStart(2)}. ${step.describe(state)}`);
+  return [...lines, `Violation: ${model.violation(state) ?? ''}`].join('\n');
+}
+
+/** Hashes a sequence of 32-bit integers to 53 bits. */
+export class Fingerprint {
+  low = 0x1b873593;
+  high = 0x3c6ef372;
+
+  add(value: number): this {
+    const low = Math.imul(this.low ^ value, 0x85ebca6b);
+    const high = Math.imul(this.high + value, 0xc2b2ae35);
+    this.low = low ^ (low >>> 15);
+    this.high = ((high ^ (high >>> 13)) + low) | 0;
+    return this;
+  }
+
+  addText(text: string): this {
+    for (let at = 0; at < text.length; at++) this.add(text.charCodeAt(at));
+    return this.add(text.length);
+  }
+
+  /** Never 0. */
+  get value(): number {
+    return (this.high >>> 11) * 2 ** 32 + (this.low >>> 0) || 1;
+  }
+}
+
+/** Open addressing in a typed array: a `Set` holds at most 2^24 entries, each a heap number. */
+class FingerprintSet {
+  size = 0;
+  #slots = new Float64Array(1024);
+
+  /** False if the fingerprint was there already. */
+  add(fingerprint: number): boolean {
+    if (!insert(this.#slots, fingerprint)) return false;
+    if (++this.size * 2 > this.#slots.length) {
+      const larger = new Float64Array(this.#slots.length * 4);
+      for (const each of this.#slots) if (each !== 0) insert(larger, each);
+      this.#slots = larger;
+    }
+    return true;
+  }
+}
+
+function insert(slots: Float64Array, fingerprint: number): boolean {
+  const mask = slots.length - 1;
+  let at = fingerprint & mask;
+  for (; slots[at] !== 0; at = (at + 1) & mask) if (slots[at] === fingerprint) return false;
+  slots[at] = fingerprint;
+  return true;
+}

@@ -1,0 +1,160 @@
+/**
+ * The versions of the register model. Each is a record that the product's own code has made: `KeyState` for updates and rewrites,
+ * `withLateWrite` for an adoption. Beside the record, a version carries what only the invariants may know.
+ */
+
+import type { HeldVersion } from '../../src/core/consensus/acceptor.ts';
+import { crc32 } from '../../src/core/crc32.ts';
+import type { Dot } from '../../src/core/record/dot.ts';
+import { writtenOf, type History, type VersionWithHistory } from '../../src/core/record/history.ts';
+import { encodeRecord, type StoredRecord } from '../../src/core/record/record.ts';
+import { latestLevel } from '../../src/core/ring/cluster-level.ts';
+import { KeyState } from '../../src/replica/agreement/key-state.ts';
+import { withLateWrite } from '../../src/replica/agreement/late-writes.ts';
+import type { Grant } from '../../src/replica/agreement/owner-rounds.ts';
+import { Fingerprint } from './search.ts';
+import { dotAt, nameOf } from './timestamps.ts';
+
+/** When clients really wrote what a version holds, whatever its record says. */
+export interface TrueTimes {
+  /** The latest timestamp of a client's write. */
+  readonly changedAt: number;
+  /** The same without `EXPIRE`. */
+  readonly valueChangedAt: number;
+}
+
+export interface Version extends TrueTimes, HeldVersion, VersionWithHistory {
+  readonly record: StoredRecord;
+  /** Empty for a tombstone. */
+  readonly value: string;
+  readonly writtenMs: number;
+  /** Of the content, with timestamps by their names. */
+  readonly hash: number;
+  /** The mask of these names. */
+  readonly timeNames: number;
+  /** Versions that were made from this one. A search asks for the same ones again and again. */
+  readonly successors: Map<string, Version>;
+}
+
+/** A round after its prepare phase. */
+export interface Round {
+  readonly ballot: Dot;
+  readonly base: Version | undefined;
+  /** The highest cutoff among the promises. */
+  readonly cutoffMs: number;
+}
+
+const key = new Uint8Array([1]);
+const format = { checksum: crc32, placement: { level: latestLevel } };
+const madeFromNothing = new Map<string, Version>();
+
+export function plainVersion(wallMs: number, value: string): Version {
+  return remembered(undefined, `plain ${wallMs} ${value}`, () =>
+    versionOf(recordOf(dotAt(wallMs), value, undefined), { changedAt: wallMs, valueChangedAt: wallMs }),
+  );
+}
+
+export function update(
+  round: Round,
+  { value, isExpiryOnly }: { readonly value: string; readonly isExpiryOnly: boolean },
+): Version {
+  const { ballot, base, cutoffMs } = round;
+  return remembered(base, `update ${ballot.wallMs} ${cutoffMs} ${value} ${isExpiryOnly}`, () => {
+    const state = new KeyState(grantOf(round), 0);
+    state.apply(
+      value === '' ? { kind: 'delete' } : { kind: 'put', value: Buffer.from(value), isExpiryOnly },
+      ballot,
+    );
+    const valueChangedAt = isExpiryOnly && base !== undefined ? base.valueChangedAt : ballot.wallMs;
+    return versionOf(nextRecord(state, ballot), { changedAt: ballot.wallMs, valueChangedAt });
+  });
+}
+
+/** The base again, under the round's ballot. */
+export function rewrite(round: Round): Version {
+  const { ballot, base, cutoffMs } = round;
+  return remembered(base, `rewrite ${ballot.wallMs} ${cutoffMs}`, () =>
+    versionOf(
+      nextRecord(new KeyState(grantOf(round), 0), ballot),
+      base ?? { changedAt: cutoffMs, valueChangedAt: cutoffMs },
+    ),
+  );
+}
+
+/** The base from which the holder of a hint continues. */
+export function adopt(round: Round, late: Version): Version | undefined {
+  const { base } = round;
+  const { newest } = withLateWrite(grantOf(round), late.record, crc32);
+  if (newest === undefined || newest === base?.record) return base;
+  return remembered(base, `adopt ${late.wallMs} ${late.value}`, () => {
+    // An EXPIRE after a DEL changes nothing, so that DEL undoes nothing.
+    const isBelowExpiry = late.value === '' && base !== undefined && base.valueChangedAt < late.wallMs;
+    const changedAt = Math.max(late.wallMs, isBelowExpiry ? base.changedAt : 0);
+    return versionOf(newest, { changedAt, valueChangedAt: late.wallMs });
+  });
+}
+
+/** The version with other metadata, which the product would not have given it. */
+export function withHistory(version: Version, changes: Partial<History>, dot = version.dot): Version {
+  const history = { ancestors: [], isWhole: false, repeats: false, ...version.history, ...changes };
+  return remembered(version, JSON.stringify([history, dot]), () =>
+    versionOf(recordOf(dot, version.value, history), version),
+  );
+}
+
+function remembered(base: Version | undefined, name: string, make: () => Version): Version {
+  const known = base?.successors ?? madeFromNothing;
+  let version = known.get(name);
+  if (version === undefined) known.set(name, (version = make()));
+  return version;
+}
+
+function grantOf({ base, cutoffMs }: Round): Grant {
+  return { newest: base?.record, floorMs: 0, cutoffMs };
+}
+
+function nextRecord(state: KeyState, ballot: Dot): StoredRecord {
+  return state.record(recordOf(ballot, '', undefined), ballot, format).record;
+}
+
+function recordOf(dot: Dot, value: string, history: History | undefined): StoredRecord {
+  return encodeRecord({ key, dot, history, value: Buffer.from(value), tombstone: value === '' }, crc32);
+}
+
+function versionOf(record: StoredRecord, { changedAt, valueChangedAt }: TrueTimes): Version {
+  const { history, agreed, wallMs, counter, actor } = record;
+  const value = Buffer.from(record.version.value).toString();
+  const writtenMs = writtenOf(record).wallMs;
+  const hash = new Fingerprint().addText(value);
+  hash.add(history === undefined ? -1 : Number(history.isWhole) + 2 * Number(history.repeats));
+  const ancestors = history?.ancestors.map((ancestor) => ancestor.wallMs) ?? [];
+  let timeNames = 0;
+  for (const time of [
+    wallMs,
+    writtenMs,
+    history?.valueWritten?.wallMs,
+    changedAt,
+    valueChangedAt,
+    ...ancestors,
+  ]) {
+    hash.add(nameOf(time));
+    timeNames |= 1 << nameOf(time);
+  }
+  return {
+    wallMs,
+    counter,
+    actor,
+    dot: dotAt(wallMs),
+    agreed,
+    isOpen: false,
+    history,
+    record,
+    value,
+    writtenMs,
+    changedAt,
+    valueChangedAt,
+    hash: hash.low,
+    timeNames,
+    successors: new Map(),
+  };
+}
