@@ -173,6 +173,7 @@ test('quorum, timeout, context and expiry of a request reach the coordinator', a
     w: 3,
     quorumMode: 'strict',
     timeoutMs: 250,
+    ttlMs: 1_000,
     context: dot,
     expiresAtMs: node.wallMs + 1_000,
   });
