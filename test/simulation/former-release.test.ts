@@ -23,6 +23,7 @@ const scenarios = [
   'caches',
   'owners-move',
   'settings-change',
+  'mixed-writes',
 ];
 
 for (const release of supportedReleases) {

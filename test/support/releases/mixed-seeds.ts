@@ -12,10 +12,14 @@ import type { SwarmPlan } from '../../../src/sim/plans/swarm-plan.ts';
 const upgradeTimesMicros = [10_000_000, 40_000_000];
 const extraSeedsMax = 20;
 
-/** The plan of a seed for a scenario, with an upgrade. */
+/**
+ * The plan of a seed for a scenario, with an upgrade. Earlier releases do not keep the guarantee for mixed writes, so only
+ * `mixed-writes` has them: it sends them once the level has risen.
+ */
 export function upgradePlan(seed: number, scenario: string): SwarmPlan {
   const upgradedAtMicros = upgradeTimesMicros[seed % upgradeTimesMicros.length];
-  return { ...planOfSeed(seed, scenario), upgradedAtMicros };
+  const plan = planOfSeed(seed, scenario);
+  return { ...plan, upgradedAtMicros, mixedKeys: scenario === 'mixed-writes' ? plan.mixedKeys : 0 };
 }
 
 /** What nodes of the earlier release must do themselves in `group-transfers`: transactions, and the fast path if they have it. */
