@@ -12,7 +12,7 @@ const appender = 'src/storage/write/appender.ts';
 
 export const lateWriteMutations: readonly Mutation[] = [
   {
-    name: 'late-rewrites-keep-written',
+    name: 'replay-rewrites-keep-written',
     promise: 'a rewrite keeps the time at which its value was written',
     file: 'src/core/record/history.ts',
     find: 'repeats ? writtenOf({ wallMs, counter, actor, history }) : undefined',
@@ -20,7 +20,7 @@ export const lateWriteMutations: readonly Mutation[] = [
     tests: ofReplay,
   },
   {
-    name: 'late-absent-key-is-not-written',
+    name: 'replay-absent-key-is-not-written',
     promise: 'the rewrite of an absent key is no delete of a client',
     file: keyState,
     find: 'base === undefined ? { ...history, written: this.#lastWritten } : history',
@@ -28,7 +28,7 @@ export const lateWriteMutations: readonly Mutation[] = [
     tests: ofReplay,
   },
   {
-    name: 'late-adopted',
+    name: 'replay-adopted',
     promise: 'a round adopts a write that is later than the last write of a client',
     file: lateWrite,
     find: 'compareTimes(written, writtenOf(base)) > 0',
@@ -36,7 +36,7 @@ export const lateWriteMutations: readonly Mutation[] = [
     tests: ofReplay,
   },
   {
-    name: 'late-superseded',
+    name: 'replay-superseded',
     promise: 'a round adopts no write that a client has overwritten',
     file: lateWrite,
     find: 'base === undefined || compareTimes(written, writtenOf(base)) > 0',
@@ -44,7 +44,7 @@ export const lateWriteMutations: readonly Mutation[] = [
     tests: ofReplay,
   },
   {
-    name: 'late-delete-wins-over-expiry',
+    name: 'replay-delete-wins-over-expiry',
     promise: 'a hinted delete wins over later updates of the expiry',
     file: keyState,
     find: 'change.isExpiryOnly === true',
@@ -52,7 +52,7 @@ export const lateWriteMutations: readonly Mutation[] = [
     tests: ofReplay,
   },
   {
-    name: 'late-expiry-of-redis',
+    name: 'replay-expiry-of-redis',
     promise: 'an EXPIRE tells the store that it leaves the value as it is',
     file: 'src/frontends/redis/key-cell.ts',
     find: '    this.#expiryChanges++;\n',
@@ -60,7 +60,7 @@ export const lateWriteMutations: readonly Mutation[] = [
     tests: ['src/frontends/redis/key-cell.test.ts'],
   },
   {
-    name: 'late-hint-waits-for-quorum',
+    name: 'replay-hint-waits-for-quorum',
     promise: 'a hint stays until a quorum has the outcome of its write',
     file: replay,
     find: 'if (isTaken || !isSettled(ofTarget)) return ofTarget;',
@@ -68,7 +68,7 @@ export const lateWriteMutations: readonly Mutation[] = [
     tests: ofReplay,
   },
   {
-    name: 'late-lost-disk-has-no-vote',
+    name: 'replay-lost-disk-has-no-vote',
     promise: 'a replica that has lost its disk settles no replayed write',
     file: 'src/replica/replica.ts',
     find: "if (arrival.path === 'replay') this.#checkVote(record);",
@@ -76,7 +76,7 @@ export const lateWriteMutations: readonly Mutation[] = [
     tests: ofReplay,
   },
   {
-    name: 'late-w1-has-a-hint',
+    name: 'replay-w1-has-a-hint',
     promise: 'a write at fewer replicas than a quorum is in a hint before it is acknowledged',
     file: copies,
     find: 'hints === 0 && this.#w >= this.#quorum',
@@ -84,7 +84,7 @@ export const lateWriteMutations: readonly Mutation[] = [
     tests: ofReplay,
   },
   {
-    name: 'late-w-hints',
+    name: 'replay-w-hints',
     promise: 'without a quorum it takes W hints',
     file: copies,
     find: 'hints >= this.#w',
@@ -92,7 +92,7 @@ export const lateWriteMutations: readonly Mutation[] = [
     tests: ofReplay,
   },
   {
-    name: 'late-cancel-waits-for-quorum',
+    name: 'replay-cancel-waits-for-quorum',
     promise: 'the answer of one replica cancels no hint',
     file: 'src/replica/requests/coordinate-write.ts',
     find: 'if (!this.#copies.hasQuorum(index) && needsQuorum(this.#nodeContext, record)) return true;',
@@ -100,7 +100,7 @@ export const lateWriteMutations: readonly Mutation[] = [
     tests: ofReplay,
   },
   {
-    name: 'late-hint-is-not-replaced',
+    name: 'replay-hint-is-not-replaced',
     promise: 'the hint of a consensus version never replaces that of a plain write',
     file: appender,
     find: 'if (record.agreed) return this.#unchanged({ changed: false, held: record.version });',
@@ -108,7 +108,7 @@ export const lateWriteMutations: readonly Mutation[] = [
     tests: ofReplay,
   },
   {
-    name: 'late-hint-is-not-hidden',
+    name: 'replay-hint-is-not-hidden',
     promise: 'a plain write below the hint of a consensus version is refused',
     file: appender,
     find: "throw new ClaimedError('AGREED', hinted.dot);",
@@ -116,7 +116,7 @@ export const lateWriteMutations: readonly Mutation[] = [
     tests: ofReplay,
   },
   {
-    name: 'late-after-members-change',
+    name: 'replay-after-members-change',
     promise: 'a hint for a former replica is replayed to a quorum too',
     file: 'src/replica/healing/ownership-hygiene.ts',
     find: 'records.filter((record) => needsQuorum(this.#nodeContext, record))',
@@ -124,7 +124,7 @@ export const lateWriteMutations: readonly Mutation[] = [
     tests: ofReplay,
   },
   {
-    name: 'late-into-groups',
+    name: 'replay-into-groups',
     promise: 'a late write reaches the group that its key has joined',
     file: 'src/replica/groups/node-groups.ts',
     find: 'if (!this.#keys.has(write)) return Promise.resolve(true);',
@@ -132,7 +132,7 @@ export const lateWriteMutations: readonly Mutation[] = [
     tests: ofReplay,
   },
   {
-    name: 'late-import-yields',
+    name: 'replay-import-yields',
     promise: 'an import has no effect on a key that was written or deleted since',
     file: 'src/replica/agreement/decide.ts',
     find: 'if (state.supersedes(made)) continue;',
@@ -140,7 +140,7 @@ export const lateWriteMutations: readonly Mutation[] = [
     tests: ofDeletes,
   },
   {
-    name: 'late-import-yields-in-groups',
+    name: 'replay-import-yields-in-groups',
     promise: 'an import does not revive a key that was deleted from its group since the read',
     file: 'src/replica/groups/group-writes.ts',
     find: 'if (held === undefined) return context;',
@@ -148,7 +148,7 @@ export const lateWriteMutations: readonly Mutation[] = [
     tests: ofDeletes,
   },
   {
-    name: 'late-renewal-is-a-rewrite',
+    name: 'replay-renewal-is-a-rewrite',
     promise: 'a renewal is no write of a client',
     file: 'src/replica/caches/used-keys.ts',
     find: 'isUsed && isInGroup ? changeTo(held, writtenTime(held.dot))',
@@ -156,7 +156,7 @@ export const lateWriteMutations: readonly Mutation[] = [
     tests: ofDeletes,
   },
   {
-    name: 'late-evicted-base-fast',
+    name: 'replay-evicted-base-fast',
     promise: 'the fast path builds on no evicted version',
     file: 'src/core/consensus/acceptor.ts',
     find: 'if (base !== undefined && mayBeForgotten(state, base)) return claimed(ballot);',
@@ -164,7 +164,7 @@ export const lateWriteMutations: readonly Mutation[] = [
     tests: ofDeletes,
   },
   {
-    name: 'late-evicted-base-prepared',
+    name: 'replay-evicted-base-prepared',
     promise: 'a prepared round builds on no evicted version',
     file: 'src/replica/agreement/owner-rounds.ts',
     find: 'isEvicted ? undefined : newest &&',
@@ -172,11 +172,44 @@ export const lateWriteMutations: readonly Mutation[] = [
     tests: ofDeletes,
   },
   {
-    name: 'late-evicted-key-was-written',
+    name: 'replay-evicted-key-was-written',
     promise: 'an absent key of a cache may have been written up to the cutoff',
     file: keyState,
     find: 'this.grant.cutoffMs ?? 0',
     replace: '0',
     tests: ['src/replica/agreement/key-state.test.ts'],
+  },
+  {
+    name: 'replay-intent-keeps-cutoff',
+    promise: 'an intent on an absent key stores the eviction cutoff',
+    file: 'src/replica/agreement/late-writes.ts',
+    find: 'if (cutoffMs === 0) return undefined;',
+    replace: 'if (cutoffMs >= 0) return undefined;',
+    tests: ofDeletes,
+  },
+  {
+    name: 'replay-intent-needs-cutoff',
+    promise: 'a replica with a cutoff refuses a fast intent on an absent key',
+    file: 'src/core/consensus/acceptor.ts',
+    find: 'if (base === undefined && mayKeepAbsent && state.cutoffMs > 0) return claimed(ballot);',
+    replace: '',
+    tests: ofDeletes,
+  },
+  {
+    name: 'replay-evicted-is-no-vote',
+    promise: 'a replica that has evicted a key does not count for the quorum of a replayed write',
+    file: replay,
+    find: 'refusalOf(replica) === undefined)',
+    replace: 'isSettled(refusalOf(replica)))',
+    tests: ofDeletes,
+  },
+  {
+    name: 'replay-abort-proves-nothing',
+    promise: 'a read takes no before image on the word of an abort',
+    file: 'src/replica/steps/ledger-reads.ts',
+    find: 'if (read.entry?.tookEffect === true) return outcomeOf(behind);',
+    replace:
+      'if (read.entry !== undefined) return outcomeOf(read.entry.tookEffect ? behind : openVersionOf(open).before);',
+    tests: ['src/replica/steps/open-versions.test.ts'],
   },
 ];

@@ -16,7 +16,7 @@ export const stepMutations: readonly Mutation[] = [
     name: 'steps-open-what-they-read',
     promise: 'two steps that each read what the other changes do not miss each other',
     file: round,
-    find: 'const behind = isChanged ? record : grant.newest;',
+    find: 'const behind = isChanged ? record : before;',
     replace: 'const behind = record;\n        if (ledger !== undefined && !isChanged) return void awaited--;',
     tests: [steps],
   },

@@ -48,6 +48,14 @@ export interface Nack {
   readonly needsRound?: true;
 }
 
+export interface FastProposal {
+  readonly ballot: Dot;
+  /** Undefined if the proposer holds nothing. */
+  readonly base: Ancestor | undefined;
+  /** True for an intent, or a rewrite of an absent key. Such a version must store the cutoff, which its proposer may not know. */
+  readonly mayKeepAbsent?: boolean;
+}
+
 /** Phase 1: a ballot is promised if it is higher than the held version, and than every promise but its own duplicate. */
 export function judgePrepare(state: AcceptorState, ballot: Dot): Nack | undefined {
   const { held, promised } = state;
@@ -71,7 +79,7 @@ export function judgeAccept(state: AcceptorState, ballot: Dot): Nack | undefined
  */
 export function judgeFastAccept(
   state: AcceptorState,
-  { ballot, base }: { readonly ballot: Dot; readonly base: Ancestor | undefined },
+  { ballot, base, mayKeepAbsent = false }: FastProposal,
 ): Nack | undefined {
   const { held } = state;
   if (held !== undefined && compareDots(ballot, held.dot) === 0) return undefined;
@@ -81,6 +89,7 @@ export function judgeFastAccept(
   if (isOfOthers) return claimed(promise);
   if (held !== undefined && !isUpToBase(held.dot, base)) return claimed(held.dot);
   if (base !== undefined && mayBeForgotten(state, base)) return claimed(ballot);
+  if (base === undefined && mayKeepAbsent && state.cutoffMs > 0) return claimed(ballot);
   const reserved = reservedAgainst(held, ballot);
   return reserved === undefined ? judgeAccept(state, ballot) : claimed(reserved);
 }

@@ -4,10 +4,12 @@ import { adoptLateWrite } from '../../core/consensus/late-write.ts';
 import type { Checksum } from '../../core/crc32.ts';
 import { assert } from '../../core/errors.ts';
 import { compareTimes } from '../../core/hybrid-logical-clock.ts';
+import type { Dot } from '../../core/record/dot.ts';
 import { writtenOf } from '../../core/record/history.ts';
 import { encodeRecord, type StoredRecord } from '../../core/record/record.ts';
 import { holdsGroup } from '../groups/group-contents.ts';
 import type { Grant } from './owner-rounds.ts';
+import type { NamedKey } from './pending-change.ts';
 
 /** Returns the same grant if the write is superseded. */
 export function withLateWrite(grant: Grant, late: StoredRecord, checksum: Checksum): Grant {
@@ -15,8 +17,6 @@ export function withLateWrite(grant: Grant, late: StoredRecord, checksum: Checks
   // A key may have the name of the group that it has joined since.
   if (isUnreadable || (base !== undefined && holdsGroup(base))) return grant;
   const { dot, value, contentType, expiresAtMs, tombstone } = late.version;
-  // The tombstone for an absent key may be from before its proposer knew the cutoff.
-  if (base?.tombstone === true && dot.wallMs <= cutoffMs) return grant;
   const adopted = adoptLateWrite({ dot, tombstone }, { base, floorMs, cutoffMs });
   if (adopted === undefined) return grant;
   const written = writtenOf({ ...adopted.dot, history: adopted.history });
@@ -26,4 +26,15 @@ export function withLateWrite(grant: Grant, late: StoredRecord, checksum: Checks
   );
   const fields = { key: late.key, value, contentType, expiresAtMs, tombstone, ...adopted };
   return { ...grant, newest: encodeRecord(fields, checksum) };
+}
+
+/** The before image of an absent key in an intent. It keeps out late writes that an evicted delete had replaced. */
+export function tombstoneAtCutoff(
+  { source: key }: NamedKey,
+  { cutoffMs = 0 }: Grant,
+  { actor }: Dot,
+  checksum: Checksum,
+): StoredRecord | undefined {
+  if (cutoffMs === 0) return undefined;
+  return encodeRecord({ key, dot: { wallMs: cutoffMs, counter: 0, actor }, tombstone: true }, checksum);
 }

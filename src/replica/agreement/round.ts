@@ -35,7 +35,7 @@ import { canAgreeAtOnce } from './change-run.ts';
 import { decide, type Decided, type DecidedPart, type Part } from './decide.ts';
 import type { Hold } from './key-lines.ts';
 import { unreadable } from './key-state.ts';
-import { withLateWrite } from './late-writes.ts';
+import { tombstoneAtCutoff, withLateWrite } from './late-writes.ts';
 import type { KeyTurns } from './key-turns.ts';
 import type { Grant, OwnerRounds } from './owner-rounds.ts';
 import type { WriteResult } from './owner-votes.ts';
@@ -307,8 +307,7 @@ export class Round {
     if (decided === undefined) return failed;
     const only = decided.parts[0];
     if (only === undefined) return 'done';
-    // The tombstone for an absent key needs the eviction cutoff of a quorum.
-    if (!isClaimed && only.part.grant.newest === undefined && changes.some(isRewrite)) return failed;
+    if (!isClaimed && needsCutoff(decided, changes)) return failed;
     if (decided.parts.length === 1 && !only.isChanged) {
       // All changes were refused, and there is no readable value to write again.
       if (only.part.grant.isUnreadable === true) return this.#settle(decided, stamp);
@@ -505,14 +504,11 @@ export class Round {
       let worst: WriteResult = 'held';
       let awaited = parts.length;
       parts.forEach(({ part: { key, grant }, record, isChanged }, at) => {
-        const behind = isChanged ? record : grant.newest;
+        const before = ledger && (grant.newest ?? tombstoneAtCutoff(key, grant, stamp.dot, checksum));
+        const behind = isChanged ? record : before;
         const open =
           ledger &&
-          encodeOpenVersion(
-            { key: key.source, dot: stamp.dot },
-            { ledger, before: grant.newest, behind },
-            checksum,
-          );
+          encodeOpenVersion({ key: key.source, dot: stamp.dot }, { ledger, before, behind }, checksum);
         const onResult = (result: WriteResult): void => {
           if (result !== 'held') {
             worst = result;
@@ -551,6 +547,15 @@ const unanswered = {
   code: 'QUORUM_NOT_MET',
   message: 'no answer tells whether these keys were changed',
 } as const;
+
+/** A rewrite or an intent stores when an absent key may last have been written. That takes the eviction cutoff of a quorum. */
+function needsCutoff({ parts }: Decided, changes: readonly PendingChange[]): boolean {
+  return parts.some(
+    ({ part: { grant } }) =>
+      grant.newest === undefined &&
+      (changes.some(isRewrite) || (parts.length > 1 && (grant.cutoffMs ?? 0) > 0)),
+  );
+}
 
 function assertProposal({ parts, isStep }: Decided, { dot: ballot }: Stamp): void {
   assert(

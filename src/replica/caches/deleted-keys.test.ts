@@ -106,7 +106,7 @@ for (const [path, isLatest] of [
       await stage.world.sleep(3 * second);
       // Its trimmer would hear of the cutoff within a second.
       await c.caches?.stop();
-      await key.split();
+      await key.split([b]);
       const outcome = await apiOf(c).change({
         key: key.key,
         isLatest,
@@ -115,6 +115,48 @@ for (const [path, isLatest] of [
       assert.deepEqual(outcome.kind === 'done' && outcome.answer, false);
     }));
 }
+
+for (const isKnown of [true, false]) {
+  test(`a transaction that reads an evicted key lets no older hinted value in, ${isKnown ? 'with' : 'without'} the cutoff at its node`, () =>
+    playOnStage({ nodes: 5, ...withCache, antiEntropy: false }, async (stage) => {
+      const key = new SplitReplicas(stage, 'cache:a');
+      const [a, b, c] = key.replicas;
+      const owners = (name: Uint8Array): string => apiOf(a).placementOf(name).owners.join();
+      const names = Array.from({ length: 500 }, (_, at) => bytes(`other:${at}`));
+      const other = names.find((name) => owners(name) === owners(key.key)) ?? assert.fail();
+      await key.split(key.replicas);
+      await key.write(key.other(0), 'hinted');
+      for (const node of stage.nodes) await node.caches?.stop();
+      await evict([a]);
+      await key.split([a, b], [c]);
+      const outcome = await apiOf(isKnown ? a : b).changeTogether({
+        key: other,
+        keys: [key.key],
+        decide: (held) => ({ changes: [{ key: other, change: set('new')() }], answer: held(key.key) }),
+      });
+      assert.equal(outcome.kind, 'done');
+      await stage.world.sleep(second);
+      // The hint is replayed to the replicas that don't know the cutoff.
+      await key.split([a]);
+      assert.equal(await key.settled(), 'missing');
+    }));
+}
+
+test('the hint of a delete stays while only one replica has evicted the renewal that hides it', () =>
+  playOnStage({ ...withCache, antiEntropy: false, hintedHandoff: false }, async (stage) => {
+    const key = new SplitReplicas(stage, 'cache:a');
+    const [a, b, c] = key.replicas;
+    await key.write(a, 'old');
+    for (const node of stage.nodes) await node.caches?.stop();
+    await key.split([c]);
+    await key.write(c, undefined, { w: 1 });
+    await key.rewrite(a);
+    await evict([a]);
+    await cachesOf.get(a.store)?.measure([], new Set());
+    await key.split([b]);
+    await key.split([a]);
+    assert.equal(textOf(await apiOf(c).get({ key: key.key, quorumMode: 'strict' })), 'missing');
+  }));
 
 for (const groups of [[], ['restored:']]) {
   test(`an import does not undo a delete that came after its read, with ${groups.length} groups`, () =>

@@ -227,7 +227,8 @@ test('a hinted write reaches a key that has joined a group since', () =>
     await key.write(key.other(0), 'new');
     await apiOf(a).members.set({ groups: ['sess'] });
     await key.split(key.others);
-    await apiOf(a).get({ key: key.key });
+    await key.update(a, () => ({ kind: 'keep' }));
+    assert.ok(apiOf(a).groupOf(key.key) !== undefined);
     assert.equal(await key.settled(), 'new');
   }));
 

@@ -10,6 +10,7 @@ import {
   type Stage,
 } from '../../../test/support/replica/stage-harness-contract.ts';
 import { crc32 } from '../../core/crc32.ts';
+import type { Dot } from '../../core/record/dot.ts';
 import { keyBytes } from '../../core/record/key-bytes.ts';
 import { encodeOpenVersion } from '../../core/record/open-version.ts';
 import { encodeRecord } from '../../core/record/record.ts';
@@ -21,8 +22,8 @@ const keys = [keyOf(1), keyOf(2)] as const;
 const ledger = ledgerKey('n9', 0);
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 
-/** Leaves a step that gives `new` to both keys. */
-async function leaveStep({ node, nodes }: Stage, tookEffect: boolean): Promise<void> {
+/** Leaves a step that gives `new` to both keys, and resolves to its dot. */
+async function leaveStep({ node, nodes }: Stage, tookEffect: boolean): Promise<Dot> {
   const history = { ancestors: [], isWhole: true, repeats: false };
   for (const key of keys) {
     const decide = (): object => ({ change: { kind: 'put', value: bytes('old') }, answer: undefined });
@@ -41,6 +42,7 @@ async function leaveStep({ node, nodes }: Stage, tookEffect: boolean): Promise<v
     const open = encodeOpenVersion({ key, dot }, { ledger, before, behind }, crc32);
     for (const { store } of nodes) await store?.merge(open);
   }
+  return dot;
 }
 
 async function valuesAt({ node }: Stage, number: number): Promise<readonly string[]> {
@@ -80,31 +82,34 @@ for (const [tookEffect, value] of [
     }));
 }
 
-test('a read that finds no step in the ledger may be late, and reads the key again', () => {
-  let onLedger: (() => Promise<void>) | undefined;
-  const aroundStore = (store: Store): Store =>
-    storeWith(store, {
-      get: async (key, token) => {
-        if (isLedger(keyBytes(key))) await onLedger?.();
-        return await store.get(key, token);
-      },
+for (const isAborted of [false, true])
+  test(`a read that finds ${isAborted ? 'an abort' : 'no step'} in the ledger may be late, and reads the key again`, () => {
+    let onLedger: (() => Promise<void>) | undefined;
+    const aroundStore = (store: Store): Store =>
+      storeWith(store, {
+        get: async (key, token) => {
+          if (isLedger(keyBytes(key))) await onLedger?.();
+          return await store.get(key, token);
+        },
+      });
+    return playOnStage({ aroundStore }, async ({ node, nodes, ...stage }) => {
+      const left = await leaveStep({ node, nodes, ...stage }, true);
+      const dot = { wallMs: node(1).wallNow() + 2, counter: 0, actor: 'n9.gone' };
+      const history = { ancestors: [], isWhole: false, repeats: false };
+      // A slow node notes an abort for a step that it does not find any more.
+      const entries = isAborted ? [{ dot: left, tookEffect: false, keys: [] }] : [];
+      const closed = [
+        ...keys.map((key) => encodeRecord({ key, dot, value: bytes('newer'), history }, crc32)),
+        encodeRecord({ key: ledger, dot, value: encodeLedger(entries), history }, crc32),
+      ];
+      let closing: Promise<void> | undefined;
+      const close = async (): Promise<void> => {
+        for (const { store } of nodes) for (const record of closed) await store?.merge(record);
+      };
+      // Until the read has come to the ledger, the owners get later versions, and the step leaves.
+      onLedger = () => (closing ??= close());
+      const read = await node(2).get({ key: keys[0] });
+      assert.equal(read.kind === 'found' && new TextDecoder().decode(read.version.value), 'newer');
+      assert.ok(closing !== undefined);
     });
-  return playOnStage({ aroundStore }, async ({ node, nodes, ...stage }) => {
-    await leaveStep({ node, nodes, ...stage }, true);
-    const dot = { wallMs: node(1).wallNow() + 2, counter: 0, actor: 'n9.gone' };
-    const history = { ancestors: [], isWhole: false, repeats: false };
-    const closed = [
-      ...keys.map((key) => encodeRecord({ key, dot, value: bytes('newer'), history }, crc32)),
-      encodeRecord({ key: ledger, dot, value: encodeLedger([]), history }, crc32),
-    ];
-    let closing: Promise<void> | undefined;
-    const close = async (): Promise<void> => {
-      for (const { store } of nodes) for (const record of closed) await store?.merge(record);
-    };
-    // Until the read has come to the ledger, the owners get later versions, and the step leaves.
-    onLedger = () => (closing ??= close());
-    const read = await node(2).get({ key: keys[0] });
-    assert.equal(read.kind === 'found' && new TextDecoder().decode(read.version.value), 'newer');
-    assert.ok(closing !== undefined);
   });
-});

@@ -198,8 +198,7 @@ export class StepLedgers {
     const record = openVersionOf(open)[state === 'open' || state === 'closed' ? 'behind' : 'before'];
     if (record !== undefined && compareDots(record, dot) === 0) return record;
     const nodeContext = this.#options.nodeContext();
-    const cutoffMs = nodeContext.replica.promises.cutoffFor(open);
-    return new KeyState({ newest: record, floorMs: 0, cutoffMs }, nodeContext.clock.wallNow()).record(
+    return new KeyState({ newest: record, floorMs: 0 }, nodeContext.clock.wallNow()).record(
       open,
       dot,
       nodeContext,

@@ -107,7 +107,11 @@ function judge(state: AcceptorState, record: StoredRecord, path: MergePath): Nac
     case 'replay':
       return agreed ? judgeAccept(state, dot) : judgePlainWrite(state);
     case 'change':
-      return judgeFastAccept(state, { ballot: dot, base: baseOf(record) });
+      return judgeFastAccept(state, {
+        ballot: dot,
+        base: baseOf(record),
+        mayKeepAbsent: record.isOpen || (record.tombstone && record.history?.written !== undefined),
+      });
     case 'read':
       return judgeWriteBack(state, { dot, agreed });
     case 'handoff':
