@@ -6,7 +6,7 @@
  */
 
 import { StoreError } from '../../core/errors.ts';
-import { stepClock } from '../../frontends/redis/step-clock.ts';
+import { stepClock } from '../../frontends/redis/long-step.ts';
 
 type Restore = () => void;
 

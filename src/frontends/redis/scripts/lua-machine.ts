@@ -14,7 +14,7 @@ import { readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { clientLimits } from '../../client-limits.ts';
 import { CommandError } from '../reply.ts';
-import { stepClock } from '../step-clock.ts';
+import { stepClock } from '../long-step.ts';
 import { LuaError, LuaMemory, LuaStack, outOfMemory, type LuaApi } from './lua-stack.ts';
 import { meteredModule } from './metered-module.ts';
 
