@@ -100,6 +100,15 @@ export const healingMutations: readonly Mutation[] = [
     tests: ['src/replica/healing/ownership-hygiene.test.ts'],
   },
   {
+    name: 'handed-over-past-a-promise',
+    promise:
+      'after an edited nodes file, a promise at one owner does not block the hand-over that the new owners wait for',
+    file: 'src/replica/healing/ownership-hygiene.ts',
+    find: "codes.has(record) && codes.get(record) !== 'CLAIMED'",
+    replace: 'codes.has(record)',
+    tests: ['src/replica/healing/ownership-hygiene.test.ts'],
+  },
+  {
     name: 'stranded-hints-go-to-owners',
     promise: 'a hint whose target no longer owns the key goes to the owners of today',
     file: 'src/replica/healing/ownership-hygiene.ts',

@@ -6,6 +6,7 @@ import type { NodeId } from '../../core/config.ts';
 import { crc32 } from '../../core/crc32.ts';
 import { encodeRecord, type StoredRecord } from '../../core/record/record.ts';
 import { partitionOf } from '../../core/ring/token.ts';
+import { memberNamed } from '../../sim/plans/planned-cluster.ts';
 import type { SimCluster } from '../../sim/sim-cluster.ts';
 import type { SimNode } from '../../sim/sim-node.ts';
 import type { World } from '../../sim/kernel/simulation.ts';
@@ -145,3 +146,25 @@ test('an absent owner gets such hints when it returns, and the others at once', 
     assert.equal(await cluster.waitUntil(() => stranger.api?.hints().count === 0, 30 * second), true);
     assert.equal(await heldBy(away, records), 10);
   }, keepStrandedHints));
+
+test('a promise at a remaining owner does not keep new owners from voting for ever', () =>
+  playOnStage({ nodes: 3, hintedHandoff: false }, async ({ world, cluster, node, machine }) => {
+    const keys = Array.from({ length: 30 }, (_, at) => new TextEncoder().encode(`key-${at}`));
+    // n1 misses these writes, so that it will refuse them below its promises.
+    machine(1).crash({ kind: 'killed', unsynced: 'lose' });
+    await Promise.all(keys.map((key) => node(2).put({ key, value: key })));
+    await world.sleep(3 * second);
+    cluster.powerLoss('lose');
+    cluster.changeMembers(Array.from({ length: 7 }, (_, at) => memberNamed(`n${at + 1}`)));
+    assert.equal(await cluster.startAll(10 * second), true);
+    const touchAll = (): Promise<readonly { readonly kind: string }[]> =>
+      Promise.all(
+        keys.map((key) =>
+          node(1).change({ key, decide: () => ({ change: { kind: 'put', value: key }, answer: 0 }) }),
+        ),
+      );
+    // Where two owners are new, these rounds fail, and leave a promise at the third.
+    assert.ok((await touchAll()).some(({ kind }) => kind !== 'done'));
+    await world.sleep(30 * second);
+    assert.deepEqual(new Set((await touchAll()).map(({ kind }) => kind)), new Set(['done']));
+  }));

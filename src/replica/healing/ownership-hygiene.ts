@@ -4,7 +4,8 @@
  * A change of the nodes file leaves two kinds of records in the wrong place. Both go to today's owners by the
  * ordinary merge:
  * - Records of partitions that only other nodes own. Each is forgotten here once every owner has it, or a
- *   later version, durably. Until then it stays, because it may be the last copy.
+ *   later version, durably. Until then it stays, because it may be the last copy. Once W owners have it, an owner that
+ *   has promised a higher ballot gets a hint instead: that round may need the new owners, which vote only after the hand-over.
  * - Hints for a target that has lost the key to another owner, or has left the cluster. That target would
  *   never take them, and the oldest hint holds back every stability floor. An owner that is away or refuses
  *   gets a hint of its own, kept here like any other, so the other owners get the write without waiting. All owners
@@ -12,7 +13,7 @@
  */
 
 import type { NodeId } from '../../core/config.ts';
-import { errorCodeOf, errorMessageOf } from '../../core/errors.ts';
+import { errorCodeOf, errorMessageOf, type ErrorCode } from '../../core/errors.ts';
 import { limits } from '../../core/limits.ts';
 import { replicaLimits } from '../replica-limits.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
@@ -161,19 +162,24 @@ export class OwnershipHygiene {
     }
   }
 
-  /** Hands records to an owner, and returns those that it has not confirmed as synced. */
-  async #refusedBy(owner: NodeId, records: readonly StoredRecord[]): Promise<ReadonlySet<StoredRecord>> {
-    if (records.length === 0) return new Set();
+  /** Hands records to an owner, and returns those that it has not confirmed as synced, with its refusal if any. */
+  async #refusedBy(
+    owner: NodeId,
+    records: readonly StoredRecord[],
+  ): Promise<ReadonlyMap<StoredRecord, ErrorCode | undefined>> {
+    if (records.length === 0) return new Map();
     const outcome = await handOver(this.#nodeContext, owner, records);
-    const refused = records.filter(
-      (_, index) => outcome.kind === 'failed' || !isSettled(outcome.refusals[index]),
-    );
+    const refused = records
+      .map(
+        (record, index) => [record, outcome.kind === 'failed' ? undefined : outcome.refusals[index]] as const,
+      )
+      .filter(([, code]) => outcome.kind === 'failed' || !isSettled(code));
     if (refused.length > 0) {
       const reason =
         outcome.kind === 'failed' ? outcome.reason : outcome.refusals.find((code) => !isSettled(code));
       this.#lastError = `${owner} did not take a record: ${reason}`;
     }
-    return new Set(refused);
+    return new Map(refused);
   }
 
   #foreignPartitions(): number[] {
@@ -200,14 +206,28 @@ export class OwnershipHygiene {
       const page = await this.#store.readRange(range, replicaLimits.treeRecordsBytesPerReply);
       for (const batch of this.#batchesOf(page.records)) {
         if (signal.aborted) return;
-        const refused = await Promise.all(owners.map((owner) => this.#refusedBy(owner, batch)));
-        const given = batch.filter((record) => !refused.some((records) => records.has(record)));
+        const given = await this.#giveToOwners(owners, batch);
         await Promise.all(given.map((record) => this.#store.removeRecord(record)));
         this.#noteHandedOver(given.length);
       }
       range = page.next === undefined ? undefined : { first: page.next, last: range.last };
       await this.#rest(page.records, startMs, signal);
     }
+  }
+
+  /** Hands records of other nodes to all their owners. Returns the records that may be forgotten here. */
+  async #giveToOwners(owners: readonly NodeId[], batch: readonly StoredRecord[]): Promise<StoredRecord[]> {
+    const refused = await Promise.all(owners.map((owner) => this.#refusedBy(owner, batch)));
+    const isGiven = async (record: StoredRecord): Promise<boolean> => {
+      const lacking = owners.filter((_, at) => refused[at]?.has(record));
+      if (lacking.length === 0) return true;
+      if (refused.some((codes) => codes.has(record) && codes.get(record) !== 'CLAIMED')) return false;
+      if (owners.length - lacking.length < this.#nodeContext.config.quorum.w) return false;
+      const hinted = await Promise.all(lacking.map((owner) => this.#keepHint(owner, record, false)));
+      return !hinted.includes(false);
+    };
+    const given = await Promise.all(batch.map(isGiven));
+    return batch.filter((_, at) => given[at]);
   }
 
   #batchesOf(records: readonly StoredRecord[]): StoredRecord[][] {
