@@ -27,6 +27,8 @@ export interface LoadBounds {
   /** Number of requests that one client may have under way, since it gives up before nodes do. */
   readonly requestsOfClient?: number;
   readonly nodes: number;
+  /** Whether nodes run a Redis frontend and keep a cache. */
+  readonly hasFrontends?: boolean;
 }
 
 /** Load that belongs to no single node. */
@@ -40,6 +42,9 @@ export interface NetworkLoad {
 
 /** Timers of an idle node: one for each of its loops and its clock, and a handoff for each member. */
 const quietTimersMax = (nodes: number): number => 8 + 3 * nodes;
+/** A Redis frontend watches the keys of its settings at their owners. Each watch is a call, with timers at both ends. */
+const watchesMax = (nodes: number): number => 2 * nodes;
+const timersOfWatch = 3;
 /** Heartbeats and background comparisons. */
 const quietCallsMax = (nodes: number): number => 4 * nodes;
 /**
@@ -87,10 +92,11 @@ export function nothingIsLeftOver(evidence: {
 }): BrokenPromise[] {
   const { samples, network, bounds } = evidence;
   const { nodes } = bounds;
+  const watches = bounds.hasFrontends === true ? watchesMax(nodes) : 0;
   const broken = judge(samples, 'when all was quiet', {
     requests: 0,
-    calls: quietCallsMax(nodes),
-    timers: quietTimersMax(nodes),
+    calls: quietCallsMax(nodes) + watches,
+    timers: quietTimersMax(nodes) + timersOfWatch * watches,
     waiting: 0,
     hintBytes: 0,
     logBytes: quietLogBytesMax,

@@ -47,9 +47,13 @@ describe('a weak write', () => {
       ['delete', 1_000, weak],
     ];
     assert.equal(judge([...first, ['append', 2_000, { seen: [1] }], atLast(1, 3)]), '');
-    assert.equal(judge([...first, ['expire', 2_000], atLast(1)]), '');
-    assert.match(judge([...first, ['expire', 2_000, { outcome: 'refused' }], atLast(1)]), /loss of #2/);
+    assert.match(judge([...first, ['append', 2_000, { outcome: 'refused' }], atLast(1)]), /loss of #2/);
     assert.match(judge([...first, ['append', 2_000, { outcome: 'unknown' }], atLast(1)]), /loss of #2/);
+  });
+
+  test('may lose to a later expiry, unless it is a delete', () => {
+    assert.equal(judge([['set', 0], ['set', 1_000, weak], ['expire', 2_000], atLast(1)]), '');
+    assert.match(judge([['set', 0], ['delete', 1_000, weak], ['expire', 2_000], atLast(1)]), /loss of #2/);
   });
 
   test('may overwrite an update made up to the clock skew later, and no later one', () => {

@@ -6,6 +6,7 @@
  *   when it began, allowing for clock skew. Failed conditions, reads, recovery and cache renewals are no client's writes.
  * - A weak write, which only hints or `w=1` may have acknowledged, can take effect late. It can lose to an atomic update that
  *   never saw it, and overwrite one made up to the clock skew later. A write that a quorum acknowledged can do neither.
+ *   A weak delete wins over later updates that only set an expiry.
  * - Atomic updates and quorum reads are linearizable.
  * - A key may be absent after its TTL, and in a cache at any time. A deleted value comes back in neither case.
  *
@@ -134,8 +135,10 @@ class KeyHistory {
     const head = this.#operations.get(list[0] ?? 0);
     if (head === undefined) return !this.#mayBeAbsent(write, by);
     if (hadTakenEffect) return !this.#mayReplace(head, write);
-    // A weak write that no request has seen loses to any write with a later timestamp.
-    const updates = this.#writes.filter(({ id, kind }) => list.includes(id) || kind === 'expire');
+    // A weak write that no request has seen loses to any write with a later timestamp, but a delete not to a new expiry.
+    const updates = this.#writes.filter(
+      ({ id, kind }) => list.includes(id) || (kind === 'expire' && write.kind === 'set'),
+    );
     return !updates.some((update) => update.startMicros <= by.endMicros && this.#mayBeLater(update, write));
   }
 

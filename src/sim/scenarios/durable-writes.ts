@@ -238,6 +238,7 @@ class DurableWrites {
     const bounds = {
       clients: requestsAtOnceMax(workload) + 2 * this.#plan.mixedKeys,
       nodes: this.#plan.nodes,
+      hasFrontends: this.#plan.mixedKeys > 0,
       ...impatience,
     };
     return { bounds, samples: watch.samples, faults: injector.injected };

@@ -93,6 +93,8 @@ async function play({ world, plan, openStore, history }: ScenarioRun): Promise<S
   const finalReads = await Promise.all(
     Array.from({ length: count }, (_, number) => client.get(random.pick(cluster.nodes), `value-${number}`)),
   );
+  // Owners with full disks can't become equal, which mixed writes are judged after.
+  for (const { disk } of cluster.nodes) disk.capacityBytes = Number.POSITIVE_INFINITY;
   return {
     broken: [
       ...brokenBy('full-disks-free-themselves', troubles),
