@@ -54,7 +54,7 @@ export function drawPlan(random: SimRandom): SwarmPlan {
   };
   // The guarantee for mixed writes needs synced writes, the latest level, and disks that are not set back.
   const mayMix = durability.mode === 'always' && plan.upgradedAtMicros === undefined && !plan.faults.oldDisks;
-  return mayMix && random.fork('mixed keys').below(3) === 0 ? { ...plan, mixedKeys: 18 } : plan;
+  return mayMix && random.fork('mixed keys').below(4) === 0 ? { ...plan, mixedKeys: 18 } : plan;
 }
 
 function drawUpgrade(random: SimRandom): Pick<SwarmPlan, 'upgradedAtMicros'> {

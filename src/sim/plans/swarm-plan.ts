@@ -78,10 +78,10 @@ export function frailNodesMax({ n, r, w }: QuorumSettings): number {
   return Math.max(0, Math.min(w - 1, n - r, Math.floor((n - 1) / 2)));
 }
 
-/** Whether disks lose durable data; only the disks of frail nodes ever do. */
+/** Whether disks lose durable data; only the disks of frail nodes ever do. A segment that a start can't read is lost too. */
 export function losesDurableBytes(plan: SwarmPlan): boolean {
-  const { bitRot, oldDisks, emptyDisks, lyingSyncs } = plan.faults;
-  return plan.frailNodes > 0 && (bitRot || oldDisks || emptyDisks || lyingSyncs);
+  const { bitRot, oldDisks, emptyDisks, lyingSyncs, readErrors } = plan.faults;
+  return plan.frailNodes > 0 && (bitRot || oldDisks || emptyDisks || lyingSyncs || readErrors);
 }
 
 /** Whether a power cut may take acknowledged writes, as `interval` and `never` allow. */

@@ -89,12 +89,13 @@ async function play({ world, plan, openStore, history }: ScenarioRun): Promise<S
   const wanted = Math.floor(count / 3);
   const again = await writer.fill('again', wanted);
   if (again < wanted) troubles.push(`${again} values fit where ${count} did before`);
+  // Some disk may be full again, and a read may have to write its version back.
+  for (const { disk } of cluster.nodes) disk.capacityBytes = Number.POSITIVE_INFINITY;
+  await cluster.waitUntil(isFree, freeWithinMicros);
   const client = new SimClient({ world, history, random: random.fork('last reads') });
   const finalReads = await Promise.all(
     Array.from({ length: count }, (_, number) => client.get(random.pick(cluster.nodes), `value-${number}`)),
   );
-  // Owners with full disks can't become equal, which mixed writes are judged after.
-  for (const { disk } of cluster.nodes) disk.capacityBytes = Number.POSITIVE_INFINITY;
   return {
     broken: [
       ...brokenBy('full-disks-free-themselves', troubles),
