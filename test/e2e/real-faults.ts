@@ -125,9 +125,14 @@ async function tell(story: Story, cluster: FaultCluster): Promise<number> {
     await story.play(cluster, load);
     await Promise.all([load.stop(), counted.stop(), mixed?.stop()]);
     playedMs = performance.now();
+    console.log(`${story.name}: clients have stopped; waiting for hints, then judging`);
     broken = [...(await judge(cluster, load)), ...(await counted.judge())];
-    if (mixed !== undefined)
+    if (mixed !== undefined) {
+      console.log(
+        `${story.name}: ${broken.length} broken so far; waiting for equal replicas, then reading the mixed keys`,
+      );
       broken = [...broken, ...(await awaitEqualReplicas(cluster)), ...(await mixed.judge())];
+    }
     load.close();
   } finally {
     if (values.history !== undefined) writeFileSync(values.history, historyJson(operations));

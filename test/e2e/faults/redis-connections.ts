@@ -1,5 +1,7 @@
 /** Redis connections that send no command twice, with replies in the form that `MixedCluster.redis` asks for. */
 
+import { setTimeout as sleep } from 'node:timers/promises';
+
 import { Redis } from 'ioredis';
 
 import { formatAddress, type Address } from '../../../src/cli/address.ts';
@@ -23,7 +25,7 @@ export class RedisConnections {
     redis ??= this.#create(address);
     let sent = 0;
     try {
-      if (redis.status === 'wait') await redis.connect();
+      if (redis.status === 'wait') await this.#connect(redis);
       let reply: unknown;
       for (const [name = '', ...words] of commands) {
         sent++;
@@ -45,6 +47,12 @@ export class RedisConnections {
 
   close(): void {
     for (const redis of [...this.#idle.values()].flat()) redis.disconnect();
+  }
+
+  /** A paused node accepts the connection, and then says nothing. */
+  async #connect(redis: Redis): Promise<void> {
+    const late = sleep(this.#timeoutMs, 'late', { ref: false });
+    if ((await Promise.race([redis.connect(), late])) === 'late') throw new Error('no connection in time');
   }
 
   #create({ host, port }: Address): Redis {
