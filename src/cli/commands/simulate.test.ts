@@ -108,10 +108,10 @@ describe('mini-dynamo simulate', () => {
   });
 
   test('a printed scenario equals the plan of its seed, and can be traced', () => {
-    const printed = simulate('--seed', '1074', '--print');
-    assert.deepEqual(parseScenario(printed.stdout, 'stdout'), { seed: 1074, plan: planOfSeed(1074) });
+    const printed = simulate('--seed', '1183', '--print');
+    assert.deepEqual(parseScenario(printed.stdout, 'stdout'), { seed: 1183, plan: planOfSeed(1183) });
     const files = ['--trace', 'run.jsonl', '--history', 'run.json'];
-    const traced = simulate('--seed', '1074', ...files);
+    const traced = simulate('--seed', '1183', ...files);
     assert.equal(traced.status, 0, traced.stderr);
     assert.match(traced.stdout, /^✔ no promise broken in 1 seed; .* all traces together [0-9a-f]{16}\n$/);
     const lines = readFileSync(path.join(folder, 'run.jsonl'), 'utf8').trimEnd().split('\n');
