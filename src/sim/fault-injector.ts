@@ -7,6 +7,7 @@
 
 import type { NodeId } from '../core/config.ts';
 import { errorMessageOf } from '../core/errors.ts';
+import { latestLevel } from '../core/ring/cluster-level.ts';
 import type { SimCluster } from './sim-cluster.ts';
 import { healthyLink, type LinkConditions } from './network/link-conditions.ts';
 import type { CrashManner, SimNode } from './sim-node.ts';
@@ -20,6 +21,7 @@ import type { SwarmPlan } from './plans/swarm-plan.ts';
 const armedOperationsMax = 40;
 /** How often the injector checks which nodes must be started again. */
 const restartPollMicros = 20_000;
+const lockedOutPollMicros = 500_000;
 const partitionMicrosMax = 6_000_000;
 const slowLinkMicrosMax = 800_000;
 const slowOwnerMicrosMax = 300_000;
@@ -104,6 +106,20 @@ export class FaultInjector {
     // Only syncs of the log lie. A node with a damaged state file refuses to start, and then there is nothing to judge.
     if (faults.lyingSyncs) for (const node of this.#frailNodes()) node.disk.lyingFolder = 'log/';
     void this.#restartLoop();
+    void this.#upgradeLockedOut();
+  }
+
+  /**
+   * A new cluster raises its level without a founder that is silent at first. If that founder runs an earlier release, it can't
+   * connect again, and its operator upgrades it.
+   */
+  async #upgradeLockedOut(): Promise<void> {
+    const cluster = this.#cluster;
+    const leftMicros = (this.#plan.upgradedAtMicros ?? 0) - this.#world.scheduler.nowMicros;
+    const isLockedOut = (): boolean =>
+      cluster.nodes.some(({ isEarlier }) => isEarlier) &&
+      cluster.nodes.some(({ api }) => api?.members.record.level === latestLevel);
+    if (await cluster.waitUntil(isLockedOut, leftMicros, lockedOutPollMicros)) await cluster.whenUpgraded(0);
   }
 
   /**
