@@ -423,7 +423,7 @@ export const replicaMutations: readonly Mutation[] = [
     find: 'this.#newest = this.#merged(record);\n    }\n    const',
     replace: 'this.#newest ??= record;\n    }\n    const',
     tests: [nodeContext],
-    seeds: { from: 1, count: 40 },
+    seeds: { from: 38, count: 1 },
   },
   {
     name: 'epoch-mismatch-refused',

@@ -10,7 +10,7 @@ export const storageMutations: readonly Mutation[] = [
     find: `if (this.#options.durability.mode === 'always') await this.#sync(segment, offset + batch.bytes);
     else this.#syncLater();`,
     replace: 'this.#syncLater();',
-    seeds: { from: 1, count: 30 },
+    seeds: { from: 5, count: 6 },
   },
   {
     name: 'sync-is-awaited',

@@ -46,6 +46,8 @@ const rarePaths = [
   'regions.reached',
 ];
 
+/** What is lost after the faults. */
+const losses = ['follower', 'none', 'home', 'none', 'some disks', 'none', 'none', 'none'] as const;
 const equalWithinMicros = 60_000_000;
 const endedWithinMicros = 60_000_000;
 
@@ -87,12 +89,12 @@ async function play(run: ScenarioRun): Promise<ScenarioReport> {
     ]),
   );
   let [home, follower, ofHome] = [eu, us, history];
-  const fate = story.random.below(8);
+  const fate = story.random.pick(losses);
   let lost: readonly Operation[] = [];
-  if (fate < 2) {
+  if (fate === 'follower' || fate === 'some disks') {
     lost = ofFollower.operations;
-    troubles.push(...(await story.loseDisksOfFollower(fate === 0)));
-  } else if (fate === 2) {
+    troubles.push(...(await story.loseDisksOfFollower(fate === 'follower')));
+  } else if (fate === 'home') {
     lost = history.operations;
     troubles.push(...(await story.loseHome()));
     troubles.push(...(await story.endHome()));
