@@ -25,6 +25,8 @@ interface Write {
   readonly isDelete: boolean;
   /** The values that the write's client had read. */
   readonly read: readonly number[];
+  /** The version that its client had read as one value, while the key kept no siblings. */
+  readonly readVersion: Dot | undefined;
   /**
    * Whether the node treated this as the write of a sibling, by the version of the record that the node
    * served.
@@ -119,6 +121,7 @@ export class ChangingKey {
       id: this.#writes.length + 1,
       isDelete,
       read: reading?.ids ?? [],
+      readVersion: reading?.dot,
       isSibling: false,
       startedIn: 0,
       startMicros: scheduler.nowMicros,
@@ -201,6 +204,9 @@ export class ChangingKey {
     return writes.filter((write) => {
       if (write.end !== 'stored' || write.isDelete || maybeReplaced.has(write.id)) return false;
       if (write.isSibling && write.startedIn >= this.#keptSince) return true;
+      // A reader of one value was shown the newest sibling in the place of all, and its write replaces that whole version.
+      const isInReadVersion = ({ readVersion }: Write): boolean => isLater(readVersion, write.dot);
+      if (write.isSibling && writes.some(isInReadVersion)) return false;
       // Unless another plain write competes, every write must survive a change of the rule.
       const rivals = writes.filter(
         (other) =>
