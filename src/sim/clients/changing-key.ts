@@ -91,6 +91,7 @@ export class ChangingKey {
   }
 
   async #ask(api: NodeApi): Promise<Reading | { readonly kind: 'none' }> {
+    this.look(api.members.record, api.members.settings);
     if (api.siblings.keys.has(keyBytes(key))) {
       const outcome = await api.siblings.read({ key });
       if (outcome.kind !== 'found') return { kind: 'none' };
