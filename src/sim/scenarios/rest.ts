@@ -24,14 +24,17 @@ export async function rest(stage: Stage): Promise<string[]> {
   if (!(await cluster.startAll(startWithinMicros))) return ['some node does not start', ...failed()];
   // By then, writes that still waited for an owner at the last fault have left their hints.
   await world.sleep(4_000 * plan.timing.requestTimeoutMs);
-  const lastStampMs = latestWallMs(cluster);
+  let lastStampMs = latestWallMs(cluster);
   const record = cluster.nodes[0]?.api?.members.record;
   if (record !== undefined) cluster.placement = placementOfRecord(record, plan.quorum.n);
   const deadline = world.scheduler.nowMicros + restWithinMicros;
   for (;;) {
     const unrest = await unrestIn(stage, lastStampMs);
     if (unrest.length === 0 || world.scheduler.nowMicros >= deadline) return [...unrest, ...failed()];
+    const hasHints = cluster.nodes.some(({ store }) => (store?.hints().length ?? 0) > 0);
     await world.sleep(lookEveryMicros);
+    // The replay of a hint may rewrite its key.
+    if (hasHints) lastStampMs = latestWallMs(cluster);
   }
 }
 
