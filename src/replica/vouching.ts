@@ -153,6 +153,14 @@ export class Vouching {
     return this.#doubted.size || this.#gained;
   }
 
+  /**
+   * True if this node was complete in the partition whenever it promised a ballot there, and has lost nothing since: it began on an
+   * empty disk, and was restarted before it vouched for all of its partitions.
+   */
+  wasCompleteAtPromises(partition: number): boolean {
+    return this.#doubt === 'fresh' && this.#doubted.get(partition)?.isNew === false;
+  }
+
   /** True if a comparison with the owner would help this node to vouch for the partition. */
   needs(partition: number, peer: NodeId): boolean {
     const doubted = this.#doubted.get(partition);

@@ -212,4 +212,20 @@ export const lateWriteMutations: readonly Mutation[] = [
       'if (read.entry !== undefined) return outcomeOf(read.entry.tookEffect ? behind : openVersionOf(open).before);',
     tests: ['src/replica/steps/open-versions.test.ts'],
   },
+  {
+    name: 'replay-rebuilding-takes-all',
+    promise: 'a replica that is being rebuilt needs no round to take a version',
+    file: 'src/core/consensus/acceptor.ts',
+    find: ' || state.isRebuilding === true',
+    replace: '',
+    tests: ['src/replica/healing/rebuilding-replicas.test.ts'],
+  },
+  {
+    name: 'replay-rebuilding-past-promises',
+    promise: 'a restarted founder vouches again although its own promise refuses a version',
+    file: 'src/replica/healing/healing-session.ts',
+    find: "if (refusal.code === 'CLAIMED' && vouching.wasCompleteAtPromises(partition)) continue;",
+    replace: '',
+    tests: ['src/replica/healing/rebuilding-replicas.test.ts'],
+  },
 ];

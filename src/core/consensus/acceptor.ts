@@ -37,6 +37,8 @@ export interface AcceptorState {
   readonly floorMs: number;
   /** The eviction cutoff of the key's cache: versions up to it are evicted. 0 outside of caches. */
   readonly cutoffMs: number;
+  /** The replica does not vouch for the partition yet, so none of its proposers builds on its copy. */
+  readonly isRebuilding?: boolean;
 }
 
 export interface Nack {
@@ -104,12 +106,13 @@ export function judgePlainWrite(state: AcceptorState): Nack | undefined {
 /**
  * Repair carries a version that another replica holds. It acts like an accept of that version's ballot, with two exceptions that
  * only a round can decide: a later plain version over a consensus one, on which a proposer may be building, and a version that
- * this replica may have promised to refuse before it crashed.
+ * this replica may have promised to refuse before it crashed. A replica that is being rebuilt makes no exception: the round
+ * might need its vote, which it gets only once it has these versions.
  */
 export function judgeRepair(state: AcceptorState, version: BallotVersion): Nack | undefined {
   const { held, floorMs } = state;
   const { dot, agreed } = version;
-  if (!isAboveHeld(state, dot)) return belowPromise(state, dot);
+  if (!isAboveHeld(state, dot) || state.isRebuilding === true) return belowPromise(state, dot);
   if (!agreed && held?.agreed === true && dot.wallMs > floorMs) {
     // The promise that marks an intent is enough: whoever replaces the intent also resolves its transaction.
     const above = dotBehind(held.isOpen ? held.dot : dot);

@@ -289,6 +289,7 @@ export class HealingSession {
    */
   async #merge(records: readonly StoredRecord[], fetchedIn: Set<number>): Promise<void> {
     const { replica, checksum, placement } = this.#parts.nodeContext;
+    const { vouching } = this.#parts;
     const origin = replica.arrivals.originOf('anti-entropy', this.#exchange.peer);
     const merges: Promise<void>[] = [];
     let fetched = 0;
@@ -300,10 +301,13 @@ export class HealingSession {
       const codes = new Map(refusals.map((refusal) => [refusal.index, refusal]));
       for (const [index, { token }] of slice.entries()) {
         const refusal = codes.get(index);
+        const partition = partitionOf(token, placement.partitions);
         if (refusal === undefined) {
-          fetchedIn.add(partitionOf(token, placement.partitions));
+          fetchedIn.add(partition);
           continue;
         }
+        // The round that would end the promise may need this node's vote, so the comparison must not wait for it.
+        if (refusal.code === 'CLAIMED' && vouching.wasCompleteAtPromises(partition)) continue;
         this.#fail(token);
         if (!ownTroubles.has(refusal.code)) continue;
         trouble = new StoreError(refusal.code, `what was fetched could not be kept: ${refusal.message}`);

@@ -329,7 +329,8 @@ class DurableWrites {
     const { faults, logTailBytes } = this.#plan;
     const frail = this.#cluster.nodes.filter(({ id }) => faults.readErrors || this.#frail.has(id));
     await readKeys(frail, keyNames(this.#plan.workload));
-    if (logTailBytes > 0) await scrubAll(frail);
+    // Only a scrub reaches the keys of the mixed load, and the disk behind a log tail in memory.
+    if (logTailBytes > 0 || this.#plan.mixedKeys > 0) await scrubAll(frail);
   }
 
   /** Cuts the power of all nodes. Everything that was read and repaired must be durable by then. */

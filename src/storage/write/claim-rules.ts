@@ -69,11 +69,12 @@ export class ClaimRules {
   #stateOf(key: TokenKey): AcceptorState {
     const { index, floors, heldOf } = this.#options;
     const partition = partitionOf(key.token, floors.partitions);
+    const isRebuilding = !floors.isVouched(partition);
     return {
       held: heldOf(index.own, key),
       promised: this.#promised(key),
-      // While a partition is being rebuilt, the node has no vote there, and takes whatever repair brings.
-      lostPromisesMs: floors.isVouched(partition) ? this.promises.formerUntilMs : 0,
+      lostPromisesMs: isRebuilding ? 0 : this.promises.formerUntilMs,
+      isRebuilding,
       floorMs: floors.floorOf(partition),
       cutoffMs: index.cuts.cutoffFor(key),
     };

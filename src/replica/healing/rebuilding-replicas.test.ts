@@ -1,0 +1,53 @@
+/** A round needs the votes of replicas that are being rebuilt, so their rebuilding must not wait for a round. */
+
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { set, SplitReplicas } from '../../../test/support/replica/split-replicas.ts';
+import { bytes, kill, playOnStage } from '../../../test/support/replica/stage-harness-contract.ts';
+import { judgeRepair } from '../../core/consensus/acceptor.ts';
+import type { Dot } from '../../core/record/dot.ts';
+import { crc32 } from '../../core/crc32.ts';
+import { historyAfter } from '../../core/record/history.ts';
+import { encodeRecord, type StoredRecord } from '../../core/record/record.ts';
+import type { Store } from '../../storage/store.ts';
+
+type VersionAt = (laterMs: number, isAgreed?: boolean) => StoredRecord;
+
+const obstacles: Record<string, (store: Store, versionAt: VersionAt) => Promise<unknown>> = {
+  'a later promise': (store, versionAt) => store.claim([versionAt(20)]),
+  'an earlier consensus version': (store, versionAt) => store.merge(versionAt(0, true)),
+};
+
+test('a replica that is being rebuilt takes a later plain version over a consensus version', () => {
+  const dotAt = (wallMs: number): Dot => ({ wallMs, counter: 0, actor: 'n1.a' });
+  const held = { dot: dotAt(10), agreed: true, isOpen: false };
+  const state = { held, promised: undefined, lostPromisesMs: 0, floorMs: 0, cutoffMs: 0 };
+  const plain = { dot: dotAt(20), agreed: false };
+  assert.equal(judgeRepair(state, plain)?.needsRound, true);
+  assert.equal(judgeRepair({ ...state, isRebuilding: true }, plain), undefined);
+});
+
+for (const [obstacle, put] of Object.entries(obstacles)) {
+  test(`two restarted founders that hold ${obstacle} vote again, although a third has a plain version`, () =>
+    playOnStage({ nodes: 5 }, async (stage) => {
+      const replicas = new SplitReplicas(stage);
+      const [a, b, c] = replicas.replicas;
+      const nowMs = stage.node(1).wallNow();
+      const versionAt: VersionAt = (laterMs, isAgreed = false) => {
+        const dot = { wallMs: nowMs + laterMs, counter: 0, actor: 'n9.gone' };
+        const history = isAgreed ? historyAfter(undefined) : undefined;
+        return encodeRecord({ key: replicas.key, dot, value: bytes(`at ${laterMs}`), history }, crc32);
+      };
+      for (const node of [a, b]) {
+        const store = node.store ?? assert.fail();
+        await put(store, versionAt);
+        await store.stopVouching('fresh');
+        kill(node);
+      }
+      await c.store?.merge(versionAt(10));
+      for (const node of [a, b]) stage.cluster.start(node);
+      await replicas.settled();
+      await replicas.update(a, set('new'));
+      assert.equal(await replicas.settled(), 'new');
+    }));
+}
