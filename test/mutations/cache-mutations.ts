@@ -8,6 +8,14 @@ const ofUsedKeys = ['src/replica/caches/used-keys.test.ts'];
 
 export const cacheMutations: readonly Mutation[] = [
   {
+    name: 'cache-after-read-error',
+    promise: 'a key that was unreadable for a while is evicted like the others',
+    file: 'src/storage/caches/store-caches.ts',
+    find: '    this.#nameReadableAgain();\n',
+    replace: '',
+    tests: ofStore,
+  },
+  {
     name: 'cache-after-clocks-ahead',
     promise: 'a cache stays within its size after all clocks were ahead and set back',
     file: 'src/replica/peers/node-clock.ts',

@@ -132,6 +132,17 @@ test('a cache is as large as its keys and values, also those that were there bef
   assert.deepEqual(ages[0], [], 'only the partitions count that were asked for');
 });
 
+test('a key that was unreadable when its cache was set is evicted once it can be read', async (t) => {
+  const opened = await CachingStore.open(t);
+  await opened.store.merge(old);
+  const mend = opened.disk.failNext({ operation: 'read', pathIncludes: '.seg', times: 1_000 });
+  await opened.caches.raise([{ prefix: 'cache:', cutMs: 2_000 }]);
+  mend();
+  await opened.store.scrub({ bytesPerSecond: 1e9 });
+  await opened.caches.measure([], everywhere);
+  assert.equal(opened.store.status().keys, 0);
+});
+
 test('a listener is told of keys that go, and the node counts them', async (t) => {
   const opened = await CachingStore.open(t);
   for (const record of [old, late]) await opened.store.merge(record);

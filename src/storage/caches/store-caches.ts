@@ -22,7 +22,7 @@ import { equalBytes } from '../../core/bytes.ts';
 import { errorMessageOf } from '../../core/errors.ts';
 import { tokenOfTree } from '../../core/pages/tree-name.ts';
 import { keyBytes, type KeyBytes } from '../../core/record/key-bytes.ts';
-import { partitionOf, textOfToken } from '../../core/ring/token.ts';
+import { partitionOf, textOfToken, type Token } from '../../core/ring/token.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { Disk } from '../../ports/disk.ts';
 import type { Observer } from '../../ports/observer.ts';
@@ -102,6 +102,8 @@ export class StoreCaches {
   #naming: Promise<void> | undefined;
   /** Names of the prefixes whose keys in the index are all known. */
   #whole: ReadonlySet<string> = new Set();
+  /** Keys that were unreadable when their caches were looked for. */
+  #unnamed: Token[] = [];
   #last: { readonly of: string; readonly measure: CacheMeasure } | undefined;
   #goneKeys = 0;
   #goneBytes = 0;
@@ -220,17 +222,38 @@ export class StoreCaches {
     // Keys that arrive from now on get their name at once.
     await this.#store?.sync();
     await this.#visitAll((table, slot) => {
-      const key = this.#keyAt(table, slot);
-      const name = key === undefined ? '' : this.cuts.nameOf(keyBytes(key));
-      const ordinal = table.actorAt(slot);
-      if (name !== actors.cacheAt(ordinal)) table.setActor(slot, actors.intern(actors.at(ordinal), name));
+      if (!this.#nameSlot(table, slot)) this.#unnamed.push(table.tokenAt(slot));
       return false;
     });
     // A checkpoint that began earlier may lack some names.
     if (index.own.keys > 0) await this.#store?.checkpoint();
     if (this.#stop.signal.aborted) return;
-    for (const name of missing) actors.intern('', name);
+    // While a key is unreadable, the next start has to look again.
+    if (this.#unnamed.length === 0) for (const name of missing) actors.intern('', name);
     this.#whole = new Set([...this.#whole, ...missing]);
+  }
+
+  /** Notes the cache of a key in its slot. Returns false if the key is unreadable. */
+  #nameSlot(table: PartitionIndex, slot: number): boolean {
+    const { actors } = this.#open.index;
+    const key = this.#keyAt(table, slot);
+    if (key === undefined) return false;
+    const name = this.cuts.nameOf(keyBytes(key));
+    const ordinal = table.actorAt(slot);
+    if (name !== actors.cacheAt(ordinal)) table.setActor(slot, actors.intern(actors.at(ordinal), name));
+    return true;
+  }
+
+  /** A read error may pass. Without its cache, such a key would never be evicted here. */
+  #nameReadableAgain(): void {
+    this.#unnamed = this.#unnamed.filter((token) => {
+      const table = this.#open.index.own.table(token);
+      for (let slot = table.find(token); slot >= 0; slot = table.findNext(slot)) {
+        if (table.isDamagedAt(slot) || !this.#nameSlot(table, slot)) return true;
+      }
+      this.#last = undefined;
+      return false;
+    });
   }
 
   /**
@@ -254,6 +277,7 @@ export class StoreCaches {
     atMs: number,
   ): Promise<CacheMeasure> {
     const { cuts } = this;
+    this.#nameReadableAgain();
     const operations = this.#store?.status().operations;
     const of = [operations, this.#whole.size, JSON.stringify([cuts.all, prefixes]), ...partitions].join();
     if (this.#last?.of === of) return this.#last.measure;
