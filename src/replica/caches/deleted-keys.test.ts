@@ -78,6 +78,18 @@ test('a renewal loses to a delete that only hints hold', () =>
     assert.equal(await key.settled(), 'missing');
   }));
 
+test('a read does not show an evicted value from hints', () =>
+  playOnStage({ nodes: 5, ...withCache }, async (stage) => {
+    const key = new SplitReplicas(stage, 'cache:a');
+    await key.split(key.replicas);
+    await key.write(key.other(0), 'hinted');
+    const read = async (): Promise<string | undefined> =>
+      textOf(await apiOf(key.other(0)).get({ key: key.key }));
+    assert.equal(await read(), 'hinted');
+    await evict(key.others);
+    assert.equal(await read(), 'unavailable');
+  }));
+
 test('a hinted value does not return after the delete that followed it was evicted', () =>
   playOnStage({ nodes: 5, ...withCache }, async (stage) => {
     const key = new SplitReplicas(stage, 'cache:a');

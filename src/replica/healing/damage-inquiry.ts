@@ -62,7 +62,7 @@ export interface DamageInquiryOptions {
   > & {
     readonly replica: Pick<Replica, 'check'>;
   };
-  readonly store: Pick<Store, 'listDamaged' | 'replaceDamaged'>;
+  readonly store: Pick<Store, 'listDamaged' | 'replaceDamaged' | 'get'>;
   readonly exchangeWith: (peer: NodeId, signal: AbortSignal) => Pick<OwnerExchange, 'testify' | 'tokens'>;
 }
 
@@ -108,6 +108,7 @@ export class DamageInquiry {
       if (signal.aborted) return 0;
       replaced += await this.#inquire(owned, damaged, signal);
     }
+    await this.#readAgain(found);
     this.#unreadable = await this.#leftOf(found);
     this.#fruitless = replaced > 0 ? 0 : Math.min(this.#fruitless + 1, replicaLimits.healingBackoffMax);
     return Math.max(1, this.#fruitless) * config.timing.antiEntropyMs;
@@ -123,6 +124,13 @@ export class DamageInquiry {
       if (damaged.length > 0) found.push({ owned, damaged });
     }
     return found;
+  }
+
+  /** A read error may have passed. Such a version counts again once it has been read, which no client may ever ask for. */
+  async #readAgain(found: readonly FoundDamage[]): Promise<void> {
+    const { store } = this.#options;
+    const versions = found.flatMap(({ damaged }) => damaged);
+    await Promise.allSettled(versions.map(async ({ key, token }) => key && (await store.get(key, token))));
   }
 
   /** The versions of this inquiry that are still damaged. */

@@ -154,6 +154,22 @@ test('an owner testifies to its readable versions, but not where it may have los
   assert.equal(after[1 - at]?.vouches, true);
 });
 
+test('an unreadable version holds the floor of its partition back, and no comparison', async () => {
+  const harness = new LogStoreHarness({ partitions });
+  const store = await harness.open();
+  const record = recordIn(own);
+  await store.merge(record);
+  const { trees } = await responder(1_000, { store, cause: undefined });
+  const ask = async (upToMs: number | undefined): Promise<string | undefined> => {
+    const asked = [{ partition: own, floorMs: 0 }];
+    const reply = await trees.answer({ kind: 'partition-sums', timeoutMs: 1, upToMs, partitions: asked });
+    return reply.kind === 'partition-sums' ? reply.states[0]?.vouched : reply.kind;
+  };
+  assert.equal(await ask(100), 'yes');
+  await (await harness.rot(record)).scrub({ bytesPerSecond: 1e12 });
+  assert.deepEqual([await ask(100), await ask(undefined)], ['no', 'yes']);
+});
+
 test('shared partitions are those that both nodes own', () => {
   const shared = sharedPartitions(placement, self);
   for (const { partition, others } of owned) {

@@ -154,13 +154,33 @@ export class TreeResponder {
     // must be durable.
     await adoptFloors({ store: this.#store, observer: this.#observer }, request.partitions);
     if (request.upToMs !== undefined) await this.#store.sync();
+    const unreadableBefore = await this.#unreadableIn(partitions, request.upToMs);
     const sums = await this.#sumsOf(partitions, request.upToMs);
+    const unreadable = new Set([
+      ...unreadableBefore,
+      ...(await this.#unreadableIn(partitions, request.upToMs)),
+    ]);
     const states = partitions.map((partition, index) => ({
-      vouched: this.#vouching.answerFor(partition),
+      vouched: unreadable.has(partition) ? 'no' : this.#vouching.answerFor(partition),
       floorMs: this.#store.floorOf(partition),
       sum: sums[index] ?? { high: 0, low: 0, count: 0 },
     }));
     return { kind: 'partition-sums', states };
+  }
+
+  /**
+   * The partitions whose floor has to wait for an unreadable version. It is in no sum, and may be the only copy of a write: if it
+   * became readable below the floor, the other owners would refuse it for ever.
+   */
+  async #unreadableIn(partitions: readonly number[], upToMs: number | undefined): Promise<readonly number[]> {
+    if (upToMs === undefined) return [];
+    const shared = partitions.filter((partition) => this.#placement.owners(partition).length > 1);
+    const found = await Promise.all(
+      shared.map((partition) =>
+        this.#store.listDamaged(treeRange(treeRoot(partition), this.#placement.partitions), 1),
+      ),
+    );
+    return shared.filter((_, at) => found[at]?.length !== 0);
   }
 
   async #sumsOf(partitions: readonly number[], upToMs: number | undefined): Promise<readonly VersionSum[]> {

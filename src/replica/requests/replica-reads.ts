@@ -21,7 +21,7 @@ import type { Store } from '../../storage/store.ts';
 const noPositions: ReadonlySet<number> = new Set();
 
 export interface ReplicaReadsOptions {
-  readonly store: Pick<Store, 'get' | 'fingerprints' | 'findHinted'>;
+  readonly store: Pick<Store, 'get' | 'fingerprints' | 'findHinted' | 'cutoffFor'>;
   readonly partitions: number;
   readonly owns: (partition: number) => boolean;
   /** True if this node still has every write that it acknowledged in a partition that it owns. */
@@ -122,8 +122,10 @@ export class ReplicaReads {
     if (!owns(partition)) {
       // Even without a hint here, the owners may hold a value.
       return store.findHinted(keyOf(key), token).then((hinted) => {
-        if (hinted === undefined) doubt(at);
-        return hinted;
+        // A hint stays until it is replayed, even if its version is evicted.
+        if (hinted !== undefined && (hinted.isOpen || hinted.wallMs > store.cutoffFor(hinted))) return hinted;
+        doubt(at);
+        return undefined;
       });
     }
     if (!vouchesFor(partition)) doubt(at);
