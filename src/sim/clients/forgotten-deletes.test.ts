@@ -46,6 +46,12 @@ describe('a read of nothing', () => {
     assert.deepEqual(dotsRead([write('put', 10), read(12), lost]), [undefined]);
   });
 
+  test('says nothing after a rewrite that may hide an unacknowledged delete, unless a later write was acknowledged', () => {
+    const first = [write('put', 10), write('delete', 20, unknown)];
+    assert.deepEqual(dotsRead([...first, read(35, 30), read(40)]), [30]);
+    assert.deepEqual(dotsRead([...first, write('put', 25), read(35, 30), read(40)]), [30, undefined]);
+  });
+
   test('stays what it is when nothing has ended the key, or nothing was ever there', () => {
     assert.deepEqual(dotsRead([read(5), write('put', 10), read(30)]), [undefined, undefined]);
     assert.deepEqual(dotsRead([write('delete', 10), write('put', 20), read(30)]), [undefined]);

@@ -5,10 +5,10 @@
  * If a value had been shown before, such a read is assigned the delete that it may have seen. That is the
  * version known when the read began, if it is a delete. Otherwise it is the earliest delete that wins over
  * that version and may have taken effect. If no client was told the stamp of that delete, the read is left
- * out. If there is no such delete, the read stays unchanged, so that the checkers report it.
+ * out, and so it is if a round may have adopted an unacknowledged delete over a rewrite. If there is no such delete, the read stays unchanged, so that the checkers report it.
  */
 
-import { compareDots, type Dot } from '../../core/record/dot.ts';
+import { compareDots, noDot, type Dot } from '../../core/record/dot.ts';
 import { VersionFloor } from '../checkers/version-floor.ts';
 import { byKey } from '../checkers/broken-promise.ts';
 import {
@@ -51,7 +51,8 @@ export function withForgottenDeletes<Kind extends Operation>(
     const ofSameKey = allOfKey.get(operation.key) ?? [];
     if (ofSameKey.some((write) => isUnstampedDelete(write, operation))) return [];
     const dot = earliestDeleteAfter(known.dot, operation, ofSameKey);
-    return [dot === undefined ? operation : readingOf(operation, dot)];
+    if (dot !== undefined) return [readingOf(operation, dot)];
+    return mayBeDeletedLate(known.dot, operation, ofSameKey) ? [] : [operation];
   });
 }
 
@@ -79,6 +80,19 @@ function isUnstampedDelete(write: Operation, read: Operation): boolean {
     mintedDot(write) === undefined &&
     mayHaveTakenEffect(write)
   );
+}
+
+/**
+ * Whether a version may be a rewrite, whose ballot hides an unacknowledged delete. That delete wins if it is later than every write
+ * that was acknowledged below the ballot.
+ */
+function mayBeDeletedLate(shown: Dot, read: Operation, operations: readonly Operation[]): boolean {
+  const isWritten = operations.some((write) => compareDots(mintedDot(write) ?? noDot, shown) === 0);
+  const acknowledged = operations
+    .flatMap((write) => acknowledgedDot(write) ?? [])
+    .filter((dot) => compareDots(dot, shown) < 0);
+  const last = acknowledged.toSorted(compareDots).at(-1) ?? noDot;
+  return !isWritten && earliestDeleteAfter(last, read, operations) !== undefined;
 }
 
 function earliestDeleteAfter(dot: Dot, read: Operation, operations: readonly Operation[]): Dot | undefined {
