@@ -18,7 +18,7 @@ import type { GroupKeys } from '../core/groups/group-keys.ts';
 import { errorCodeOf, errorMessageOf } from '../core/errors.ts';
 import { limits } from '../core/limits.ts';
 import { storageLimits } from '../storage/storage-limits.ts';
-import { placementOfRecord, type ClusterRecord } from '../core/ring/cluster-record.ts';
+import { hasLeft, placementOfRecord, type ClusterRecord } from '../core/ring/cluster-record.ts';
 import type { PlacementTable } from '../core/ring/placement.ts';
 import type { Tracing } from '../ports/tracing.ts';
 import type { PeerIdentity, Transport } from '../ports/transport.ts';
@@ -89,6 +89,8 @@ export interface Terms {
   readonly removed: readonly NodeId[];
   /** True if this node was removed: it hands over its records, and ends. */
   readonly isRemoved: boolean;
+  /** True if this node owns nothing any more, and leaves the cluster as soon as it has reported that it holds nothing. */
+  readonly isOnItsWayOut: boolean;
   /** True if there are other regions. */
   readonly hasRegions: boolean;
 }
@@ -103,6 +105,8 @@ export function termsOf(config: NodeConfig, record: ClusterRecord): Terms {
     config: { ...config, groups: [], ...record.settings, members: [...record.members, ...self] },
     removed: removed.map(({ id }) => id).filter((id) => id !== config.id),
     isRemoved: self.length > 0,
+    isOnItsWayOut:
+      self.length > 0 || record.members.some((member) => member.id === config.id && hasLeft(record, member)),
     hasRegions: record.regions !== undefined,
     placement,
   };
@@ -176,6 +180,7 @@ export class Tenure {
     const wholeTrees = new WholeTrees({ exchange: pages, checksum });
     this.replica = new Replica({
       trees: wholeTrees,
+      refusesHints: terms.isOnItsWayOut,
       config,
       store,
       placement,

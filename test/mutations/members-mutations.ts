@@ -4,6 +4,14 @@ import type { Mutation } from './mutation.ts';
 
 export const membersMutations: readonly Mutation[] = [
   {
+    name: 'members-leave-without-hints',
+    promise: 'a member that has reported that it holds nothing takes no further hint',
+    file: 'src/replica/tenure.ts',
+    find: 'refusesHints: terms.isOnItsWayOut,',
+    replace: '',
+    tests: ['src/replica/members/members.test.ts'],
+  },
+  {
     name: 'nodes-file-gives-partitions',
     promise:
       'an owner by another nodes file calls no key missing, or too old, that a former owner still has to hand over',

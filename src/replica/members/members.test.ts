@@ -55,6 +55,22 @@ test('a node joins, gets its share with all records, and leaves again', () =>
     );
   }));
 
+test('a member that may leave at any moment acknowledges no write by a hint', () =>
+  playJoined({}, async (stage) => {
+    const leaving = stage.node(4);
+    stage.machine(3).crash({ kind: 'killed', unsynced: 'lose' });
+    await stage.world.sleep(3 * second);
+    // This hint keeps it in the cluster.
+    await leaving.put({ key: keyOf(0), value: someValue });
+    await stage.node(1).members.wish(new Map([[id(4), { go: 'leave' }]]));
+    await stage.world.sleep(3 * second);
+    stage.machine(2).crash({ kind: 'killed', unsynced: 'lose' });
+    await stage.world.sleep(3 * second);
+    for (const node of [leaving, stage.node(1)])
+      assert.equal((await node.put({ key: keyOf(1), value: someValue })).kind, 'unknown');
+    assert.equal(leaving.hints().count, 1);
+  }));
+
 test('a plan that is out of date is refused, and without a majority nothing changes', () =>
   playOnStage({}, async (stage) => {
     await join(stage, 4);
