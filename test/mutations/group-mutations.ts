@@ -121,6 +121,14 @@ export const groupMutations: readonly Mutation[] = [
     tests: [grouped],
   },
   {
+    name: 'groups-mark-stays',
+    promise: 'a late write does not resurface when its key is deleted in its group',
+    file: 'src/replica/groups/outside-keys.ts',
+    find: 'this.#isOpen(key, true) && tree.placeOf(key).mayBeOutside',
+    replace: 'this.#isOpen(key, false) && tree.placeOf(key).mayBeOutside',
+    tests: ['src/replica/healing/replay-writes.test.ts'],
+  },
+  {
     name: 'groups-deletes-last',
     promise: 'a write from before a group that arrives late does not undo a delete',
     file: 'src/replica/groups/outside-keys.ts',

@@ -209,8 +209,9 @@ export class OutsideDoubts {
   /** Notes keys that are changed, if they may lie outside. Returns `mayBeOutside` for `GroupTree.changed`. */
   onChange(tree: GroupTree, changes: readonly KeyChange[]): ChangedAt['mayBeOutside'] {
     if (this.#isWhole) return undefined;
+    // Only a delete outside clears the mark: where a read has found nothing, a hinted write may still arrive.
     const mayBeOutside = (key: Uint8Array): boolean =>
-      this.#isOpen(key, false) && tree.placeOf(key).mayBeOutside;
+      this.#isOpen(key, true) && tree.placeOf(key).mayBeOutside;
     // An old value outside must not come to light when the key is deleted, or when the whole group expires with it.
     const ends = (change: Change): boolean =>
       change.kind === 'delete' || (change.kind !== 'keep' && (change.expiresAtMs ?? 0) > 0);

@@ -219,21 +219,41 @@ test('a hinted write survives when its target is no replica of the key any more'
     assert.equal(await key.settled(), 'new');
   }));
 
-test('a hinted write reaches a key that has joined a group since', () =>
-  play({}, async (key) => {
-    const [a] = key.replicas;
-    await key.write(a, 'old');
+describe('a hinted write of a key that has joined a group since', () => {
+  /** Leaves a write in hints, and names a group for its key that has a quorum without their holders. */
+  async function hintThenGroup(key: SplitReplicas): Promise<void> {
+    const api = apiOf(key.replicas[0]);
     await key.split(key.others);
     await key.write(key.other(0), 'new');
     const isCutOff = (id: string): boolean => key.others.some((node) => node.id === id);
     const hasQuorum = (group: string): boolean =>
-      apiOf(a).placementOf(bytes(group)).owners.filter(isCutOff).length < 2;
-    await apiOf(a).members.set({ groups: ['s', 'se', 'ses', 'sess', 'sessi'].filter(hasQuorum).slice(0, 1) });
+      api.placementOf(bytes(group)).owners.filter(isCutOff).length < 2;
+    await api.members.set({ groups: ['s', 'se', 'ses', 'sess', 'sessi'].filter(hasQuorum).slice(0, 1) });
     await key.split(key.others);
-    await key.update(a, () => ({ kind: 'keep' }));
-    assert.ok(apiOf(a).groupOf(key.key) !== undefined);
-    assert.equal(await key.settled(), 'new');
-  }));
+    assert.ok(api.groupOf(key.key) !== undefined);
+  }
+
+  test('reaches the group', () =>
+    play({}, async (key) => {
+      const [a] = key.replicas;
+      await key.write(a, 'old');
+      await hintThenGroup(key);
+      await key.update(a, () => ({ kind: 'keep' }));
+      assert.equal(await key.settled(), 'new');
+    }));
+
+  test('does not resurface when the key is deleted in the group', () =>
+    play({}, async (key, { cluster }) => {
+      const [a] = key.replicas;
+      await hintThenGroup(key);
+      await key.update(a, set('later'));
+      cluster.network.heal();
+      const isReplayed = (): boolean => key.others.some((node) => hintsAt(node) === 0);
+      assert.ok(await cluster.waitUntil(isReplayed, 60 * second, 1_000));
+      await key.write(a, undefined);
+      assert.equal(await key.settled(), 'missing');
+    }));
+});
 
 describe('beside a sliding expiry', () => {
   const story =
