@@ -144,7 +144,7 @@ export class Tenure {
 
   constructor(lasting: LastingParts, terms: Terms, former?: Tenure) {
     const { config, placement, removed, isRemoved, hasRegions } = terms;
-    const { store, clock, nodeClock, observer, health, checksum, promise, otherEpochs } = lasting;
+    const { store, clock, nodeClock, observer, health, checksum, otherEpochs } = lasting;
     const regions = hasRegions ? lasting.regions : undefined;
     this.config = config;
     this.placement = placement;
@@ -179,17 +179,11 @@ export class Tenure {
     }));
     const wholeTrees = new WholeTrees({ exchange: pages, checksum });
     this.replica = new Replica({
+      ...lasting,
       trees: wholeTrees,
       refusesHints: terms.isOnItsWayOut,
       config,
-      store,
       placement,
-      checksum,
-      observer,
-      promise,
-      arrivals: lasting.arrivals,
-      keyWatch: lasting.keyWatch,
-      groupKeys: lasting.groupKeys,
       clock: nodeClock,
       vouchesFor,
     });
