@@ -85,10 +85,13 @@ async function play({ world, plan, openStore, history }: ScenarioRun): Promise<S
     const states = cluster.nodes.map((node) => `${node.id} is ${stateOf(node)}`);
     troubles.push(`after ${count} values and their deletes ${states.join(', ')}`);
   }
+  // `count` includes writes that faults kept from every disk, so it can exceed the capacity.
+  const capacity = (roomBytes * plan.nodes) / (plan.quorum.n * valueBytes);
+  const fitted = Math.floor(Math.min(count, capacity));
   // The deletes still take some room.
-  const wanted = Math.floor(count / 3);
+  const wanted = Math.floor(fitted / 3);
   const again = await writer.fill('again', wanted);
-  if (again < wanted) troubles.push(`${again} values fit where ${count} did before`);
+  if (again < wanted) troubles.push(`${again} values fit where ${fitted} did before`);
   // Some disk may be full again, and a read may have to write its version back.
   for (const { disk } of cluster.nodes) disk.capacityBytes = Number.POSITIVE_INFINITY;
   await cluster.waitUntil(isFree, freeWithinMicros);
