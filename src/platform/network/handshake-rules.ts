@@ -93,7 +93,7 @@ export function judgeClusterId(hello: Hello, context: HandshakeContext): Handsha
     return refusal(
       'WRONG_CLUSTER',
       `${own.id} knows region ${region.name} as cluster ${region.id}, and ${hello.id} has ${claimed ?? 'no cluster id yet'}: ` +
-        'if that region was founded anew or restored, run "mini-dynamo regions add" again',
+        'if that region was re-created or restored, run "mini-dynamo regions add" again',
     );
   }
   if (claimed !== undefined && ownId !== undefined) {

@@ -7,7 +7,7 @@
  * cuts of caches that are too large. All others follow, and so does a node that was away. The greatest cut that any
  * node has told counts, so any number of nodes may trim.
  *
- * Ages and cuts are on the scale of timestamps, which goes on from the latest one after all clocks were set back.
+ * Ages and cuts are on the scale of timestamps, which continues from the latest one after all clocks were set back.
  */
 
 import { ageToKeep, bytesOfPieces, joinedPieces, type AgePiece } from '../../core/caches/age-bytes.ts';

@@ -2,12 +2,12 @@
  * Bounds the time that a majority of the clocks shows (`core/time-bounds.ts`), from the readings that heartbeats bring anyway.
  *
  * A decider. The clocks that count are those of the members that own partitions: a join changes nothing, and every node
- * derives the same set from the cluster record. The owners from before a move go on counting for a while, since majorities
+ * derives the same set from the cluster record. The owners from before a move still count for a while, since majorities
  * of two sets need not share a clock.
  *
  * A reading stays an upper bound of its clock unless that steps forward, so old readings serve for `latestMs`. As a lower
  * bound it fails when its clock is set back. So `earliestMs` rests on fresh readings, and `latestMs` follows a step back only
- * when no fresh reading can be from before the step. A node that hears no majority any more goes on with its old readings,
+ * when no fresh reading can be from before the step. A node that hears no majority any more keeps its old readings,
  * widened by the drift, but never past a clock that it still hears.
  */
 

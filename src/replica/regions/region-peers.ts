@@ -233,7 +233,7 @@ export class RegionPeers {
     this.#mark = regions && exchangeMark(record);
     const before = this.#known;
     this.#known = (regions?.others ?? []).map((region) => {
-      // A region that has begun anew has another id, and nothing that was known of it holds.
+      // A re-created region has another id, so all state about it is stale.
       const known = before.find(({ region: { id = region.id, founding } }) => {
         return founding === region.founding && id === region.id;
       });

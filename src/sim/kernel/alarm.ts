@@ -2,7 +2,7 @@
  * Stops simulated code that uses the real world.
  *
  * While `body` runs, the real clocks, randomness, timers and `fetch` throw; afterwards they work again. A
- * simulation that used one of them could not be repeated. The clocks of Lua scripts stand still, so a script never pauses.
+ * simulation that used one of them could not be repeated. The clocks of Lua scripts are frozen, so a script never pauses.
  */
 
 import { StoreError } from '../../core/errors.ts';
