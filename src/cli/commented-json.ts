@@ -5,6 +5,14 @@ const lastCommas = /"(?:[^"\\]|\\.)*"|(?<![[{,]\s*),(?=\s*[}\]])/g;
 
 /** The text with spaces in place of comments and last commas, so that errors name the right position. */
 export function plainJson(text: string): string {
-  const blank = (part: string): string => (part.startsWith('"') ? part : part.replaceAll(/[^\r\n]/g, ' '));
-  return text.replaceAll(comments, blank).replaceAll(lastCommas, blank);
+  return withoutComments(text).replaceAll(lastCommas, blank);
+}
+
+/** The text with spaces in place of comments. */
+export function withoutComments(text: string): string {
+  return text.replaceAll(comments, blank);
+}
+
+function blank(part: string): string {
+  return part.startsWith('"') ? part : part.replaceAll(/[^\r\n]/g, ' ');
 }

@@ -36,16 +36,25 @@ export async function readJsonText(
  */
 export function parseJson(written: string, path: string): unknown {
   const text = plainJson(written);
-  let value: unknown;
   try {
-    value = JSON.parse(text);
+    JSON.parse(text);
   } catch (error) {
     throw new StoreError('CONFIG_INVALID', `${path} is not JSON: ${errorMessageOf(error)}`, { cause: error });
   }
   const repeated = repeatedFields(text);
-  if (repeated.length === 0) return value;
+  if (repeated.length === 0) return JSON.parse(withAmbiguousNumbersQuoted(text));
   const problems = repeated.map((field) => `${path}: ${field} is given twice; keep one of them`);
   throw new StoreError('CONFIG_INVALID', problems.join('\n'));
+}
+
+/**
+ * Puts quotation marks around numbers such as `2.000` in valid JSON. `JSON.parse` would make them 2, and a schema could
+ * no longer tell that 2000 may be meant.
+ */
+export function withAmbiguousNumbersQuoted(json: string): string {
+  return json.replaceAll(/"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g, (token) =>
+    /^[1-9]\d{0,2}\.000$/.test(token) ? `"${token}"` : token,
+  );
 }
 
 interface OpenValue {

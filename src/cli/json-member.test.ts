@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
 import { parseJson } from './json-file.ts';
-import { withMember } from './json-member.ts';
+import { withMember, withValue } from './json-member.ts';
 
 test('a member is added or replaced, and the rest of the text stays', () => {
   const text = '{\r\n  "a": [ 1,2 ],\r\n  "b": {"users": "}"} \r\n}\r\n';
@@ -30,5 +30,24 @@ test('whatever an object holds, only that member changes', () => {
       const changed = withMember(JSON.stringify(given, undefined, indent), name, '"new"');
       assert.deepEqual(JSON.parse(changed), { ...JSON.parse(JSON.stringify(given)), [name]: 'new' });
     }),
+  );
+});
+
+test('an object with comments anywhere becomes any other one, and keeps those between its members', () => {
+  const object = fc.dictionary(fc.constantFrom('a', 'b', 'c', '}', '//'), fc.oneof(fc.string(), fc.nat()));
+  const gaps = fc.infiniteStream(fc.constantFrom('', ' ', '\r\n  ', '/* kept, "a": } */', ' // kept,\n'));
+  fc.assert(
+    fc.property(object, object, gaps, fc.boolean(), (given, wanted, stream, hasLastComma) => {
+      const gap = (): string => String(stream.next().value);
+      const members = Object.entries(given).map(
+        ([name, value]) => `${gap()}${JSON.stringify(name)}: ${JSON.stringify(value)}${gap()}`,
+      );
+      const lastComma = hasLastComma && members.length > 0 ? ',' : '';
+      const text = `${gap()}{${members.join(',')}${lastComma}${gap()}}${gap()}`;
+      const changed = withValue(text, wanted);
+      assert.deepEqual(parseJson(changed, 'any'), { ...wanted });
+      assert.equal(changed.split('kept').length, text.split('kept').length);
+    }),
+    { seed: 70, numRuns: 2_000 },
   );
 });

@@ -1,8 +1,6 @@
-/**
- * Changes one member of the object in a JSON file and leaves the rest of its text as its owner has written it.
- */
+/** Changes members of the object in a JSON file, and leaves all other text as its owner wrote it, comments included. */
 
-import { plainJson } from './commented-json.ts';
+import { plainJson, withoutComments } from './commented-json.ts';
 
 interface Member {
   readonly name: string;
@@ -11,29 +9,84 @@ interface Member {
   readonly end: number;
 }
 
-/**
- * The text of valid JSON, an object, with a member replaced or added at its end. `value` is JSON too. Comments stay where they
- * are.
- */
+/** The text of valid JSON, an object, with a member replaced or added at its end. `value` is JSON too. */
 export function withMember(json: string, name: string, value: string): string {
   const { members, close } = fieldsOf(plainJson(json));
   const member = members.find((candidate) => candidate.name === name);
   if (member !== undefined) return json.slice(0, member.valueStart) + value + json.slice(member.end);
   const last = members.at(-1);
-  const end = last?.end ?? json.indexOf('{', plainJson(json).indexOf('{')) + 1;
+  const end = last?.end ?? plainJson(json).indexOf('{') + 1;
   const rest = json.slice(end, close);
-  // A comma of its own, or a comment.
+  // A trailing comma, or a comment.
   const kept = rest.trimEnd();
-  const comma = last === undefined || kept.startsWith(',') ? '' : ',';
+  const comma = last === undefined || withoutComments(kept).includes(',') ? '' : ',';
   const gap = kept.includes('//') && !gapOf(json).includes('\n') ? '\n' : gapOf(json);
   const added = `${gap}${JSON.stringify(name)}: ${value}`;
   return `${json.slice(0, end)}${comma}${kept}${added}${rest.slice(kept.length)}${json.slice(close)}`;
 }
 
+/** The text of an object without a member. Comments around the member stay. */
+export function withoutMember(json: string, name: string): string {
+  const { members } = fieldsOf(plainJson(json));
+  const index = members.findIndex((candidate) => candidate.name === name);
+  const member = members[index];
+  if (member === undefined) return json;
+  const commaAfter = ({ end }: Member): number | undefined => {
+    const found = /^\s*,/.exec(withoutComments(json).slice(end));
+    return found === null ? undefined : end + found[0].length - 1;
+  };
+  const previous = members[index - 1];
+  const comma = commaAfter(member) ?? (previous && commaAfter(previous));
+  const rest = comma === undefined ? json : json.slice(0, comma) + json.slice(comma + 1);
+  const shift = comma !== undefined && comma < member.start ? 1 : 0;
+  const before = rest.slice(0, member.start - shift).replace(/[ \t]+$/, '');
+  const after = rest.slice(member.end - shift);
+  if (!before.endsWith('\n')) return before + after;
+  // A line that only had the member is removed; a comment on it keeps the indentation.
+  const restOfLine = /^[ \t]*(\r?\n)?/.exec(after);
+  const indent = restOfLine?.[1] === undefined ? rest.slice(before.length, member.start - shift) : '';
+  return before + indent + after.slice(restOfLine?.[0].length);
+}
+
+/** The text of a member's value, with its comments; undefined if the object has no such member. */
+export function memberText(json: string, name: string): string | undefined {
+  const member = fieldsOf(plainJson(json)).members.find((candidate) => candidate.name === name);
+  return member && json.slice(member.valueStart, member.end);
+}
+
+/** The text of a JSON value, changed to `value` by the fewest edits of object members. New values take one line. */
+export function withValue(json: string, value: unknown): string {
+  const present: unknown = JSON.parse(plainJson(json));
+  if (JSON.stringify(present) === JSON.stringify(value)) return json;
+  if (!isObject(present) || !isObject(value)) return lineOf(value);
+  let text = json;
+  for (const [name, inner] of Object.entries(value)) {
+    if (Object.hasOwn(present, name) && JSON.stringify(present[name]) === JSON.stringify(inner)) continue;
+    const before = memberText(text, name);
+    text = withMember(text, name, before === undefined ? lineOf(inner) : withValue(before, inner));
+  }
+  for (const name of Object.keys(present)) if (!Object.hasOwn(value, name)) text = withoutMember(text, name);
+  return text;
+}
+
+/** A value as one line of JSON, with spaces. */
+export function lineOf(value: unknown): string {
+  if (Array.isArray(value)) return `[${value.map(lineOf).join(', ')}]`;
+  if (!isObject(value)) return JSON.stringify(value);
+  const members = Object.entries(value).map(([name, inner]) => `${JSON.stringify(name)}: ${lineOf(inner)}`);
+  return members.length === 0 ? '{}' : `{ ${members.join(', ')} }`;
+}
+
 /** The white space before each member, such as a line end and two spaces. */
 export function gapOf(json: string): string {
-  const gap = /^\s*\{(\s*)"/.exec(plainJson(json))?.[1] ?? ' ';
-  return /\r?\n[ \t]*$/.exec(gap)?.[0] ?? gap;
+  const [, before = '', blanked = ' '] = /^(\s*\{)(\s*)"/.exec(plainJson(json)) ?? [];
+  const lineEnd = /\r?\n(?=[ \t]*$)/.exec(blanked);
+  if (lineEnd === null) return blanked.slice(0, 1);
+  return /^\r?\n[ \t]*/.exec(json.slice(before.length + lineEnd.index))?.[0] ?? lineEnd[0];
+}
+
+function isObject(value: unknown): value is Readonly<Record<string, unknown>> {
+  return typeof value === 'object' && value !== null && !Array.isArray(value);
 }
 
 function fieldsOf(json: string): { readonly members: readonly Member[]; readonly close: number } {

@@ -6,12 +6,19 @@
 
 import * as z from 'zod';
 
+import { ambiguousNumber, fractionWarning, unambiguousForm } from '../core/ambiguous-number.ts';
 import { problemWithCaches, type CacheLimit } from '../core/caches/cache-limits.ts';
 import { parseSize, sizeForm } from '../core/size-text.ts';
 
 const error = `must be an object with beginnings of keys and ${sizeForm} for each, such as {"cache:":"2 GB"}`;
 
 const sizeSchema = z.union([z.number(), z.string()], { error }).transform((size, context): number => {
+  const number = typeof size === 'string' ? ambiguousNumber(size) : undefined;
+  // `1.500 GB` is a plausible fraction, but `2.000 GB` and `1.500` bytes are not.
+  if (number !== undefined && (Number.isInteger(number.decimal) || !/[kmgt]/i.test(String(size)))) {
+    context.addIssue({ code: 'custom', message: `must be ${unambiguousForm(number)}` });
+    return z.NEVER;
+  }
   const bytes = typeof size === 'number' ? size : parseSize(size);
   if (bytes !== undefined && Number.isSafeInteger(bytes) && bytes > 0) return bytes;
   context.addIssue({ code: 'custom', message: `must be ${sizeForm}` });
@@ -26,3 +33,10 @@ export const cachesSchema = z
     if (problem !== undefined) context.addIssue({ code: 'custom', message: `can't be these: ${problem}` });
     return caches;
   });
+
+/** Warnings for sizes such as `1.500 GB` in a value that `cachesSchema` has accepted. */
+export function sizeWarnings(caches: unknown): readonly string[] {
+  return Object.values(caches ?? {}).flatMap((size) =>
+    typeof size === 'string' ? (fractionWarning(size) ?? []) : [],
+  );
+}

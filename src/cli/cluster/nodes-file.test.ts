@@ -365,3 +365,26 @@ test('peerTls needs all of its files, and a refusal names the missing or wrong o
   assert.match(refusalOf({ peerTls: { ...files, mode: 'on' } }), /must be "required" or "optional"/);
   assert.match(refusalOf({ peerTls: { ...files, crl: 'x' } }), /peerTls\.crl is not a setting here/);
 });
+
+test('a dot that may separate thousands is never silently taken for a decimal point', () => {
+  const advice = /is "2\.000.*", but must be unambiguous: .* write 2000 or 2$/;
+  const withText = (field: string): string => `${JSON.stringify(base).slice(0, -1)}, ${field}}`;
+  for (const field of [
+    '"timing": {"requestTimeoutMs": "2.000"}',
+    '"timing": {"heartbeatMs": 2.000}',
+    '"valueBytesMax": 2.000',
+    '"caches": {"a": 2.000}',
+    '"caches": {"a": "2.000 MB"}',
+  ]) {
+    assert.match(refusalOf(withText(field)), advice);
+  }
+  assert.match(refusalOf({ valueBytesMax: '1.000.000' }), /must be an integer/);
+  assert.match(refusalOf({ caches: { a: '1.500' } }), /write 1500 or 1\.5$/);
+  const fraction = read({ caches: { a: '1.500 GB' } });
+  assert.equal(fraction.config.caches?.[0]?.bytes, 1.5e9);
+  assert.match(fraction.warnings.join(), /is read as 1\.5: write 1500/);
+  // Only one reading is allowed here.
+  assert.equal(read({ r: '2.000' }).config.quorum.r, 2);
+  assert.equal(read(withText('"scrubDays": 2.000')).config.scrubMs, 2 * 86_400_000);
+  assert.equal(read({ clusterName: 'v2.000' }).config.clusterName, 'v2.000');
+});

@@ -11,6 +11,7 @@ import { dirname, resolve } from 'node:path';
 
 import { defaultClusterName, defaultScrubMs, defaultVnodes, partitionsFor } from '../../core/config.ts';
 import { StoreError } from '../../core/errors.ts';
+import { sizeWarnings } from '../../frontends/caches-schema.ts';
 import { storageLimits } from '../../storage/storage-limits.ts';
 import {
   reachedBy,
@@ -110,7 +111,9 @@ function settingsOf(
     peerTls: peerTlsOf(file, path),
     tls,
     users: usersOf(file, path),
-    warnings: warningsOf(file).map((warning) => `${path}: ${warning}`),
+    warnings: [...warningsOf(file), ...sizeWarnings(fields['caches'])].map(
+      (warning) => `${path}: ${warning}`,
+    ),
     shared: { ...Object.fromEntries(shared), partitions },
   };
 }

@@ -5,6 +5,7 @@
 
 import * as z from 'zod';
 
+import { ambiguousNumber, unambiguousForm } from '../../core/ambiguous-number.ts';
 import { defaultTiming, isNodeId, type NodeId } from '../../core/config.ts';
 import { programLimits } from '../program-limits.ts';
 import { clientLimits } from '../../frontends/client-limits.ts';
@@ -28,14 +29,20 @@ const groupsSchema = z.array(z.string({ error }), { error }).superRefine((names,
 
 const idForm = '1 to 64 letters, digits, "_" or "-"';
 
-/** Reads a number in quotation marks as a number, since it can mean nothing else. */
+/** Reads a number in quotation marks as a number. */
 function numberIn(written: unknown): unknown {
   return typeof written === 'string' && /^\s*\d+(?:\.\d+)?\s*$/.test(written) ? Number(written) : written;
 }
 
 function integer(min: number, max: number) {
   const error = `must be an integer from ${min} to ${max}`;
-  return z.preprocess(numberIn, z.int({ error }).min(min, { error }).max(max, { error }));
+  const unambiguous = (written: unknown, context: z.core.$RefinementCtx): unknown => {
+    const number = typeof written === 'string' ? ambiguousNumber(written) : undefined;
+    if (number === undefined || number.grouped > max) return numberIn(written);
+    context.addIssue({ code: 'custom', message: `must be ${unambiguousForm(number)}` });
+    return z.NEVER;
+  };
+  return z.preprocess(unambiguous, z.int({ error }).min(min, { error }).max(max, { error }));
 }
 
 function text(form: string, pattern: RegExp): z.ZodString {

@@ -73,3 +73,25 @@ test('names are one in both Unicode forms', async (context) => {
   const path = await nodesFileWith(context, { ['jörg'.normalize('NFD')]: { token } });
   assert.deepEqual([...(await readUsers(path)).users.keys()], ['jörg'.normalize('NFC')]);
 });
+
+for (const place of ['nodes.json', 'users.json']) {
+  test(`adding, replacing and removing users keeps the comments and line ends of ${place}`, async (context) => {
+    const path = await nodesFileWith(context, 'users.json');
+    const fileWith = (...lines: readonly string[]): string => {
+      const users = ['{', '  // the shop', ...lines, '}'].join('\r\n');
+      if (place === 'users.json') return `// who may log in\r\n${users} // end\r\n`;
+      return `${JSON.stringify(nodes).slice(0, -1)}, /* who */ "users": ${users} }`;
+    };
+    const file = join(path, '..', place);
+    const alice = (prefix: string): string =>
+      `  "alice": { "token": "${token}", /* ticket 7 */ "read": ["${prefix}"] }`;
+    const bob = `  "bob": { "token": "${token}" }`;
+    await writeFile(file, fileWith(`${alice('a')} // until May`));
+    await changeUsers(path, adding('bob'));
+    assert.equal(await readFile(file, 'utf8'), fileWith(`${alice('a')}, // until May`, bob));
+    await changeUsers(path, adding('alice', { token, read: ['b'] }));
+    assert.equal(await readFile(file, 'utf8'), fileWith(`${alice('b')}, // until May`, bob));
+    await changeUsers(path, ({ users }) => new Map([...users].filter(([name]) => name !== 'bob')));
+    assert.equal(await readFile(file, 'utf8'), fileWith(`${alice('b')} // until May`));
+  });
+}

@@ -5,7 +5,7 @@ import { dirname, resolve } from 'node:path';
 
 import { StoreError } from '../../core/errors.ts';
 import { parseJson, readJsonText } from '../json-file.ts';
-import { gapOf, withMember } from '../json-member.ts';
+import { gapOf, lineOf, memberText, withMember, withValue } from '../json-member.ts';
 import { programLimits } from '../program-limits.ts';
 import { rewriteFile } from '../rewrite-file.ts';
 import { parseNodesFile } from './nodes-file.ts';
@@ -40,7 +40,11 @@ export async function readUsers(nodesPath: string): Promise<StoredUsers> {
     path: nodesPath,
     users: usersByName(users ?? {}),
     textWith: (changed) => {
-      const changedText = withMember(text, 'users', jsonOf(changed, gapOf(text)));
+      const changedText = withMember(
+        text,
+        'users',
+        usersText(memberText(text, 'users'), changed, gapOf(text)),
+      );
       parseNodesFile(changedText, nodesPath);
       return changedText;
     },
@@ -79,14 +83,15 @@ async function readUsersFile(path: string): Promise<StoredUsers> {
     () => true,
     (error: NodeJS.ErrnoException) => error.code !== 'ENOENT',
   );
-  const raw = isThere ? parseJson(await readJsonText(path, ''), path) : {};
+  const text = isThere ? await readJsonText(path, '') : undefined;
+  const raw = text === undefined ? {} : parseJson(text, path);
   if (isThere) refuseUnlessValid(raw, path);
   return {
     path,
     users: usersByName(raw as Record<string, StoredUser>),
     textWith: (changed) => {
       refuseUnlessValid(Object.fromEntries(changed), path);
-      return `${jsonOf(changed, '\n')}\n`;
+      return `${usersText(text, changed, '\n')}${text === undefined ? '\n' : ''}`;
     },
   };
 }
@@ -102,17 +107,21 @@ function refuseUnlessValid(raw: unknown, path: string): void {
   throw new StoreError('CONFIG_INVALID', checked.problems.map((problem) => `${path}: ${problem}`).join('\n'));
 }
 
-/** A JSON object with a line for each user. `gap` is the white space before its field in the file. */
-function jsonOf(users: ReadonlyMap<string, StoredUser>, gap: string): string {
-  const indent = gap.includes('\n') ? '  ' : '';
-  const lines = [...users].map(([name, user]) => {
-    const fields = Object.entries(user).map(([field, value]) => `"${field}": ${valueJson(value)}`);
-    return `${gap}${indent}${JSON.stringify(name)}: ${fields.length === 0 ? '{}' : `{ ${fields.join(', ')} }`}`;
-  });
-  return `{${lines.join(',')}${gap}}`;
-}
-
-function valueJson(value: unknown): string {
-  if (!Array.isArray(value)) return JSON.stringify(value);
-  return `[${value.map((item) => JSON.stringify(item)).join(', ')}]`;
+/**
+ * The text of an object with these users: `written` with only the changed ones edited, or else a new object with a line
+ * for each. `gap` is the white space before its field in the file.
+ */
+function usersText(written: string | undefined, users: ReadonlyMap<string, StoredUser>, gap: string): string {
+  if (written === undefined) {
+    const indent = gap.includes('\n') ? '  ' : '';
+    const lines = [...users].map(([name, user]) => `${gap}${indent}${JSON.stringify(name)}: ${lineOf(user)}`);
+    return `{${lines.join(',')}${gap}}`;
+  }
+  const spellings = new Map(
+    Object.keys(parseJson(written, '') as object).map((name) => [name.normalize('NFC'), name]),
+  );
+  return withValue(
+    written,
+    Object.fromEntries([...users].map(([name, user]) => [spellings.get(name) ?? name, user])),
+  );
 }

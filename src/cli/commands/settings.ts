@@ -1,5 +1,7 @@
 /** `mini-dynamo settings`: the settings that all nodes share, and changes of them while clients go on. */
 
+import { sizeWarnings } from '../../frontends/caches-schema.ts';
+import { withAmbiguousNumbersQuoted } from '../json-file.ts';
 import { cachesText, endedText, settingsText } from '../asking/settings-text.ts';
 import { UsageFailure } from '../command-failure.ts';
 import { withExamples } from '../options/command-options.ts';
@@ -64,7 +66,7 @@ async function settings({
   const isChanged = Object.values(agreed).some((value) => value !== undefined);
   if (caches !== undefined) {
     say(cachesText(await member.ask('POST /cluster/settings', { caches })));
-    for (const warning of literalWarnings(Object.keys(caches))) remark(warning);
+    for (const warning of [...literalWarnings(Object.keys(caches)), ...sizeWarnings(caches)]) remark(warning);
   }
   if (!isChanged && caches === undefined) {
     const kept = cachesText(await member.ask('GET /debug/persist'));
@@ -103,7 +105,7 @@ function parsePairs(text: string, complain: (entry: string) => string): Readonly
   const trimmed = text.trim();
   if (trimmed.startsWith('{')) {
     try {
-      return JSON.parse(trimmed) as Readonly<Record<string, unknown>>;
+      return JSON.parse(withAmbiguousNumbersQuoted(trimmed)) as Readonly<Record<string, unknown>>;
     } catch {
       // The end of this function refuses it like any other text.
     }

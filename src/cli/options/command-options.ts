@@ -2,6 +2,8 @@
 
 import { Command, InvalidArgumentError, Option } from 'commander';
 
+import { fractionWarning } from '../../core/ambiguous-number.ts';
+import { remark } from '../terminal.ts';
 import { parseAddress, type Address } from '../address.ts';
 import { defaultConfigPath, defaultDataRoot } from '../cluster/nodes-file-choice.ts';
 
@@ -48,6 +50,7 @@ function parseSeconds(text: string): number {
   const seconds = Number(text);
   if (!(seconds > 0 && seconds <= 86_400))
     throw new InvalidArgumentError('Give seconds above 0, up to 86400.');
+  warnOfFraction(text, 86_400);
   return Math.round(seconds * 1000);
 }
 
@@ -56,7 +59,9 @@ export function parseInteger(min: number, max: number): (text: string) => number
   return (text) => {
     const value = Number(text);
     if (/^[0-9]{1,15}$/.test(text) && value >= min && value <= max) return value;
-    throw new InvalidArgumentError(`Give a whole number from ${min} to ${max}.`);
+    throw new InvalidArgumentError(
+      `Give a whole number from ${min} to ${max}${/\d[.,' _]\d/.test(text) ? ', in digits only' : ''}.`,
+    );
   };
 }
 
@@ -69,8 +74,15 @@ export function parseHeaderText(text: string): string {
 /** Parses the weight of a member. */
 export function parseWeight(text: string): number {
   const value = Number(text);
-  if (text.trim() !== '' && value > 0 && value <= 1000) return value;
-  throw new InvalidArgumentError('Give a number above 0, up to 1000.');
+  if (!(value > 0 && value <= 1000)) throw new InvalidArgumentError('Give a number above 0, up to 1000.');
+  warnOfFraction(text, 1000);
+  return value;
+}
+
+/** Scripts print fractions with three digits, so an option that takes fractions can't refuse `2.000`. */
+function warnOfFraction(text: string, max: number): void {
+  const warning = fractionWarning(text, max);
+  if (warning !== undefined) remark(`Warning: ${warning}.`);
 }
 
 /** Parses the address of a running node, with `https://` before it for TLS. */
