@@ -127,8 +127,25 @@ export const lateWriteMutations: readonly Mutation[] = [
     name: 'replay-into-groups',
     promise: 'a late write reaches the group that its key has joined',
     file: 'src/replica/groups/node-groups.ts',
-    find: 'if (!this.#keys.has(write)) return Promise.resolve(true);',
-    replace: 'if (write.length > 0) return Promise.resolve(true);',
+    find: 'return group === undefined ? Promise',
+    replace: 'return group === undefined || write.length > 0 ? Promise',
+    tests: ofReplay,
+  },
+  {
+    name: 'move-keeps-time-outside',
+    promise:
+      'the move of a key into its group is no update: a late write wins although the moved value has expired',
+    file: 'src/replica/groups/outside-keys.ts',
+    find: "{ kind: 'delete', written };",
+    replace: "{ kind: 'delete' };",
+    tests: ofReplay,
+  },
+  {
+    name: 'move-keeps-time-inside',
+    promise: 'a late write wins over a moved value that was rewritten before',
+    file: 'src/replica/groups/outside-keys.ts',
+    find: 'if (written === undefined || compareTimes(writtenTime(dot), written) <= 0) return dot;',
+    replace: 'if (written === undefined || dot.wallMs > 0) return dot;',
     tests: ofReplay,
   },
   {

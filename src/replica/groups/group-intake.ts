@@ -20,7 +20,7 @@ import type { Observer } from '../../ports/observer.ts';
 import type { MembersApi, NodeApi } from '../node-api.ts';
 import type { KeyEntry, ScanPlace } from '../requests/request-outcomes.ts';
 import { replicaLimits } from '../replica-limits.ts';
-import type { Refusal } from '../requests/version-check.ts';
+import type { OutsideKeys } from './outside-keys.ts';
 
 export interface GroupIntakeOptions {
   readonly records: Pick<NodeApi, 'scan' | 'wallNow'>;
@@ -28,7 +28,7 @@ export interface GroupIntakeOptions {
   readonly members: Pick<MembersApi, 'record' | 'set'>;
   /** The groups of the nodes file. */
   readonly wanted: readonly string[];
-  readonly takeIn: (group: Uint8Array, key: Uint8Array) => Promise<Refusal | undefined>;
+  readonly outside: Pick<OutsideKeys, 'takeIn'>;
   readonly isFirst: () => boolean;
   /** Whether all writes from before the groups have arrived. */
   readonly isSettled: () => Promise<boolean>;
@@ -39,7 +39,7 @@ export interface GroupIntakeOptions {
 
 export class GroupIntake {
   readonly #options: GroupIntakeOptions;
-  /** The settings under which the last look found nothing outside. */
+  /** The settings under which the last scan took in all that it found. */
   #cleanUnder: string | undefined;
 
   constructor(options: GroupIntakeOptions) {
@@ -67,8 +67,8 @@ export class GroupIntake {
     const settings = JSON.stringify(record.settings);
     // A look at all keys takes long, and it can't be the last one while such writes may arrive.
     if (!wasSettled && this.#cleanUnder === settings) return replicaLimits.intakeRestMs;
-    const outside = await this.#takeAllIn();
-    this.#cleanUnder = outside === 0 ? settings : undefined;
+    const outside = await this.#takeAllIn({ isSettled: wasSettled });
+    this.#cleanUnder = outside === Infinity ? undefined : settings;
     // Applies only while the settings stay the same: other settings may put other keys outside.
     if (outside === 0 && wasSettled && groups !== undefined) await this.#set({ wholeGroups: groups }, record);
     return outside === Infinity ? replicaLimits.intakeRestMs : replicaLimits.intakePauseMs;
@@ -84,7 +84,7 @@ export class GroupIntake {
   }
 
   /** Returns how many keys were outside, or Infinity if some can't be taken in now. */
-  async #takeAllIn(): Promise<number> {
+  async #takeAllIn({ isSettled }: { readonly isSettled: boolean }): Promise<number> {
     const { records, hasUnreadable, observer } = this.#options;
     let [found, failed] = [0, 0];
     let from: ScanPlace | undefined = { high: 0, low: 0 };
@@ -93,7 +93,9 @@ export class GroupIntake {
       if (page.kind !== 'page') return Infinity;
       const outside = page.entries.flatMap((entry) => this.#outsideOf(entry));
       found += outside.length;
-      const problems = await Promise.all(outside.map(async (take) => await take()));
+      const problems = await Promise.all(
+        outside.map(({ group, key }) => this.#options.outside.takeIn(group, key, isSettled)),
+      );
       failed += problems.filter((problem) => problem !== undefined).length;
       from = page.next;
     }
@@ -105,11 +107,11 @@ export class GroupIntake {
     return failed > 0 || (await hasUnreadable()) ? Infinity : found;
   }
 
-  /** A function that takes the key in, if it lies outside of its group. */
-  #outsideOf({ key, digest }: KeyEntry): readonly (() => Promise<Refusal | undefined>)[] {
-    const { keys, takeIn, records } = this.#options;
+  /** The key with its group, if it lies outside of that. */
+  #outsideOf({ key, digest }: KeyEntry): readonly { readonly group: Uint8Array; readonly key: Uint8Array }[] {
+    const { keys, records } = this.#options;
     const group = readsAsDeleted(digest, records.wallNow()) ? undefined : keys.groupOf(keyBytes(key));
     if (group === undefined || equalBytes(group, key)) return [];
-    return [() => takeIn(group, key)];
+    return [{ group, key }];
   }
 }

@@ -56,6 +56,8 @@ export interface ChangedAt {
 export interface KeyPlace {
   readonly isHere: boolean;
   readonly mayBeOutside: boolean;
+  /** The version of the value that the group has, even if it has expired. */
+  readonly version?: Dot;
   /** Names the attempt to take it in. */
   readonly takenInAs?: Dot;
   /** The part of a long collection that this attempt has copied. */
@@ -121,7 +123,7 @@ export class GroupTree {
     const mayBeOutside = flags !== 0;
     return isBeingTakenIn(entry)
       ? { isHere: false, mayBeOutside, takenInAs: dot, copied }
-      : { isHere: true, mayBeOutside };
+      : { isHere: true, mayBeOutside, version: dot };
   }
 
   /** Puts a key from outside into the group. Without a value, notes that the key is being taken in. */

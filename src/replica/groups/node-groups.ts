@@ -12,8 +12,6 @@ import type { NodeApi, ReadTogether } from '../node-api.ts';
 import { replicaLimits } from '../replica-limits.ts';
 import type { ChangeOutcome, ChangeTogetherRequest } from '../requests/change-request.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
-import { deleteFor, writeFor } from '../requests/client-request.ts';
-import type { WriteOutcome } from '../requests/request-outcomes.ts';
 import { allTokens } from '../../core/ring/token.ts';
 import { GroupIntake } from './group-intake.ts';
 import { GroupedKeys } from './grouped-keys.ts';
@@ -51,7 +49,7 @@ export class NodeGroups extends GroupedKeys {
       keys,
       members: node.members,
       wanted: file.groups ?? [],
-      takeIn: (group, key) => this.takeIn(group, key),
+      outside: this.outside,
       isFirst: () => config().members.find(({ id }) => options.isUp(id))?.id === file.id,
       isSettled: () => this.#isSettled(),
       hasUnreadable: async () => (await store.listDamaged(allTokens, 1)).length > 0,
@@ -84,13 +82,8 @@ export class NodeGroups extends GroupedKeys {
    * whether the write is settled, which it is at once for a key outside of groups.
    */
   replay(write: StoredRecord): Promise<boolean> {
-    if (!this.#keys.has(write)) return Promise.resolve(true);
-    const { dot, value, contentType, expiresAtMs, tombstone } = write.version;
-    const request = { key: write.key, value, contentType, expiresAtMs, writtenAs: dot, context: dot };
-    return new Promise((resolve) => {
-      const onOutcome = ({ kind }: WriteOutcome): void => resolve(kind === 'stored');
-      this.requests.put([tombstone ? deleteFor(request, onOutcome) : writeFor(request, onOutcome)]);
-    });
+    const group = this.groupOf(write);
+    return group === undefined ? Promise.resolve(true) : this.outside.replay(group, write);
   }
 
   /** Whether a new cluster still waits for the groups of its nodes file. */

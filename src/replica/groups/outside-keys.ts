@@ -6,21 +6,28 @@
  *
  * 1. A key that is in neither place has no value.
  * 2. Otherwise the group notes that the key is being taken in.
- * 3. The outside value is written again in its old place, so that no change from before the group can take effect
+ * 3. The outside value is rewritten in its old place, so that no atomic update from before the group can take effect
  *    later.
  * 4. The value replaces the note. A slower attempt finds another note or none, and stops.
  * 5. The key is deleted outside.
  *
  * Before a key leaves its group, it is deleted outside, even if nothing lies there: a write from before the group may
  * still be on its way. So an old value never comes to light again.
+ *
+ * A move is no update. The entry in the group and the tombstone outside both keep the time at which the value was written, so
+ * a late write from a hint replaces it in both places (`replay`). The entry alone would not do: it may expire without a trace.
  */
 
 import { countWithin, equalBytes } from '../../core/bytes.ts';
+import { assert } from '../../core/errors.ts';
 import type { PageTree } from '../../core/pages/page-tree.ts';
 import type { Entry } from '../../core/pages/page.ts';
 import type { PageLimits } from '../../core/pages/page-cut.ts';
+import { compareTimes } from '../../core/hybrid-logical-clock.ts';
 import { compareDots, type Dot } from '../../core/record/dot.ts';
-import { copyOf, keyBytes, keyText } from '../../core/record/key-bytes.ts';
+import { compareWritten, writtenTime } from '../../core/record/former-dot.ts';
+import { writtenOf } from '../../core/record/history.ts';
+import { copyOf, keyBytes, keyOf, keyText } from '../../core/record/key-bytes.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
 import { heldValueOf } from '../agreement/key-state.ts';
 import type { ReadOutcome } from '../requests/request-outcomes.ts';
@@ -28,7 +35,7 @@ import type { NodeApi } from '../node-api.ts';
 import { replicaLimits } from '../replica-limits.ts';
 import { restIsAway, withPages, type TreePages } from '../pages/tree-pages.ts';
 import {
-  changeTo,
+  heldOf,
   ofOneKey,
   type Change,
   type ChangeOutcome,
@@ -58,6 +65,9 @@ export interface OutsideKeysOptions {
   readonly treeOf: (held: HeldValue | undefined, group: Uint8Array) => GroupTree;
 }
 
+/** The version that the group has of a key after a move, or why the move failed. */
+type Moved = Pick<KeyPlace, 'version'> | Refusal;
+
 export class OutsideKeys {
   readonly #options: OutsideKeysOptions;
 
@@ -67,69 +77,94 @@ export class OutsideKeys {
 
   /**
    * Resolves once a key has no value outside of its group, or to the reason why it may have one. If the key `ends`, it
-   * is about to leave the group, and late writes from before must not put a value there either.
+   * is about to leave the group, or no late write is left, and nothing may put a value there any more. Otherwise a late write that
+   * the group lacks stays outside until its replay.
    */
   async takeIn(group: Uint8Array, key: Uint8Array, ends = false): Promise<Refusal | undefined> {
     const first = await this.#options.read({ key });
     if (first.kind === 'unavailable' || (first.kind === 'missing' && !ends)) return problemOf(first);
-    const problem = first.kind === 'found' ? await this.#moveIn(group, key) : undefined;
-    if (problem !== undefined) return problem;
+    const moved = first.kind === 'found' ? await this.#moveIn(group, key) : {};
+    if ('code' in moved) return moved;
+    const written = moved.version && writtenTime(moved.version);
+    const deletion = (held: HeldValue | undefined): Change => {
+      if (ends) return { kind: 'delete' };
+      return held === undefined || written === undefined ? { kind: 'keep' } : { kind: 'delete', written };
+    };
     return problemOf(
-      await this.#changeRecord({
-        key,
-        decide: (held) => ({
-          change: { kind: held === undefined && !ends ? 'keep' : 'delete' },
-          answer: undefined,
-        }),
-      }),
+      await this.#changeRecord({ key, decide: (held) => ({ change: deletion(held), answer: undefined }) }),
     );
   }
 
+  /**
+   * Applies a late write to the group, if that has an older value of its key. Resolves to whether the write is settled. A round
+   * on the key's own record must have seen the write before: a key that the group lacks is taken in from there.
+   */
+  async replay(group: Uint8Array, write: StoredRecord): Promise<boolean> {
+    const key = keyOf(write);
+    const { dot: written, tombstone } = write.version;
+    const value = tombstone ? undefined : heldOf(write.version, undefined);
+    for (;;) {
+      const replayed = await this.#change(group, (tree, dot) => {
+        const place = tree.placeOf(key);
+        const isOlder = place.version !== undefined && compareWritten(place.version, written) < 0;
+        if (!isOlder) return { change: { kind: 'keep' }, answer: place };
+        return {
+          change: value ? tree.takenIn(key, value, dot) : this.#without(tree, key, dot),
+          answer: place,
+        };
+      });
+      if (replayed.kind !== 'done') return false;
+      const { takenInAs } = replayed.answer;
+      if (takenInAs === undefined) return true;
+      // The move may have read the value from before the late write.
+      if ('code' in (await this.#replaceNote(group, key, takenInAs))) return false;
+    }
+  }
+
   /** Puts a key that lies outside into its group. */
-  async #moveIn(group: Uint8Array, key: Uint8Array): Promise<Refusal | undefined> {
+  async #moveIn(group: Uint8Array, key: Uint8Array): Promise<Moved> {
     const noted = await this.#change(group, (tree, dot) => {
       const place = tree.placeOf(key);
       if (place.isHere || place.takenInAs !== undefined) return { change: { kind: 'keep' }, answer: place };
       return { change: tree.takenIn(key, undefined, dot), answer: { ...place, takenInAs: dot } };
     });
-    if (noted.kind !== 'done') return problemOf(noted);
+    if (noted.kind !== 'done') return refusalFor(noted);
     const { takenInAs } = noted.answer;
-    return takenInAs && (await this.#replaceNote(group, key, takenInAs));
+    return takenInAs === undefined ? noted.answer : await this.#replaceNote(group, key, takenInAs);
   }
 
   /** Replaces a note by the value that lies outside. */
-  async #replaceNote(group: Uint8Array, key: Uint8Array, takenInAs: Dot): Promise<Refusal | undefined> {
+  async #replaceNote(group: Uint8Array, key: Uint8Array, takenInAs: Dot): Promise<Moved> {
     const { read, records } = this.#options;
     const last = await this.#changeRecord({
       key,
-      decide: (held) => ({
-        change: held === undefined ? { kind: 'keep' } : changeTo(held),
-        answer: held?.dot,
-      }),
+      isRewrite: true,
+      decide: (held) => ({ change: { kind: 'keep' }, answer: held?.dot }),
     });
-    if (last.kind !== 'done') return problemOf(last);
+    if (last.kind !== 'done') return refusalFor(last);
     const found = await read({ key });
-    if (found.kind === 'unavailable') return problemOf(found);
+    if (found.kind === 'unavailable') return refusalFor(found);
     // A value that has expired by this clock alone is moved all the same: it may be a lease.
     const isThere = found.kind === 'found' || last.answer !== undefined;
     const content = isThere ? valueRead(found, 0, records.pagesOf(found.record)) : undefined;
     const problem =
       content !== undefined ? await this.#copyTrees(group, key, takenInAs, found.record) : undefined;
     if (problem !== undefined) return problem;
-    // Clients know the value by its version, so it keeps that.
-    const value = content && { ...content, dot: last.answer ?? content.dot };
-    return problemOf(
-      await this.#change(group, (tree, dot) => {
-        const { takenInAs: noted, copied: trees } = tree.placeOf(key);
-        const isOurs = noted !== undefined && compareDots(noted, takenInAs) === 0;
-        if (!isOurs) return { change: { kind: 'keep' }, answer: undefined };
-        if (value !== undefined)
-          return { change: tree.takenIn(key, { ...value, trees }, dot), answer: undefined };
-        const nowMs = records.wallNow();
-        const gone = [{ key, change: { kind: 'delete' } as const }];
-        return { change: tree.changed(gone, { dot, nowMs, mayBeOutside: () => true }), answer: undefined };
-      }),
-    );
+    const value = content && { ...content, dot: versionInGroup(last.answer ?? content.dot, found.record) };
+    const replaced = await this.#change<Pick<KeyPlace, 'version'>>(group, (tree, dot) => {
+      const place = tree.placeOf(key);
+      const isOurs = place.takenInAs !== undefined && compareDots(place.takenInAs, takenInAs) === 0;
+      if (!isOurs) return { change: { kind: 'keep' }, answer: place };
+      if (value === undefined) return { change: this.#without(tree, key, dot), answer: {} };
+      const change = tree.takenIn(key, { ...value, trees: place.copied }, dot);
+      return { change, answer: { version: value.dot } };
+    });
+    return replaced.kind === 'done' ? replaced.answer : refusalFor(replaced);
+  }
+
+  #without(tree: GroupTree, key: Uint8Array, dot: Dot): Change {
+    const nowMs = this.#options.records.wallNow();
+    return tree.changed([{ key, change: { kind: 'delete' } }], { dot, nowMs, mayBeOutside: () => true });
   }
 
   /**
@@ -165,7 +200,7 @@ export class OutsideKeys {
     return undefined;
   }
 
-  #change<Answer extends KeyPlace | undefined>(
+  #change<Answer>(
     group: Uint8Array,
     decide: (tree: GroupTree, dot: Dot) => { readonly change: Change; readonly answer: Answer },
   ): Promise<ChangeOutcome<Answer>> {
@@ -254,6 +289,13 @@ export function valueRead(
   return { ...held, value, contentType, expiresAtMs };
 }
 
+/** Clients know a value by its version, so it keeps that, unless that is the ballot of a rewrite. */
+function versionInGroup(dot: Dot, record: StoredRecord | undefined): Dot {
+  const written = record && writtenOf(record);
+  if (written === undefined || compareTimes(writtenTime(dot), written) <= 0) return dot;
+  return { wallMs: written.wallMs, counter: written.counter, actor: dot.actor };
+}
+
 /**
  * Some entries from a position on, with their values. Together they have at most `bytesMax` bytes, unless the first is
  * longer.
@@ -270,8 +312,13 @@ function entriesFrom(tree: PageTree, start: number, bytesMax: number): readonly 
 const noValue = new Uint8Array(0);
 
 function problemOf(outcome: ReadOutcome | ChangeOutcome<unknown>): Refusal | undefined {
-  if (outcome.kind !== 'unavailable' && outcome.kind !== 'refused' && outcome.kind !== 'unknown')
-    return undefined;
-  // The client's own request has not begun yet.
+  const hasFailed =
+    outcome.kind === 'unavailable' || outcome.kind === 'refused' || outcome.kind === 'unknown';
+  return hasFailed ? refusalFor(outcome) : undefined;
+}
+
+/** The client's own request has not begun yet. */
+function refusalFor(outcome: Refusal | { readonly kind: 'repeated' }): Refusal {
+  assert('code' in outcome, 'a move names no earlier attempts');
   return { code: outcome.code, message: `the key could not be taken into its group: ${outcome.message}` };
 }

@@ -221,10 +221,17 @@ test('a hinted write survives when its target is no replica of the key any more'
 
 describe('a hinted write of a key that has joined a group since', () => {
   /** Leaves a write in hints, and names a group for its key that has a quorum without their holders. */
-  async function hintThenGroup(key: SplitReplicas): Promise<void> {
-    const api = apiOf(key.replicas[0]);
+  async function hintThenGroup(
+    key: SplitReplicas,
+    hinted: readonly (string | undefined)[] = ['new'],
+  ): Promise<void> {
     await key.split(key.others);
-    await key.write(key.other(0), 'new');
+    for (const value of hinted) await key.write(key.other(0), value);
+    await nameGroup(key);
+  }
+
+  async function nameGroup(key: SplitReplicas): Promise<void> {
+    const api = apiOf(key.replicas[0]);
     const isCutOff = (id: string): boolean => key.others.some((node) => node.id === id);
     const hasQuorum = (group: string): boolean =>
       api.placementOf(bytes(group)).owners.filter(isCutOff).length < 2;
@@ -241,6 +248,52 @@ describe('a hinted write of a key that has joined a group since', () => {
       await key.update(a, () => ({ kind: 'keep' }));
       assert.equal(await key.settled(), 'new');
     }));
+
+  test('deletes the moved value', () =>
+    play({}, async (key) => {
+      const [a] = key.replicas;
+      await key.write(a, 'old');
+      await hintThenGroup(key, [undefined]);
+      await key.update(a, () => ({ kind: 'keep' }));
+      assert.equal(await key.settled(), 'missing');
+    }));
+
+  test('wins over a moved value that was rewritten after it', () =>
+    play({}, async (key) => {
+      const [a] = key.replicas;
+      await key.write(a, 'old');
+      await key.split(key.others);
+      await key.write(key.other(0), 'new');
+      await key.rewrite(a);
+      await nameGroup(key);
+      await key.update(a, () => ({ kind: 'keep' }));
+      assert.equal(await key.settled(), 'new');
+    }));
+
+  for (const neighbours of [0, 1]) {
+    test(`wins over a moved value that has expired in a group with ${neighbours} other keys`, () =>
+      play({}, async (key, { world }) => {
+        const [a] = key.replicas;
+        await key.write(a, 'old', { expiresAtMs: apiOf(a).wallNow() + 30_000 });
+        await hintThenGroup(key);
+        if (neighbours > 0) await key.write(a, 'other', { key: bytes('session2') });
+        assert.equal(textOf(await apiOf(a).get({ key: key.key })), 'old');
+        await world.sleep(30 * second);
+        assert.equal(textOf(await apiOf(a).get({ key: key.key })), 'missing');
+        assert.equal(await key.settled(), 'new');
+      }));
+  }
+
+  for (const later of ['later', undefined]) {
+    test(`loses to a ${later === undefined ? 'delete' : 'write'} in the group`, () =>
+      play({}, async (key) => {
+        const [a] = key.replicas;
+        await key.write(a, 'old');
+        await hintThenGroup(key);
+        await key.write(a, later);
+        assert.equal(await key.settled(), later ?? 'missing');
+      }));
+  }
 
   test('does not resurface when the key is deleted in the group', () =>
     play({}, async (key, { cluster }) => {
