@@ -3,7 +3,7 @@
  * Tests load the real code from the history of the repository (`test/support/releases/`). Otherwise the present program plays it.
  */
 
-import { firstLevel, latestLevel, levelFor } from '../core/ring/cluster-level.ts';
+import { firstLevel, latestLevel } from '../core/ring/cluster-level.ts';
 import { serveCaches } from '../replica/caches/serve-caches.ts';
 import { NodeProcess } from '../replica/node-process.ts';
 import { StoreCaches } from '../storage/caches/store-caches.ts';
@@ -32,9 +32,4 @@ export const drawnEarlierLevels: readonly number[] = [
 /** The present program, which announces that it speaks up to this level. */
 export function presentProgramAt(level: number): OtherRelease {
   return { level, NodeProcess, openLogStore, StoreCaches, serveCaches };
-}
-
-/** Whether all releases of a run know trees, and so groups. */
-export function hasTrees({ otherRelease }: { readonly otherRelease: OtherRelease | undefined }): boolean {
-  return (otherRelease?.level ?? latestLevel) >= levelFor.trees;
 }

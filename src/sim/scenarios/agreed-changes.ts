@@ -20,7 +20,6 @@ import { type ListOperation, changesFormOneLine } from '../checkers/changes-form
 import { AgreeingClient, entryOf, homesOf, listIn, type AgreeingRun } from '../clients/agreeing-client.ts';
 import { nameGroup } from '../clients/name-group.ts';
 import { keyName } from '../clients/workload.ts';
-import { hasTrees } from '../other-release.ts';
 import { plannedCluster, shortPages } from '../plans/planned-cluster.ts';
 import { frailNodesMax, isSloppy, withMajorityReads, type SwarmPlan } from '../plans/swarm-plan.ts';
 import type { SimRandom } from '../kernel/sim-random.ts';
@@ -87,7 +86,7 @@ async function play({ world, plan, openStore, history }: ScenarioRun): Promise<S
   let isOver = false;
   const naming = world.random.fork('group');
   const withinMicros = groupWithinMicros;
-  const isNamed = naming.below(2) === 0 && hasTrees(world);
+  const isNamed = naming.below(2) === 0;
   const options = { world, cluster, random: naming, withinMicros, hasFirst: false, isOver: () => isOver };
   const grouping = isNamed ? nameGroup('', options) : undefined;
   const faults = await workUnderFaults(run, () =>
@@ -238,9 +237,9 @@ export class ListClient {
   }
 
   async #change(operation: ListOperation, end: (shown: ListOperation['shown']) => void): Promise<void> {
-    const { world, ask = changeList } = this.#run;
+    const { ask = changeList } = this.#run;
     const { id, key, kind } = operation;
-    const isTree = isLong(key) && hasTrees(world);
+    const isTree = isLong(key);
     const outcome = await this.#agreeing.change(operation, 'changes', (api, retry) =>
       ask(api, { id, key, kind, isTree, ...retry }),
     );

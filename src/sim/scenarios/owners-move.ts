@@ -36,7 +36,6 @@ import { FaultInjector } from '../fault-injector.ts';
 import { misplacedIn } from '../held-by-nodes.ts';
 import type { SimRandom } from '../kernel/sim-random.ts';
 import type { World } from '../kernel/simulation.ts';
-import { hasTrees } from '../other-release.ts';
 import { plannedCluster, plannedMember } from '../plans/planned-cluster.ts';
 import type { SwarmPlan } from '../plans/swarm-plan.ts';
 import type { SimCluster } from '../sim-cluster.ts';
@@ -102,7 +101,7 @@ function withMovingOwners(plan: SwarmPlan): SwarmPlan {
 
 async function play({ world, plan, openStore, history }: ScenarioRun): Promise<ScenarioReport> {
   // Transfers take much of the time of a run.
-  const hasTransfers = hasTrees(world) && world.random.fork('has transfers').below(3) === 0;
+  const hasTransfers = world.random.fork('has transfers').below(3) === 0;
   const cluster = plannedCluster(world, plan, openStore, {
     groups: hasTransfers ? ['{}'] : [],
     ...mixedCaches(plan),

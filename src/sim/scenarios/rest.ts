@@ -8,7 +8,6 @@ import { placementOfRecord } from '../../core/ring/cluster-record.ts';
 import { replicasConverge } from '../checkers/replicas-converge.ts';
 import { treesOf } from '../checkers/trees-are-whole.ts';
 import { sumsOf } from '../held-by-nodes.ts';
-import { hasTrees } from '../other-release.ts';
 import type { SimCluster } from '../sim-cluster.ts';
 import type { SimNode } from '../sim-node.ts';
 import { startWithinMicros, type Stage } from './under-faults.ts';
@@ -38,7 +37,7 @@ export async function rest(stage: Stage): Promise<string[]> {
   }
 }
 
-async function unrestIn({ world, cluster, plan }: Stage, lastStampMs: number): Promise<string[]> {
+async function unrestIn({ cluster, plan }: Stage, lastStampMs: number): Promise<string[]> {
   const hasQuickFloors = plan.timing.floorLagMs * 1_000 < restWithinMicros;
   const busy = cluster.nodes.flatMap((node) => {
     const { id, api, store } = node;
@@ -59,9 +58,7 @@ async function unrestIn({ world, cluster, plan }: Stage, lastStampMs: number): P
   const left = await Promise.all(
     cluster.nodes.map(async ({ id, store }) => {
       if (store === undefined) return [];
-      const { torn, wasteful } = hasTrees(world)
-        ? await treesOf(store.pages, plan.partitions)
-        : { torn: [], wasteful: [] };
+      const { torn, wasteful } = await treesOf(store.pages, plan.partitions);
       return [
         ...(await store.claims(9)).map(() => `${id} keeps a claim`),
         ...torn.map(() => `${id} lacks pages of a tree`),
