@@ -53,6 +53,8 @@ for (const row of rows) {
   results.push(...(await Promise.all(row.filter((stage) => chosen.includes(stage)).map(run))));
 }
 
+// The log of a CI run is often cut to its last lines, so failures are repeated there.
+for (const failure of results.flatMap(({ failures }) => failures)) console.log(`\n${failure}`);
 console.log('');
 for (const { stage, ok, seconds } of results) {
   console.log(`${ok ? '✔' : '✘'} ${stage.padEnd(10)} ${seconds.toFixed(1).padStart(6)} s`);
@@ -90,7 +92,18 @@ async function run(stage) {
   const code = await new Promise((resolve, reject) => child.on('close', resolve).on('error', reject));
   if (!isShown) console.log(`\n── ${stage} ──\n${output}`.trimEnd());
   const seconds = (performance.now() - startedMs) / 1000;
-  return { stage, seconds, ...judge(output, code === 0) };
+  return { stage, seconds, failures: failuresIn(output), ...judge(output, code === 0) };
+}
+
+/**
+ * The first lines of each failure that Node's test runner lists after its summary: file, title and message.
+ * @param {string} output
+ */
+function failuresIn(output) {
+  const failures = stripVTControlCharacters(output).matchAll(
+    /^test at .+\n✖ .+(\n {2}.*|\n(?=\n {2})){0,8}/gm,
+  );
+  return Array.from(failures, ([failure]) => failure.slice(0, 1_000));
 }
 
 /**
