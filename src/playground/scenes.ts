@@ -134,7 +134,7 @@ function purposeOf(
   if (request === 'claim' || path === 'change') return 'claim';
   if (reply === 'records') return 'fetch';
   if (reply !== undefined) return answered === undefined ? undefined : 'answer';
-  if (request === 'get' || request === 'get-fingerprints') return 'read';
+  if (request === 'get' || request === 'get-fingerprints' || request === 'get-mixed') return 'read';
   if (request !== 'put') return undefined;
   if (hintFor !== undefined) return 'hint';
   if (path === 'handoff' || path === 'replay') return 'handoff';

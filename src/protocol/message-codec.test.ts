@@ -202,6 +202,12 @@ const requests: fc.Arbitrary<Request> = fc.oneof(
     timeoutMs: timeouts,
     tokens: signedWords(tokenWords),
   }),
+  fc.record({
+    kind: fc.constant('get-mixed' as const),
+    timeoutMs: timeouts,
+    tokens: signedWords(tokenWords),
+    keys: fc.array(keyPlaces, { maxLength: limits.keysAtOnceMax }),
+  }),
 );
 
 const refusals = fc.record({
@@ -260,6 +266,11 @@ const replies: fc.Arbitrary<Reply> = fc.oneof(
     kind: 'fingerprints',
     fingerprints: new Fingerprints(words),
   })),
+  fc
+    .tuple(got, signedWords(fingerprintWords))
+    .map(([held, words]): Reply =>
+      held.kind === 'got' ? { ...held, kind: 'got-mixed', fingerprints: new Fingerprints(words) } : held,
+    ),
   sums.map((sharedSum): Reply => ({ kind: 'pong', sharedSum })),
   conditions.map((condition): Reply => ({ kind: 'pong', condition })),
   fc.tuple(sums, conditions).map(([sharedSum, condition]): Reply => ({ kind: 'pong', sharedSum, condition })),

@@ -297,6 +297,8 @@ export interface NodeApi {
 
   /** True if each region writes the key by itself. `change` refuses such a key. */
   isFree(key: Uint8Array): boolean;
+  /** True if this node is a replica of a key that takes no plain writes. An atomic update is then no slower than a write. */
+  isUnderConsensus(key: Uint8Array): boolean;
   /**
    * Resolves once W owners in another region hold the present version of a key, or a later one. Resolves to a refusal
    * if that can't be confirmed in time.

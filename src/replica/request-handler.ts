@@ -220,6 +220,14 @@ export class RequestHandler {
           kind: 'fingerprints',
           fingerprints,
         }));
+      case 'get-mixed':
+        return replying(replica.reads.fingerprints(request.tokens), (fingerprints) =>
+          replying(replica.reads.recordsForPeer(request.keys), (held) => ({
+            kind: 'got-mixed',
+            fingerprints,
+            ...held,
+          })),
+        );
       case 'get-pages':
         return this.#options.pages.answer(request);
       case 'floor-report':
@@ -256,7 +264,7 @@ export class RequestHandler {
 /** Turns an answer into a reply, at once if the answer is there. */
 function replying<Answer>(
   answer: MaybePromise<Answer>,
-  replyOf: (answer: Answer) => Reply,
+  replyOf: (answer: Answer) => MaybePromise<Reply>,
 ): MaybePromise<Reply> {
   return answer instanceof Promise ? answer.then(replyOf) : replyOf(answer);
 }
@@ -270,6 +278,7 @@ function isTooLate(request: Request, ageMs: number): boolean {
   switch (request.kind) {
     case 'get':
     case 'get-fingerprints':
+    case 'get-mixed':
     case 'get-pages':
     case 'claim':
     case 'take-turn':

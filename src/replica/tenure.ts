@@ -40,6 +40,7 @@ import { KeyTracer } from './operator/key-trace.ts';
 import { PageExchange } from './pages/page-exchange.ts';
 import { PageSweep } from './pages/page-sweep.ts';
 import { WholeTrees } from './pages/whole-trees.ts';
+import { BatchedCalls } from './peers/batched-calls.ts';
 import type { PeerHealth } from './peers/peer-health.ts';
 import { RemoteCalls } from './peers/remote-calls.ts';
 import type { RequestAge } from './peers/request-age.ts';
@@ -166,10 +167,11 @@ export class Tenure {
       peerIncarnation: (peer) => health.incarnationOf(peer),
       onBehind: (peer) => otherEpochs.hearOfLater(peer),
     });
+    const calls = new BatchedCalls(this.#calls, { checksum, level: placement.level });
     const pages = (this.#pages = new PageExchange({
       config,
       placement,
-      calls: this.#calls,
+      calls,
       isUp: lasting.isUp,
       checksum,
       observer,
@@ -194,7 +196,7 @@ export class Tenure {
       config,
       placement,
       replica: this.replica,
-      calls: this.#calls,
+      calls,
       pages,
       regionSending: this.regionSending,
     });

@@ -81,6 +81,7 @@ export class Narrator {
   #describeRequest(request: Request): string | undefined {
     switch (request.kind) {
       case 'get':
+      case 'get-mixed':
         return request.keys.some((key) => this.concerns(keyOf(key))) ? 'get' : undefined;
       case 'get-fingerprints': {
         const { high, low } = tokenOf(this.#key);
@@ -106,7 +107,8 @@ export class Narrator {
 
   #describeReply(reply: Reply): string {
     switch (reply.kind) {
-      case 'got': {
+      case 'got':
+      case 'got-mixed': {
         const record = reply.records.find((held) => held !== undefined && this.concerns(held.key));
         return record === undefined ? 'no record' : `record ${describeVersion(record.version)}`;
       }

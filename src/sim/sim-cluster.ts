@@ -75,8 +75,8 @@ export class SimCluster {
     this.nodes = this.#machinesOf(members);
     this.#tellNetwork();
     const { beforeSend } = this.network;
-    this.network.beforeSend = (from) => {
-      beforeSend?.(from);
+    this.network.beforeSend = (from, frame) => {
+      beforeSend?.(from, frame);
       this.#machines.get(from)?.beforePortUse();
     };
   }

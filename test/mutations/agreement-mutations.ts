@@ -13,6 +13,14 @@ const claimedDots = 'src/storage/write/claimed-dots.test.ts';
 
 export const agreementMutations: readonly Mutation[] = [
   {
+    name: 'direct-write-keeps-order',
+    promise: 'a write that goes straight to consensus stays behind earlier plain writes of its key',
+    file: 'src/replica/requests/write-order.ts',
+    find: 'if (this.#inFlight[slot] === 0) send();',
+    replace: 'if (slot >= 0) send();',
+    tests: ['test/simulation/cost-of-requests.test.ts'],
+  },
+  {
     name: 'agreement-below-claim',
     promise: 'an owner takes nothing that is stamped before a claim that it has granted',
     file: 'src/core/consensus/acceptor.ts',

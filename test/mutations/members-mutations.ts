@@ -136,8 +136,8 @@ export const membersMutations: readonly Mutation[] = [
     name: 'members-repeated-write-keeps-its-dot',
     promise: 'a write that is sent again after the owners have changed takes effect once',
     file: 'src/replica/requests/request-sender.ts',
-    find: 'this.sendWrites([write], spentMs, end, outcome.dot);',
-    replace: 'this.sendWrites([write], spentMs, end);',
+    find: 'this.#sendPlain([write], spentMs, end, outcome.dot);',
+    replace: 'this.#sendPlain([write], spentMs, end);',
     tests: ['src/replica/members/members.test.ts'],
   },
   {

@@ -33,8 +33,8 @@ export const regionMutations: readonly Mutation[] = [
     name: 'region-writes-go-home',
     promise: 'a region that follows makes no version by a write',
     file: 'src/replica/requests/request-sender.ts',
-    find: 'problemWithHome(homes?.of(write))',
-    replace: 'undefined',
+    find: '? problemWithHome(homes?.of(write))',
+    replace: '? undefined',
     tests: twoRegions,
   },
   {

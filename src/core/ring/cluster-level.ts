@@ -39,4 +39,6 @@ export const levelFor = {
   clusterIds: 5,
   /** Nodes store their latest confirmed timestamp, and heartbeats carry it while it lies ahead of the clocks. */
   confirmedTimestamps: 5,
+  /** One message asks a peer for the records of some keys and the fingerprints of others. */
+  mixedReads: 5,
 } as const;

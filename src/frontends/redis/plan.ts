@@ -69,7 +69,10 @@ function wayOfKey(session: Session, call: Call, key: Buffer): Way | undefined {
   if (keepsValue === true) return session.isFree(key) ? 'touch' : undefined;
   if (deletes !== undefined && session.areGrouped([key])) return undefined;
   const isUnagreed = deletes !== undefined && (session.keepsSiblings(key) || session.isFree(key));
-  return isUnagreed ? 'plain delete' : plainWayOf(call);
+  if (isUnagreed) return 'plain delete';
+  // Such a key is deleted by a round in any case, so a read before it would only cost a round trip.
+  if (deletes === 'plainly' && session.node.isUnderConsensus(session.storedKeyOf(key))) return undefined;
+  return plainWayOf(call);
 }
 
 /** The step for work that may want further keys. One key outside of groups is read plainly until then. */

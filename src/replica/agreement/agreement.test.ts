@@ -286,9 +286,12 @@ test('a hint does not acknowledge a plain write that owners refuse as one of an 
       const [away, present] = node(1)
         .placementOf(key)
         .owners.map((owner) => nodes.find(({ id }) => id === owner));
+      const other = nodes.find(({ id }) => !node(1).placementOf(key).owners.includes(id));
       assert.ok(away !== undefined);
       kill(away);
       await world.sleep(5 * second);
-      assert.equal((await present?.api?.put({ key, value: bytes('plain') }))?.kind, 'unknown');
+      assert.equal((await other?.api?.put({ key, value: bytes('plain') }))?.kind, 'unknown');
+      // A replica knows that the write needs a round, and sends nothing.
+      assert.equal((await present?.api?.put({ key, value: bytes('plain') }))?.kind, 'refused');
     },
   ));

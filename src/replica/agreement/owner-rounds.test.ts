@@ -14,6 +14,8 @@ import type { NodeContext } from '../node-context.ts';
 import { OwnerRounds } from './owner-rounds.ts';
 import { ownersNeeded } from './owner-votes.ts';
 
+const atOnce = (work: () => void): void => work();
+
 const owners = ['n1', 'n2', 'n3'] as NodeId[];
 const dot = { wallMs: 5, counter: 0, actor: 'n9.a' };
 const record = encodeRecord({ key: new TextEncoder().encode('a'), dot }, crc32);
@@ -44,7 +46,7 @@ async function write(
     clock,
     config,
     checksum: crc32,
-    calls: { ask, flushAfter: (work: () => void) => work() },
+    calls: { ask, flushAfter: atOnce, together: atOnce },
     writesUnderWay: new WritesUnderWay(),
     hintAdmission: { admit: () => true },
     isUp: (node: NodeId) => answerOf(node) !== 'is down',
@@ -116,7 +118,7 @@ test('a node that claims a key ends its step first, also below a late plain vers
       config: { id: 'n9', quorum: { n: 3, r: 2, w: 2 }, timing: defaultTiming },
       checksum: crc32,
       siblingKeys: new SiblingKeys(),
-      calls: { ask },
+      calls: { ask, together: atOnce },
       isUp: () => true,
     } as unknown as NodeContext;
     const ended: StoredRecord[] = [];

@@ -1,7 +1,7 @@
 /**
  * The requests by which the owners of a key agree. The first asks them to grant a claim, the second to hold the version
- * that follows from what they granted. A majority decides both. Requests for keys of the same owners share
- * their messages.
+ * that follows from what they granted. A majority decides both. Requests that are ready together share
+ * one message to each peer.
  */
 
 import { countWithin } from '../../core/bytes.ts';
@@ -123,7 +123,7 @@ export class OwnerRounds {
         else resolve(open === undefined ? grant : this.#withoutOpen(grant));
       };
       if (this.#claims.push({ record: claim, owners: holders.owners, span, onAnswer }) === 1)
-        clock.nextTurn(() => this.#sendClaims());
+        clock.nextTurn(() => this.nodeContext.calls.together(() => this.#sendClaims()));
     });
   }
 
@@ -152,12 +152,13 @@ export class OwnerRounds {
   #beginWrites(path: Path): RequestGroups<Holders, SentChange> {
     const { nodeContext } = this;
     const needed = this.needed.toWrite;
+    const { calls } = nodeContext;
     const groups = new RequestGroups<Holders, SentChange>((holders, changes) =>
       new ChangeRun({ nodeContext, holders, needed, path, changes }).start(),
     );
     void Promise.resolve().then(() => {
       this.#writes[path] = undefined;
-      nodeContext.calls.flushAfter(() => groups.finish());
+      calls.flushAfter(() => calls.together(() => groups.finish()));
     });
     return (this.#writes[path] = groups);
   }

@@ -294,12 +294,12 @@ function isForeground(kind: Request['kind']): boolean {
 
 /** True if the time until this reply shows how quickly a peer answers reads. */
 function tellsLatency(kind: Request['kind'], reply: Reply): boolean {
-  if (reply.kind !== 'got') return isShortRead(kind);
+  if (reply.kind !== 'got' && reply.kind !== 'got-mixed') return isShortRead(kind);
   return reply.records.every(
     (record) => record === undefined || record.length <= limits.sampledReplyBytesMax,
   );
 }
 
 function isShortRead(kind: Request['kind']): boolean {
-  return kind === 'get' || kind === 'ping' || kind === 'get-fingerprints';
+  return kind === 'get' || kind === 'ping' || kind === 'get-fingerprints' || kind === 'get-mixed';
 }

@@ -1,10 +1,8 @@
 /** Puts the calls to peers that serve a client's request into the trace of that request. */
 
 import type { Span } from '../../ports/tracing.ts';
-import type { CallResult, RemoteCalls } from './remote-calls.ts';
-
-/** The calls with which the parts of a node ask peers. */
-export type PeerCalls = Pick<RemoteCalls, 'ask' | 'askOne' | 'flushAfter' | 'isOver' | 'isBehind'>;
+import type { PeerCalls } from './batched-calls.ts';
+import type { CallResult } from './remote-calls.ts';
 
 /** Wraps calls, so that each peer that is asked gets a span. */
 export function tracedCalls(calls: PeerCalls, request: Span): PeerCalls {
@@ -30,6 +28,7 @@ export function tracedCalls(calls: PeerCalls, request: Span): PeerCalls {
     askOne: (peer, question, timeoutMs) =>
       new Promise((resolve) => ask([peer], question, timeoutMs, (_, result) => resolve(result))),
     flushAfter: (work) => calls.flushAfter(work),
+    together: (work) => calls.together(work),
     get isOver() {
       return calls.isOver;
     },

@@ -29,6 +29,7 @@ import { readFor } from './client-request.ts';
 import { coordinateReads } from './coordinate-read.ts';
 import type { NodeContext } from '../node-context.ts';
 import type { ReadOutcome } from './request-outcomes.ts';
+import { BatchedCalls } from '../peers/batched-calls.ts';
 import { HedgePacing } from '../peers/hedge-pacing.ts';
 import type { Want } from './read-fan-out.ts';
 import { RequestRoutes } from './request-groups.ts';
@@ -118,7 +119,7 @@ async function startCoordinator(
     config,
     placement: placementFor(config),
     replica,
-    calls,
+    calls: new BatchedCalls(calls, { checksum: crc32, level: 1 }),
     pages: { pagesOf: () => undefined },
     nodeClock,
     clock,

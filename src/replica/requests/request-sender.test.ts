@@ -48,7 +48,8 @@ class Stage {
     const nodeContext = {
       config,
       placement: placementFor(config),
-      calls: Object.assign(this.#calls, { ask: refuse }),
+      calls: Object.assign(this.#calls, { ask: refuse, together: (work: () => void) => work() }),
+      replica: { holdsAgreed: () => false },
       nodeClock: nodeClockOn(clock),
       clock,
       checksum: crc32,

@@ -1,9 +1,12 @@
 /**
- * Sends requests that have begun to the nodes that hold their keys. Requests for the same nodes travel together; a lone
- * request is a batch of one.
+ * Sends requests that have begun to the nodes that hold their keys. Requests with the same replicas are coordinated
+ * together, and all share one message to each peer. A lone request is a batch of one.
  *
  * A write gets a dot later than anything that this node or the client's context has seen. A write that is
  * refused before it gets its dot was applied nowhere.
+ *
+ * A write of a key under consensus would be refused by its replicas. If this node is one of them, it knows that, and runs the round at
+ * once.
  *
  * When the owners change, requests under way begin again among the new ones (`moveTo`). A write keeps its dot,
  * so it takes effect once.
@@ -37,6 +40,7 @@ import { coordinateWrites } from './coordinate-write.ts';
 import { contextFor, type NodeContext } from '../node-context.ts';
 import { RequestGroups, RequestRoutes, type Route } from './request-groups.ts';
 import { clockIsAhead, problemWithHome, tooLate } from './version-check.ts';
+import { WriteOrder } from './write-order.ts';
 
 type RefusedWrite = WriteOutcome & { readonly kind: 'refused' };
 
@@ -54,6 +58,7 @@ export class RequestSender {
   #routes: RequestRoutes;
   /** Requests that wait for the new owners. */
   readonly #onMoved: (() => void)[] = [];
+  readonly #order = new WriteOrder();
   #stopping = false;
 
   constructor(nodeContext: NodeContext, actor: string, groupKeys: Pick<GroupKeys, 'has'>) {
@@ -130,20 +135,70 @@ export class RequestSender {
       });
     };
     const groups = new RequestGroups(begin);
-    for (const read of reads) {
-      if (this.#isInGroup(read)) {
-        end(read, undefined);
-        continue;
+    nodeContext.calls.together(() => {
+      for (const read of reads) {
+        if (this.#isInGroup(read)) {
+          end(read, undefined);
+          continue;
+        }
+        const route = this.#routes.routeOf(read.token);
+        if (goesAlone(read)) begin(route, [read]);
+        else groups.add(route, read, read.keyLength);
       }
-      const route = this.#routes.routeOf(read.token);
-      if (goesAlone(read)) begin(route, [read]);
-      else groups.add(route, read, read.keyLength);
-    }
-    groups.finish();
+      groups.finish();
+    });
   }
 
-  /** Sends writes, like `sendReads`. `stamped` is the dot of a write that begins again. */
+  /** Sends writes, like `sendReads`. */
   sendWrites(
+    writes: readonly WriteRequest[],
+    waitedMs: number,
+    end: EndOfRequest<WriteRequest, WriteOutcome>,
+  ): void {
+    const plain: WriteRequest[] = [];
+    const order = this.#order;
+    for (const write of writes) {
+      if (this.#needsRound(write)) this.#sendToRound(write, waitedMs, end);
+      else {
+        order.begin(write.token);
+        plain.push(write);
+      }
+    }
+    const endPlain: typeof end = (write, outcome) => {
+      order.end(write.token);
+      end(write, outcome);
+    };
+    this.#nodeContext.calls.together(() => this.#sendPlain(plain, waitedMs, endPlain));
+  }
+
+  /** False also for writes that the plain path refuses or treats specially. */
+  #needsRound(write: WriteRequest): boolean {
+    const { replica, siblingKeys, homes, nodeClock } = this.#nodeContext;
+    if (!replica.holdsAgreed(write.token)) return false;
+    const { writtenAs, onStamped, context } = write.options ?? {};
+    if (
+      writtenAs !== undefined ||
+      onStamped !== undefined ||
+      this.#isInGroup(write) ||
+      siblingKeys.has(write)
+    )
+      return false;
+    const isAtHome = homes?.isAgreedHere(write) !== false && problemWithHome(homes?.of(write)) === undefined;
+    return isAtHome && (context === undefined || nodeClock.observe(context));
+  }
+
+  #sendToRound(write: WriteRequest, waitedMs: number, end: EndOfRequest<WriteRequest, WriteOutcome>): void {
+    const { clock, agreement, observer } = this.#nodeContext;
+    const sinceMs = clock.monotonicNow() - waitedMs;
+    observer.count('puts.agreed');
+    this.#order.after(write.token, () => {
+      const { timeoutMs } = this.#settingsOf(write.options, clock.monotonicNow() - sinceMs);
+      void agreement.finish(write, undefined, timeoutMs).then((outcome) => end(write, outcome));
+    });
+  }
+
+  /** `stamped` is the dot of a write that begins again. */
+  #sendPlain(
     writes: readonly WriteRequest[],
     waitedMs: number,
     end: EndOfRequest<WriteRequest, WriteOutcome>,
@@ -161,7 +216,7 @@ export class RequestSender {
         const home = this.#nodeContext.homes?.of(write).kind;
         if (spentMs === undefined || home === 'away') end(write, outcome);
         else if (home === 'moving') this.#again(this.#nodeContext, write, sinceMs, again);
-        else if (!this.#isInGroup(write)) this.sendWrites([write], spentMs, end, outcome.dot);
+        else if (!this.#isInGroup(write)) this.#sendPlain([write], spentMs, end, outcome.dot);
         else {
           // The key's group has begun meanwhile, but some owner may hold the write outside of the group.
           const { timeoutMs } = this.#settingsOf(write.options, spentMs);

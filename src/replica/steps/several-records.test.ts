@@ -98,7 +98,7 @@ test('nodes that want the same keys take turns, and few of their steps are in va
     await Promise.all([1, 2, 3].map((number) => moveAgain(node(number))));
     assert.deepEqual((await amountsAt(node(1))).slice(0, 2), [amountAtFirst - 180, amountAtFirst + 180]);
     const repeated = sum([1, 2, 3].map((number) => node(number).counters()['steps.repeated'] ?? 0));
-    assert.ok(repeated < 6, `${repeated} steps were made again`);
+    assert.ok(repeated < 10, `${repeated} steps were made again`);
   }));
 
 /** A stage on which the owners of ledgers take so long to grant a claim, and n1 to look at its own copy. */

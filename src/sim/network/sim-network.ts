@@ -36,7 +36,7 @@ export class SimNetwork implements ConnectionNetwork, TransportNetwork {
   readonly narrator: Narrator | undefined;
   readonly traceLog: TraceLog | undefined;
   /** Called before each frame is taken. It may end the sender's life, and the frame is then lost. */
-  beforeSend: ((from: NodeId) => void) | undefined;
+  beforeSend: ((from: NodeId, frame: Uint8Array) => void) | undefined;
   /** The nodes to which a new life connects. */
   members: readonly NodeId[];
   readonly #transports = new Map<NodeId, SimTransport>();

@@ -33,7 +33,7 @@ export interface TransportNetwork {
   readonly scheduler: Scheduler;
   readonly random: SimRandom;
   /** Called before each frame is taken. It may end the sender's life, and the frame is then lost. */
-  beforeSend: ((from: NodeId) => void) | undefined;
+  beforeSend: ((from: NodeId, frame: Uint8Array) => void) | undefined;
   /** Tries to connect to a peer; false if the peer doesn't answer. */
   dial(from: SimTransport, to: NodeId): boolean;
   /** The transport was stopped cleanly. */
@@ -126,7 +126,7 @@ export class SimTransport implements Transport, ConnectedLife {
   }
 
   send(to: NodeId, frame: Uint8Array, tail?: Uint8Array): boolean {
-    if (this.isListening) this.#network.beforeSend?.(this.id);
+    if (this.isListening) this.#network.beforeSend?.(this.id, frame);
     const peer = this.#open.get(to);
     if (peer === undefined || !this.isListening) return false;
     return peer.connection.send(peer.end, tail === undefined ? frame : joined(frame, tail));

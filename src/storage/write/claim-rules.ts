@@ -20,7 +20,7 @@ import { compareDots, type Dot } from '../../core/record/dot.ts';
 import { baseOf } from '../../core/record/history.ts';
 import type { KeyBytes, TokenKey } from '../../core/record/key-bytes.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
-import { partitionOf } from '../../core/ring/token.ts';
+import { partitionOf, type Token } from '../../core/ring/token.ts';
 import type { StabilityFloors } from '../floors/stability-floors.ts';
 import type { KeySpace, LogIndex } from '../index/log-index.ts';
 import type { MergePath } from '../store.ts';
@@ -58,6 +58,13 @@ export class ClaimRules {
   /** See `Store.isNewest`. */
   isNewest(key: TokenKey, dot: Dot | undefined): boolean {
     return mayProposeFast(this.#stateOf(key), dot);
+  }
+
+  /** See `Store.holdsAgreed`. */
+  holdsAgreed(token: Token): boolean {
+    const table = this.#options.index.own.table(token);
+    const slot = table.find(token);
+    return slot >= 0 && table.isAgreedAt(slot);
   }
 
   #obey(key: KeyBytes, nack: Nack | undefined): void {

@@ -274,6 +274,10 @@ export class MemoryNode implements NodeApi {
     return this.#grouped.readTogether(request);
   }
 
+  isUnderConsensus(): boolean {
+    return false;
+  }
+
   isFree(): boolean {
     return false;
   }

@@ -3,7 +3,7 @@
  *
  * `DEL` answers exactly how many keys there were: each is deleted in one step with the check that it is
  * there. That makes plain writes of the key slower afterwards. `UNLINK`, which caches send, is a read and
- * then a plain delete.
+ * then a plain delete, unless the key is under consensus already.
  */
 
 import type { Command, KeyHandler } from '../command.ts';

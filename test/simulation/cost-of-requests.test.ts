@@ -1,0 +1,82 @@
+/** Messages and round trips of requests, on clusters of several sizes with default settings. */
+
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { playCounted } from '../support/sim/counted-cluster.ts';
+
+const keys = Array.from({ length: 100 }, (_, index) => `key:${index}`);
+
+for (const [nodes, most] of [
+  [3, { set: 4, mget: 8, incr: 4 }],
+  [5, { set: 8, mget: 16, incr: 50 }],
+  [9, { set: 16, mget: 32, incr: 130 }],
+] as const) {
+  test(`100 requests through one of ${nodes} nodes share one message to each peer`, () =>
+    playCounted({ nodes }, async (counted) => {
+      const client = counted.connect();
+      const askAll = (command: (key: string) => string, expected: unknown) => async (): Promise<void> =>
+        assert.deepEqual(
+          await Promise.all(keys.map((key) => client.ask(command(key)))),
+          keys.map(() => expected),
+        );
+      const set = await counted.countMessages(askAll((key) => `SET ${key} of-${key}`, 'OK'));
+      const mget = await counted.countMessages(async () =>
+        assert.deepEqual(
+          await client.ask(`MGET ${keys.join(' ')}`),
+          keys.map((key) => `of-${key}`),
+        ),
+      );
+      await askAll((key) => `INCR counter:${key}`, 1)();
+      const incr = await counted.countMessages(askAll((key) => `INCR counter:${key}`, 2));
+      assert.ok(
+        set <= most.set && mget <= most.mget && incr <= most.incr,
+        JSON.stringify({ set, mget, incr }),
+      );
+    }));
+
+  test(`at a replica among ${nodes} nodes, SET and UNLINK of a key under consensus take one round trip`, () =>
+    playCounted({ nodes, roundTripMs: 20 }, async (counted) => {
+      const client = counted.connect(counted.replicasOf('session')[0]);
+      for (const [command, expected] of [
+        ['SET session a EX 600', 'OK'],
+        ['EXPIRE session 600', 1],
+        ['SET session b EX 600', 'OK'],
+        ['GET session', 'b'],
+        ['UNLINK session', 1],
+        ['SET session 1', 'OK'],
+        ['INCR session', 2],
+      ] as const) {
+        const ask = async (): Promise<void> => assert.equal(await client.ask(command), expected);
+        assert.equal(await counted.countRoundTrips(ask), 1, command);
+      }
+    }));
+}
+
+test('a write that goes straight to consensus stays behind an earlier plain write of its key', () =>
+  playCounted({ nodes: 5, roundTripMs: 20 }, async (counted) => {
+    const replicas = counted.replicasOf('key');
+    const near = counted.connect(replicas[0]);
+    const far = counted.connect(counted.cluster.nodes.find((node) => !replicas.includes(node)));
+    await near.ask('SET key 0');
+    // The replicas promise after 10 ms and accept after 30, which is between the two writes.
+    const update = far.ask('EXPIRE key 600');
+    await counted.world.sleep(25_000);
+    const first = near.ask('SET key first');
+    await counted.world.sleep(8_000);
+    const second = near.ask('SET key second');
+    assert.deepEqual(await Promise.all([update, first, second]), [1, 'OK', 'OK']);
+    assert.equal(await far.ask('GET key'), 'second');
+  }));
+
+test('a hot counter whose 18 clients use one replica of nine takes 4,000 updates a second', () =>
+  playCounted({ nodes: 9, roundTripMs: 2, syncMs: 1 }, async (counted) => {
+    const { scheduler } = counted.world;
+    const clients = Array.from({ length: 18 }, () => counted.connect(counted.replicasOf('hot')[0]));
+    const untilMicros = scheduler.nowMicros + 500_000;
+    const count = async (client: (typeof clients)[number]): Promise<void> => {
+      while (scheduler.nowMicros < untilMicros) assert.equal(typeof (await client.ask('INCR hot')), 'number');
+    };
+    await Promise.all(clients.map(count));
+    const perSecond = 2 * Number(await counted.connect().ask('GET hot'));
+    assert.ok(perSecond >= 4_000, `${perSecond} a second`);
+  }));

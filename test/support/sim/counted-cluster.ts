@@ -1,0 +1,94 @@
+/** A simulated cluster with default settings and exact delays, whose messages and round trips can be counted. */
+
+import assert from 'node:assert/strict';
+import { decodeMessage } from '../../../src/protocol/message-codec.ts';
+import { inMacrotask } from '../../../src/sim/kernel/drain.ts';
+import { runWorld, type World } from '../../../src/sim/kernel/simulation.ts';
+import { ordinaryCluster } from '../../../src/sim/ordinary-cluster.ts';
+import type { SimCluster } from '../../../src/sim/sim-cluster.ts';
+import type { SimNode } from '../../../src/sim/sim-node.ts';
+import { SimulatedRedis, type SimulatedRedisClient } from '../redis/simulated-redis.ts';
+
+export interface CountedOptions {
+  readonly nodes: number;
+  /** Between two nodes; by default that of a healthy local network, which varies. */
+  readonly roundTripMs?: number;
+  readonly syncMs?: number;
+}
+
+/** The messages that requests of clients cause. */
+const ofClients: ReadonlySet<string> = new Set(
+  'put stored claim claimed get got get-fingerprints fingerprints get-mixed got-mixed take-turn end-turn turn'.split(
+    ' ',
+  ),
+);
+
+export class CountedCluster {
+  readonly world: World;
+  readonly cluster: SimCluster;
+  readonly #redis: SimulatedRedis;
+  readonly #roundTripMs: number | undefined;
+
+  constructor(world: World, cluster: SimCluster, roundTripMs: number | undefined) {
+    this.world = world;
+    this.cluster = cluster;
+    this.#redis = new SimulatedRedis(world);
+    this.#roundTripMs = roundTripMs;
+  }
+
+  connect(node: SimNode | undefined = this.cluster.nodes[0]): SimulatedRedisClient {
+    return (node && this.#redis.connect(node)) ?? assert.fail('the node serves');
+  }
+
+  /** The nodes that hold a key, in their order of preference. */
+  replicasOf(key: string): readonly SimNode[] {
+    const { nodes } = this.cluster;
+    const { owners = [] } = nodes[0]?.api?.placementOf(new TextEncoder().encode(key)) ?? {};
+    return owners.flatMap((id) => nodes.find((node) => node.id === id) ?? []);
+  }
+
+  /** Counts requests and replies between nodes, including those that follow the answers to clients. */
+  async countMessages(action: () => Promise<unknown>): Promise<number> {
+    const { network } = this.cluster;
+    await this.world.sleep(200_000);
+    let count = 0;
+    network.beforeSend = (_, frame) => {
+      const message = decodeMessage(frame);
+      count += Number(ofClients.has((message.type === 'request' ? message.request : message.reply).kind));
+    };
+    await action();
+    await this.world.sleep(200_000);
+    network.beforeSend = undefined;
+    return count;
+  }
+
+  /** Counts the round trips between nodes that an action waits for, on an idle cluster. */
+  async countRoundTrips(action: () => Promise<unknown>): Promise<number> {
+    const roundTripMs = this.#roundTripMs ?? assert.fail('round trips need an exact delay');
+    const { scheduler } = this.world;
+    await this.world.sleep(2_000 * roundTripMs);
+    const beganAtMicros = scheduler.nowMicros;
+    await action();
+    return Math.round((scheduler.nowMicros - beganAtMicros) / 1_000 / roundTripMs);
+  }
+}
+
+export async function playCounted(
+  { nodes, roundTripMs, syncMs }: CountedOptions,
+  story: (counted: CountedCluster) => Promise<void>,
+): Promise<void> {
+  const body = async (world: World): Promise<void> => {
+    const cluster = ordinaryCluster(world, { nodes });
+    assert.ok(await cluster.startAll(60e6));
+    await world.sleep(6e6);
+    if (roundTripMs !== undefined) {
+      const [delayMicrosMin, delayMicrosMax] = [500 * roundTripMs, 500 * roundTripMs];
+      cluster.network.conditions = { ...cluster.network.conditions, delayMicrosMin, delayMicrosMax };
+      const syncMicros = Math.max(1, 1_000 * (syncMs ?? 0));
+      for (const node of cluster.nodes)
+        node.latency = { operationMicrosMax: 1, syncMicrosMin: syncMicros, syncMicrosMax: syncMicros };
+    }
+    await story(new CountedCluster(world, cluster, roundTripMs));
+  };
+  await inMacrotask(() => runWorld({ seed: 1 }, body));
+}
