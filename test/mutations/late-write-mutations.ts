@@ -144,8 +144,8 @@ export const lateWriteMutations: readonly Mutation[] = [
     name: 'move-keeps-time-inside',
     promise: 'a late write wins over a moved value that was rewritten before',
     file: 'src/replica/groups/outside-keys.ts',
-    find: 'if (written === undefined || compareTimes(writtenTime(dot), written) <= 0) return dot;',
-    replace: 'if (written === undefined || dot.wallMs > 0) return dot;',
+    find: 'trees: place.copied }, dot, written);',
+    replace: 'trees: place.copied }, dot);',
     tests: ofReplay,
   },
   {

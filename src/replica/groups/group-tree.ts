@@ -7,8 +7,9 @@
  *   6  u16  counter
  *   8  u8   length of the actor
  *   9  u8   length of the content type
- *  10  u8   flags: 1 the key may lie outside of the group as well (outside-keys.ts)
- *  11       actor, content type, value
+ *  10  u8   flags: 1 the key may lie outside of the group as well (outside-keys.ts), 2 a write time follows
+ *  11       from level 5, for a value from outside: u48 · u16 time at which it was written
+ *           actor, content type, value
  *
  * A long collection has its own trees inside of the entry (core/pages/page.ts), and the other fields beside them. So it
  * takes a few pages to rename, copy or delete a key, however long its value is.
@@ -26,7 +27,7 @@ import { noPages, PageTree, type KeyEdit } from '../../core/pages/page-tree.ts';
 import type { Entry } from '../../core/pages/page.ts';
 import { compareDots, type Dot } from '../../core/record/dot.ts';
 import type { HlcTime } from '../../core/hybrid-logical-clock.ts';
-import { formerDot } from '../../core/record/former-dot.ts';
+import { formerDot, writtenTime } from '../../core/record/former-dot.ts';
 import { keyBytes, keyText } from '../../core/record/key-bytes.ts';
 import { actorTexts, contentTypes, readText, writeText } from '../../core/record/record-text.ts';
 import { replicaLimits } from '../replica-limits.ts';
@@ -37,6 +38,8 @@ export const groupType = 'application/vnd.mini-dynamo.group';
 
 const headBytes = 11;
 const maybeOutside = 1;
+const writtenFollows = 2;
+const writtenBytes = 8;
 /** The expiry of a key that is being taken in. */
 const takenInMs = 1;
 const noValue = new Uint8Array(0);
@@ -56,8 +59,8 @@ export interface ChangedAt {
 export interface KeyPlace {
   readonly isHere: boolean;
   readonly mayBeOutside: boolean;
-  /** The version of the value that the group has, even if it has expired. */
-  readonly version?: Dot;
+  /** When the value that the group has was written, even if it has expired. */
+  readonly written?: HlcTime;
   /** Names the attempt to take it in. */
   readonly takenInAs?: Dot;
   /** The part of a long collection that this attempt has copied. */
@@ -119,19 +122,22 @@ export class GroupTree {
   placeOf(key: Uint8Array): KeyPlace {
     const entry = this.#tree.find(key);
     if (entry === undefined) return { isHere: false, mayBeOutside: true };
-    const { flags, dot, trees: copied } = readEntry(this.#tree, entry);
+    const { flags, dot, written = writtenTime(dot), trees: copied } = readEntry(this.#tree, entry);
     const mayBeOutside = flags !== 0;
     return isBeingTakenIn(entry)
       ? { isHere: false, mayBeOutside, takenInAs: dot, copied }
-      : { isHere: true, mayBeOutside, version: dot };
+      : { isHere: true, mayBeOutside, written };
   }
 
-  /** Puts a key from outside into the group. Without a value, notes that the key is being taken in. */
-  takenIn(key: Uint8Array, held: HeldValue | undefined, dot: Dot): Change {
+  /**
+   * Puts a key from outside into the group. Without a value, notes that the key is being taken in. `written` is for a value whose
+   * version may be the ballot of a rewrite.
+   */
+  takenIn(key: Uint8Array, held: HeldValue | undefined, dot: Dot, written?: HlcTime): Change {
     const entry =
       held === undefined
         ? { key, value: headOf(dot, '', maybeOutside), expiresAtMs: takenInMs }
-        : entryOf(key, held, held.dot, maybeOutside);
+        : entryOf(key, held, held.dot, maybeOutside, written);
     return changeTo(this.#tree.put(entry));
   }
 
@@ -212,9 +218,15 @@ function entryOf(
   change: Content | Exclude<Change, { readonly kind: 'keep' | 'delete' }>,
   dot: Dot,
   flags = 0,
+  writtenOutside?: HlcTime,
 ): Entry {
   const { contentType = '', expiresAtMs = 0, written } = change;
-  const head = headOf(written === undefined ? dot : dotOfFormer(written, dot), contentType, flags);
+  const head = headOf(
+    written === undefined ? dot : dotOfFormer(written, dot),
+    contentType,
+    flags,
+    writtenOutside,
+  );
   if ('trees' in change && change.trees !== undefined) {
     const roots = change.trees.map(({ root }) => root);
     return { key, value: { kind: 'trees', head, roots }, expiresAtMs };
@@ -226,37 +238,53 @@ function entryOf(
   return { key, value, expiresAtMs };
 }
 
-function headOf({ wallMs, counter, actor }: Dot, contentType: string, flags: number): Uint8Array {
-  const head = new Uint8Array(headBytes + actor.length + contentType.length);
+function headOf(
+  { wallMs, counter, actor }: Dot,
+  contentType: string,
+  flags: number,
+  written?: HlcTime,
+): Uint8Array {
+  const actorStart = headBytes + (written === undefined ? 0 : writtenBytes);
+  const head = new Uint8Array(actorStart + actor.length + contentType.length);
   writeUint48(head, 0, wallMs);
   writeUint16(head, 6, counter);
   head[8] = actor.length;
   head[9] = contentType.length;
-  head[10] = flags;
-  writeText(head, headBytes, actor);
-  writeText(head, headBytes + actor.length, contentType);
+  head[10] = flags | (written === undefined ? 0 : writtenFollows);
+  if (written !== undefined) {
+    writeUint48(head, headBytes, written.wallMs);
+    writeUint16(head, headBytes + 6, written.counter);
+  }
+  writeText(head, actorStart, actor);
+  writeText(head, actorStart + actor.length, contentType);
   return head;
 }
 
 interface ReadEntry extends Pick<HeldValue, 'value' | 'trees' | 'contentType' | 'dot'> {
   readonly flags: number;
+  readonly written: HlcTime | undefined;
 }
 
 function readEntry(tree: PageTree, entry: Entry): ReadEntry {
   const content = tree.contentOf(entry);
   const [bytes, trees] = content instanceof Uint8Array ? [content, undefined] : [content.head, content.trees];
   const [actorBytes = 0, typeBytes = 0, flags = 0] = bytes.subarray(8, headBytes);
-  const typeStart = headBytes + actorBytes;
+  const hasWritten = (flags & writtenFollows) !== 0;
+  const actorStart = headBytes + (hasWritten ? writtenBytes : 0);
+  const typeStart = actorStart + actorBytes;
   return {
     dot: {
       wallMs: readUint48(bytes, 0),
       counter: readUint16(bytes, 6),
-      actor: readText(actorTexts, bytes, headBytes, actorBytes),
+      actor: readText(actorTexts, bytes, actorStart, actorBytes),
     },
     contentType: readText(contentTypes, bytes, typeStart, typeBytes),
     value: bytes.subarray(typeStart + typeBytes),
     trees,
     flags,
+    written: hasWritten
+      ? { wallMs: readUint48(bytes, headBytes), counter: readUint16(bytes, headBytes + 6) }
+      : undefined,
   };
 }
 

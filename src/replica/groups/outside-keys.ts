@@ -25,7 +25,7 @@ import type { Entry } from '../../core/pages/page.ts';
 import type { PageLimits } from '../../core/pages/page-cut.ts';
 import { compareTimes } from '../../core/hybrid-logical-clock.ts';
 import { compareDots, type Dot } from '../../core/record/dot.ts';
-import { compareWritten, writtenTime } from '../../core/record/former-dot.ts';
+import { writtenTime } from '../../core/record/former-dot.ts';
 import { writtenOf } from '../../core/record/history.ts';
 import { copyOf, keyBytes, keyOf, keyText } from '../../core/record/key-bytes.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
@@ -53,6 +53,8 @@ export interface RecordRequests extends Pick<NodeApi, 'scan' | 'watch' | 'wallNo
   readonly changeRecords: NodeApi['changeTogether'];
   /** See `NodeApi.takesSteps`. Until then a change has one record. */
   readonly takesSteps: () => boolean;
+  /** Whether the compatibility level allows a write time in the entries of groups. */
+  readonly storesWriteTimes: () => boolean;
   readonly pagesOf: (record: StoredRecord | undefined) => TreePages | undefined;
 }
 
@@ -65,8 +67,8 @@ export interface OutsideKeysOptions {
   readonly treeOf: (held: HeldValue | undefined, group: Uint8Array) => GroupTree;
 }
 
-/** The version that the group has of a key after a move, or why the move failed. */
-type Moved = Pick<KeyPlace, 'version'> | Refusal;
+/** The write time of the value that the group has of a key after a move, or why the move failed. */
+type Moved = Pick<KeyPlace, 'written'> | Refusal;
 
 export class OutsideKeys {
   readonly #options: OutsideKeysOptions;
@@ -85,7 +87,7 @@ export class OutsideKeys {
     if (first.kind === 'unavailable' || (first.kind === 'missing' && !ends)) return problemOf(first);
     const moved = first.kind === 'found' ? await this.#moveIn(group, key) : {};
     if ('code' in moved) return moved;
-    const written = moved.version && writtenTime(moved.version);
+    const { written } = moved;
     const deletion = (held: HeldValue | undefined): Change => {
       if (ends) return { kind: 'delete' };
       return held === undefined || written === undefined ? { kind: 'keep' } : { kind: 'delete', written };
@@ -101,17 +103,19 @@ export class OutsideKeys {
    */
   async replay(group: Uint8Array, write: StoredRecord): Promise<boolean> {
     const key = keyOf(write);
-    const { dot: written, tombstone } = write.version;
-    const value = tombstone ? undefined : heldOf(write.version, undefined);
+    const written = writtenTime(write.version.dot);
+    const replacement = (tree: GroupTree, dot: Dot): Change => {
+      if (write.tombstone) return this.#without(tree, key, dot);
+      const value = heldOf(write.version, undefined);
+      // compat(level 4): the entry has only the version to tell the time of the write.
+      if (!this.#options.records.storesWriteTimes()) return tree.takenIn(key, value, dot);
+      return tree.takenIn(key, { ...value, dot }, dot, written);
+    };
     for (;;) {
       const replayed = await this.#change(group, (tree, dot) => {
         const place = tree.placeOf(key);
-        const isOlder = place.version !== undefined && compareWritten(place.version, written) < 0;
-        if (!isOlder) return { change: { kind: 'keep' }, answer: place };
-        return {
-          change: value ? tree.takenIn(key, value, dot) : this.#without(tree, key, dot),
-          answer: place,
-        };
+        const isOlder = place.written !== undefined && compareTimes(place.written, written) < 0;
+        return { change: isOlder ? replacement(tree, dot) : { kind: 'keep' }, answer: place };
       });
       if (replayed.kind !== 'done') return false;
       const { takenInAs } = replayed.answer;
@@ -150,14 +154,16 @@ export class OutsideKeys {
     const problem =
       content !== undefined ? await this.#copyTrees(group, key, takenInAs, found.record) : undefined;
     if (problem !== undefined) return problem;
-    const value = content && { ...content, dot: versionInGroup(last.answer ?? content.dot, found.record) };
-    const replaced = await this.#change<Pick<KeyPlace, 'version'>>(group, (tree, dot) => {
+    // Clients know the value by its version, so it keeps that.
+    const value = content && { ...content, dot: last.answer ?? content.dot };
+    const written = records.storesWriteTimes() ? found.record && writtenOf(found.record) : undefined;
+    const replaced = await this.#change<Pick<KeyPlace, 'written'>>(group, (tree, dot) => {
       const place = tree.placeOf(key);
       const isOurs = place.takenInAs !== undefined && compareDots(place.takenInAs, takenInAs) === 0;
       if (!isOurs) return { change: { kind: 'keep' }, answer: place };
       if (value === undefined) return { change: this.#without(tree, key, dot), answer: {} };
-      const change = tree.takenIn(key, { ...value, trees: place.copied }, dot);
-      return { change, answer: { version: value.dot } };
+      const change = tree.takenIn(key, { ...value, trees: place.copied }, dot, written);
+      return { change, answer: { written: written ?? writtenTime(value.dot) } };
     });
     return replaced.kind === 'done' ? replaced.answer : refusalFor(replaced);
   }
@@ -287,13 +293,6 @@ export function valueRead(
   if (held === undefined || read.kind !== 'found' || pages !== undefined) return held;
   const { value, contentType, expiresAtMs } = read.version;
   return { ...held, value, contentType, expiresAtMs };
-}
-
-/** Clients know a value by its version, so it keeps that, unless that is the ballot of a rewrite. */
-function versionInGroup(dot: Dot, record: StoredRecord | undefined): Dot {
-  const written = record && writtenOf(record);
-  if (written === undefined || compareTimes(writtenTime(dot), written) <= 0) return dot;
-  return { wallMs: written.wallMs, counter: written.counter, actor: dot.actor };
 }
 
 /**

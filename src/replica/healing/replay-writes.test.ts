@@ -14,6 +14,7 @@ import {
   type StageOptions,
 } from '../../../test/support/replica/stage-harness-contract.ts';
 import { crc32 } from '../../core/crc32.ts';
+import { compareDots } from '../../core/record/dot.ts';
 import { encodeRecord, type StoredRecord } from '../../core/record/record.ts';
 import { tokenOf } from '../../core/ring/token.ts';
 import { latestLevel } from '../../core/ring/cluster-level.ts';
@@ -265,8 +266,11 @@ describe('a hinted write of a key that has joined a group since', () => {
       await key.split(key.others);
       await key.write(key.other(0), 'new');
       await key.rewrite(a);
+      const before = await apiOf(a).get({ key: key.key });
       await nameGroup(key);
-      await key.update(a, () => ({ kind: 'keep' }));
+      const moved = await apiOf(a).get({ key: key.key });
+      assert.ok(before.kind === 'found' && moved.kind === 'found');
+      assert.ok(compareDots(moved.version.dot, before.version.dot) >= 0, 'its version does not go back');
       assert.equal(await key.settled(), 'new');
     }));
 

@@ -14,6 +14,7 @@ export function withGroups(node: MemoryNode, names: readonly string[]): NodeApi 
       requests: node.requests,
       changeRecords: (request) => node.changeRecords(request),
       takesSteps: () => node.takesSteps,
+      storesWriteTimes: () => true,
       scan: (request) => node.scan(request),
       watch: (...watch) => node.watch(...watch),
       wallNow: () => node.wallNow(),

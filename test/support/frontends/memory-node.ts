@@ -257,6 +257,7 @@ export class MemoryNode implements NodeApi {
       requests: { get: (reads) => this.requests.get(reads), put: () => {}, flushAfter: () => {} },
       changeRecords: (request) => this.changeRecords(request),
       takesSteps: () => this.takesSteps,
+      storesWriteTimes: () => true,
       scan: (request) => this.scan(request),
       watch: (...watch) => this.watch(...watch),
       wallNow: () => this.wallMs,
