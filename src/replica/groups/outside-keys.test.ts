@@ -57,7 +57,12 @@ test('a slow attempt to take in a key puts no old value back', async () => {
           : { change: run.changes[0]?.change ?? { kind: 'keep' }, answer: run.answer };
       },
     });
-  const records = { changeRecords, pagesOf: () => undefined, wallNow: () => 5 } as unknown as RecordRequests;
+  const records = {
+    changeRecords,
+    pagesOf: () => undefined,
+    wallNow: () => 5,
+    storesWriteTimes: () => true,
+  } as unknown as RecordRequests;
   const options = { records, limits: () => pageLimits, valueBytesMax: () => 100, treeOf };
   const late = new OutsideKeys({ ...options, read: slowRead }).takeIn(group, key);
   while (reads < 2) await Promise.resolve();
