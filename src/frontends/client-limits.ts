@@ -4,10 +4,12 @@ const kibibyte = 1024;
 const mebibyte = 1024 * kibibyte;
 
 export const clientLimits = {
-  /** How long a node's copy for a backup waits for those of the others, which may be much longer. */
-  commonMomentMsMax: 600_000,
-  /** Steps over several keys wait for so long while the copies of all nodes end: some round trips on a busy machine. */
-  ledgersHeldMsMax: 500,
+  /** A node gives up its copy for a backup after this silence of the command, which was probably killed. */
+  commonMomentMsMax: 60_000,
+  /** How long transactions wait while the copies of all nodes end, unless the command asks for longer. */
+  ledgersHeldMsDefault: 500,
+  /** The longest wait that a distant or busy command may ask for. */
+  ledgersHeldMsMax: 10_000,
   /**
    * On a full node connections that have been idle for so long may be closed for new ones, and so many at a
    * time.

@@ -5,6 +5,7 @@
  *                                                With `?moment=common` it waits at its end (common-moment.ts)
  *   GET    /debug/backup/file?copy=&path=&from=  a piece of one of its files; empty at the end
  *   DELETE /debug/backup?copy=                   removes it
+ *   POST   /debug/backup/done                    notes that a backup of the whole cluster is finished, for the metric
  *
  * A copy holds every write that was acknowledged before it was asked for.
  */
@@ -30,9 +31,17 @@ export interface CopiesOfStore {
   make(copyTo: (path: string) => Promise<void>): Promise<CopyOfStore>;
   read(name: string, path: string, from: number): Promise<Uint8Array>;
   remove(name: string): Promise<void>;
+  noteBackup(wallMs: number): Promise<void>;
 }
 
 const momentBody = z.strictObject({ to: z.enum(momentRequests) });
+const momentQuery = z.object({
+  hold_ms: z
+    .string()
+    .regex(/^[0-9]{1,9}$/)
+    .transform(Number)
+    .optional(),
+});
 const copyQuery = z.strictObject({ copy: z.string() });
 const fileQuery = z.strictObject({
   copy: z.string(),
@@ -60,9 +69,14 @@ export function backupRoutes(node: NodeApi, copies: CopiesOfStore): readonly Rou
       job.begin(() => copies.make((path) => common?.copyTo(path) ?? operator.backup(path)));
       return json(jobJson(job, copyJson), 202);
     }),
-    routeWithBody('POST /debug/backup/moment', 'admin', momentBody, async ({ body: { to } }) =>
-      json({ is: (await moment?.take(to)) === true }),
-    ),
+    routeWithBody('POST /debug/backup/moment', 'admin', momentBody, async ({ body: { to }, query }) => {
+      const { hold_ms: holdMs } = checkedInput(momentQuery, fieldsOf(query));
+      return json({ is: (await moment?.take(to, holdMs)) === true });
+    }),
+    routeWithBody('POST /debug/backup/done', 'admin', nothing, async () => {
+      await copies.noteBackup(Date.now());
+      return { status: 204 };
+    }),
     route('DELETE /debug/backup', 'admin', async ({ query }) => {
       await copies.remove(checkedInput(copyQuery, fieldsOf(query)).copy);
       return { status: 204 };

@@ -8,7 +8,7 @@
  *                              {"to":"release"}  steps go on; false if they did so before
  *                              {"to":"finish"}   the copy may end at the last mark
  *
- * Each goes to all nodes before the next one does.
+ * Each goes to all nodes before the next one does. A hold expires after `?hold_ms=`, in case the command is gone.
  */
 
 import { StoreError } from '../../core/errors.ts';
@@ -25,6 +25,8 @@ export class CommonMoment {
   /** Ends the wait for a common moment, perhaps before this copy has come to its end. */
   #isOver = false;
   #release: () => boolean = () => false;
+  /** Gives the copy up if the command falls silent. */
+  #silence: NodeJS.Timeout | undefined;
 
   constructor(operator: CopiesWithOthers) {
     this.#operator = operator;
@@ -43,23 +45,23 @@ export class CommonMoment {
     try {
       await new Promise<void>((resolve, reject) => {
         const gone = new StoreError('REQUEST_TIMEOUT', 'nobody told when the copies of all nodes end');
-        const timer = setTimeout(() => reject(gone), clientLimits.commonMomentMsMax).unref();
-        this.#finish = () => {
-          clearTimeout(timer);
-          resolve();
-        };
+        this.#silence = setTimeout(() => reject(gone), clientLimits.commonMomentMsMax).unref();
+        this.#finish = resolve;
       });
     } finally {
+      clearTimeout(this.#silence);
+      this.#silence = undefined;
       this.#mark = undefined;
     }
   }
 
-  async take(request: MomentRequest): Promise<boolean> {
+  async take(request: MomentRequest, holdMs: number = clientLimits.ledgersHeldMsDefault): Promise<boolean> {
+    this.#silence?.refresh();
     switch (request) {
       case 'meet':
         return this.#mark !== undefined;
       case 'hold':
-        this.#release = await this.#operator.holdLedgers(clientLimits.ledgersHeldMsMax);
+        this.#release = await this.#operator.holdLedgers(Math.min(holdMs, clientLimits.ledgersHeldMsMax));
         return true;
       case 'mark':
         this.#mark?.();

@@ -24,6 +24,7 @@ const noCopies: CopiesOfStore = {
   make: () => Promise.resolve({ name: '', folder: '', files: [] }),
   read: () => Promise.resolve(new Uint8Array(0)),
   remove: () => Promise.resolve(),
+  noteBackup: () => Promise.resolve(),
 };
 
 async function openDoor(

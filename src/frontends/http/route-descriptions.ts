@@ -213,6 +213,11 @@ export const descriptions: Readonly<Partial<Record<string, Description>>> = {
   'DELETE /debug/backup': { summary: 'Removes a copy.', query: z.object({ copy: z.string() }), status: 204 },
   'POST /debug/backup/moment': {
     summary: 'Has the copies of several nodes end at one moment.',
+    query: z.object({ hold_ms: text }),
+  },
+  'POST /debug/backup/done': {
+    summary: 'Notes that a backup of the whole cluster is finished.',
+    status: 204,
   },
   'GET /debug/backup/file': {
     summary: 'A piece of a file of a copy.',

@@ -3,12 +3,13 @@
  * for a copy links or reads its files.
  *
  *   <data directory>/copies-for-backup/<random name>/…
+ *   <data directory>/last-backup      when the last backup of the whole cluster was finished, ISO 8601
  *
  * A copy keeps old segments on the disk, so it is removed after some time without a reader.
  */
 
 import { randomBytes } from 'node:crypto';
-import { open, readdir, rm, stat } from 'node:fs/promises';
+import { open, readdir, readFile, rename, rm, stat, writeFile } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 
 import { StoreError } from '../../core/errors.ts';
@@ -16,6 +17,7 @@ import { networkLimits } from '../network-limits.ts';
 import { diskError } from './disk-error.ts';
 
 export const copiesFolder = 'copies-for-backup';
+const lastBackupName = 'last-backup';
 
 export interface StoreCopy {
   readonly name: string;
@@ -40,6 +42,24 @@ export class StoreCopies {
   /** Removes copies that a former process has left. The caller holds the lock on the directory. */
   async removeAll(): Promise<void> {
     await rm(join(this.#dataDirectory, copiesFolder), { recursive: true, force: true });
+  }
+
+  /** Notes the time of a finished backup. It is not synced: a power cut may cause an alert, and loses nothing else. */
+  async noteBackup(wallMs: number): Promise<void> {
+    const path = join(this.#dataDirectory, lastBackupName);
+    try {
+      await writeFile(`${path}.tmp`, `${new Date(wallMs).toISOString()}\n`);
+      await rename(`${path}.tmp`, path);
+    } catch (error) {
+      throw diskError('write', `write ${path}`, error);
+    }
+  }
+
+  /** The time that `noteBackup` got last, also before a restart; undefined if there is none that can be read. */
+  async lastBackupWallMs(): Promise<number | undefined> {
+    const text = await readFile(join(this.#dataDirectory, lastBackupName), 'utf8').catch(() => '');
+    const wallMs = Date.parse(text.trim());
+    return Number.isNaN(wallMs) ? undefined : wallMs;
   }
 
   /** `copyTo` copies the store to a new folder of the data directory. */

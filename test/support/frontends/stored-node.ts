@@ -61,6 +61,7 @@ export async function startStoredNode(
     },
     read: kept.read.bind(kept),
     remove: kept.remove.bind(kept),
+    noteBackup: kept.noteBackup.bind(kept),
   };
   const { node, port } = await startHarness(test, { copies });
   Object.assign(node, { id }, options.members && { members: memoryMembers(options.members) });
