@@ -72,12 +72,12 @@ export const cacheMutations: readonly Mutation[] = [
     tests: ofStore,
   },
   {
-    name: 'open-version-stays',
-    promise: 'a version that a step has left open does not go before the step has ended',
-    file: 'src/storage/caches/cache-cuts.ts',
-    find: 'wallMs <= this.#latestMs && !isOpen && wallMs',
-    replace: 'wallMs <= this.#latestMs && wallMs',
-    tests: ofStore,
+    name: 'intent-is-evicted',
+    promise: 'an intent that a replica has kept does not bring back a value that was deleted and evicted',
+    file: 'src/replica/agreement/owner-rounds.ts',
+    find: 'const isEvicted = newest !== undefined &&',
+    replace: 'const isEvicted = newest?.isOpen === false &&',
+    tests: ['src/replica/caches/deleted-keys.test.ts'],
   },
   {
     name: 'latest-writes-stay-cached',

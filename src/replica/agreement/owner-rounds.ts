@@ -109,7 +109,7 @@ export class OwnerRounds {
         told.add(counts, held !== undefined && held.isUnreadable !== true);
         if (!told.isMet() && !(told.isSettled() && granted.isSettled())) return;
         // An owner that has not heard of an eviction yet may show a value whose delete the others have evicted.
-        const isEvicted = newest?.isOpen === false && cutoffMs > 0 && newest.wallMs <= cutoffMs;
+        const isEvicted = newest !== undefined && cutoffMs > 0 && newest.wallMs <= cutoffMs;
         const value = isEvicted ? undefined : newest && plainRecordOf(newest, clock.wallNow(), checksum);
         const openBelow = value?.agreed === true ? undefined : open;
         const grant = {

@@ -11,7 +11,11 @@ import {
   textOf,
   type StageOptions,
 } from '../../../test/support/replica/stage-harness-contract.ts';
+import { crc32 } from '../../core/crc32.ts';
 import { keyBytes } from '../../core/record/key-bytes.ts';
+import { encodeOpenVersion } from '../../core/record/open-version.ts';
+import { tokenOf } from '../../core/ring/token.ts';
+import { ledgerKey } from '../../core/steps/ledger.ts';
 import { silentObserver } from '../../ports/observer.ts';
 import type { SimNode } from '../../sim/sim-node.ts';
 import type { StoreCaches } from '../../storage/caches/store-caches.ts';
@@ -125,6 +129,30 @@ for (const [path, isLatest] of [
         decide: (held) => ({ change: set('new')(), answer: held !== undefined }),
       });
       assert.deepEqual(outcome.kind === 'done' && outcome.answer, false);
+    }));
+}
+
+for (const first of ['read', 'update', 'recovery'] as const) {
+  test(`an intent that a replica has kept does not revive a value that was deleted and evicted: ${first}`, () =>
+    playOnStage({ ...withCache, hintedHandoff: false }, async (stage) => {
+      const key = new SplitReplicas(stage, 'cache:a');
+      const [a, b, c] = key.replicas;
+      await key.update(a, set('old'));
+      await key.split([c]);
+      const before = await c.store?.get(key.key, tokenOf(key.key));
+      const dot = { wallMs: apiOf(a).wallNow(), counter: 0, actor: 'n1.gone' };
+      const intent = { ledger: ledgerKey('n1', 0), before, behind: undefined };
+      await c.store?.merge(encodeOpenVersion({ key: key.key, dot }, intent, crc32));
+      await stage.world.sleep(second);
+      await key.update(a, () => ({ kind: 'delete' }));
+      await evict([a, b]);
+      await c.caches?.stop();
+      await stage.world.sleep(3 * second);
+      stage.cluster.network.heal();
+      while (!apiOf(c).readiness().ready) await stage.world.sleep(1_000);
+      if (first === 'read') assert.notEqual(textOf(await apiOf(c).get({ key: key.key })), 'old');
+      if (first === 'update') await key.update(c, (held) => (assert.equal(held, undefined), set('new')()));
+      assert.equal(await key.settled(), first === 'update' ? 'new' : 'missing');
     }));
 }
 

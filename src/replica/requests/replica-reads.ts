@@ -123,7 +123,7 @@ export class ReplicaReads {
       // Even without a hint here, the owners may hold a value.
       return store.findHinted(keyOf(key), token).then((hinted) => {
         // A hint stays until it is replayed, even if its version is evicted.
-        if (hinted !== undefined && (hinted.isOpen || hinted.wallMs > store.cutoffFor(hinted))) return hinted;
+        if (hinted !== undefined && hinted.wallMs > store.cutoffFor(hinted)) return hinted;
         doubt(at);
         return undefined;
       });

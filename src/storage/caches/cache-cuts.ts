@@ -21,7 +21,6 @@ interface KnownCache extends CacheCut {
 /** The fields of a version that matter here. */
 interface StampedVersion extends KeyBytes {
   readonly wallMs: number;
-  readonly isOpen: boolean;
 }
 
 const encoder = new TextEncoder();
@@ -72,10 +71,10 @@ export class CacheCuts {
     return this.#latestMs === never ? 0 : Math.max(0, this.cutOf(this.nameOf(key)));
   }
 
-  /** An open version stays until its step has ended, since a ledger decides on its value. */
+  /** Intents go too. One that stayed would outlive the versions that replaced it, and bring back its before image. */
   isGone(version: StampedVersion): boolean {
-    const { wallMs, isOpen } = version;
-    return wallMs <= this.#latestMs && !isOpen && wallMs <= this.cutOf(this.nameOf(version));
+    const { wallMs } = version;
+    return wallMs <= this.#latestMs && wallMs <= this.cutOf(this.nameOf(version));
   }
 
   /** Throws `STALE_VERSION` for a version that has gone, so that it can't come back. */

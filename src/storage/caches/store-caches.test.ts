@@ -100,15 +100,14 @@ test('a key older than the cut of its cache has gone, and does not come back', a
   assert.deepEqual(await opened.held(all), ['cache:old', 'cache:late', 'cart']);
 });
 
-test('an open version stays until its step has ended', async (t) => {
+test('an intent is evicted like any other version', async (t) => {
   const opened = await CachingStore.open(t);
   const { key } = old;
   const dot = { wallMs: 1_500, counter: 0, actor: 'n1.test' };
   const open = encodeOpenVersion({ key, dot }, { ledger: key, before: old, behind: undefined }, crc32);
-  await opened.caches.raise([{ prefix: '', cutMs: 2_000 }]);
   await opened.store.merge(open);
-  await opened.caches.measure([], everywhere);
-  assert.deepEqual(await opened.held([old]), ['cache:old']);
+  await opened.caches.raise([{ prefix: '', cutMs: 2_000 }]);
+  assert.deepEqual(await opened.held([old]), []);
 });
 
 test('a cache is as large as its keys and values, also those that were there before it', async (t) => {
