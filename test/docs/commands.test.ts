@@ -75,10 +75,27 @@ test('every command in a page is one that the program takes', async () => {
   assert.deepEqual((await Promise.all(written.map(problemOf))).flat(), []);
 });
 
-test('commands to be typed begin with npx, which finds the program of a project and of a checkout', () => {
-  const typed = pages.flatMap(commandsIn).filter(({ isTyped }) => isTyped);
+test('commands for a first try begin with npx, which finds the program of a project and of a checkout', () => {
+  const firstPages = pages.filter((page) =>
+    /^(?:README|CONTRIBUTING|docs\/(?:console|simulation|tour)|examples\/.*)\.md$/.test(page),
+  );
+  const typed = firstPages.flatMap(commandsIn).filter(({ isTyped }) => isTyped);
+  assert.ok(typed.length > 3);
   assert.deepEqual(
     typed.filter(({ line }) => !/^(?:\$ )?npx /.test(line)).map(({ page, line }) => `${page}: ${line}`),
+    [],
+  );
+});
+
+test("pages for production never use npx, which downloads a stranger's package where this one is not installed", () => {
+  const names =
+    'backup deployment from-redis going-live high-availability members monitoring nodes-file operations regions runbooks security upgrades';
+  const production = pages.filter((page) => names.split(' ').includes(path.basename(page, '.md')));
+  assert.ok(production.length > 10);
+  assert.deepEqual(
+    production.filter((page) =>
+      readFileSync(path.join(repository, page), 'utf8').includes('npx mini-dynamo'),
+    ),
     [],
   );
 });
