@@ -57,17 +57,17 @@ test('a folder of append-only files is one file, whose commands may prolong the 
   assert.match((await run(folder)).stderr, /lacks a\.aof\.9\.incr\.aof, which its manifest names/);
 });
 
-test('an input without entries is no success, and neither is a compressed one that is cut off', async (t) => {
+test('the export of an empty store is imported with a remark, and a compressed input that is cut off fails', async (t) => {
   const { folder, run } = await importing(t);
   const path = join(folder, 'input');
-  for (const [bytes, message] of [
-    ['', /^The input is empty\.\n$/],
-    ['\n', /^The input is empty\.\n$/],
-    [gzipSync(snapshot(['a'], 1)).subarray(0, -12), /^The compressed input is cut off or damaged: .*\n$/],
+  for (const [bytes, message, expected] of [
+    ['', /^The input is empty\.\n$/, 0],
+    ['\n', /^The input is empty\.\n$/, 0],
+    [gzipSync(snapshot(['a'], 1)).subarray(0, -12), /^The compressed input is cut off or damaged: .*\n$/, 1],
   ] as const) {
     await writeFile(path, bytes);
     const { code, stderr } = await run(path);
     assert.match(stderr, message);
-    assert.equal(code, 1);
+    assert.equal(code, expected);
   }
 });

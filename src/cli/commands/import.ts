@@ -106,13 +106,11 @@ async function importFile(task: LongTask, file: string | undefined, options: Imp
   failUnlessDone(result);
   // A server that has had no changes since its last base file has an empty one for them.
   const mayBeEmpty = areForeign || options.from > 1 || file?.endsWith('.incr.aof') === true;
-  const isEmpty = !mayBeEmpty && sumOf(counts) === 0;
-  if (counts.refused === 0 && !isEmpty) return;
-  const text = isEmpty
-    ? 'The input is empty.'
-    : counts.refused === 1
-      ? '1 entry was not imported.'
-      : `${counts.refused} entries were not imported.`;
+  // The export of an empty store is empty, so that is no failure.
+  if (!mayBeEmpty && sumOf(counts) === 0) remark('The input is empty.');
+  if (counts.refused === 0) return;
+  const text =
+    counts.refused === 1 ? '1 entry was not imported.' : `${counts.refused} entries were not imported.`;
   if (options.skip !== true) throw new CommandFailure(text);
   remark(text);
 }

@@ -141,6 +141,28 @@ test('commands of later servers are carried out as far as the store has what the
   assert.equal(await harness.ask('PEXPIRETIME', 'n'), ':4102444800000\r\n');
 });
 
+test('what Redis 8.8 logs for trims, deletions of entries and conditions has the same effect here', async (t) => {
+  const harness = await start(t);
+  harness.node.treesFromBytes = 8_192;
+  const commands = file(
+    ...['HSET account balance 1', 'HSETEX account KEEPTTL FIELDS 1 balance 2.5'],
+    ...['SET k 5 IFDNE 0000000000000000', 'SET l IFDNE'],
+    ...['XADD jobs 1-1 a 1', 'XADD jobs 1-2 a 2', 'XADD jobs 1-3 a 3', 'XGROUP CREATE jobs g 1-3'],
+    ...['1-1', '1-3'].map((id) => `XCLAIM jobs g c 0 ${id} TIME 1 RETRYCOUNT 1 FORCE JUSTID LASTID 0-0`),
+    // Only 1-2 has been read and acknowledged.
+    'XADD jobs ACKED MAXLEN 1 2-1 a 4',
+    ...['XADD jobs MAXLEN = 3 LIMIT 10 DELREF IDMP p i 2-2 a 5', 'XACKDEL jobs g ACKED IDS 1 1-3'],
+    ...['XADD events MAXLEN 1 KEEPREF 2-1 a 2', 'XADD events 2-2 a 3', 'XDELEX events DELREF IDS 1 2-1'],
+  );
+  await imported(harness, commands);
+  assert.deepEqual(faults, []);
+  assert.equal(await harness.ask('HGET', 'account', 'balance'), '$3\r\n2.5\r\n');
+  assert.equal(await harness.ask('MGET', 'k', 'l'), '*2\r\n$1\r\n5\r\n$5\r\nIFDNE\r\n');
+  assert.deepEqual((await harness.ask('XRANGE', 'jobs', '-', '+')).match(/\d-\d/g), ['2-1', '2-2']);
+  assert.match(await harness.ask('XPENDING', 'jobs', 'g'), /^\*4\r\n:0\r\n/);
+  assert.equal(await harness.ask('XLEN', 'events'), ':1\r\n');
+});
+
 test('no key expires before the last command, and then each has its true expiry', async (t) => {
   const harness = await start(t);
   const [past, future] = [harness.node.wallMs - 1_000, harness.node.wallMs + 60_000];

@@ -16,6 +16,7 @@ import { KeyRefused } from '../patient-client.ts';
 import { DatabaseClients } from './database-clients.ts';
 import type { HeldExpiries } from './held-expiries.ts';
 import { InputEnds, type PulledBytes } from './pulled-bytes.ts';
+import { replayedWords } from './replayed-words.ts';
 import { ConnectionLost, type RedisClient, type RedisServer } from './redis-client.ts';
 import { commandIn, RedisError, type RedisReply, type Word } from './resp.ts';
 import { shownKeyOf, storeKeyOf, type RedisKey } from './store-keys.ts';
@@ -49,31 +50,6 @@ async function nextCommand(bytes: PulledBytes): Promise<readonly Buffer[] | unde
       cause: error,
     });
   }
-}
-
-/** Options of `XADD` since Redis 8.2 that this store lacks, with their words. The entry is the same without them. */
-const laterOptions = new Map([
-  ['keepref', 1],
-  ['delref', 1],
-  ['acked', 1],
-  ['idmpauto', 2],
-  ['idmp', 3],
-]);
-
-/** Commands of later servers in the words of this store. */
-function knownWords(name: string, words: readonly Buffer[]): readonly (readonly Buffer[])[] {
-  if (name === 'xadd') {
-    const at = optionOf(words[2]) === 'nomkstream' ? 3 : 2;
-    const later = laterOptions.get(optionOf(words[at]));
-    return [later === undefined ? words : words.toSpliced(at, later)];
-  }
-  if (name !== 'msetex') return [words];
-  const end = 2 + 2 * Number(words[1]);
-  const options = words.slice(end).filter((word) => !/^[nx]x$/i.test(String(word)));
-  return Array.from({ length: Number(words[1]) }, (_, index) => [
-    ...[Buffer.from('SET'), ...words.slice(2 + 2 * index, 4 + 2 * index)],
-    ...options,
-  ]);
 }
 
 /** An entry that reports the unreadable end of an input. */
@@ -140,7 +116,7 @@ export class CommandSender implements Disposable {
         held = undefined;
       }
       if (name === '' || name === 'select' || passedOver.has(name)) continue;
-      for (const known of knownWords(name, words)) {
+      for (const known of replayedWords(words)) {
         const entry = this.#entryOf(expiries.ofCommand(known, database), {
           name: optionOf(known[0]),
           database,

@@ -10,6 +10,7 @@ import {
   type StreamId,
 } from '../../values/streams/stream-id.ts';
 import { Stream } from '../../values/streams/stream.ts';
+import { integerIn } from '../../values/whole-number.ts';
 import { arrayOf, textOf } from '../collections/elements.ts';
 import type { Command } from '../command.ts';
 import { optionOf, syntaxError, wrongArguments, type Words } from '../command-words.ts';
@@ -19,11 +20,12 @@ import { integerOf } from '../numbers.ts';
 import { arrayReply, CommandError, integerReply, nullReply, okReply, type Reply } from '../reply.ts';
 import { entryReply, idReply } from './entry-replies.ts';
 import { idOfWord, idsBetween } from './id-words.ts';
+import { isReferencePolicy, removeReferences, unreferenced, type ReferencePolicy } from './references.ts';
 import { trimOf, trimStream } from './trim.ts';
 
 export const streamCommands: readonly Command[] = [
   defineCommand(
-    'xadd key [NOMKSTREAM] [<MAXLEN | MINID> [= | ~] threshold [LIMIT count]] <* | id> field value [field value ...]',
+    'xadd key [NOMKSTREAM] [KEEPREF | DELREF | ACKED] [<MAXLEN | MINID> [= | ~] threshold [LIMIT count]] <* | id> field value [field value ...]',
     'stream write fast 5.0.0 denyoom nondeterministic_output',
     'Adds an entry to a stream; answers its id, which is later than all before.',
     add,
@@ -56,7 +58,28 @@ export const streamCommands: readonly Command[] = [
     },
   ),
   defineCommand(
-    'xtrim key <MAXLEN | MINID> [= | ~] threshold [LIMIT count]',
+    'xdelex key [KEEPREF | DELREF | ACKED] IDS numids id [id ...]',
+    'stream write fast 8.2.0',
+    'Deletes entries; answers for each 1, -1 if it is missing, or 2 if ACKED keeps it for a group.',
+    {
+      event: 'xdel',
+      onKey: (cell, words) => {
+        const stream = cell.as('stream');
+        const { ids, references } = deletionOf(words, 2);
+        return arrayOf(ids, (id) =>
+          integerReply(stream === undefined ? -1 : deleteEntry(cell, stream, id, references)),
+        );
+      },
+    },
+  ),
+  defineCommand(
+    'xackdel key group [KEEPREF | DELREF | ACKED] IDS numids id [id ...]',
+    'stream write fast 8.2.0',
+    'Acknowledges pending entries, and deletes them as XDELEX does; -1 for one that is not pending.',
+    { event: 'xdel', onKey: acknowledgeAndDelete },
+  ),
+  defineCommand(
+    'xtrim key <MAXLEN | MINID> [= | ~] threshold [LIMIT count] [KEEPREF | DELREF | ACKED]',
     'stream write 5.0.0 nondeterministic_output',
     'Removes the oldest entries, up to a length or an id; answers how many. With `~` it removes a hundred at once, or none.',
     (cell, words) => {
@@ -120,6 +143,49 @@ function newIdOf(word: Buffer | undefined, nowMs: number): (last: StreamId) => S
   }
   const id = idOfWord(word);
   return () => id;
+}
+
+/** Parses the options of `XDELEX` and `XACKDEL`, from the word at `first` on. */
+function deletionOf(
+  words: Words,
+  first: number,
+): { readonly ids: readonly StreamId[]; readonly references: ReferencePolicy } {
+  let references: ReferencePolicy | undefined;
+  let ids: Words | undefined;
+  for (let at = first; at < words.length; at++) {
+    const option = optionOf(words[at]);
+    if (isReferencePolicy(option) && references === undefined) references = option;
+    else if (option === 'ids' && at + 1 < words.length) {
+      const count = Number(integerIn(words[++at]) ?? 0);
+      if (count < 1) throw new CommandError('ERR Number of IDs must be a positive integer');
+      ids = words.slice(at + 1, (at += count) + 1);
+      if (ids.length < count)
+        throw new CommandError('ERR The `numids` parameter must match the number of arguments');
+    } else throw syntaxError();
+  }
+  if (ids === undefined) throw new CommandError('ERR IDS option is required');
+  return { ids: ids.map(idOfWord), references: references ?? 'keepref' };
+}
+
+/** Returns 1 if the entry is deleted, -1 if it is missing, and 2 if a group still needs it. */
+function deleteEntry(cell: KeyCell, stream: Stream, id: StreamId, references: ReferencePolicy): number {
+  if (references === 'acked' && unreferenced(stream, [id]).length === 0) return 2;
+  const wasPending = references === 'delref' && removeReferences(stream, [id]);
+  const isDeleted = stream.remove([id]) > 0;
+  if (wasPending || isDeleted) cell.put(stream);
+  return isDeleted ? 1 : -1;
+}
+
+function acknowledgeAndDelete(cell: KeyCell, words: Words): Reply {
+  const stream = cell.as('stream');
+  const { ids, references } = deletionOf(words, 3);
+  const group = stream?.group(textOf(words[2]));
+  group?.preparePending(ids);
+  return arrayOf(ids, (id) => {
+    if (stream === undefined || group?.acknowledge(id) !== true) return integerReply(-1);
+    cell.put(stream);
+    return integerReply(Math.abs(deleteEntry(cell, stream, id, references)));
+  });
 }
 
 function range(cell: KeyCell, words: Words, direction: 'forward' | 'backward'): Reply {

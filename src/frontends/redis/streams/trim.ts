@@ -5,18 +5,21 @@
  * find as much as at a Redis server, which removes whole nodes of up to a hundred entries and 4 KiB.
  */
 
-import type { StreamId } from '../../values/streams/stream-id.ts';
+import type { TreeRange } from '../../values/collections/edited-tree.ts';
+import { leastId, type StreamId } from '../../values/streams/stream-id.ts';
 import type { Stream } from '../../values/streams/stream.ts';
 import { optionOf, syntaxError } from '../command-words.ts';
 import { integerOf } from '../numbers.ts';
 import { CommandError } from '../reply.ts';
 import { idOfWord } from './id-words.ts';
+import { isReferencePolicy, removeReferences, unreferenced, type ReferencePolicy } from './references.ts';
 
 export interface Trim {
   readonly keeps: { readonly length: number } | { readonly from: StreamId };
   /** Entries that are removed at most; 0 for any number. */
   readonly limit: number;
   readonly isExact: boolean;
+  readonly references: ReferencePolicy;
 }
 
 /**
@@ -38,6 +41,7 @@ export interface TrimWords {
 export function trimOf(words: readonly Buffer[], command: 'xadd' | 'xtrim'): TrimWords {
   let [keeps, isExact, limit, isForKnown]: [Trim['keeps'] | undefined, boolean, number | undefined, boolean] =
     [undefined, true, undefined, false];
+  let references: ReferencePolicy | undefined;
   let index = 2;
   for (; index < words.length; index++) {
     const option = optionOf(words[index]);
@@ -55,7 +59,8 @@ export function trimOf(words: readonly Buffer[], command: 'xadd' | 'xtrim'): Tri
       keeps = option === 'minid' ? { from: idOfWord(word) } : { length: positiveOf(word, 'MAXLEN') };
     } else if (option === 'limit' && hasMore) {
       limit = positiveOf(words[++index], 'LIMIT');
-    } else if (option === 'nomkstream' && command === 'xadd') isForKnown = true;
+    } else if (isReferencePolicy(option) && references === undefined) references = option;
+    else if (option === 'nomkstream' && command === 'xadd') isForKnown = true;
     else if (command === 'xadd') break;
     else throw syntaxError();
   }
@@ -68,23 +73,58 @@ export function trimOf(words: readonly Buffer[], command: 'xadd' | 'xtrim'): Tri
   if (limit !== undefined && isExact) {
     throw new CommandError('ERR syntax error, LIMIT cannot be used without the special ~ option');
   }
-  const trim = keeps && { keeps, isExact, limit: limit ?? (isExact ? 0 : limitByDefault) };
+  const trim = keeps && {
+    keeps,
+    isExact,
+    limit: limit ?? (isExact ? 0 : limitByDefault),
+    references: references ?? 'keepref',
+  };
   return { trim, isForKnown, next: index };
 }
 
 /** Removes entries from the old end; returns how many. */
-export function trimStream(stream: Stream, { keeps, isExact, limit }: Trim): number {
+export function trimStream(stream: Stream, { keeps, isExact, limit, references }: Trim): number {
   const { size } = stream;
   const excess = 'from' in keeps ? stream.between(keeps.from).start : Math.max(0, size - keeps.length);
   if (excess === 0) return 0;
   const allowed = limit === 0 ? excess : Math.min(excess, limit);
+  if (references === 'acked')
+    return trimAcknowledged(stream, { count: allowed, among: 'from' in keeps ? excess : size });
   const onPages = Math.floor((together.pages * size) / (stream.pages + 1));
   const unit = isExact || allowed === size ? 1 : Math.max(1, Math.min(onPages, together.entries));
   // Nodes of a hundred are counted from the first entry that there ever was.
   const gone = unit === together.entries ? stream.marks.entriesAdded - size : 0;
   const count = Math.max(0, allowed - ((gone + allowed) % unit));
-  if (count > 0) stream.trim(count);
+  if (count === 0) return 0;
+  if (references === 'delref') removeReferences(stream, idsIn(stream, { start: 0, end: count }));
+  stream.trim(count);
   return count;
+}
+
+/** Removes up to `count` of the first `among` entries, and skips those that a group still needs. Returns how many. */
+function trimAcknowledged(
+  stream: Stream,
+  { count, among }: { readonly count: number; readonly among: number },
+): number {
+  const end = Math.min(
+    among,
+    ...stream.groups.map(({ position }) => stream.between(leastId, position.lastId).end),
+  );
+  const ids: StreamId[] = [];
+  for (let start = 0; start < end && ids.length < count;) {
+    const range = { start, end: Math.min(end, start + Math.max(count - ids.length, together.entries)) };
+    for (const id of unreferenced(stream, idsIn(stream, range))) ids.push(id);
+    start = range.end;
+  }
+  // A trim is no deletion for `max-deleted-entry-id`.
+  const { maxDeletedId } = stream.marks;
+  const removed = stream.remove(ids.slice(0, count));
+  if (removed > 0) stream.mark({ maxDeletedId });
+  return removed;
+}
+
+function idsIn(stream: Stream, range: TreeRange): readonly StreamId[] {
+  return Array.from(stream.walk(range), ({ id }) => id);
 }
 
 function positiveOf(word: Buffer | undefined, option: string): number {
