@@ -329,6 +329,8 @@ export interface NodeApi {
   admission(): AdmissionStatus;
   /** True if so many requests wait that frontends should stop reading from connections with one under way. */
   readonly isCrowded: boolean;
+  /** Calls `listener` with the number of stalls of this process so far: now, and after each further one. */
+  followStalls(listener: (stalls: number) => void): void;
   /** How long client requests took since the start. */
   readonly durations: Pick<RequestDurations, 'read' | 'write' | 'change'>;
   /** Counters since the start, by name. */

@@ -225,6 +225,8 @@ const jobs: readonly Job[] = [
       );
       const answers = await atBoth(limiters, 20, (limiter) => limiter.limit('ada'));
       assert.equal(answers.filter(({ success }) => success).length, 10);
+      await limiters[0]?.resetUsedTokens('ada');
+      assert.equal((await limiters[1]?.limit('ada'))?.success, true);
     },
   },
   {

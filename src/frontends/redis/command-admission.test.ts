@@ -55,10 +55,14 @@ function speaker(client: RawRedisClient): Speaker {
 }
 
 /** A call of a command with these keys, and no more arguments than it must have. None of them waits. */
-function callOf({ name, arity, keys }: Command, named: readonly string[]): string[] {
+function callOf({ name, arity, keys, syntax, checkSubcommand }: Command, named: readonly string[]): string[] {
   const [key = 'a', other = key] = named;
   const words = Array.from({ length: Math.max(Math.abs(arity), 2) }, () => '1').with(0, name);
   if (arity === 1) words.length = 1;
+  // The first subcommand, with the arguments that it needs.
+  const subcommand =
+    checkSubcommand && /[A-Z]+(?: [a-z<][\w-]*)*/.exec(syntax.replace('[REPLACE] ', ''))?.[0];
+  if (subcommand !== undefined) words.splice(1, Infinity, ...subcommand.split(' '));
   if (keys === undefined) return words;
   if (keys.among !== undefined) {
     return [name, ...(name === 'xread' ? [] : ['GROUP', 'g', 'c']), 'STREAMS', key, other, '0', '0'];
@@ -233,14 +237,14 @@ test('a client is told what those of Redis are told', async (context) => {
   assert.doesNotMatch(logged.join('\n'), /-token|nonsense/);
 });
 
-test('INFO tells every client by what it chooses, and figures only those who may see them', async (context) => {
+test('INFO has the same fields for every user, since clients read them', async (context) => {
   const { as } = await openDoor(context, { ...rights, watcher: { isMonitor: true } });
-  const fieldsFor = async (name: string): Promise<string> => await (await as(name))('INFO');
-  const needed = /redis_version:.*redis_mode:.*maxmemory_policy:.*loading:0.*role:master.*cluster_enabled:/s;
-  const figures = /connected_clients:|total_commands_processed:|used_memory:|process_id:|peers_up:/;
-  for (const name of ['alice', 'guest', 'ops', 'watcher']) assert.match(await fieldsFor(name), needed);
-  for (const name of ['alice', 'guest']) assert.doesNotMatch(await fieldsFor(name), figures);
-  for (const name of ['ops', 'watcher']) assert.match(await fieldsFor(name), figures);
+  const fieldsFor = async (name: string): Promise<readonly string[]> =>
+    (await (await as(name))('INFO')).match(/^(?!keys_on_this_node)\w+(?=:)/gm) ?? [];
+  const all = await fieldsFor('ops');
+  for (const field of ['connected_clients', 'used_memory', 'used_memory_human', 'aof_enabled', 'peers_up'])
+    assert.ok(all.includes(field), field);
+  for (const name of ['alice', 'guest', 'watcher']) assert.deepEqual(await fieldsFor(name), all, name);
 });
 
 test('a user who may write nothing stores no script for others', async (context) => {

@@ -75,6 +75,7 @@ const describing: Command = defineCommand(
   'server loading stale 2.8.13 @connection nondeterministic_output_order needs:user',
   'The commands there are, as data.',
   {
+    checkSubcommand: describeSome.check,
     run: (session, words) =>
       words.length === 1 ? arrayReply(commands.map(infoOf)) : describeSome(session, words),
   },
@@ -152,6 +153,7 @@ export function commandOf(words: readonly Buffer[]): Command {
     throw refusal === undefined ? unknownCommand(words) : new CommandError(refusal);
   }
   if (!takesWords(command, words.length)) throw wrongArguments(command.name);
+  command.checkSubcommand?.(words);
   return command.otherFor?.(words) ?? command;
 }
 

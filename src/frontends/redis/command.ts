@@ -44,6 +44,8 @@ export interface ElementWords {
   readonly each: number;
   /** Where the first element begins; by default behind the key. */
   readonly from?: (words: readonly Buffer[]) => number;
+  /** Throws `CommandError` for an element, by its first word, that the command would refuse. */
+  readonly check?: (word: Buffer | undefined) => unknown;
 }
 
 export interface CommandKeys {
@@ -128,6 +130,8 @@ export interface Command extends CommandLine, Partial<Bodies> {
    * the data is at hand.
    */
   readonly prepare?: (session: Session, words: readonly Buffer[]) => Promise<void> | undefined;
+  /** Throws `CommandError` for an unknown subcommand, or one with a wrong number of arguments (`subcommands.ts`). */
+  readonly checkSubcommand?: (words: readonly Buffer[]) => void;
   /** Another command that scripts get under this name. */
   readonly inScripts?: Command;
   /** Whether this call writes without a look at its keys, so that plain writes do. */
@@ -167,6 +171,12 @@ export interface Command extends CommandLine, Partial<Bodies> {
   readonly isReading?: (words: readonly Buffer[]) => boolean;
   /** Changes no more than the expiry of its key. */
   readonly keepsValue?: boolean;
+  /**
+   * Whether this call can wake a blocked client, which may then read anything that was written before it. Such a call
+   * waits for the earlier writes of its connection. By default so for scripts, and for commands that add to a list, a
+   * sorted set or a stream.
+   */
+  readonly mayWake?: boolean | ((words: readonly Buffer[]) => boolean);
   /** Waits for earlier requests of its connection, but later ones don't wait for its answer. */
   readonly isSentAhead?: boolean;
   /** Whether this call changes what all nodes share, although it names no key. */

@@ -50,7 +50,8 @@ export function defineCommand(
   behaviour: (Facts & Body) | KeyHandler,
 ): Command {
   const given: Facts & Partial<Bodies> = typeof behaviour === 'function' ? { onKey: behaviour } : behaviour;
-  const command = { ...lineOf(call, traits, summary), event: '', ...given };
+  const line = lineOf(call, traits, summary);
+  const command = { ...line, event: '', mayWake: mayWake(line), ...given };
   const { name, flags, keys, wants, byKey, isAlone, isBlind } = command;
   if (wants !== undefined) {
     const onKey: KeyHandler = (cell, words) => takeInStep(cell, wants(words, keysOf(command, words)));
@@ -82,6 +83,13 @@ function lineOf(call: string, traits: Traits, summary: string): CommandLine {
     isBlocking: others.includes('blocking'),
     keys: keysOfCall(call),
   };
+}
+
+function mayWake({ name, group, flags, remarks }: CommandLine): boolean {
+  if (!flags.includes('write')) return false;
+  // Redis marks the commands that add something with `denyoom`. `XGROUP SETID` makes old entries new.
+  const adds = ['list', 'sorted-set', 'stream'].includes(group) && remarks.includes('denyoom');
+  return adds || group === 'scripting' || name === 'xgroup';
 }
 
 function always(): true {

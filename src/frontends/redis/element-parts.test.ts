@@ -7,7 +7,6 @@ import { isInParts } from '../../core/parts.ts';
 import { exactTime } from '../../core/time-bounds.ts';
 import { setCommands } from './collections/set-commands.ts';
 import { KeyCell } from './key-cell.ts';
-import { StoppedStep } from './reply.ts';
 import { runOn } from './run-call.ts';
 import { sortedSetCommands } from './collections/sorted-set-commands.ts';
 
@@ -79,5 +78,5 @@ test('many elements are added in parts, which tell of one event', () => {
     events: ['sadd'],
   });
   assert.deepEqual(partsOf('sadd', `sadd k ${names.join(' ')}`), { parts: 4, events: ['sadd'] });
-  assert.throws(() => partsOf('zadd', `zadd k ${pairs.join(' ')} high last`), StoppedStep);
+  assert.throws(() => partsOf('zadd', `zadd k ${pairs.join(' ')} high last`), /not a valid float/);
 });

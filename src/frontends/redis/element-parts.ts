@@ -19,11 +19,13 @@ export function inElementParts(
   onKey: KeyHandler,
 ): MaybeParts<Reply> {
   const { event, elements = { each: 1 } } = command;
-  const { each, from: firstIn = () => 2 } = elements;
+  const { each, from: firstIn = () => 2, check } = elements;
   const from = firstIn(words);
   const count = (words.length - from) / each;
   // With an incomplete element, the command itself reports the error.
   if (count <= elementsAtOnce || !Number.isInteger(count)) return cell.during(event, onKey, words);
+  // An invalid element in a later part would abort the whole transaction of the command.
+  if (check !== undefined) for (let at = from; at < words.length; at += each) check(words[at]);
   const head = words.slice(0, from);
   const parts = Array.from({ length: Math.ceil(count / elementsAtOnce) }, (_, part) => {
     const start = from + part * each * elementsAtOnce;

@@ -33,8 +33,8 @@ export interface StepOfCells {
   readonly treesFromBytes?: number;
   /** Numbers in [0, 1): others for each request, and the same ones each time that its steps run. */
   readonly random: () => number;
-  /** Tells the random numbers of one request from those of others. */
-  readonly seed?: number;
+  /** A seed for `math.random`: another one for each script of the step, and the same ones each time that it runs. */
+  nextSeed?(): number;
   /** Takes the messages of the step. */
   readonly outbox: Outbox;
   /** Whether anybody sees the commands of scripts, by `MONITOR`. */
@@ -45,8 +45,23 @@ export interface StepOfCells {
   readonly isTrial?: boolean;
   /** Set where commands only read, and so may share a decoded value. */
   readonly lastRead?: LastRead | undefined;
+  /** Lists keys of the whole database, with the changes of the step so far. Absent where there is one key alone. */
+  listKeys?(query: KeyQuery): KeyListing;
   /** Finds the cell of another key. Absent where there is one alone, which then stands for all. */
   beside?(key: Buffer, database: number): KeyCell;
+}
+
+/** Asks for about `count` keys that match a pattern, from a cursor of `SCAN` on. */
+export interface KeyQuery {
+  readonly cursor: string;
+  readonly pattern: Buffer | undefined;
+  readonly count: number;
+}
+
+/** Keys by their names in a database, and the cursor for the next ones. */
+export interface KeyListing {
+  readonly keys: readonly Uint8Array[];
+  readonly cursor: string;
 }
 
 /** The key of a cell, by its name in a database. */

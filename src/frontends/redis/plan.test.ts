@@ -23,7 +23,6 @@ function clientAt({ areGrouped = false, areTogether = true, isAway = false }: Pl
   const home = { isAway, usual: 'far', awayOf: () => 'far' };
   const node = { members: { regions: { home } }, groupOf: () => (areGrouped ? Buffer.from('g') : undefined) };
   return {
-    id: 7,
     node,
     server: { transactions: 'all' },
     storedKeyOf: (key: Buffer) => key,

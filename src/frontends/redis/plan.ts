@@ -5,8 +5,9 @@
 
 import type { Way } from '../carry-out.ts';
 import { homeAwayOf } from '../forwarded-content.ts';
+import { textOf } from '../values/text-codec.ts';
 import { keysOf, type Bodies, type Call } from './command.ts';
-import { crossSlot } from './reply.ts';
+import { CommandError, crossSlot } from './reply.ts';
 import type { Session, WatchedKey } from './session.ts';
 import { notTogether } from './step-cells.ts';
 
@@ -49,10 +50,14 @@ export function planOf(session: Session, call: Call, when: 'at once' | 'in time'
   if (command.followsTogether === true)
     return { kind: 'change', keys, line: `key ${key?.toString('latin1')}` };
   const group = key && command.followsInGroup && session.node.groupOf(session.storedKeyOf(key));
-  // Each client has a line of its own, since others may have other rights.
-  const line = group && `scripts ${session.id} ${Buffer.from(group).toString('latin1')}`;
+  const line = group && lineOfGroup(session, group);
   const isReading = command.flags.includes('readonly') || command.isReading?.(words) === true;
   return { ...stepOn(session, keys, isReading ? 'read' : 'change'), line };
+}
+
+/** The scripts and transactions of one user on a group share a batch. Other users may have other rights. */
+function lineOfGroup({ user }: Session, group: Uint8Array): string {
+  return `group ${JSON.stringify(user?.name ?? null)} ${textOf(group)}`;
 }
 
 /** The way of a call that needs no agreement, whatever its keys are. */
@@ -110,8 +115,15 @@ export function planOfTransaction(
   const areTogether =
     keys.length === 0 ? onKeys.length > 1 && session.node.takesSteps : session.areTogether(keys);
   const isReading = !isWatching && calls.every(({ command }) => command.flags.includes('readonly'));
-  if (isStep && !(areCostly && isPlain) && areTogether)
-    return stepOn(session, keys, isReading ? 'read' : 'change');
+  if (isStep && !(areCostly && isPlain) && areTogether) {
+    // `WATCH` compares the versions from before a batch, so it would miss the changes of others in it.
+    const [key] = !isWatching && !isReading && session.areGrouped(keys) ? keys : [];
+    const group = key && session.node.groupOf(session.storedKeyOf(key));
+    return {
+      ...stepOn(session, keys, isReading ? 'read' : 'change'),
+      line: group && lineOfGroup(session, group),
+    };
+  }
   if (isWatching) throw notTogether(keys);
   const decisive =
     onKeys.length > 1 && keys.length > 1 ? onKeys.find((call) => !mayRunTwice(call)) : undefined;
@@ -123,7 +135,13 @@ export function planOfTransaction(
 }
 
 function mayRunTwice({ command, words }: Call): boolean {
-  return command.flags.includes('readonly') || (command.isRepeatable ?? command.isBlind)?.(words) === true;
+  try {
+    return command.flags.includes('readonly') || (command.isRepeatable ?? command.isBlind)?.(words) === true;
+  } catch (error) {
+    if (!(error instanceof CommandError)) throw error;
+    // A call with a syntax error changes nothing, and gets its error when it runs.
+    return true;
+  }
 }
 
 /**

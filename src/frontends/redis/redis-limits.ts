@@ -36,6 +36,9 @@ export const turnMsMax = 50;
  */
 export const joinMsMax = 500;
 
+/** Pages of keys that one script may list outside a group. It runs again for each. */
+export const listingsMax = 100;
+
 /** Memory of an argument in addition to its bytes. */
 export const argumentOverheadBytes = 64;
 

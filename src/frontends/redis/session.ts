@@ -29,6 +29,7 @@ import type { EventShares } from './messages/event-shares.ts';
 import type { ClientPause } from './connection/client-pause.ts';
 import type { KeyFollowers } from './tracking/key-followers.ts';
 import type { CommandFigures } from './server/command-figures.ts';
+import type { KeySample } from './server/key-sample.ts';
 import type { Monitors } from './server/monitors.ts';
 import type { RecentRates } from './server/recent-rates.ts';
 import type { RequestMemory } from '../recent/request-memory.ts';
@@ -66,6 +67,7 @@ export interface ServerView extends Store, KeyFollowers {
   readonly figures: ServerFigures;
   readonly lastRead: LastRead;
   readonly scanPlaces: ScanPlaces;
+  readonly keySample: KeySample;
   readonly waitingClients: {
     /** Resolves once one of the keys had something for the client, or its time is over. */
     take(session: Session, want: Want): Promise<Reply>;
@@ -169,6 +171,8 @@ export class Session implements WaitingClient {
   closing = false;
   /** The client has closed its side: waiting requests need not start. */
   isGone = false;
+  /** Set by the connection at each input. */
+  sentAfterStalls: number | undefined = undefined;
   readonly isFarAway: boolean;
   /**
    * The versions that a client of another region has written, by the names of their keys in the store;

@@ -3,6 +3,7 @@
  */
 
 import { compareBytes, equalBytes } from '../../core/bytes.ts';
+import { matchesGlob } from '../../core/glob.ts';
 import { keyBytes } from '../../core/record/key-bytes.ts';
 import type { TimeBounds } from '../../core/time-bounds.ts';
 import type { HeldKeys, KeyChange } from '../../replica/requests/change-request.ts';
@@ -10,7 +11,7 @@ import type { User } from '../access/users.ts';
 import type { Way } from '../carry-out.ts';
 import { quotedOf } from './command-words.ts';
 import { storedKeyOf } from './database.ts';
-import { KeyCell, type GroupInStep, type StepOfCells } from './key-cell.ts';
+import { KeyCell, type GroupInStep, type KeyListing, type KeyQuery, type StepOfCells } from './key-cell.ts';
 import type { LastRead } from './last-read.ts';
 import { Outbox } from './messages/outbox.ts';
 import { CommandError, crossSlot } from './reply.ts';
@@ -30,6 +31,21 @@ export class KeyWanted extends Error {
   }
 }
 
+/** Ends a run that wants a list of keys. The step begins again once that has been read. */
+export class ListingWanted extends Error {
+  readonly query: KeyQuery;
+
+  constructor({ pattern, ...query }: KeyQuery) {
+    super('the step wants a list of keys');
+    this.query = { ...query, pattern: pattern && Buffer.from(pattern) };
+  }
+}
+
+/** The name of a query among `StepOfClients.listings`. */
+export function nameOfQuery({ cursor, pattern, count }: KeyQuery): string {
+  return `${cursor} ${count} ${pattern?.toString('latin1') ?? '*'}`;
+}
+
 /** A step, as all of its runs see it. */
 export interface StepOfClients {
   readonly way: StepWay;
@@ -44,6 +60,8 @@ export interface StepOfClients {
   readonly sessions: readonly Session[];
   /** Each run gets the same random numbers, since its client is told what they led to. */
   readonly seed: number;
+  /** The lists of keys that earlier runs have wanted. */
+  readonly listings: ReadonlyMap<string, KeyListing> | undefined;
 }
 
 export interface CellChange extends KeyChange {
@@ -62,7 +80,6 @@ export class StepCells implements StepOfCells {
   readonly time: TimeBounds;
   readonly valueBytesMax: number;
   readonly treesFromBytes: number;
-  readonly seed: number;
   readonly isWatched: boolean;
   readonly isTrial: boolean;
   readonly lastRead: LastRead | undefined;
@@ -78,6 +95,7 @@ export class StepCells implements StepOfCells {
   /** By the text of their keys. A step on one key needs none. */
   #others: Map<string, StepCell> | undefined;
   #random: (() => number) | undefined;
+  #seeds = 0;
 
   /** Throws `CommandError` for a key that can't be of a step. */
   constructor(step: StepOfClients, held: HeldKeys, time: TimeBounds) {
@@ -88,7 +106,6 @@ export class StepCells implements StepOfCells {
     this.time = time;
     this.valueBytesMax = server.valueBytesMax;
     this.treesFromBytes = server.node.treesFromBytes;
-    this.seed = step.seed;
     this.isWatched = server.monitors.size > 0;
     this.isTrial = way === 'look';
     this.lastRead = way === 'plain read' ? server.lastRead : undefined;
@@ -97,7 +114,12 @@ export class StepCells implements StepOfCells {
   }
 
   get random(): () => number {
-    return (this.#random ??= seededRandom(this.seed));
+    return (this.#random ??= seededRandom(this.#step.seed));
+  }
+
+  nextSeed(): number {
+    // Steps of the golden ratio keep the seeds far apart.
+    return (this.#step.seed + Math.imul(this.#seeds++, 0x9e37_79b9)) | 0;
   }
 
   /** Takes messages that all clients of the step may send. */
@@ -136,6 +158,28 @@ export class StepCells implements StepOfCells {
     const added = this.#cellOf(stored, name, database);
     (this.#others ??= new Map()).set(text, added);
     return added.cell;
+  }
+
+  /** Throws `ListingWanted` for a query that no earlier run has made. */
+  listKeys(query: KeyQuery): KeyListing {
+    const { listings, server, way } = this.#step;
+    const listing = listings?.get(nameOfQuery(query));
+    if (listing === undefined) throw new ListingWanted(query);
+    const { cursor, pattern } = query;
+    // The first page has the keys that the step itself has made.
+    const own = (cursor === '0' && way !== 'no key' ? this.#cells : []).filter(
+      ({ stored, cell: { name, database } }) =>
+        database === server.database.index &&
+        (pattern === undefined || matchesGlob(pattern, name)) &&
+        this.#held(stored) === undefined &&
+        this.#isKnownToAll(stored),
+    );
+    const byName = new Map(
+      [...listing.keys, ...own.map(({ cell }) => cell.name)].map((key) => [textOf(key), key]),
+    );
+    const isThere = (key: Uint8Array): boolean =>
+      this.#known(storedKeyOf(server.database, key))?.cell.isThere ?? true;
+    return { keys: [...byName.values()].filter(isThere), cursor: listing.cursor };
   }
 
   #known(stored: Uint8Array): StepCell | undefined {

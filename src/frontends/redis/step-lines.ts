@@ -12,7 +12,7 @@ import { joinMsMax, turnMsMax } from './redis-limits.ts';
 import type { Reply } from './reply.ts';
 import type { ServerView, Session } from './session.ts';
 import { runInOrder, runStep, type WantedStep } from './step.ts';
-import { replyOfThrown } from './store-replies.ts';
+import { isTemporary, replyOfThrown } from './store-replies.ts';
 
 /** A client's part in a step that several may share. */
 interface Part extends Pick<WantedStep, 'keys' | 'work'> {
@@ -52,8 +52,6 @@ class Line {
   /** The clients of the present step. Their parts are the first that wait. */
   #sessions: Session[] = [];
   #joinUntilMs = 0;
-  /** The last run of several parts was ended by an error of one. */
-  #isStopped = false;
 
   constructor(server: ServerView) {
     this.#server = server;
@@ -69,7 +67,6 @@ class Line {
   async #next(): Promise<void> {
     const { waiting } = this;
     this.#sessions = [];
-    this.#isStopped = false;
     this.#joinUntilMs = this.#server.wallNow() + joinMsMax;
     this.#join();
     const answer = await runStep(this.#server, this.#sessions, {
@@ -86,7 +83,8 @@ class Line {
       return;
     }
     const failed = waiting.splice(0, this.#sessions.length);
-    const mayBeOfOne = failed.length > 1 && (this.#isStopped || failsForAll.test(answer.text));
+    // One part may have failed the batch: its script was stopped, it exceeded a limit, or its user lost a right.
+    const mayBeOfOne = failed.length > 1 && !isTemporary(answer) && !answer.text.startsWith('UNKNOWN ');
     for (const part of failed) part.settle(mayBeOfOne ? await this.#runAlone(part) : answer);
   }
 
@@ -104,16 +102,11 @@ class Line {
     if (first !== undefined && parts.length === 1) return afterParts(first.work(cell), (reply) => [reply]);
     const { wallNow } = this.#server;
     const endMs = wallNow() + turnMsMax;
-    const work = runInOrder(
+    return runInOrder(
       parts,
       (part) => part.work(cell),
       () => (wallNow() > endMs ? 'end' : 'go on'),
     );
-    this.#isStopped = true;
-    return afterParts(work, (replies) => {
-      this.#isStopped = false;
-      return replies;
-    });
   }
 
   /** A part that fails with others may succeed alone. */
@@ -121,6 +114,3 @@ class Line {
     return runStep(this.#server, [part.session], { ...part, way: 'change' }).catch(replyOfThrown);
   }
 }
-
-/** Nothing was done because of one part among others: it makes the value too long, or its user lost a right. */
-const failsForAll = /^(?:VALUE_TOO_LARGE|NOPERM) /;

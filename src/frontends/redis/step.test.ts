@@ -140,9 +140,12 @@ test('pipelined changes of one key follow together, in their order, with an answ
   assert.equal(changes, 3);
 
   changes = 0;
-  const parts = ['SETBIT bits 1 1', 'SETBIT bits 2 1', 'SETRANGE bits 1 x', 'LPUSH log a', 'LTRIM log 0 9'];
-  client.send(Buffer.concat([...parts, ...parts].map((call) => multibulk(...call.split(' ')))));
-  assert.deepEqual((await client.replies(10)).join('').replaceAll('\r\n', ''), ':0:0:2:1+OK:1:1:2:2+OK');
+  const parts = ['SETBIT bits 1 1', 'SETBIT bits 2 1', 'SETRANGE bits 1 x'];
+  const pushes = ['LPUSH log a', 'LTRIM log 0 9'];
+  client.send(
+    Buffer.concat([...pushes, ...pushes, ...parts, ...parts].map((call) => multibulk(...call.split(' ')))),
+  );
+  assert.deepEqual((await client.replies(10)).join('').replaceAll('\r\n', ''), ':1+OK:2+OK:0:0:2:1:1:2');
   assert.equal(changes, 2);
 
   // The second fits, although not together with the third.

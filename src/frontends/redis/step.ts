@@ -17,12 +17,22 @@ import type { ReadOutcome, WriteOutcome } from '../../replica/requests/request-o
 import { carryOut, type Way, type Work } from '../carry-out.ts';
 import { currentSpan } from './command-span.ts';
 import { storedKeyOf } from './database.ts';
-import type { Repeated } from './key-cell.ts';
+import type { KeyListing, Repeated } from './key-cell.ts';
+import { listKeys } from './keys/key-pages.ts';
 import { LongStep } from './long-step.ts';
-import { StoppedStep, type ErrorReply, type Reply } from './reply.ts';
+import { listingsMax } from './redis-limits.ts';
+import { errorReply, StoppedStep, type ErrorReply, type Reply } from './reply.ts';
 import { seedsMax } from './seeded-random.ts';
 import type { ServerView, Session } from './session.ts';
-import { KeyWanted, StepCells, type CellChange, type StepOfClients, type StepWay } from './step-cells.ts';
+import {
+  KeyWanted,
+  ListingWanted,
+  nameOfQuery,
+  StepCells,
+  type CellChange,
+  type StepOfClients,
+  type StepWay,
+} from './step-cells.ts';
 import { replyOfFailure, replyOfThrown } from './store-replies.ts';
 
 export interface WantedStep<Answer = Reply> extends Pick<
@@ -34,7 +44,9 @@ export interface WantedStep<Answer = Reply> extends Pick<
   readonly keys: readonly Buffer[];
   readonly work: Repeated<Answer>;
   /** Called before each run: adds clients that take part by now. */
-  readonly join?: () => void;
+  readonly join?: (() => void) | undefined;
+  /** The lists of keys that the work has wanted so far. */
+  readonly listings?: ReadonlyMap<string, KeyListing>;
   /** By default that of the running command. */
   readonly span?: Span | undefined;
 }
@@ -64,11 +76,34 @@ export async function runStep<Answer>(
     onWritten: (written, at) => step.onWritten(written, at),
   });
   if (outcome.kind !== 'done') return replyOfFailure(outcome, way);
+  const { answer } = outcome;
+  if (answer instanceof ListingWanted) return await runWithListing(server, sessions, wanted, answer);
   step.onDone(outcome);
-  return outcome.answer;
+  return answer;
 }
 
-type StepDecision<Answer> = DecisionOnKeys<Answer | ErrorReply>;
+/** Reads a list of keys, and runs a step again that has changed nothing for lack of it. */
+async function runWithListing<Answer>(
+  server: ServerView,
+  sessions: readonly Session[],
+  wanted: WantedStep<Answer>,
+  { query }: ListingWanted,
+): Promise<Answer | ErrorReply> {
+  const listings = new Map(wanted.listings);
+  // The clients of a batch have one user. None may join any more, since the list would be older than its request.
+  const session = sessions.find(({ isGone }) => !isGone) ?? sessions[0];
+  if (session === undefined || listings.size >= listingsMax) return tooManyListings;
+  const listing = await listKeys(session, query).catch(replyOfThrown);
+  if ('kind' in listing) return listing;
+  listings.set(nameOfQuery(query), listing);
+  return await runStep(server, sessions, { ...wanted, join: undefined, listings });
+}
+
+const tooManyListings = errorReply(
+  `ERR a script may list ${listingsMax} pages of keys. This one has changed nothing: let it return the cursor, and call it again`,
+);
+
+type StepDecision<Answer> = DecisionOnKeys<Answer | ErrorReply | ListingWanted>;
 
 class Step<Answer> implements StepOfClients, WaitingClient {
   readonly server: ServerView;
@@ -78,6 +113,7 @@ class Step<Answer> implements StepOfClients, WaitingClient {
   readonly key: Buffer;
   readonly stored: Uint8Array;
   readonly seed: number;
+  readonly listings: ReadonlyMap<string, KeyListing> | undefined;
   readonly span: Span | undefined;
   readonly #wanted: WantedStep<Answer>;
   readonly #work = new LongStep<StepDecision<Answer>>();
@@ -94,6 +130,7 @@ class Step<Answer> implements StepOfClients, WaitingClient {
     this.key = key;
     this.stored = server.database.index === 0 ? key : storedKeyOf(server.database, key);
     this.seed = server.random.below(seedsMax);
+    this.listings = wanted.listings;
     this.span = server.isTraced ? (wanted.span ?? currentSpan()) : undefined;
     this.#wanted = wanted;
   }
@@ -103,6 +140,10 @@ class Step<Answer> implements StepOfClients, WaitingClient {
     return this.sessions.length > 0 && this.sessions.every((session) => session.isGone);
   }
 
+  get sentAfterStalls(): number {
+    return this.sessions.reduce((latest, { sentAfterStalls = 0 }) => Math.max(latest, sentAfterStalls), 0);
+  }
+
   readonly decide = (held: KeysToChange, time: TimeBounds): StepDecision<Answer> | 'unfinished' => {
     try {
       return this.#work.goOn(held.versionOf, () => this.#run(held, time));
@@ -110,7 +151,7 @@ class Step<Answer> implements StepOfClients, WaitingClient {
       if (error instanceof MissingPages || error instanceof KeyWanted) throw error;
       this.#cells = undefined;
       this.#changes = [];
-      return { changes: [], answer: replyOfThrown(error) };
+      return { changes: [], answer: error instanceof ListingWanted ? error : replyOfThrown(error) };
     }
   };
 
@@ -179,7 +220,8 @@ export function* runInOrder<Part>(
       const work = run(part);
       reply = isInParts(work) ? yield* work : work;
     } catch (error) {
-      if (error instanceof StoppedStep || error instanceof KeyWanted) throw error;
+      if (error instanceof StoppedStep || error instanceof KeyWanted || error instanceof ListingWanted)
+        throw error;
       // Later parts tell what they lack, too, so that all of it can be fetched at once.
       if (error instanceof MissingPages) missing ??= error;
       reply = replyOfThrown(error);

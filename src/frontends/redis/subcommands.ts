@@ -13,24 +13,38 @@ export type Subcommands<Context, Result> = Readonly<
   Record<string, (context: Context, words: Words) => Result>
 >;
 
+/** The body of a command with subcommands. */
+export interface SubcommandsBody<Context, Result> {
+  (context: Context, words: Words): Result | Reply;
+  /** For `Command.checkSubcommand`. Redis refuses these calls as they arrive, so they abort a transaction. */
+  readonly check: (words: Words) => void;
+}
+
 /** The body of a command that runs one of its subcommands. `call` is its line. */
 export function bySubcommand<Context, Result>(
   call: string,
   subcommands: Subcommands<Context, Result>,
-): (context: Context, words: Words) => Result | Reply {
+): SubcommandsBody<Context, Result> {
   const [command = ''] = call.split(' ', 1);
   const counts = countsOf(call);
-  return (context, words) => {
+  const check = (words: Words): void => {
+    // `COMMAND` runs without a subcommand too.
+    if (words.length < 2) return;
     const name = optionOf(words[1]);
+    if (name !== 'help' && !Object.hasOwn(subcommands, name)) throw unknownSubcommand(words);
     const { least = 2, most = Infinity } = counts.get(name) ?? {};
     if (words.length < least || (words.length > most && least === most))
       throw wrongArguments(`${command}|${name}`);
-    if (words.length > most) throw wrongSubcommand(words);
-    if (name === 'help') return arrayReply([simpleReply(command.toUpperCase() + call.slice(command.length))]);
-    const run = Object.hasOwn(subcommands, name) ? subcommands[name] : undefined;
-    if (run === undefined) throw unknownSubcommand(words);
-    return run(context, words);
   };
+  const run = (context: Context, words: Words): Result | Reply => {
+    check(words);
+    const name = optionOf(words[1]);
+    if (words.length > (counts.get(name)?.most ?? Infinity)) throw wrongSubcommand(words);
+    const body = subcommands[name];
+    if (body !== undefined) return body(context, words);
+    return arrayReply([simpleReply(command.toUpperCase() + call.slice(command.length))]);
+  };
+  return Object.assign(run, { check });
 }
 
 /** A command whose subcommands are about the connection or the node. */
@@ -40,7 +54,8 @@ export function defineSubcommands(
   summary: string,
   subcommands: Readonly<Record<string, CommandHandler>>,
 ): Command {
-  return defineCommand(call, traits, summary, { run: bySubcommand(call, subcommands) });
+  const run = bySubcommand(call, subcommands);
+  return defineCommand(call, traits, summary, { run, checkSubcommand: run.check });
 }
 
 /** A command with a subcommand before its key, such as `OBJECT` and `XGROUP`. */
@@ -51,7 +66,8 @@ export function defineSubcommandsOnKey(
   subcommands: Readonly<Record<string, KeyHandler>>,
 ): Command {
   const keys = { first: 2, last: 2, step: 1 };
-  return defineCommand(call, traits, summary, { keys, onKey: bySubcommand(call, subcommands) });
+  const onKey = bySubcommand(call, subcommands);
+  return defineCommand(call, traits, summary, { keys, onKey, checkSubcommand: onKey.check });
 }
 
 /** The least and most words of each subcommand. Only one optional word at the end makes a most besides the least. */

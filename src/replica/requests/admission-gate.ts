@@ -39,6 +39,11 @@ export interface WaitingClient {
    * told. Its writes are stamped by then at the latest.
    */
   readonly waitsUntilMs?: number | undefined;
+  /**
+   * The number of stalls of this process (`standstill.ts`) that are known to have ended before the client sent its request.
+   * Undefined if the frontend can't tell.
+   */
+  readonly sentAfterStalls?: number | undefined;
   /** The span of the client's present request, if that is traced. The request object takes it when it is made. */
   readonly span?: Span | undefined;
 }

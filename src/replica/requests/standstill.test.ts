@@ -64,6 +64,20 @@ test('a connection that is accepted some time after a pause is read to its end t
   assert.deepEqual(outcomes, ['late is left behind', 'half closed']);
 });
 
+test('a request that was sent after the last stall runs although its client has gone', async () => {
+  const { clock, standstill, pass } = stage();
+  const told: number[] = [];
+  standstill.follow((stalls) => told.push(stalls));
+  clock.sleepThrough(300);
+  await pass(200);
+  assert.deepEqual(told, [0, 1]);
+  assert.equal(standstill.isLeftBehind({ isGone: true, sentAfterStalls: 0 }), true);
+  assert.equal(standstill.isLeftBehind({ isGone: true, sentAfterStalls: 1 }), false);
+  clock.sleepThrough(300);
+  await pass(200);
+  assert.equal(standstill.isLeftBehind({ isGone: true, sentAfterStalls: 1 }), true);
+});
+
 test('a machine that was suspended shows it by its wall clock', async () => {
   const { clock, write, outcomes, pass } = stage();
   clock.setWall(clock.wallNow() + 60_000);

@@ -6,7 +6,8 @@
  * stamp, and replace newer values.
  *
  * So for some seconds each write waits for a few turns of the event loop, in which the end of its connection is read if
- * there is one. New connections are accepted one in a turn, so their requests may come late.
+ * there is one. New connections are accepted one in a turn, so their requests may come late. A frontend that
+ * knows that a request was sent after the stall says so, and the request then runs although its client has gone.
  */
 
 import { nextTurn, sleep, type CancelTimer, type Clock } from '../../ports/clock.ts';
@@ -30,6 +31,8 @@ export class Standstill {
   #seenMs: number;
   #seenWallMs: number;
   #endedAtMs = Number.NEGATIVE_INFINITY;
+  #stalls = 0;
+  readonly #listeners: ((stalls: number) => void)[] = [];
   #cancelTick: CancelTimer = () => undefined;
 
   constructor({ clock, observer }: { readonly clock: Clock; readonly observer: Pick<Observer, 'count'> }) {
@@ -49,9 +52,15 @@ export class Standstill {
     return this.#isSuspicious ? this.#readOn() : undefined;
   }
 
-  /** True if the client of a request has gone while this process stood still, or soon after. */
+  /** True if the client has gone, and its request may be older than the end of a recent stall. */
   isLeftBehind(client: WaitingClient | undefined): boolean {
-    return client?.isGone === true && this.#isSuspicious;
+    return client?.isGone === true && this.#isSuspicious && client.sentAfterStalls !== this.#stalls;
+  }
+
+  /** Calls `listener` with the number of stalls so far: now, and after each further one. */
+  follow(listener: (stalls: number) => void): void {
+    this.#listeners.push(listener);
+    listener(this.#stalls);
   }
 
   stop(): void {
@@ -77,6 +86,8 @@ export class Standstill {
     if (stoodMs < standstillMsMin) return;
     this.#endedAtMs = nowMs;
     this.#observer.count('standstills');
+    this.#stalls++;
+    for (const listener of this.#listeners) listener(this.#stalls);
   }
 
   async #readOn(): Promise<void> {

@@ -370,6 +370,13 @@ export class MemoryNode implements NodeApi {
 
   readonly operator: OperatorApi = memoryOperator(this);
 
+  /** Reports a number of stalls to the frontend. */
+  onStall: (stalls: number) => void = () => {};
+
+  followStalls(listener: (stalls: number) => void): void {
+    this.onStall = listener;
+  }
+
   health(): Health {
     return this.healthNow;
   }

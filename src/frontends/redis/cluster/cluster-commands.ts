@@ -9,7 +9,7 @@ import { clientLimits } from '../../client-limits.ts';
 import type { Command } from '../command.ts';
 import { quotedOf, type Words } from '../command-words.ts';
 import { defineCommand } from '../define-command.ts';
-import { pagesOf } from '../keys/scan-commands.ts';
+import { pagesOf } from '../keys/key-pages.ts';
 import { integerOf } from '../numbers.ts';
 import {
   arrayReply,
@@ -39,7 +39,7 @@ export const clusterCommands: readonly Command[] = [
     `cluster ${syntax}`,
     'cluster loading stale 3.0.0 needs:user',
     'The nodes that are up, for clients in cluster mode. Any node takes any key.',
-    { run: cluster },
+    { checkSubcommand: (words) => subcommands.check(words), run: cluster },
   ),
   defineCommand(
     'asking',

@@ -23,7 +23,7 @@ export const sortedSetCommands: readonly Command[] = [
     'Adds members to a sorted set, or changes their scores; answers how many are new, with CH changed.',
     {
       isRepeatable: (words) => !addOptions.has(optionOf(words[2])),
-      elements: { each: 2, from: firstScoreIn },
+      elements: { each: 2, from: firstScoreIn, check: (score) => doubleOf(score) },
       onKey: (cell, words) => add(cell, words, { increments: false }),
     },
   ),

@@ -38,7 +38,7 @@ export function aclCommands(commands: () => readonly Command[]): readonly Comman
       `acl ${syntax}`,
       'connection loading stale 6.0.0 needs:user needs:admin=list,users,getuser secret',
       'The users and their rights, as Redis writes them; the categories of commands; a new password.',
-      { run },
+      { run, checkSubcommand: run.check },
     ),
   ];
 }

@@ -25,7 +25,7 @@ const unblocked = errorReply('UNBLOCKED client unblocked via CLIENT UNBLOCK');
 
 const syntax =
   'ID | GETNAME | SETNAME name | SETINFO LIB-NAME name | SETINFO LIB-VER version | LIST [TYPE type | ID id [id ...]] | INFO | ' +
-  'NO-EVICT <ON | OFF> | NO-TOUCH <ON | OFF> | TRACKING <ON | OFF> [REDIRECT id] [PREFIX prefix ...] [BCAST] [OPTIN] [OPTOUT] [NOLOOP] | CACHING <YES | NO> | TRACKINGINFO | GETREDIR | PAUSE milliseconds [WRITE | ALL] | UNPAUSE | REPLY <ON | OFF | SKIP> | UNBLOCK id [TIMEOUT | ERROR] | KILL addr | KILL [ID id] [TYPE type] [USER username] [ADDR addr] [LADDR addr] [SKIPME <YES | NO>]';
+  'NO-EVICT <ON | OFF> | NO-TOUCH <ON | OFF> | TRACKING <ON | OFF> [REDIRECT id] [PREFIX prefix ...] [BCAST] [OPTIN] [OPTOUT] [NOLOOP] | CACHING <YES | NO> | TRACKINGINFO | GETREDIR | PAUSE milliseconds [WRITE | ALL] | UNPAUSE | REPLY <ON | OFF | SKIP> | UNBLOCK id [TIMEOUT | ERROR] | KILL addr | KILL <ID id | TYPE type | USER username | ADDR addr | LADDR addr | SKIPME <YES | NO>> [filter value ...]';
 
 const subcommands = bySubcommand<Session, Reply | Promise<Reply>>(`client ${syntax}`, {
   id: (session) => integerReply(session.id),
@@ -58,7 +58,11 @@ export const clientCommands: readonly Command[] = [
     `client ${syntax}`,
     'connection loading stale 2.4.0 needs:user needs:monitor=list needs:admin=unblock,kill,pause,unpause',
     'Who is connected, and what clients say about themselves.',
-    { needsConnection: ['tracking', 'caching', 'reply', 'setname', 'setinfo'], run: client },
+    {
+      needsConnection: ['tracking', 'caching', 'reply', 'setname', 'setinfo'],
+      checkSubcommand: subcommands.check,
+      run: client,
+    },
   ),
 ];
 

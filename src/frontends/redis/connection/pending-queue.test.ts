@@ -11,15 +11,17 @@ interface Request {
   readonly token: Token;
   readonly isPlain: boolean;
   readonly followsTogether: boolean;
+  readonly mayWake: boolean;
 }
 
-function requestFor({ access, token, isPlain, followsTogether }: Request): PendingReply {
+function requestFor({ access, token, isPlain, followsTogether, mayWake }: Request): PendingReply {
   // The queue makes no call to the connection.
   const pending = new PendingReply({ settle: () => {} } as Pick<Requester, 'settle'> as Requester);
   pending.access = access;
   pending.isPlain = isPlain;
   pending.token = token;
   pending.followsTogether = followsTogether;
+  pending.mayWake = mayWake;
   return pending;
 }
 
@@ -31,6 +33,7 @@ function mayRunBeside(next: PendingReply, other: PendingReply): boolean {
   const followsTogether = next.followsTogether && other.followsTogether;
   if (next.access === 'alone') return other.access === 'alone' && isSame && followsTogether;
   if (other.access === 'alone') return false;
+  if (next.mayWake && other.access === 'write' && !isSame) return false;
   if (!isSame || followsTogether) return true;
   return next.access === other.access && (next.access === 'read' || (next.isPlain && other.isPlain));
 }
@@ -39,7 +42,7 @@ test('a request may start exactly when it may run beside each that runs', () => 
   // Few keys, some with the same bit.
   const token = fc.record({ high: fc.constantFrom(1, 2), low: fc.constantFrom(1, 2, 33, 0xffff_ffff) });
   const access = fc.constantFrom<Access>('read', 'read', 'write', 'write', 'alone', 'ahead');
-  const kind = { access, token, isPlain: fc.boolean(), followsTogether: fc.boolean() };
+  const kind = { access, token, isPlain: fc.boolean(), followsTogether: fc.boolean(), mayWake: fc.boolean() };
   const request = fc.record({ ...kind, ends: fc.nat(3), index: fc.nat() });
   const steps = fc.array(request, { maxLength: 40 });
   fc.assert(

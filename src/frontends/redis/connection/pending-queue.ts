@@ -5,7 +5,8 @@
  * key or on several runs alone. Plain writes of the same key are the exception: the node stamps them in their
  * order, so the last one wins, and they share a sync. Other exceptions are changes like `INCR`, which follow
  * together, and scripts on keys of one group. Requests that go to another region follow each other there. A
- * message leaves once everything before it is done, and later requests don't wait for its arrival.
+ * message leaves once everything before it is done, and later requests don't wait for its arrival. A write
+ * that can wake a blocked client waits for all earlier writes, so that the client finds what they have written.
  */
 
 import { limits } from '../../../core/limits.ts';
@@ -90,6 +91,7 @@ export class PendingQueue {
     if (next.access === 'ahead') return false;
     if (next.access === 'alone') return next.followsTogether && this.#isAllOf(next.token);
     if (this.#runningAlone > 0) return false;
+    if (next.mayWake && this.#writesOtherThan(next.token)) return false;
     const isWrite = next.access === 'write';
     const keys = isWrite ? this.#writtenKeys | this.#readKeys : this.#writtenKeys;
     return (keys & bitOf(next.token)) === 0 || !this.#conflictsWith(next);
@@ -99,6 +101,14 @@ export class PendingQueue {
   #isAllOf({ high, low }: Token): boolean {
     const group = this.#runningAlone > 0 ? this.#groupOfAlone : undefined;
     return group?.low === low && group.high === high;
+  }
+
+  #writesOtherThan({ high, low }: Token): boolean {
+    for (let pending = this.head; pending !== undefined; pending = pending.next) {
+      const { running, access, token } = pending;
+      if (running && access === 'write' && (token.low !== low || token.high !== high)) return true;
+    }
+    return false;
   }
 
   #conflictsWith(next: PendingReply): boolean {

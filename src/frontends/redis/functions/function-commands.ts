@@ -84,6 +84,7 @@ export function functionCommands(runner: ScriptRunner): readonly Command[] {
       'scripting stale 7.0.0 needs:script needs:admin=load,delete,flush,restore,kill',
       'The libraries with the functions that FCALL finds, at all nodes.',
       {
+        checkSubcommand: manage.check,
         changesShared: (words) => /^(?:load|delete|flush|restore)$/.test(optionOf(words[1])),
         run: (session, words) => {
           runner.prepare();

@@ -6,7 +6,7 @@ import { defineCommand } from '../define-command.ts';
 import type { KeyCell } from '../key-cell.ts';
 import { integerOf } from '../numbers.ts';
 import { CommandError, nullReply, okReply, type Reply } from '../reply.ts';
-import { dumpOf, valueOfDump } from './dumped-value.ts';
+import { dumpOf, isAwaitedType, valueOfDump } from './dumped-value.ts';
 import { tooLong } from './dumped-words.ts';
 
 export const dumpCommands: readonly Command[] = [
@@ -20,7 +20,7 @@ export const dumpCommands: readonly Command[] = [
     'restore key ttl serialized-value [REPLACE] [ABSTTL] [IDLETIME seconds] [FREQ frequency]',
     'generic write 2.6.0 denyoom @dangerous',
     'Sets a value that DUMP gave, here or on a Redis server; it expires after some milliseconds, or never for 0.',
-    restore,
+    { mayWake: ([, , , dump]) => isAwaitedType(dump?.[0] ?? 0), onKey: restore },
   ),
 ];
 

@@ -97,6 +97,12 @@ export function valueIn(reader: DumpReader, type: number, limits: DumpLimits): K
   return collectionOf(form.kind, elements);
 }
 
+/** Whether clients can block on a value of this type: a list, a sorted set or a stream. */
+export function isAwaitedType(type: number): boolean {
+  const kind = forms.get(type)?.kind;
+  return kind === 'list' || kind === 'zset' || isStreamType(type);
+}
+
 /** How the elements of a collection are written. */
 export interface CollectionForm {
   readonly kind: 'hash' | 'list' | 'set' | 'zset';

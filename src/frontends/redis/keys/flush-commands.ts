@@ -17,7 +17,7 @@ import { CommandError, okReply, type Reply } from '../reply.ts';
 import { keptPrefix } from '../database.ts';
 import { inFirstDatabase } from '../databases.ts';
 import type { KeyCell } from '../key-cell.ts';
-import { pagesOf } from './scan-commands.ts';
+import { pagesOf } from './key-pages.ts';
 import type { Session } from '../session.ts';
 import { forEachKey } from '../several-keys.ts';
 import { runStep } from '../step.ts';

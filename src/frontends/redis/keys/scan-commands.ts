@@ -12,55 +12,61 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import { clientLimits } from '../../client-limits.ts';
 import { scanReadable } from '../../readable-keys.ts';
 import { readsAsDeleted } from '../../../core/record/record.ts';
-import { compareTokens, tokenOf, type Token } from '../../../core/ring/token.ts';
+import { compareTokens, tokenOf } from '../../../core/ring/token.ts';
 import { placeOfEntry } from '../../../replica/groups/group-scan.ts';
-import type {
-  KeyEntry,
-  ScanOutcome,
-  ScanPlace,
-  ScanRequest,
-} from '../../../replica/requests/request-outcomes.ts';
+import type { KeyEntry, ScanPlace, ScanRequest } from '../../../replica/requests/request-outcomes.ts';
 import type { Command } from '../command.ts';
 import { optionOf, syntaxError, type Words } from '../command-words.ts';
-import { databaseOf, nameIn } from '../database.ts';
+import { nameIn } from '../database.ts';
 import { defineCommand } from '../define-command.ts';
-import type { KeyCell } from '../key-cell.ts';
+import type { GroupInStep, KeyCell, KeyListing, KeyQuery } from '../key-cell.ts';
 import { integerOf } from '../numbers.ts';
 import { matchesGlob } from '../../../core/glob.ts';
 import { arrayReply, CommandError, integerReply, nullReply, textReply, type Reply } from '../reply.ts';
-import { slotOf } from '../cluster/cluster-slots.ts';
+import { liveKeys, pageOf, pagesOf, shownOf, type KeyPage } from './key-pages.ts';
+import { livingIn, LivingKeys } from './living-keys.ts';
 import { cursorOf, isAfter, tokenOfCursor } from './scan-cursor.ts';
 import type { Session } from '../session.ts';
 import { forEachKey } from '../several-keys.ts';
 import { runStep } from '../step.ts';
-import { errorTextOf } from '../store-replies.ts';
 
 const defaultCount = 10;
-const firstToken: Token = { high: 0, low: 0 };
+/** A script runs again for each page that it lists, so its pages are longer. */
+const scriptCountMin = 100;
 
 const scanLine = 'scan cursor [MATCH pattern] [COUNT count] [TYPE type]';
-const scanOfGroup = defineCommand(
+const noKeys = { first: 0, last: 0, step: 0, among: () => [] };
+const scanInScripts = defineCommand(
   scanLine,
   'generic readonly 2.8.0',
-  'One page of the keys in the group of a script.',
-  {
-    keys: { first: 0, last: 0, step: 0, among: () => [] },
-    onKey: scanGroup,
-  },
+  'One page of the keys in the group of a script, or of all keys for a script without a group.',
+  { keys: noKeys, onKey: scanInScript },
 );
+const keysInScripts = defineCommand('keys pattern', 'generic readonly 1.0.0', 'All keys that match.', {
+  keys: noKeys,
+  onKey: (cell, [, pattern]) => {
+    const { keys: found } = listed(cell, {
+      cursor: '0',
+      pattern,
+      count: clientLimits.redisKeysListedMax + 1,
+    });
+    if (found.length > clientLimits.redisKeysListedMax) throw tooManyKeys();
+    return keysReply(found);
+  },
+});
 
 export const scanCommands: readonly Command[] = [
   defineCommand(
     scanLine,
     'generic readonly 2.8.0 request_policy:special response_policy:special nondeterministic_output needs:user',
     'One page of the keys: about COUNT are looked at, 1,000 at most, and those that match returned.',
-    { run: scan, inScripts: scanOfGroup },
+    { run: scan, inScripts: scanInScripts },
   ),
   defineCommand(
     'keys pattern',
     'generic readonly 1.0.0 @dangerous request_policy:all_shards nondeterministic_output_order needs:user',
     'All keys that match; refused where there are many.',
-    { effort: 'It reads all keys. SCAN lists them in parts', run: keys },
+    { effort: 'It reads all keys. SCAN lists them in parts', run: keys, inScripts: keysInScripts },
   ),
   defineCommand(
     'randomkey',
@@ -77,8 +83,6 @@ export const scanCommands: readonly Command[] = [
     { run: async (session) => integerReply((await countLiving(session)).keys) },
   ),
 ];
-
-type KeyPage = Pick<Extract<ScanOutcome, { readonly kind: 'page' }>, 'entries' | 'next'>;
 
 interface ScanOptions {
   readonly pattern: Buffer | undefined;
@@ -99,22 +103,40 @@ async function scan(session: Session, words: Words): Promise<Reply> {
   return arrayReply([textReply(scanPlaces.cursorOf(next)), keysReply(ofType)]);
 }
 
-/** Throws `CommandError` if the script has no group. */
-function scanGroup(cell: KeyCell, words: Words): Reply {
+function scanInScript(cell: KeyCell, words: Words): Reply {
   const { group } = cell.step;
-  if (group === undefined)
-    throw new CommandError('ERR SCAN lists the keys of a group, and the script has none');
-  const { server, name, keysAfter } = group;
-  const { from, cutsGroups } = server.scanPlaces.placeOf(words[1]?.toString('latin1') ?? '');
+  const cursor = words[1]?.toString('latin1') ?? '';
+  // Throws for an invalid cursor, which the script may catch.
+  tokenOfCursor(cursor);
   const { pattern, count, type } = scanOptionsOf(words);
+  const page =
+    group === undefined
+      ? listed(cell, { cursor, pattern, count: Math.max(count, scriptCountMin) })
+      : listedInGroup(group, { cursor, pattern, count });
+  const isOfType = (key: Uint8Array): boolean => cell.beside(Buffer.from(key)).value?.kind === type;
+  return arrayReply([
+    textReply(page.cursor),
+    keysReply(type === undefined ? page.keys : page.keys.filter(isOfType)),
+  ]);
+}
+
+function listed({ step }: KeyCell, query: KeyQuery): KeyListing {
+  if (step.listKeys === undefined) throw new CommandError('ERR keys can not be listed here');
+  return step.listKeys(query);
+}
+
+function listedInGroup(
+  { server, name, keysAfter }: GroupInStep,
+  { cursor, pattern, count }: KeyQuery,
+): KeyListing {
+  const { from, cutsGroups } = server.scanPlaces.placeOf(cursor);
   const { keys, last } = keysAfter(from.behind, cutsGroups ? count : Infinity);
   const found = keys.flatMap((stored) => {
     const key = nameIn(server.database, stored);
-    if (key === undefined || (pattern !== undefined && !matchesGlob(pattern, key))) return [];
-    return type === undefined || cell.beside(Buffer.from(key)).value?.kind === type ? [key] : [];
+    return key === undefined || (pattern !== undefined && !matchesGlob(pattern, key)) ? [] : [key];
   });
   const next = last && { ...tokenOf(name), behind: last };
-  return arrayReply([textReply(server.scanPlaces.cursorOf(next)), keysReply(found)]);
+  return { keys: found, cursor: server.scanPlaces.cursorOf(next) };
 }
 
 function readableFrom(
@@ -194,14 +216,16 @@ async function keys(session: Session, words: Words): Promise<Reply> {
   const found: Uint8Array[] = [];
   for await (const entries of pagesOf(session)) {
     found.push(...liveKeys(session, entries, words[1]));
-    if (found.length > clientLimits.redisKeysListedMax) {
-      throw new CommandError(
-        `ERR KEYS found more than ${clientLimits.redisKeysListedMax} keys; ` +
-          'page through them with SCAN 0 MATCH pattern COUNT 1000',
-      );
-    }
+    if (found.length > clientLimits.redisKeysListedMax) throw tooManyKeys();
   }
   return keysReply(found);
+}
+
+function tooManyKeys(): CommandError {
+  return new CommandError(
+    `ERR KEYS found more than ${clientLimits.redisKeysListedMax} keys; ` +
+      'page through them with SCAN 0 MATCH pattern COUNT 1000',
+  );
 }
 
 /** The first key behind a random place in the order of tokens, and within a group behind a random one of its keys. */
@@ -216,30 +240,6 @@ async function randomKey(session: Session): Promise<Reply> {
     }
   }
   return nullReply;
-}
-
-/** The number of living keys, how many of them expire, and their average remaining time. */
-export class LivingKeys {
-  keys: number;
-  expires = 0;
-  #ttlSumMs = 0;
-
-  constructor(keys = 0) {
-    this.keys = keys;
-  }
-
-  get ttlMs(): number {
-    return this.expires === 0 ? 0 : Math.round(this.#ttlSumMs / this.expires);
-  }
-
-  /** Adds a key if it is there, or all keys of a long group. */
-  add({ digest, keysOfGroup = 1 }: KeyEntry, nowMs: number): void {
-    if (readsAsDeleted(digest, nowMs)) return;
-    this.keys += keysOfGroup;
-    if (digest.expiresAtMs === 0) return;
-    this.expires++;
-    this.#ttlSumMs += digest.expiresAtMs - nowMs;
-  }
 }
 
 /**
@@ -270,94 +270,20 @@ async function countLiving(session: Session): Promise<LivingKeys> {
   return living;
 }
 
-/**
- * `countLiving` for each database that has keys, by its number. Where there are many keys, all count for the
- * first database.
- */
-export async function countDatabases(session: Session): Promise<ReadonlyMap<number, LivingKeys>> {
+/** `countLiving` for each database that has keys, by its number. Undefined where there are too many to count. */
+export async function countDatabases(session: Session): Promise<ReadonlyMap<number, LivingKeys> | undefined> {
   const { node, server, mayReadAll } = session;
+  if (node.storage().keys > clientLimits.redisKeysCountedMax) return undefined;
   // A client in cluster mode knows one database.
   const isShared = server.clusterClients.shareOf(session) !== undefined;
   if (isShared) return new Map([[0, await countLiving(session)]]);
-  const held = node.storage().keys;
-  if (held > clientLimits.redisKeysCountedMax) return new Map([[0, new LivingKeys(mayReadAll ? held : 0)]]);
   const counts = new Map<number, LivingKeys>();
   const countsGroupsAbove = mayReadAll ? clientLimits.keysPageMax : Infinity;
   for await (const entries of pagesOf(session, { of: 'all', countsGroupsAbove })) {
     const nowMs = server.wallNow();
-    for (const entry of entries) {
-      const database = databaseOf(entry.key);
-      if (database === undefined) continue;
-      const living = counts.get(database.index) ?? new LivingKeys();
-      living.add(entry, nowMs);
-      counts.set(database.index, living);
-    }
+    for (const entry of entries) livingIn(counts, entry.key)?.add(entry, nowMs);
   }
   return counts;
-}
-
-/**
- * The entries that this node shows the client: from its database and, in cluster mode, from this node's
- * share.
- */
-function shownOf(session: Session, entries: readonly KeyEntry[]): readonly KeyEntry[] {
-  const own = ownOf(session, entries);
-  const isShared = session.server.clusterClients.shareOf(session);
-  return isShared === undefined ? own : own.filter(({ key }) => isShared(slotOf(key)));
-}
-
-/** The entries of the client's database, with the names that they have there. */
-function ownOf({ server }: Session, entries: readonly KeyEntry[]): readonly KeyEntry[] {
-  return entries.flatMap((entry) => {
-    const name = nameIn(server.database, entry.key);
-    return name === undefined ? [] : [{ ...entry, key: name }];
-  });
-}
-
-/**
- * The keys that the client may read, a page at a time. `of` chooses this node's share of the client's
- * database, the whole database, or the whole store with keys as they are stored. Other clients get their turn
- * between two pages.
- */
-export async function* pagesOf(
-  session: Session,
-  options: Pick<ScanRequest, 'countsGroupsAbove' | 'startInGroup'> & {
-    readonly of?: 'share' | 'database' | 'all';
-    readonly from?: Token;
-  } = {},
-): AsyncGenerator<readonly KeyEntry[]> {
-  const { of = 'share', countsGroupsAbove = Infinity, startInGroup } = options;
-  let from: ScanPlace | undefined = options.from ?? firstToken;
-  while (from !== undefined) {
-    const page = pageOf(
-      await session.node.scan({
-        from,
-        limit: clientLimits.keysPageMax,
-        cutsGroups: true,
-        countsGroupsAbove,
-        ...(startInGroup === undefined ? {} : { startInGroup }),
-      }),
-    );
-    const own = of === 'all' ? page.entries : (of === 'share' ? shownOf : ownOf)(session, page.entries);
-    const mayRead = (key: Uint8Array): boolean =>
-      of === 'all' ? session.has((user) => user.mayRead(key)) : session.mayRead(key);
-    yield session.mayReadAll ? own : own.filter(({ key }) => mayRead(key));
-    from = page.next;
-    if (from !== undefined) await nextTurn();
-  }
-}
-
-function pageOf(outcome: ScanOutcome): KeyPage {
-  if (outcome.kind === 'page') return outcome;
-  throw new CommandError(errorTextOf(outcome.code, outcome.message));
-}
-
-function liveKeys(session: Session, entries: readonly KeyEntry[], pattern: Buffer | undefined): Uint8Array[] {
-  const nowMs = session.server.wallNow();
-  return entries.flatMap(({ key, digest }) => {
-    if (readsAsDeleted(digest, nowMs)) return [];
-    return pattern === undefined || matchesGlob(pattern, key) ? [key] : [];
-  });
 }
 
 /** A list of keys has no types, so each value is read. */

@@ -12,7 +12,7 @@ import { defineCommand, type Version } from '../define-command.ts';
 import { arrayReply, CommandError, integerReply, nullReply, textReply, type Reply } from '../reply.ts';
 import type { Session } from '../session.ts';
 import { replyOfThrown } from '../store-replies.ts';
-import { bySubcommand } from '../subcommands.ts';
+import { defineSubcommands } from '../subcommands.ts';
 
 const none = Buffer.alloc(0);
 const pubsubSyntax =
@@ -36,18 +36,16 @@ export const messageCommands: readonly Command[] = [
   }),
   subscribing('ssubscribe', 'shards', 'The same as SUBSCRIBE, for messages of SPUBLISH.', '7.0.0'),
   unsubscribing('sunsubscribe', 'shards', 'The same as UNSUBSCRIBE for SSUBSCRIBE.', '7.0.0'),
-  defineCommand(
+  defineSubcommands(
     `pubsub ${pubsubSyntax}`,
     'pubsub loading stale 2.8.0 needs:user',
     'Channels with subscribers, and how many they have, at all nodes together.',
     {
-      run: bySubcommand(`pubsub ${pubsubSyntax}`, {
-        channels: listing('channels'),
-        shardchannels: listing('shards'),
-        numsub: counting('channels'),
-        shardnumsub: counting('shards'),
-        numpat: async ({ node }) => integerReply((await node.messages.census.take({ of: 'patterns' })).size),
-      }),
+      channels: listing('channels'),
+      shardchannels: listing('shards'),
+      numsub: counting('channels'),
+      shardnumsub: counting('shards'),
+      numpat: async ({ node }) => integerReply((await node.messages.census.take({ of: 'patterns' })).size),
     },
   ),
 ];

@@ -3,7 +3,7 @@
  * All that a script does is one change.
  */
 
-import type { Command, CommandHandler } from '../command.ts';
+import type { Command } from '../command.ts';
 import { optionOf, syntaxError, type Words } from '../command-words.ts';
 import { defineCommand, type Version } from '../define-command.ts';
 import { integerOf } from '../numbers.ts';
@@ -15,7 +15,7 @@ import { findScripts, forgetScripts, storeScript } from './stored-scripts.ts';
 import { callOfScript, countedWords, runningScripts } from './script-calls.ts';
 import type { ScriptCall } from './script-machine.ts';
 import type { ScriptRunner } from './script-runner.ts';
-import { bySubcommand } from '../subcommands.ts';
+import { bySubcommand, type SubcommandsBody } from '../subcommands.ts';
 
 const none = Buffer.alloc(0);
 /** `#`, with which few scripts begin. */
@@ -26,6 +26,7 @@ const scriptSyntax = 'LOAD script | EXISTS sha1 [sha1 ...] | FLUSH [ASYNC | SYNC
 
 export function scriptCommands(runner: ScriptRunner): readonly Command[] {
   const cache = new ScriptCache();
+  const manage = managing(cache, runner);
 
   function evaluating(name: string, since: Version, summary: string): Command {
     const isReadOnly = name.endsWith('_ro');
@@ -74,13 +75,17 @@ export function scriptCommands(runner: ScriptRunner): readonly Command[] {
       'The scripts that EVALSHA finds. LOAD stores one for all nodes, and KILL ends those that this node runs.',
       {
         changesShared: (words) => /^(?:load|flush)$/.test(optionOf(words[1])),
-        run: managing(cache, runner),
+        checkSubcommand: manage.check,
+        run: manage,
       },
     ),
   ];
 }
 
-function managing(cache: ScriptCache, runner: ScriptRunner): CommandHandler {
+function managing(
+  cache: ScriptCache,
+  runner: ScriptRunner,
+): SubcommandsBody<Session, Reply | Promise<Reply>> {
   return bySubcommand<Session, Reply | Promise<Reply>>(`script ${scriptSyntax}`, {
     load: async (session, [, , source = none]) => {
       headerOf(source);

@@ -109,7 +109,7 @@ export class ScriptMachine {
     const stack = this.lua.start(memory);
     if (memory === undefined) this.#load(compiled);
     stack.pushCopy(randomSeed);
-    stack.push((step.seed ?? 0) | 0);
+    stack.push(step.nextSeed?.() ?? 0);
     stack.call({ arguments: 1, results: 0 });
     for (const [name, words] of [
       ['KEYS', keys],
@@ -178,7 +178,7 @@ export class ScriptMachine {
       return command.inScripts ?? command;
     } catch (error) {
       const { message } = error as Error;
-      if (message.startsWith('ERR unknown command')) {
+      if (/^ERR unknown (?:sub)?command/.test(message)) {
         throw new CommandError('ERR Unknown Redis command called from script');
       }
       if (message.startsWith('ERR wrong number')) {

@@ -70,9 +70,11 @@ export class ScriptRunner {
     const machine = this.#take();
     const running = { call, beganMs: stepClock.monotonicMs() };
     this.#running.add(running);
+    let script: LoadableScript | undefined;
     try {
+      script = this.#contentOf(call.script, machine);
       if (this.#killed.has(call)) throw killed();
-      const work = machine.run(call, cell, this.#contentOf(call.script, machine));
+      const work = machine.run(call, cell, script);
       for (;;) {
         const part = work.next();
         if (part.done === true) return part.value;
@@ -80,7 +82,8 @@ export class ScriptRunner {
         yield;
       }
     } catch (error) {
-      throw error instanceof CommandError ? new StoppedStep(error) : error;
+      // A script that does not compile has changed nothing, so its transaction continues.
+      throw error instanceof CommandError && script !== undefined ? new StoppedStep(error) : error;
     } finally {
       this.#running.delete(running);
       this.#giveBack(machine);

@@ -73,7 +73,7 @@ function scriptsOn(
       time: exactTime(1_700_000_000_000),
       valueBytesMax: Infinity,
       random,
-      seed: 1,
+      nextSeed: () => 1,
       outbox: noOutbox,
     });
     const script = cache.add(Buffer.from(source));
@@ -340,8 +340,6 @@ test('SCAN in a script lists the keys of its group, page by page', async (contex
   } while (cursor !== '0');
   assert.deepEqual(removed, [2, 2, 2, 0]);
   assert.equal(await ask('EXISTS', 'bull:mails:id', 'bull:mails:1', 'bull:mails:5'), ':1\r\n');
-  const alone = "return redis.call('SCAN', 0)";
-  assert.match(await ask('EVAL', alone, '1', 'other'), /^-ERR SCAN lists the keys of a group/);
 });
 
 test('a script that only reads sees what was sent before it, and nothing that was sent after it', async (context) => {

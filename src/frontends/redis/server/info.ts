@@ -7,7 +7,7 @@
 
 import { createHash } from 'node:crypto';
 import os from 'node:os';
-import { countDatabases, LivingKeys } from '../keys/scan-commands.ts';
+import { countDatabases } from '../keys/scan-commands.ts';
 import type { Session } from '../session.ts';
 import { memoryStatusOf, type MemoryStatus } from './memory-settings.ts';
 
@@ -19,16 +19,6 @@ export const redisVersion = '7.0.0';
 
 type Section = readonly (readonly [string, string | number])[];
 
-/**
- * The fields that clients choose by, or wait for. All others are figures of the node, which not every user
- * may see.
- */
-const forClients = new Set([
-  ...['redis_version', 'server_name', 'mini_dynamo_version', 'redis_mode', 'arch_bits', 'run_id', 'tcp_port'],
-  ...['server_time_usec', 'node_id', 'uptime_in_seconds', 'uptime_in_days'],
-  ...['loading', 'maxmemory', 'maxmemory_policy', 'role', 'connected_slaves', 'master_repl_offset'],
-]);
-
 /** The requested sections, or all of them; unknown names are ignored. */
 export async function infoText(session: Session, wanted: readonly string[]): Promise<string> {
   const isWanted = (name: string): boolean => {
@@ -37,15 +27,13 @@ export async function infoText(session: Session, wanted: readonly string[]): Pro
     if (wanted.includes(name) || wanted.includes('everything')) return true;
     return (isDefault && name !== 'commandstats') || (wanted.includes('all') && name !== 'modules');
   };
-  const keyspace = isWanted('keyspace') ? await keyspaceOf(session) : [];
+  const keyspace = isWanted('keyspace')
+    ? await keyspaceOf(session, wanted.includes('keyspace') ? 'count' : 'estimate')
+    : [];
   const isCluster =
     isInClusterMode(session) || (wanted.length === 0 && session.server.clusterClients.asksFirst(session));
   const Cluster = [['cluster_enabled', Number(isCluster)]] as const;
-  const all = Object.entries(sectionsOf(session));
-  const shown = session.may('monitor')
-    ? all
-    : all.map(([name, fields]) => [name, fields.filter(([field]) => forClients.has(field))] as const);
-  const sections = [...shown, ['Cluster', Cluster] as const, ['Keyspace', keyspace] as const]
+  const sections = Object.entries({ ...sectionsOf(session), Cluster, Keyspace: keyspace })
     .filter(([name]) => isWanted(name.toLowerCase()))
     .map(
       ([name, fields]) => `# ${name}\r\n${fields.map(([field, value]) => `${field}:${value}\r\n`).join('')}`,
@@ -57,21 +45,30 @@ export function isInClusterMode(session: Session): boolean {
   return session.server.clusterClients.shareOf(session) !== undefined;
 }
 
-/** The keys of each database; when too few owners answer, only the keys on this node. */
-async function keyspaceOf(session: Session): Promise<Section> {
+/**
+ * The keys of each database. Counting lists all keys, so only `INFO keyspace` does it, and falls back to the estimate if they
+ * are too many, or too few replicas answer.
+ */
+async function keyspaceOf(session: Session, method: 'count' | 'estimate'): Promise<Section> {
+  const counted = method === 'count' ? await countDatabases(session).catch(() => undefined) : undefined;
   // A user who may not read all keys learns nothing of the others.
-  const held = session.mayReadAll ? session.node.storage().keys : 0;
-  const living = await countDatabases(session).catch(() => new Map([[0, new LivingKeys(held)]]));
+  const isShown = (stored: Uint8Array): boolean => session.has((user) => user.mayRead(stored));
+  const living =
+    counted ??
+    // `INFO` must answer while the store can't be read.
+    (await session.server.keySample
+      .estimate(isInClusterMode(session) ? 'share' : 'cluster', isShown)
+      .catch(() => []));
   return [
     ...[...living]
-      .filter(([, { keys }]) => keys > 0)
+      .filter(([, { keys }]) => keys >= 0.5)
       .toSorted(([left], [right]) => left - right)
       .map(
         ([index, { keys, expires, ttlMs }]) =>
-          [`db${index}`, `keys=${keys},expires=${expires},avg_ttl=${ttlMs}`] as const,
+          [`db${index}`, `keys=${Math.round(keys)},expires=${Math.round(expires)},avg_ttl=${ttlMs}`] as const,
       ),
     // Keys on this node alone, including deleted ones while their tombstones are kept.
-    ...(session.mayReadAll ? [['keys_on_this_node', held] as const] : []),
+    ...(session.mayReadAll ? [['keys_on_this_node', session.node.storage().keys] as const] : []),
   ];
 }
 

@@ -45,6 +45,13 @@ const noStats = {
 const nothing = (): Reply => arrayReply([]);
 const unknownFlag = "Invalid event class character. Use 'Ag$lshzxeKEtmdn'.";
 const inNodesFile = 'other settings are in the nodes file, and are read when a node starts';
+const config = bySubcommand(`config ${configSyntax}`, {
+  get: settings,
+  set: configure,
+  resetstat: resetFigures,
+  rewrite,
+});
+const debugCall = 'debug ERROR message | SLEEP seconds';
 
 export const serverCommands: readonly Command[] = [
   defineCommand(
@@ -67,12 +74,8 @@ export const serverCommands: readonly Command[] = [
     {
       changesShared: (words) =>
         words.length === 4 && optionOf(words[1]) === 'set' && optionOf(words[2]) === 'notify-keyspace-events',
-      run: bySubcommand(`config ${configSyntax}`, {
-        get: settings,
-        set: configure,
-        resetstat: resetFigures,
-        rewrite,
-      }),
+      checkSubcommand: config.check,
+      run: config,
     },
   ),
   defineSubcommands(
@@ -111,11 +114,12 @@ export const serverCommands: readonly Command[] = [
       },
     },
   ),
-  defineSubcommands(
-    'debug ERROR message | SLEEP seconds',
+  defineCommand(
+    debugCall,
     'server admin loading stale 1.0.0 needs:admin',
     'Tries a program: an error of any text, or an answer that comes late.',
-    { error: debugError, sleep: debugSleep },
+    // Redis checks the subcommands of `DEBUG` only when it runs.
+    { run: bySubcommand(debugCall, { error: debugError, sleep: debugSleep }) },
   ),
   defineCommand(
     'time',

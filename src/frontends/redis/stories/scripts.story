@@ -141,8 +141,8 @@ EVAL "return redis.call('DEL', KEYS[1], 'b')" 1 a
     :0
 EVAL "return redis.call('GET', 'a')" 0
     $-1
-EVAL "return redis.call('KEYS', '*')" 1 a
-    -ERR This Redis command is not allowed from script script: 9ce8bb2d104da6e47e22812543de3b681f90d29b, on @user_script:1.
+EVAL "return redis.call('DBSIZE')" 1 a
+    -ERR This Redis command is not allowed from script script: d1df1372d92f8e6fa0a2fd40c3baa73fe325f647, on @user_script:1.
 EVAL "return redis.call('EVAL', 'return 1', 1, KEYS[1])" 1 a
     -ERR This Redis command is not allowed from script script: 2f3a91531447ea6054f10521b8029984054929e0, on @user_script:1.
 EVAL "return redis.call('FLY')" 1 a

@@ -85,9 +85,13 @@ function readForGroup(words: Words): Want {
     // Delivering takes long, and a trial only asks whether there is something.
     return cell.step.isTrial === true ? { reply: okReply } : deliver(cell, { ...on, after }, asked);
   };
+  const check: Want['check'] = (cell, at) => {
+    groupOn(cell, group);
+    afterOf(ids[at]);
+  };
   // Pending entries are answered at once, even if there are none.
   const timeoutMs = ids.every((id) => textOf(id) === '>') ? asked.timeoutMs : undefined;
-  return { keys, take, join, alike: () => `xreadgroup ${textOf(group)}`, timeoutMs };
+  return { keys, take, check, join, alike: () => `xreadgroup ${textOf(group)}`, timeoutMs };
 }
 
 function groupOn(cell: KeyCell, group: Buffer): GroupOnKey {

@@ -160,3 +160,35 @@ test('SORT has the order of a sorted set that changed in the same step', async (
     '*3\r\n:2\r\n*2\r\n$1\r\nc\r\n$1\r\nb\r\n*2\r\n$1\r\nb\r\n$1\r\nc\r\n',
   );
 });
+
+test('an error that shows before a command changes anything is its reply, and the others run', async (context) => {
+  const harness = await startRedisHarness(context);
+  const scores = Array.from({ length: 5_000 }, (_, member) => `1 ${member}`).join(' ');
+  const wrong = ['SET b 1 NX XX', 'SET b 1 EX', 'EVAL syntax( 0', 'EVAL #!unknown 0', `ZADD b ${scores} x y`];
+  for (const call of wrong) {
+    const reply = await transact(harness, 'SET a 1', call, 'INCR a', 'EXISTS b');
+    assert.match(reply, /^\*4\r\n\+OK\r\n-ERR .*\r\n:2\r\n:0\r\n$/, call.slice(0, 20));
+  }
+});
+
+test('a subcommand that is unknown, or has a wrong number of arguments, aborts its transaction', async (context) => {
+  const harness = await startRedisHarness(context);
+  for (const call of ['XGROUP CREATE s', 'OBJECT ENCODING', 'CLIENT NOTHING', 'CONFIG GET', 'SCRIPT LOAD'])
+    assert.match(await transact(harness, 'SET a 1', call), /^-EXECABORT /, call);
+  assert.equal(await harness.ask('EXISTS', 'a'), ':0\r\n');
+});
+
+test('XREADGROUP takes nothing from one stream if it fails for another', async (context) => {
+  const harness = await startRedisHarness(context);
+  harness.node.treesFromBytes = 8_192;
+  await transact(
+    harness,
+    'XADD s 1-1 a 1',
+    'XGROUP CREATE s g 0',
+    'XGROUP CREATE t g 0 MKSTREAM',
+    'SET text x',
+  );
+  for (const streams of ['s missing > >', 's text > >', 's t > $', 's t > x'])
+    assert.match(await transact(harness, `XREADGROUP GROUP g c STREAMS ${streams}`, 'PING'), /^\*2\r\n-/);
+  assert.match(await transact(harness, 'XREADGROUP GROUP g c STREAMS s >'), /1-1/);
+});

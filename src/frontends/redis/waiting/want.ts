@@ -21,6 +21,8 @@ export interface Want {
    * already. Throws `CommandError` for a key of another type, and `WaitIsOver` if there will never be anything.
    */
   readonly take: (cell: KeyCell, at: number, look: 'first' | 'later') => Taken | undefined;
+  /** Throws what `take` would throw at its first look. For calls that change several keys, of which none may fail alone. */
+  readonly check?: (cell: KeyCell, at: number) => void;
   /** Given if every key that has something gives its part. Makes one reply of theirs. */
   readonly join?: (replies: readonly Reply[]) => Reply;
   /** The answer, without a wait, where no key has anything; by default `nothingTaken`. */
@@ -50,6 +52,7 @@ export function orEndWait<Result>(look: () => Result): Result {
 
 /** Takes within a step that has all the keys. `cell` is any of them. */
 export function takeInStep(cell: KeyCell, want: Want): Reply {
+  for (const [at, key] of want.keys.entries()) want.check?.(cell.beside(key), at);
   const replies: Reply[] = [];
   for (const [at, key] of want.keys.entries()) {
     const taken = want.take(cell.beside(key), at, 'first');

@@ -1,0 +1,27 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { boundMs } from '../../../../test/e2e/patience.ts';
+import { ask, startRedisHarness } from '../../../../test/support/redis/test-harness.ts';
+
+test(
+  'requests count as sent after a stall once its backlog is read, and not before',
+  { timeout: boundMs },
+  async (context) => {
+    const { node, connect } = await startRedisHarness(context);
+    const change = node.changeRecords.bind(node);
+    let sentAfterStalls: number | undefined;
+    node.changeRecords = (request) => {
+      sentAfterStalls = request.client?.sentAfterStalls;
+      return change(request);
+    };
+    const client = await connect();
+    await ask(client, 'PING');
+    // The request lies in the socket when the node notices the stall.
+    const waiting = ask(client, 'INCR n');
+    node.onStall(1);
+    await waiting;
+    assert.equal(sentAfterStalls, 0);
+    while (sentAfterStalls === 0) await ask(client, 'INCR n');
+    assert.equal(sentAfterStalls, 1);
+  },
+);

@@ -1,0 +1,40 @@
+/**
+ * Tells the requests that waited in the kernel during a stall of this process from those that were sent after it. The node
+ * drops the former if their client has gone (replica/requests/standstill.ts). The latter run, as in Redis: their client
+ * has only closed without waiting for the reply.
+ *
+ * Open connections are read in the first turn of the event loop after the stall. Waiting connections are accepted one per
+ * turn, so the backlog is empty once a turn accepts none.
+ */
+
+import { subscribe, unsubscribe } from 'node:diagnostics_channel';
+import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
+import type { NodeApi } from '../../../replica/node-api.ts';
+
+/** Node publishes every accepted connection here, whatever its protocol. */
+const acceptChannel = 'net.server.socket';
+/** After a pause of the whole machine, the kernel has packets to deliver first. */
+const deliveryMs = 50;
+/** Turns of the event loop from an accepted connection to its first request, with one to spare. */
+const quietTurns = 4;
+
+export class StallBacklog {
+  /** The number of stalls whose backlog has been read. Input that is read now was sent after all of them. */
+  drained = 0;
+
+  constructor(node: Pick<NodeApi, 'followStalls'>) {
+    node.followStalls((stalls) => {
+      if (stalls > this.drained) void this.#drain(stalls);
+    });
+  }
+
+  async #drain(stalls: number): Promise<void> {
+    await sleep(deliveryMs, undefined, { ref: false });
+    let quiet = 0;
+    const onAccept = (): void => void (quiet = 0);
+    subscribe(acceptChannel, onAccept);
+    while (quiet++ < quietTurns) await nextTurn();
+    unsubscribe(acceptChannel, onAccept);
+    this.drained = Math.max(this.drained, stalls);
+  }
+}

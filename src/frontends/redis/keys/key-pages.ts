@@ -1,0 +1,111 @@
+/** Reads the keys of the cluster page by page, as a client sees them. Like a read, each page relies on R replicas. */
+
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { matchesGlob } from '../../../core/glob.ts';
+import { readsAsDeleted } from '../../../core/record/record.ts';
+import type { Token } from '../../../core/ring/token.ts';
+import type {
+  KeyEntry,
+  ScanOutcome,
+  ScanPlace,
+  ScanRequest,
+} from '../../../replica/requests/request-outcomes.ts';
+import { clientLimits } from '../../client-limits.ts';
+import { slotOf } from '../cluster/cluster-slots.ts';
+import { nameIn } from '../database.ts';
+import type { KeyListing, KeyQuery } from '../key-cell.ts';
+import { CommandError } from '../reply.ts';
+import type { Session } from '../session.ts';
+import { errorTextOf } from '../store-replies.ts';
+
+export type KeyPage = Pick<Extract<ScanOutcome, { readonly kind: 'page' }>, 'entries' | 'next'>;
+
+const firstToken: Token = { high: 0, low: 0 };
+
+/** Lists the keys that a script asks for, of the client's whole database. Throws `CommandError`. */
+export async function listKeys(session: Session, { cursor, pattern, count }: KeyQuery): Promise<KeyListing> {
+  const { scanPlaces } = session.server;
+  const start = scanPlaces.placeOf(cursor);
+  const keys: Uint8Array[] = [];
+  let { cutsGroups } = start;
+  let from: ScanPlace | undefined = start.from;
+  for (let wanted = count; from !== undefined && keys.length < count; wanted *= 2) {
+    const limit = Math.min(wanted, clientLimits.keysPageMax);
+    const page: KeyPage = pageOf(await session.node.scan({ from, limit, client: session, cutsGroups }));
+    for (const key of liveKeys(session, ownOf(session, page.entries), pattern))
+      if (session.mayRead(key)) keys.push(key);
+    [from, cutsGroups] = [page.next, true];
+    if (from !== undefined) await nextTurn();
+  }
+  return { keys, cursor: scanPlaces.cursorOf(from) };
+}
+
+/**
+ * The entries that this node shows the client: from its database and, in cluster mode, from this node's
+ * share.
+ */
+export function shownOf(session: Session, entries: readonly KeyEntry[]): readonly KeyEntry[] {
+  const own = ownOf(session, entries);
+  const isShared = session.server.clusterClients.shareOf(session);
+  return isShared === undefined ? own : own.filter(({ key }) => isShared(slotOf(key)));
+}
+
+/** The entries of the client's database, with the names that they have there. */
+function ownOf({ server }: Session, entries: readonly KeyEntry[]): readonly KeyEntry[] {
+  return entries.flatMap((entry) => {
+    const name = nameIn(server.database, entry.key);
+    return name === undefined ? [] : [{ ...entry, key: name }];
+  });
+}
+
+/**
+ * The keys that the client may read, a page at a time. `of` chooses this node's share of the client's
+ * database, the whole database, or the whole store with keys as they are stored. Other clients get their turn
+ * between two pages.
+ */
+export async function* pagesOf(
+  session: Session,
+  options: Pick<ScanRequest, 'countsGroupsAbove' | 'startInGroup'> & {
+    readonly of?: 'share' | 'database' | 'all';
+    readonly from?: Token;
+  } = {},
+): AsyncGenerator<readonly KeyEntry[]> {
+  const { of = 'share', countsGroupsAbove = Infinity, startInGroup } = options;
+  let from: ScanPlace | undefined = options.from ?? firstToken;
+  while (from !== undefined) {
+    const page = pageOf(
+      await session.node.scan({
+        from,
+        limit: clientLimits.keysPageMax,
+        cutsGroups: true,
+        countsGroupsAbove,
+        ...(startInGroup === undefined ? {} : { startInGroup }),
+      }),
+    );
+    const own = of === 'all' ? page.entries : (of === 'share' ? shownOf : ownOf)(session, page.entries);
+    const mayRead = (key: Uint8Array): boolean =>
+      of === 'all' ? session.has((user) => user.mayRead(key)) : session.mayRead(key);
+    yield session.mayReadAll ? own : own.filter(({ key }) => mayRead(key));
+    from = page.next;
+    if (from !== undefined) await nextTurn();
+  }
+}
+
+/** Throws `CommandError` if too few replicas have answered. */
+export function pageOf(outcome: ScanOutcome): KeyPage {
+  if (outcome.kind === 'page') return outcome;
+  throw new CommandError(errorTextOf(outcome.code, outcome.message));
+}
+
+/** The keys that are neither deleted nor expired, and match the pattern if there is one. */
+export function liveKeys(
+  session: Session,
+  entries: readonly KeyEntry[],
+  pattern: Buffer | undefined,
+): Uint8Array[] {
+  const nowMs = session.server.wallNow();
+  return entries.flatMap(({ key, digest }) => {
+    if (readsAsDeleted(digest, nowMs)) return [];
+    return pattern === undefined || matchesGlob(pattern, key) ? [key] : [];
+  });
+}

@@ -1,0 +1,86 @@
+/**
+ * Estimates the number of keys for `INFO`, which clients send as they connect. The cost is the same for any number of keys,
+ * and no peer is asked.
+ *
+ * The store knows how many records it holds. Its first records, in the order of their tokens, are a random sample, which
+ * tells the shares of the databases, of deleted keys and of keys that expire.
+ */
+
+import { equalBytes } from '../../../core/bytes.ts';
+import type { KeyEntry } from '../../../replica/requests/request-outcomes.ts';
+import type { Store } from '../../carry-out.ts';
+import { livingIn, type LivingKeys } from '../keys/living-keys.ts';
+
+/** Each record takes one small read. */
+const sampleRecords = 64;
+/** The shares change slowly, so the sample of a larger store is reused for this long. */
+const reusedMs = 1_000;
+/** A group with more keys is taken for one of a kind: the keys beyond these are counted once. */
+const typicalGroupKeysMax = 100;
+
+interface Sample {
+  readonly entries: readonly KeyEntry[];
+  /** The node holds no other records. */
+  readonly isWhole: boolean;
+}
+
+export class KeySample {
+  readonly #store: Pick<Store, 'node' | 'wallNow'>;
+  #last: { readonly sample: Sample; readonly atMs: number } | undefined;
+
+  constructor(store: Pick<Store, 'node' | 'wallNow'>) {
+    this.#store = store;
+  }
+
+  /**
+   * The keys of each database that pass `isShown`, in the whole cluster or in this node's share for clients in cluster mode.
+   * Exact for a small store whose nodes hold all keys.
+   */
+  async estimate(
+    of: 'cluster' | 'share',
+    isShown: (stored: Uint8Array) => boolean,
+  ): Promise<ReadonlyMap<number, LivingKeys>> {
+    const { node, wallNow } = this.#store;
+    const { entries, isWhole } = await this.#sample();
+    const { partitionsPerNode, quorum } = node.ring();
+    const owned = partitionsPerNode.find(({ id }) => id === node.id)?.partitions ?? 0;
+    const copies = partitionsPerNode.reduce((sum, member) => sum + member.partitions, 0);
+    const heldShare = owned === 0 ? 1 : Math.min(1, (quorum.n * owned) / copies);
+    const weight =
+      (isWhole ? 1 : node.storage().keys / entries.length) / (of === 'share' ? quorum.n : heldShare);
+    const counts = new Map<number, LivingKeys>();
+    const nowMs = wallNow();
+    for (const entry of entries.filter(({ key }) => isShown(key))) {
+      const { keysOfGroup = 1 } = entry;
+      const once = Math.max(0, keysOfGroup - typicalGroupKeysMax);
+      livingIn(counts, entry.key)?.add(
+        { ...entry, keysOfGroup: keysOfGroup - once + once / weight },
+        nowMs,
+        weight,
+      );
+    }
+    return counts;
+  }
+
+  async #sample(): Promise<Sample> {
+    const { node, wallNow } = this.#store;
+    const atMs = wallNow();
+    if (this.#last !== undefined && Math.abs(atMs - this.#last.atMs) < reusedMs) return this.#last.sample;
+    const page = await node.local.keys({ limit: sampleRecords });
+    const entries = await Promise.all(page.entries.map((entry) => this.#withGroupKeys(entry)));
+    const sample = { entries, isWhole: page.next === undefined };
+    this.#last = sample.isWhole ? undefined : { sample, atMs };
+    return sample;
+  }
+
+  /** The record of a group tells the number of its keys. */
+  async #withGroupKeys(entry: KeyEntry): Promise<KeyEntry> {
+    const { node } = this.#store;
+    const group = node.groupOf(entry.key);
+    const record =
+      group !== undefined && equalBytes(group, entry.key) ? await node.local.get(group) : undefined;
+    const pages =
+      record && node.pagesOf({ kind: 'found', record, version: record.version, answered: 1, required: 1 });
+    return { ...entry, keysOfGroup: pages?.trees[0]?.length ?? 1 };
+  }
+}

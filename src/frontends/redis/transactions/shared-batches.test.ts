@@ -1,0 +1,106 @@
+/** Scripts and transactions of several connections on one group, which share a batch. */
+
+import assert from 'node:assert/strict';
+import { test, type TestContext } from 'node:test';
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { accessWith } from '../../../../test/support/access/known-users.ts';
+import { valueOfReply, wordsOf } from '../../../../test/support/redis/command-keys.ts';
+import { ask, multibulk, startRedisHarness } from '../../../../test/support/redis/test-harness.ts';
+import { openPromise } from '../../../core/open-promise.ts';
+
+/** Sends the requests of each connection while the store is held up. Returns the last replies, and the number of updates. */
+async function atOnce(
+  context: TestContext,
+  connections: readonly (readonly [user: string, ...requests: readonly string[]])[],
+): Promise<{
+  readonly replies: readonly unknown[];
+  readonly updates: number;
+  readonly get: (key: string) => Promise<unknown>;
+}> {
+  const { access } = accessWith({ ops: { isAdmin: true }, shop: { write: ['{g}shop'] } });
+  const { node, connect, frontend } = await startRedisHarness(context, { groups: ['{}'], access });
+  const login = async (user: string): ReturnType<typeof connect> => {
+    const client = await connect();
+    await ask(client, `AUTH ${user} ${user}-token`);
+    return client;
+  };
+  const [held, change] = [openPromise<void>(), node.changeRecords.bind(node)];
+  let updates = 0;
+  node.changeRecords = async (request) => {
+    updates++;
+    await held.promise;
+    return await change(request);
+  };
+  const replies: Promise<unknown>[] = [];
+  for (const [user, ...requests] of connections) {
+    const client = await login(user);
+    const processed = frontend.figures.commandsProcessed + requests.length;
+    client.send(Buffer.concat(requests.map((request) => multibulk(...wordsOf(request)))));
+    replies.push(client.replies(requests.length).then((all) => valueOfReply(all.at(-1) ?? '')));
+    while (frontend.figures.commandsProcessed < processed) await nextTurn();
+  }
+  await nextTurn();
+  held.resolve();
+  const reader = await login('ops');
+  return { replies: await Promise.all(replies), updates, get: (key) => ask(reader, `GET ${key}`) };
+}
+
+const counting = ['MULTI', 'INCR {g}a', 'INCR {g}b', 'EXEC'];
+
+test('scripts and transactions of all connections on a group are one update, in their order', async (context) => {
+  const { replies, updates } = await atOnce(context, [
+    ['ops', ...counting],
+    ['ops', `EVAL "return redis.call('INCR', KEYS[1])" 1 {g}b`],
+    ['ops', 'MULTI', 'INCR {g}b', 'SET {g}a 0 NX XX', 'EXEC'],
+    ['ops', 'EVAL "no lua" 1 {g}c'],
+    ['ops', ...counting],
+  ]);
+  assert.deepEqual(replies.toSpliced(3, 1), [[1, 1], 2, [3, '-ERR syntax error'], [2, 4]]);
+  assert.match(String(replies[3]), /^-ERR Error compiling/);
+  assert.equal(updates, 1);
+});
+
+test('each user has a batch of its own, with its own rights', async (context) => {
+  const { replies, updates } = await atOnce(context, [
+    ['shop', 'MULTI', 'INCR {g}shop1', 'INCR {g}shop2', 'EXEC'],
+    ['ops', ...counting],
+    ['shop', `EVAL "return redis.pcall('GET', '{g}a')" 1 {g}shop1`],
+  ]);
+  assert.deepEqual(replies.slice(0, 2), [
+    [1, 1],
+    [1, 1],
+  ]);
+  assert.match(String(replies[2]), /^-NOPERM/);
+  assert.equal(updates, 2);
+});
+
+test('each script of a batch has random numbers of its own', async (context) => {
+  const random = ['ops', 'EVAL "return math.random(1e9)" 1 {g}a'] as const;
+  const { replies, updates } = await atOnce(context, [random, random, random]);
+  assert.equal(updates, 1);
+  assert.equal(new Set(replies).size, 3);
+});
+
+test('a transaction that is aborted halfway changes nothing, and the others of its batch take effect once', async (context) => {
+  const tooLong = [
+    'MULTI',
+    'INCR {g}lost',
+    'SETRANGE {g}long 999999 x',
+    ...Array.from({ length: 40 }, () => 'GET {g}long'),
+    'EXEC',
+  ];
+  const { replies, get } = await atOnce(context, [
+    ['ops', ...counting],
+    ['ops', ...tooLong],
+    ['ops', ...counting],
+  ]);
+  assert.deepEqual(
+    [replies[0], replies[2]],
+    [
+      [1, 1],
+      [2, 2],
+    ],
+  );
+  assert.match(String(replies[1]), /^-ERR the replies of this transaction/);
+  assert.equal(await get('{g}lost'), null);
+});

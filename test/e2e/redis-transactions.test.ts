@@ -1,0 +1,243 @@
+/**
+ * A differential test against `redis-server`: random commands, some of them invalid, are sent alone, in transactions and in
+ * scripts. Both servers must give the same replies, with errors compared by their first word, and hold the same data
+ * afterwards. Commands and options that the installed server lacks are left out.
+ *
+ *   REDIS_SEED=7 REDIS_ROUNDS=20000 npx node --test test/e2e/redis-transactions.test.ts
+ */
+
+import assert from 'node:assert/strict';
+import { test, type TestContext } from 'node:test';
+import { redisVersion, startRedis } from '../../benchmark/redis-process.ts';
+import { commands } from '../../src/frontends/redis/command-table.ts';
+import type { Command } from '../../src/frontends/redis/command.ts';
+import { seededRandom } from '../../src/frontends/redis/seeded-random.ts';
+import { treesFromBytes } from '../../src/replica/pages/tree-pages.ts';
+import { valueOfReply } from '../support/redis/command-keys.ts';
+import { oneOf, randomCall, type Vocabulary } from '../support/redis/random-calls.ts';
+import { multibulk, RawRedisClient, startRedisHarness } from '../support/redis/test-harness.ts';
+import { missing } from '../support/skips.ts';
+
+type Call = readonly string[];
+
+const seed = Number(process.env['REDIS_SEED'] ?? 1);
+const rounds = Number(process.env['REDIS_ROUNDS'] ?? 600);
+const version = redisVersion();
+const skip = version === undefined && missing('redis-server');
+
+/** Their replies depend on the time, on chance, or on how a value is stored. */
+const leftOut =
+  /^(?:pf|geo|dump|restore|object|memory|move|xinfo|xpending|spop|sort|lcs)|rand|scan|ttl$|expiretime|float/;
+/** Calls whose replies differ between versions of Redis, or depend on the clock. None changes anything in error. */
+const unsettled = [
+  // Redis answers some calls on a missing key before it checks their arguments.
+  /^(?:bitcount|bitpos|delex|xackdel) \S+2 /,
+  /^p?expire .* [GL]T/,
+  /^xsetid |CREATECONSUMER|WEIGHTS.* -1|AGGREGATE COUNT|~.*(?:REF|ACKED)|(?:REF|ACKED).*~|IF(?:EQ|NE) .*NX|NX.* IF/,
+];
+/** Their replies have no order. */
+const unordered = /^(?:smembers|sinter|sunion|sdiff|hgetall|hkeys|hvals)$/;
+/** Options that are younger than their commands. */
+const optionsSince: Readonly<Record<string, string>> = {
+  WITHSCORE: '7.2',
+  ...Object.fromEntries(['KEEPREF', 'DELREF', 'ACKED'].map((option) => [option, '8.2'])),
+  ...Object.fromEntries(['IFEQ', 'IFNE'].map((option) => [option, '8.4'])),
+};
+/** All instants are long past or far away, and so is the end of each TTL. */
+const vocabulary: Vocabulary = [
+  [/ unix-(?:time-)?seconds$/, '1 4102444800 4102444900'],
+  [/ unix-(?:time-)?milliseconds$/, '1 4102444800000 4102444900000'],
+  [/^xread\w* milliseconds$/, '1'],
+  [/seconds$/, '100000000 0'],
+  [/ timeout$/, '0.001'],
+  [/ (?:min-idle-time|ms)$/, '0'],
+  [/^xreadgroup id$/, '> > > 0 $'],
+  [/^xadd id$/, '1-* 2-* 3-* 9-*'],
+  [/^x\w+ (?:start|end)$/, '- + 2 (1-0'],
+  [/id$/, '0 1-0 1-1 2-0 3-0'],
+  [/ (?:group|consumer)$/, 'g g h'],
+  [/^z\w+lex (?:min|max)$/, '- +'],
+  [/ (?:field|member|element|pivot)$/, 'a b c 1'],
+  [/ encoding$/, 'u4 i8'],
+  [/^(?:setbit|bitpos) (?:value|bit)$/, '0 1'],
+  [/ value$/, '1 2 30 v'],
+  [/ (?:destination-db|entries-read|entries-added)$/, '0'],
+  [/ /, '0 1 1 2 3 -1'],
+];
+const keysOfGroups: Readonly<Record<string, string>> = {
+  string: 't',
+  hash: 'h',
+  set: 's',
+  'sorted-set': 'z',
+  list: 'l',
+  stream: 'x',
+};
+const script = 'local r = redis.pcall(unpack(ARGV)) return r';
+
+/** Replies with the value of each key. Expiries are rounded, since the two clocks differ. */
+const contentScript = `
+  local reads = {
+    string = {'GET'}, list = {'LRANGE', 0, -1}, set = {'SMEMBERS'}, hash = {'HGETALL'},
+    zset = {'ZRANGE', 0, -1, 'WITHSCORES'}, stream = {'XRANGE', '-', '+'}, none = {'EXISTS'},
+  }
+  local all = {}
+  for _, key in ipairs(KEYS) do
+    local kind = redis.call('TYPE', key).ok
+    local value = redis.call(reads[kind][1], key, unpack(reads[kind], 2))
+    if kind == 'set' or kind == 'hash' then table.sort(value) end
+    local groups = {}
+    for _, group in ipairs(kind == 'stream' and redis.call('XINFO', 'GROUPS', key) or {}) do
+      table.insert(groups, {group[2], group[6], group[8]})
+    end
+    table.insert(all, {key, kind, value, groups, math.floor((redis.call('TTL', key) + 500000) / 1000000), redis.call('TTL', key) > 0})
+  end
+  return all`;
+
+function isKnown(since: string | undefined): boolean {
+  return since === undefined || since.localeCompare(version ?? '', 'en', { numeric: true }) <= 0;
+}
+
+/** A function that sends calls to both servers, and returns the replies of this store and of Redis. */
+async function startBoth(
+  context: TestContext,
+): Promise<(calls: readonly Call[]) => Promise<readonly unknown[][]>> {
+  const redis = await startRedis();
+  context.after(() => redis.stop());
+  const theirs = new RawRedisClient(Number(redis.urls[0]?.port));
+  context.after(() => theirs.close());
+  const harness = await startRedisHarness(context, { groups: ['{}'] });
+  harness.node.wallMs = Date.now();
+  harness.node.treesFromBytes = treesFromBytes;
+  // Like a real node, and unlike the double, it runs the updates of one group one after the other.
+  const change = harness.node.changeRecords.bind(harness.node);
+  let last: Promise<unknown> = Promise.resolve();
+  harness.node.changeRecords = (request) => {
+    const outcome = last.then(() => change(request));
+    last = outcome;
+    return outcome;
+  };
+  const ours = await harness.connect();
+  return (calls) =>
+    Promise.all(
+      [ours, theirs].map(async (client) => {
+        client.send(Buffer.concat(calls.map((call) => multibulk(...call))));
+        return (await client.replies(calls.length)).map(valueOfReply);
+      }),
+    );
+}
+
+/** What has to be equal of the reply to a call. One with a wrong argument and a key of a wrong type may get either error. */
+function comparable(reply: unknown, name = ''): unknown {
+  if (Array.isArray(reply))
+    return unordered.test(name) ? reply.map(String).toSorted() : reply.map((item) => comparable(item));
+  return typeof reply === 'string' && /^-[A-Z]/.test(reply)
+    ? reply.replace(/ .*/, '').replace('WRONGTYPE', 'ERR')
+    : reply;
+}
+
+test(
+  'random commands do the same as in Redis: alone, in transactions and in scripts',
+  { skip },
+  async (context) => {
+    const send = await startBoth(context);
+    const random = seededRandom(seed);
+    const tried = commands.filter(
+      ({ onKey, name, since }) =>
+        onKey !== undefined &&
+        !leftOut.test(name) &&
+        isKnown(name.endsWith('rank') ? optionsSince['WITHSCORE'] : since),
+    );
+    const groups = Object.keys(keysOfGroups);
+    const history: string[] = [];
+    let [aborted, continued] = [0, 0];
+    for (let round = 0; round < rounds; round++) {
+      // Each few rounds have keys of their own: in a group, or in none.
+      const era = Math.floor(round / 12);
+      const [prefix, group] = [
+        era % 2 === 0 ? `{${era}}` : `${era}:`,
+        groups[Math.floor(era / 2) % groups.length],
+      ];
+      const keys = Object.values(keysOfGroups).flatMap((letter) => [
+        `${prefix}${letter}1`,
+        `${prefix}${letter}2`,
+      ]);
+      const keyFor = (command: Command): string => {
+        const letter = keysOfGroups[command.group] ?? keysOfGroups[group ?? ''];
+        return random() < 0.1 ? oneOf(keys, random) : `${prefix}${letter}${oneOf([1, 1, 2], random)}`;
+      };
+      if (round % 12 === 0) await send(firstValues(prefix));
+      const calls = Array.from({ length: 4 }, () => {
+        const command = oneOf(random() < 0.8 ? tried.filter((one) => one.group === group) : tried, random);
+        const call = randomCall(command, { random, vocabulary, keyFor });
+        if (unsettled.some((pattern) => pattern.test(call.join(' ')))) return ['exists', keyFor(command)];
+        // The id of `XADD *` would depend on the clock.
+        return call
+          .filter((word) => isKnown(optionsSince[word]))
+          .map((word) => (word === '*' ? '9-*' : word));
+      });
+      const way = calls.some((call) => /^b[lrz]/.test(call[0] ?? '') || call.includes('BLOCK'))
+        ? 'multi'
+        : oneOf(['alone', 'multi', 'script'], random);
+      const sent =
+        way === 'multi'
+          ? [['multi'], ...calls, ['exec']]
+          : way === 'alone'
+            ? calls
+            : calls.map((call) => ['eval', script, '1', keys[0] ?? '', ...call]);
+      history.push(`${way}: ${calls.map((call) => call.join(' ')).join(' | ')}`);
+      const replies = await send([...sent, ['eval', contentScript, String(keys.length), ...keys]]);
+      const [ours = [], theirs] = replies.map((all) => {
+        const [results, content] = [way === 'multi' ? all.at(-2) : all.slice(0, -1), all.at(-1)];
+        const each = Array.isArray(results)
+          ? results.map((reply, at) => comparable(reply, calls[at]?.[0]))
+          : comparable(results);
+        return [each, way === 'multi' ? comparable(all.slice(0, -2)) : [], content];
+      });
+      assert.deepEqual(
+        ours,
+        theirs,
+        `seed ${seed}, round ${round}\n${history.slice(-1 - (round % 12)).join('\n')}\n${JSON.stringify(replies)}`,
+      );
+      if (ours[0] === '-EXECABORT') aborted++;
+      else if (way === 'multi' && String(ours[0]).includes('-ERR')) continued++;
+    }
+    assert.ok(aborted > 0 && continued > 0, 'errors came both before and after EXEC');
+  },
+);
+
+/** `DEBUG` is left out, since Redis refuses it by default. */
+function hasSubcommands({ name, syntax, arity }: Command): boolean {
+  return name === 'command' || (name !== 'debug' && arity === -2 && /^[A-Z]/.test(syntax));
+}
+
+function firstValues(prefix: string): readonly Call[] {
+  return [
+    ...['set t1 10', 'hset h1 a 1 b v', 'sadd s1 a b', 'zadd z1 1 a 2 b', 'rpush l1 a b c'],
+    ...['xadd x1 1-0 a 1', 'xadd x1 1-1 a 2', 'xadd x2 1-0 a 1', 'xgroup|create x1 g 0'],
+  ].map((line) => line.replace(' ', ` ${prefix}`).split(/[ |]/));
+}
+
+test(
+  'a subcommand is queued or refused as in Redis, for any number of arguments',
+  { skip },
+  async (context) => {
+    const send = await startBoth(context);
+    const differences: string[] = [];
+    for (const { name, syntax } of commands.filter(hasSubcommands)) {
+      const subcommands = syntax.replaceAll(/(?<=.)\[.*?\]+|<.*?>/g, '').match(/(?<=^\[?|\| )[A-Z-]+/g) ?? [];
+      // Redis 7.2 has added or changed these.
+      for (const subcommand of [...subcommands, 'HELP', 'UNKNOWN'].filter(
+        (one) => isKnown('7.2') || !/^(?:SETINFO|NO-TOUCH|GETKEYS)$/.test(one),
+      )) {
+        for (let count = 0; count < 7; count++) {
+          const call = [name, subcommand, ...Array.from({ length: count }, () => 'x')];
+          const [ours, theirs] = (await send([['multi'], call, ['discard']])).map((replies) =>
+            comparable(replies[1]),
+          );
+          if (ours !== theirs) differences.push(`${call.join(' ')}: ${String(ours)}`);
+        }
+      }
+    }
+    assert.deepEqual(differences, []);
+  },
+);
