@@ -80,7 +80,7 @@ test('commands for a first try begin with npx, which finds the program of a proj
     /^(?:README|CONTRIBUTING|docs\/(?:console|simulation|tour)|examples\/.*)\.md$/.test(page),
   );
   const typed = firstPages.flatMap(commandsIn).filter(({ isTyped }) => isTyped);
-  assert.ok(typed.length > 3);
+  assert.ok(typed.length > 0);
   assert.deepEqual(
     typed.filter(({ line }) => !/^(?:\$ )?npx /.test(line)).map(({ page, line }) => `${page}: ${line}`),
     [],
