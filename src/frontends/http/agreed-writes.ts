@@ -14,6 +14,7 @@ import type { PutRequest } from '../../replica/requests/request-outcomes.ts';
 import type { ChangeOutcome, Decision, HeldValue } from '../../replica/requests/change-request.ts';
 import { carryOut, type Store, type Work } from '../carry-out.ts';
 import { dotsOfEntityTags, entityTagOf } from './entity-tag.ts';
+import { silenceDetails } from './error-reply.ts';
 import type { KeyExchange } from './key-exchange.ts';
 import { versionHeaders, type Replicas } from './key-headers.ts';
 import type { KeyRequestOptions } from './request-options.ts';
@@ -89,9 +90,9 @@ export async function agree<Result>(
 ): Promise<Extract<ChangeOutcome<Result>, { readonly kind: 'done' | 'repeated' }> | undefined> {
   const outcome = await carryOut(store, { ...work, way: 'change', client });
   if (outcome.kind === 'done' || outcome.kind === 'repeated') return outcome;
-  const { kind, code, message } = outcome;
+  const { kind, code, message, silence } = outcome;
   const attempts = kind === 'unknown' ? outcome.attempts.map(entityTagOf) : [];
-  const details = { outcome: kind === 'unknown' ? kind : 'not-applied' };
+  const details = { outcome: kind === 'unknown' ? kind : 'not-applied', ...silenceDetails(silence) } as const;
   client.sendError(
     { code, message, details },
     attempts.length === 0 ? [] : ['X-Retry-Of', attempts.join(', ')],
@@ -185,7 +186,7 @@ export function sendConflict(
   reason = `the key has ${dot === undefined ? 'no value' : `the version ${formatDot(dot)}`}`,
 ): void {
   const message = `the condition does not hold: ${reason}`;
-  const details = { outcome: 'not-applied' };
+  const details = { outcome: 'not-applied' } as const;
   reply.sendError({ code: 'CONDITION_FAILED', message, details }, versionHeaders(dot, replicas));
 }
 

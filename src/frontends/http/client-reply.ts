@@ -58,6 +58,9 @@ export class ClientReply extends ServerResponse<IncomingMessage> implements KeyE
   /** The error with which it is answered. */
   failure: ErrorReply | undefined = undefined;
 
+  /** The CORS headers of a reply to an allowed origin, a flat list. */
+  corsHeaders: readonly OutgoingHttpHeader[] | undefined = undefined;
+
   get url(): string {
     return this.req.url ?? '';
   }
@@ -105,13 +108,18 @@ export class ClientReply extends ServerResponse<IncomingMessage> implements KeyE
     if (this.destroyed || this.headersSent || connection === undefined) return;
     if (connection.stopping || hasLongBody(this.req)) headers.push('Connection', 'close');
     connection.answering(this, body === undefined ? 0 : body.length);
-    this.writeHead(status, headers);
+    this.sendHead(status, headers);
     if (body instanceof Uint8Array && body.length <= clientLimits.httpInlineBodyBytesMax) {
       this.end(latin1Of(body), 'latin1');
     } else {
       this.end(body);
     }
     connection.pump();
+  }
+
+  /** Sends the head alone. */
+  sendHead(status: number, headers: OutgoingHttpHeader[]): void {
+    this.writeHead(status, this.corsHeaders === undefined ? headers : [...headers, ...this.corsHeaders]);
   }
 
   /** Sends an error in the format that the client prefers; `further` headers follow the error's own. */
@@ -140,7 +148,7 @@ export class ClientReply extends ServerResponse<IncomingMessage> implements KeyE
     connection.abandon();
     const { status, headers, body } = renderError(error, this.req.headers.accept, this.url);
     this.failure = error;
-    this.writeHead(status, [...headers, ...further, 'Connection', 'close']);
+    this.sendHead(status, [...headers, ...further, 'Connection', 'close']);
     this.write(body);
     discardBody(this.req, connection.lingerMs, () => {
       if (this.destroyed) return;

@@ -8,13 +8,26 @@
 
 import type { IncomingHttpHeaders, OutgoingHttpHeader } from 'node:http';
 import { errorCodeOf, errorMessageOf, type ErrorCode } from '../../core/errors.ts';
+import type { Silence } from '../../replica/requests/request-outcomes.ts';
+
+/** Further fields of the JSON form of an error. */
+export interface ErrorDetails {
+  /** What became of a write. */
+  readonly outcome?: 'not-applied' | 'unknown';
+  /** The replicas that stored a write or answered a read, and how many had to. */
+  readonly acknowledged?: number;
+  readonly answered?: number;
+  readonly required?: number;
+  readonly timed_out?: boolean;
+  /** The replicas that did not answer a write. */
+  readonly silent?: readonly string[];
+}
 
 export interface ErrorReply {
   readonly code: ErrorCode;
   /** One line for a person. */
   readonly message: string;
-  /** Further fields of the JSON form, such as `acknowledged` and `outcome`. */
-  readonly details?: Readonly<Record<string, string | number>>;
+  readonly details?: ErrorDetails;
   /** Where another status than that of the code says more. */
   readonly status?: number;
 }
@@ -76,6 +89,11 @@ export function renderError(error: ErrorReply, accept: string | undefined, path 
 /** The HTTP status of an error code. */
 export function httpStatusOf(code: ErrorCode): HttpStatus {
   return statuses[code];
+}
+
+/** The details that tell why a write missed its quorum. */
+export function silenceDetails(silence: Silence | undefined): ErrorDetails {
+  return silence === undefined ? {} : { timed_out: silence.isTimeout, silent: silence.replicas };
 }
 
 /** The error reply for any thrown value. */

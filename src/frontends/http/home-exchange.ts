@@ -4,7 +4,7 @@
  */
 
 import type { IncomingHttpHeaders, OutgoingHttpHeader } from 'node:http';
-import { assert } from '../../core/errors.ts';
+import { assert, isErrorCode } from '../../core/errors.ts';
 import type { NodeApi } from '../../replica/node-api.ts';
 import type { DistantClient } from '../../replica/regions/home-requests.ts';
 import type { Store } from '../carry-out.ts';
@@ -34,6 +34,13 @@ interface RequestHead {
 interface ReplyHead {
   readonly status: number;
   readonly headers: OutgoingHttpHeader[];
+  /** The error of such a reply as fields, with its own headers. Nodes of earlier releases neither send nor read it. */
+  readonly failure?: Failure | undefined;
+}
+
+interface Failure {
+  readonly error: ErrorReply;
+  readonly further: readonly OutgoingHttpHeader[];
 }
 
 type Exchange = Pick<KeyExchange, 'method' | 'requestHeaders' | 'send' | 'refuse'>;
@@ -98,6 +105,9 @@ export async function sendHome(
         const changed = dot === undefined ? [] : changes.map((change) => ({ ...change, dot }));
         await untilShownHere({ node, after }, changed);
       }
+      const { failure } = replied;
+      if (failure !== undefined && isErrorCode(failure.error.code))
+        return reply.refuse(failure.error, failure.further);
       return reply.send(replied.status, replied.headers, parts[0]);
     }
     case 'refused':
@@ -135,6 +145,7 @@ class DistantExchange implements KeyExchange {
   readonly remoteAddress = '';
   readonly #client: DistantClient;
   readonly #resolve: (content: Uint8Array) => void;
+  #failure: Failure | undefined;
 
   constructor(request: {
     readonly method: string;
@@ -168,12 +179,13 @@ class DistantExchange implements KeyExchange {
 
   send(status: number, headers: OutgoingHttpHeader[], body: Uint8Array | string = noBody): void {
     const bytes = typeof body === 'string' ? Buffer.from(body) : body;
-    const head: ReplyHead = { status, headers };
+    const head: ReplyHead = { status, headers, failure: this.#failure };
     this.#resolve(packed({ head, parts: [bytes] }));
   }
 
   sendError(error: ErrorReply, further: readonly OutgoingHttpHeader[] = []): void {
     const { status, headers, body } = renderError(error, this.requestHeaders.accept);
+    this.#failure = { error, further };
     this.send(status, [...headers, ...further], body);
   }
 

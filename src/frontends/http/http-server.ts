@@ -19,6 +19,7 @@ import { requestMemoryOf, type RequestMemory } from '../recent/request-memory.ts
 import type { Observer } from '../../ports/observer.ts';
 import type { Tracing } from '../../ports/tracing.ts';
 import type { NodeApi } from '../../replica/node-api.ts';
+import { corsHeadersFor, preflightHeadersFor } from './allowed-origins.ts';
 import type { CopiesOfStore } from './backup-routes.ts';
 import type { OtherMembers } from './cluster-routes.ts';
 import type { PipelineLimits } from './client-connection.ts';
@@ -31,6 +32,7 @@ import {
 } from './guarded-server.ts';
 import { consoleRedirect, isConsolePath } from './console-routes.ts';
 import { errorReplyOf, refuseUndone } from './error-reply.ts';
+import { heapBudgetsFor } from './heap-budget.ts';
 import { isKeyPath, parseTarget, type RequestTarget } from './key-path.ts';
 import type { KeyExchange, FrontendLoad } from './key-exchange.ts';
 import { KeyHandler } from './kv-handler.ts';
@@ -61,6 +63,8 @@ export interface HttpFrontendConfig {
   readonly processFigures?: () => Promise<ProcessFigures>;
   /** The configured names of a node that listens on the loopback only; undefined for any other node. */
   readonly loopbackNames?: readonly string[] | undefined;
+  /** Other origins whose pages may use the node, as `parseOrigin` returns them; none by default. */
+  readonly allowedOrigins?: readonly string[];
   /** Knows who may come in; everybody by default. */
   readonly access?: Access;
   /** The pages of the other members; none can be read by default. */
@@ -80,6 +84,8 @@ export interface HttpFrontendConfig {
   readonly limits?: Partial<PipelineLimits> & {
     readonly bodyBytesInFlightMax?: number;
     readonly stopGraceMs?: number;
+    /** The heap limit of the process by default. */
+    readonly heapBytes?: number;
   };
 }
 
@@ -135,14 +141,7 @@ export function createHttpFrontend(options: {
       return reply.send(204, ['Allow', serverMethods.join(', ')]);
     const target = targetOf(reply, reply.req.url ?? '');
     if (target === undefined) return;
-    const { headers } = reply.req;
-    if (isConsolePath(target.path)) {
-      const redirect = method === 'GET' ? consoleRedirect(target.path, headers.accept) : undefined;
-      if (redirect !== undefined) return reply.send(302, redirect);
-    } else {
-      const fault = foreignPageFault(headers, config.loopbackNames);
-      if (fault !== undefined) return refuseUndone(reply, fault);
-    }
+    if (!admitBrowser(reply, target, config)) return;
     const isForKey = isKeyPath(target.path);
     const serveAs = (user?: User): void => {
       reply.user = user;
@@ -196,6 +195,26 @@ export function createHttpFrontend(options: {
   return { server, accept, closeIdle, load, routes: operator.routes, stop };
 }
 
+/** Applies the rules for browsers. Returns false if the request has been answered: by a redirect, a refusal or as a preflight. */
+function admitBrowser(reply: ClientReply, { path }: RequestTarget, config: HttpFrontendConfig): boolean {
+  const { method = '', headers } = reply.req;
+  if (isConsolePath(path)) {
+    const redirect = method === 'GET' ? consoleRedirect(path, headers.accept) : undefined;
+    if (redirect !== undefined) reply.send(302, redirect);
+    return redirect === undefined;
+  }
+  reply.corsHeaders = corsHeadersFor(headers, config.allowedOrigins);
+  if (reply.corsHeaders !== undefined) {
+    // A preflight has no credentials.
+    const preflight = preflightHeadersFor(method, headers);
+    if (preflight !== undefined) reply.send(204, preflight);
+    return preflight === undefined;
+  }
+  const fault = foreignPageFault(headers, config.loopbackNames);
+  if (fault !== undefined) refuseUndone(reply, fault);
+  return fault === undefined;
+}
+
 /** The configuration with what it leaves out. */
 function withDefaults(
   { node, config, observer }: Pick<Parameters<typeof createHttpFrontend>[0], 'node' | 'config' | 'observer'>,
@@ -207,6 +226,7 @@ function withDefaults(
     processFigures: undefined,
     copies: undefined,
     redis: undefined,
+    heap: heapBudgetsFor(config.limits?.heapBytes),
     partsCounters: () => ({}),
     paths: { log: '', snapshot: '', hints: '' },
     others: unreachable,

@@ -5,6 +5,7 @@ import { StoreError } from '../../core/errors.ts';
 import { formatDot } from '../../core/record/dot.ts';
 import { keyBytes } from '../../core/record/key-bytes.ts';
 import type { NodeApi } from '../../replica/node-api.ts';
+import { clientLimits } from '../client-limits.ts';
 import { keyFields, keyFieldsOf, keyOfFields } from '../values/json-key.ts';
 import { kindOf } from '../values/key-value.ts';
 import { shapeOf } from '../values/value-shape.ts';
@@ -28,15 +29,17 @@ const body = z.strictObject({ keys: z.array(z.strictObject(keyFields)).max(200) 
 export function keyAboutRoute(node: NodeApi): Route {
   return routeWithBody('POST /keys/about', 'user', body, async ({ body: { keys }, reply: { user } }) => {
     const asked = keys.map((fields) => keyOfFields(fields));
-    const about = await Promise.all(
-      asked.map(async (key) => {
-        const found = user?.mayRead(key) === false ? undefined : await typeOfKey(node, key);
-        if (found === undefined) return { ...keyFieldsOf(key), type: null };
-        const { type, version, expiresAtMs, values, bytes, elements = null } = found;
-        const expiresAt = expiresAtMs === 0 ? null : expiresAtMs;
-        return { ...keyFieldsOf(key), type, version, values, bytes, elements, expires_at: expiresAt };
-      }),
-    );
+    const describe = async (key: Uint8Array): Promise<AboutPage['keys'][number]> => {
+      const found = user?.mayRead(key) === false ? undefined : await typeOfKey(node, key);
+      if (found === undefined) return { ...keyFieldsOf(key), type: null };
+      const { type, version, expiresAtMs, values, bytes, elements = null } = found;
+      const expiresAt = expiresAtMs === 0 ? null : expiresAtMs;
+      return { ...keyFieldsOf(key), type, version, values, bytes, elements, expires_at: expiresAt };
+    };
+    const about: AboutPage['keys'] = [];
+    // Each read brings a whole value into memory.
+    while (asked.length > 0)
+      about.push(...(await Promise.all(asked.splice(0, clientLimits.redisKeysAtOnceMax).map(describe))));
     return json({ keys: about } satisfies AboutPage);
   });
 }

@@ -6,7 +6,7 @@ import type { Version } from '../../core/record/record.ts';
 import type { ReadOutcome, WriteOutcome } from '../../replica/requests/request-outcomes.ts';
 import { shownFormOf, shownValueOf, type ReadValue } from '../values/json-value.ts';
 import { entityTagOf, namesVersion } from './entity-tag.ts';
-import { errorReplyOf, refuseUndone, type ErrorReply } from './error-reply.ts';
+import { errorReplyOf, refuseUndone, silenceDetails, type ErrorReply } from './error-reply.ts';
 import type { BodyRoom, IncomingBody, KeyExchange } from './key-exchange.ts';
 import { versionHeaders } from './key-headers.ts';
 
@@ -97,8 +97,9 @@ export function sendWritten(
   const headers = versionHeaders(outcome.dot, outcome);
   if (further !== undefined) headers.push(...further);
   if (outcome.kind === 'stored') return reply.send(204, headers);
-  const { code, message, acknowledged, required } = outcome;
-  reply.sendError({ code, message, details: { outcome: 'unknown', acknowledged, required } }, headers);
+  const { code, message, acknowledged, required, silence } = outcome;
+  const details = { outcome: 'unknown', acknowledged, required, ...silenceDetails(silence) } as const;
+  reply.sendError({ code, message, details }, headers);
 }
 
 /** `sent` means that the node was asked to write, so the extent of the write is unknown. */

@@ -14,6 +14,7 @@
 import * as z from 'zod';
 
 import { UpdateTurns } from '../../client/update-turns.ts';
+import { equalRanges } from '../../core/bytes.ts';
 import { badRequest, StoreError } from '../../core/errors.ts';
 import { keyBytes, keyText } from '../../core/record/key-bytes.ts';
 import type { KeyNewsListener } from '../../replica/messages/key-news.ts';
@@ -68,7 +69,7 @@ export function keyStreamRoutes({ node, access, streams }: KeyStreamsOptions): r
           if (mayRead()) streams.send(reply, events);
           else reply.destroy();
         });
-        streams.open(reply, ': watching\n\n', () => watch.end());
+        streams.open(reply, { names, patterns: prefixes }, ': watching\n\n', () => () => watch.end());
         await watch.begin(node, names, prefixes);
         return undefined;
       },
@@ -101,9 +102,11 @@ function takeTurn(
   streams: EventStreams,
   { reply, names }: { readonly reply: ClientReply; readonly names: readonly Uint8Array[] },
 ): void {
-  const turn = turns.take(names.map((name) => keyText(keyBytes(name))));
-  streams.open(reply, ': in line\n\n', turn.end);
-  void turn.begun.then(() => streams.send(reply, 'data: {}\n\n'));
+  streams.open(reply, { names }, ': in line\n\n', () => {
+    const turn = turns.take(names.map((name) => keyText(keyBytes(name))));
+    void turn.begun.then(() => streams.send(reply, 'data: {}\n\n'));
+    return turn.end;
+  });
 }
 
 /** The changes that one client wants to hear of. */
@@ -137,7 +140,7 @@ class WatchStream implements KeyNewsListener {
 
   onChange(key: Uint8Array): void {
     const begins = (prefix: Uint8Array): boolean =>
-      Buffer.compare(key.subarray(0, prefix.length), prefix) === 0;
+      prefix.length <= key.length && equalRanges(key, 0, prefix, 0, prefix.length);
     if (this.#prefixes.some(begins)) this.#tell(keyFieldsOf(key));
   }
 

@@ -62,26 +62,35 @@ export function messageRoutes(
 export interface StreamForm {
   /** The first bytes of the stream, sent once its subscriptions hold. */
   readonly beginning: string;
-  readonly eventOf: (message: ChannelMessage, pattern: Uint8Array | undefined) => string;
+  /** Streams that have the same function share its result. */
+  readonly eventOf: (message: ChannelMessage, pattern: Uint8Array | undefined) => Uint8Array;
 }
 
 const asJson: StreamForm = { beginning: ': subscribed\n\n', eventOf };
 
+interface EncodedEvent {
+  readonly form: StreamForm['eventOf'];
+  readonly pattern: Uint8Array | undefined;
+  readonly bytes: Uint8Array;
+}
+
 export class MessageStreams {
   readonly #options: MessageRoutesOptions;
+  /** The events of messages that are being delivered, so that each is encoded once for all its subscribers. */
+  readonly #events = new WeakMap<ChannelMessage, EncodedEvent[]>();
 
   constructor(options: MessageRoutesOptions) {
     this.#options = options;
   }
 
-  /** Throws `PERMISSION_DENIED`. */
+  /** Throws `PERMISSION_DENIED` or `OVERLOADED`. */
   open(reply: ClientReply, names: Names, { beginning, eventOf: shown }: StreamForm = asJson): void {
     if (!this.#areAllowed(reply, names)) throw forbidden;
     const { messages, streams } = this.#options;
     const { channels, patterns } = names;
     const subscriber: Subscriber = {
       receive: (message, pattern) => {
-        if (this.#areAllowed(reply, names)) streams.send(reply, shown(message, pattern));
+        if (this.#areAllowed(reply, names)) streams.send(reply, this.#eventOf(shown, message, pattern));
         else reply.destroy();
       },
     };
@@ -89,14 +98,29 @@ export class MessageStreams {
       for (const channel of channels) messages.unsubscribe('channels', channel, subscriber);
       for (const pattern of patterns) messages.unsubscribe('patterns', pattern, subscriber);
     };
-    try {
-      for (const channel of channels) messages.subscribe('channels', channel, subscriber);
-      for (const pattern of patterns) messages.subscribe('patterns', pattern, subscriber);
-    } catch (error) {
-      unsubscribe();
-      throw error;
-    }
-    streams.open(reply, beginning, unsubscribe);
+    streams.open(reply, { names: channels, patterns }, beginning, () => {
+      try {
+        for (const channel of channels) messages.subscribe('channels', channel, subscriber);
+        for (const pattern of patterns) messages.subscribe('patterns', pattern, subscriber);
+      } catch (error) {
+        unsubscribe();
+        throw error;
+      }
+      return unsubscribe;
+    });
+  }
+
+  #eventOf(
+    form: StreamForm['eventOf'],
+    message: ChannelMessage,
+    pattern: Uint8Array | undefined,
+  ): Uint8Array {
+    // A message is delivered to one pattern after the other.
+    const events = this.#events.get(message)?.filter((event) => event.pattern === pattern) ?? [];
+    const known = events.find((event) => event.form === form);
+    const bytes = known?.bytes ?? form(message, pattern);
+    if (known === undefined) this.#events.set(message, [...events, { form, pattern, bytes }]);
+    return bytes;
   }
 
   /** Whether the client may listen to these, by the users of today. */
@@ -112,13 +136,13 @@ export class MessageStreams {
   }
 }
 
-function eventOf({ channel, content }: ChannelMessage, pattern: Uint8Array | undefined): string {
+function eventOf({ channel, content }: ChannelMessage, pattern: Uint8Array | undefined): Uint8Array {
   const fields = {
     ...fieldOf('channel', channel),
     ...(pattern === undefined ? {} : fieldOf('pattern', pattern)),
     ...fieldOf('message', content),
   };
-  return `data: ${JSON.stringify(fields)}\n\n`;
+  return Buffer.from(`data: ${JSON.stringify(fields)}\n\n`);
 }
 
 /** Text as it is, and other bytes in base64 under another name. */

@@ -4,7 +4,12 @@ import type { IncomingHttpHeaders } from 'node:http';
 import { tokenOf, type Token } from '../../core/ring/token.ts';
 import type { User } from '../access/users.ts';
 import type { KeyActivity } from '../recent/key-activity.ts';
-import { isFaultOfStore, type EndedRequest, type RecentRequests } from '../recent/recent-requests.ts';
+import {
+  isFaultOfStore,
+  type EndedRequest,
+  type Failure,
+  type RecentRequests,
+} from '../recent/recent-requests.ts';
 import type { ErrorReply } from './error-reply.ts';
 import { isKeyPath, keyIn } from './key-path.ts';
 
@@ -19,6 +24,8 @@ export interface AnsweredRequest {
 }
 
 const wordBytesMax = 200;
+/** Other parameters may hold a prefix, a key, or a misplaced token. */
+const shownOption = /^(?:r|w|mode|timeout|ttl|expires_at|add|least|read|regions|limit)=[\w-]{1,20}$/;
 
 export class NotedReplies {
   readonly #recent: RecentRequests;
@@ -33,20 +40,16 @@ export class NotedReplies {
 
   /** `failure` is the error that the client gets. */
   note(request: AnsweredRequest, tookMs: number, failure: ErrorReply | undefined): void {
-    const isRead = request.method === 'GET' || request.method === 'HEAD';
-    const isStored = failure === undefined || Number(failure.details?.['acknowledged']) > 0;
-    if (!isRead && isStored) this.#noteWrite(request);
+    const isStored = failure === undefined || (failure.details?.acknowledged ?? 0) > 0;
+    if (!isRead(request) && isStored) this.#noteWrite(request);
     if (failure !== undefined && isFaultOfStore(failure.code) && isOfClient(request.url)) {
-      const { code, message, details } = failure;
-      const { acknowledged, required } = details ?? {};
-      const counted =
-        acknowledged === undefined
-          ? message
-          : `${acknowledged} of the required ${required} replicas acknowledged it`;
-      this.#recent.noteFailed({ code, message: counted }, () => this.#described(request, tookMs));
+      this.#recent.noteFailed(failureOf(request, failure), () => this.#described(request, tookMs));
     } else if (tookMs > this.#recent.slowerThanMs && !isWaiting(request)) {
       const described = this.#described(request, tookMs);
-      if (described.keys.length > 0) this.#recent.noteSlow(described);
+      // "Not found" is the result of a read.
+      const isDone = failure === undefined || failure.code === 'NOT_FOUND';
+      if (described.keys.length > 0)
+        this.#recent.noteSlow(described, isDone ? undefined : failureOf(request, failure));
     }
   }
 
@@ -64,17 +67,21 @@ export class NotedReplies {
   #described(request: AnsweredRequest, tookMs: number): EndedRequest {
     const { method = '', url, remoteAddress } = request;
     const key = keyOfUrl(url);
-    const query = url.indexOf('?');
-    const path =
-      key === undefined ? url : `${Buffer.from(key).toString()}${query < 0 ? '' : url.slice(query)}`;
+    const [path = '', ...queries] = url.split('?');
+    const options = queries
+      .join('?')
+      .split('&')
+      .filter((part) => shownOption.test(part));
+    const target =
+      (key === undefined ? path : Buffer.from(key).toString()) +
+      (options.length === 0 ? '' : `?${options.join('&')}`);
     return {
       tookMs,
       address: remoteAddress,
       client: this.#nameOf(request),
       name: '',
-      words: [method, path].map((word) => Buffer.from(word.slice(0, wordBytesMax))),
+      words: [method, target].map((word) => Buffer.from(word.slice(0, wordBytesMax))),
       keys: key === undefined ? [] : [key],
-      isWrite: method !== 'GET' && method !== 'HEAD',
     };
   }
 
@@ -91,6 +98,17 @@ export class NotedReplies {
     }
     return name;
   }
+}
+
+function isRead({ method }: AnsweredRequest): boolean {
+  return method === 'GET' || method === 'HEAD';
+}
+
+function failureOf(request: AnsweredRequest, { code, message, details = {} }: ErrorReply): Failure {
+  if (isRead(request) || /^\/keys\/(?:watch|turn)\b/.test(request.url))
+    return { code, message, outcome: 'not-read' };
+  const { outcome = isFaultOfStore(code) ? 'unknown' : 'not-applied', acknowledged, required } = details;
+  return { code, message, outcome, acknowledged, required };
 }
 
 /** Whether a request is about keys. An open console looks at keys all the time, and its failures would hide those of clients. */

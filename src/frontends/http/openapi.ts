@@ -10,8 +10,9 @@ import * as z from 'zod';
 import { errorCodes } from '../../core/errors.ts';
 import { answerTable } from './answer-table.ts';
 import type { ProcessFigures } from './metric-table.ts';
+import { isRedisPath } from './error-reply.ts';
 import { json, route, type Answer, type Route } from './route.ts';
-import { descriptions, keyPaths, type Description } from './route-descriptions.ts';
+import { descriptions, keyPaths, type Content, type Description } from './route-descriptions.ts';
 
 type Json = Readonly<Record<string, unknown>>;
 
@@ -22,8 +23,11 @@ export function openApiRoutes(
   routes: () => readonly Route[],
   processFigures: (() => Promise<ProcessFigures>) | undefined,
 ): readonly Route[] {
-  const present = async (): Promise<OpenApi> =>
+  let made: Promise<OpenApi> | undefined;
+  const make = async (): Promise<OpenApi> =>
     openApiOf(routes(), (await processFigures?.())?.version ?? 'unknown');
+  // Anybody may ask, and making it takes tens of milliseconds.
+  const present = (): Promise<OpenApi> => (made ??= make());
   return [
     route('GET /openapi.json', 'none', async () => json(await present())),
     route('GET /openapi', 'none', async () => pageOf(await present())),
@@ -72,7 +76,10 @@ export function openApiOf(routes: readonly Route[], version: string): OpenApi {
         password: { type: 'http', scheme: 'basic' },
         token: { type: 'http', scheme: 'bearer' },
       },
-      schemas: { Error: jsonSchemaOf(errorSchema) },
+      schemas: {
+        Error: jsonSchemaOf(errorSchema),
+        RedisError: jsonSchemaOf(z.object({ error: z.string() })),
+      },
     },
   };
 }
@@ -81,19 +88,26 @@ const errorSchema = z.looseObject({
   code: z.enum(errorCodes),
   message: z.string(),
   outcome: z.enum(['not-applied', 'unknown']).optional(),
+  acknowledged: z.int().optional(),
+  answered: z.int().optional(),
+  required: z.int().optional(),
+  timed_out: z.boolean().optional(),
+  silent: z.array(z.string()).optional().describe('the replicas that did not answer a write'),
 });
 
 function operationOf(
   name: string,
-  { summary, query, headers, answer, status = 200, body: bodyType }: Description,
+  description: Description,
   { permission, body }: Pick<Route, 'permission'> & { readonly body?: Route['body'] },
 ): Operation {
   const path = name.slice(name.indexOf(' ') + 1);
   const names = [...path.matchAll(/\{(\w+)\}|\*$/g)].map(([, name = 'words']) => name);
-  const content =
+  const { summary, query, headers } = description;
+  const content = contentOf(body === undefined || body === 'bytes' ? description.body : body);
+  const isOptional =
     body === undefined || body === 'bytes'
-      ? bodyType && { [bodyType]: {} }
-      : { 'application/json': { schema: jsonSchemaOf(body) } };
+      ? description.isBodyOptional === true
+      : body.safeParse(null).success;
   return {
     operationId: nameOf(name),
     summary,
@@ -106,15 +120,48 @@ function operationOf(
       ...parametersOf('query', query),
       ...parametersOf('header', headers),
     ],
-    ...(content === undefined ? {} : { requestBody: { content } }),
-    responses: {
-      [status]: { description: 'It worked.', ...contentOf(answer) },
-      default: {
-        description: 'An error.',
-        content: { 'application/json': { schema: { $ref: '#/components/schemas/Error' } } },
-      },
+    ...('content' in content ? { requestBody: { required: !isOptional, ...content } } : {}),
+    responses: responsesOf(path, description),
+  };
+}
+
+/** A generated client reads the first media type of a response, so that is the one which comes without an `Accept` header. */
+function responsesOf(path: string, { answer, status = 200, others = {}, isProbe }: Description): object {
+  const isForRedis = isRedisPath(path);
+  const schema = { $ref: `#/components/schemas/${isForRedis ? 'RedisError' : 'Error'}` };
+  const [asJson, asText] = [
+    { 'application/json': { schema } },
+    { 'text/plain': { schema: { type: 'string' } } },
+  ];
+  const [jsonFirst, textFirst] = [
+    { ...asJson, ...asText },
+    { ...asText, ...asJson },
+  ];
+  const unavailable = isProbe === true ? withError(mediaTypesOf(answer), schema) : jsonFirst;
+  return {
+    [status]: { description: 'Success.', ...contentOf(answer) },
+    ...Object.fromEntries(
+      Object.entries(others).map(([other, { description, answer: content }]) => [
+        other,
+        { description, ...contentOf(content) },
+      ]),
+    ),
+    503: { description: 'The node or its quorum is unavailable.', content: unavailable },
+    507: { description: 'A disk is full.', content: jsonFirst },
+    default: {
+      description: isForRedis
+        ? 'An error.'
+        : 'An error: one line of text, or JSON with `Accept: application/json`.',
+      content: isForRedis ? jsonFirst : textFirst,
     },
   };
+}
+
+/** A probe answers 503 with its usual body, unless the node refuses the request itself. */
+function withError(types: MediaTypes, error: object): MediaTypes {
+  const { 'application/json': own } = types;
+  const schema = own === undefined ? error : { anyOf: [own.schema, error] };
+  return { ...types, 'application/json': { schema }, 'text/plain': { schema: { type: 'string' } } };
 }
 
 /** `GET /redis/*` is `getRedisWords`. */
@@ -126,10 +173,22 @@ function nameOf(route: string): string {
   );
 }
 
-function contentOf(answer: Description['answer']): object {
-  if (answer === undefined) return {};
-  if (typeof answer === 'string') return { content: { [answer]: { schema: { type: 'string' } } } };
-  return { content: { 'application/json': { schema: jsonSchemaOf(answer) } } };
+type MediaTypes = Readonly<Record<string, { readonly schema: object }>>;
+
+function contentOf(content: Content | undefined): object {
+  return content === undefined ? {} : { content: mediaTypesOf(content) };
+}
+
+function mediaTypesOf(content: Content = []): MediaTypes {
+  return Object.fromEntries(
+    [content].flat().map((each) => {
+      if (typeof each !== 'string') return ['application/json', { schema: jsonSchemaOf(each) }];
+      return [
+        each,
+        { schema: { type: 'string', ...(each.startsWith('text/') ? {} : { format: 'binary' }) } },
+      ];
+    }),
+  );
 }
 
 function parametersOf(place: 'query' | 'header', schema: z.ZodObject | undefined): readonly object[] {

@@ -25,6 +25,8 @@ import { recentRoutes } from './recent-routes.ts';
 import type { CommandsByHttp } from '../calls-by-http.ts';
 import type { RequestMemory } from '../recent/request-memory.ts';
 import { EventStreams } from './event-streams.ts';
+import { heapCosts, type HeapBudgets } from './heap-budget.ts';
+import { jsonLimits, parseJson, surveyJson } from './json-body.ts';
 import { keyStreamRoutes } from './key-streams.ts';
 import { inspectionRoutes } from './inspection-routes.ts';
 import type { RequestTarget } from './key-path.ts';
@@ -54,6 +56,7 @@ export interface OperatorOptions {
   readonly access: Access;
   readonly valueBytesMax: number;
   readonly bodyBytesInFlightMax: number;
+  readonly heap: HeapBudgets;
   readonly paths: PersistencePaths;
   readonly peerTls: (() => PeerTlsStatus) | undefined;
   readonly clientTls: ClientTlsStatus | undefined;
@@ -67,6 +70,8 @@ export interface OperatorOptions {
   readonly redis: CommandsByHttp | undefined;
 }
 
+type Release = () => void;
+
 export class OperatorRoutes {
   readonly #options: OperatorOptions;
   readonly #recent: RecentLoad;
@@ -78,7 +83,7 @@ export class OperatorRoutes {
     this.#options = options;
     const { node, observer, copies, valueBytesMax, redis } = options;
     const recent = (this.#recent = new RecentLoad(node));
-    const streams = (this.#streams = new EventStreams(observer));
+    const streams = (this.#streams = new EventStreams(observer, options.heap.streams));
     const withMessages = { ...options, streams, messages: node.messages };
     const messageStreams = new MessageStreams(withMessages);
     const routes = [
@@ -152,15 +157,19 @@ export class OperatorRoutes {
         allowed,
       ]);
     }
-    this.#answer(route, reply, { path, query }).catch((error: unknown) =>
-      reply.refuse(this.#describe(error)),
-    );
+    const held: Release[] = [];
+    this.#answer(route, reply, { path, query }, held)
+      .catch((error: unknown) => reply.refuse(this.#describe(error)))
+      .finally(() => {
+        for (const release of held) release();
+      });
   }
 
-  async #answer(route: Route, reply: ClientReply, target: RequestTarget): Promise<void> {
+  /** Adds to `held` the memory that the request takes until its handler has returned. */
+  async #answer(route: Route, reply: ClientReply, target: RequestTarget, held: Release[]): Promise<void> {
     let body: unknown;
     try {
-      body = await this.#bodyOf(route, reply);
+      body = await this.#bodyOf(route, reply, held);
     } catch (error) {
       const refusal = this.#describe(error);
       // A 4xx says by itself that nothing was done.
@@ -176,18 +185,24 @@ export class OperatorRoutes {
     if (answer !== undefined) send(reply, answer);
   }
 
-  async #bodyOf(route: Route, reply: ClientReply): Promise<unknown> {
+  async #bodyOf(route: Route, reply: ClientReply, held: Release[]): Promise<unknown> {
     if (route.body === undefined) return undefined;
-    const bytes = await this.#readBody(reply, route);
-    return route.body === 'bytes' ? bytes : checkedInput(route.body, parseJson(bytes));
+    const bytes = await this.#readBody(reply, route, held);
+    if (route.body === 'bytes') return bytes;
+    const { hasCommands = false } = route;
+    const valuesMax = hasCommands ? jsonLimits.commandValuesMax : jsonLimits.valuesMax;
+    const { values, inexact } = await surveyJson(bytes, valuesMax);
+    held.push(
+      this.#options.heap.json.charge(bytes.length * heapCosts.jsonByte + values * heapCosts.jsonValue),
+    );
+    return hasCommands ? parseJson(bytes, inexact) : checkedInput(route.body, parseJson(bytes));
   }
 
-  async #readBody(reply: ClientReply, route: Route): Promise<Uint8Array> {
+  async #readBody(reply: ClientReply, route: Route, held: Release[]): Promise<Uint8Array> {
     const { load, bodyBytesInFlightMax } = this.#options;
     const { bodyBytesMax = clientLimits.inspectionBodyBytesMax } = route;
     const reader = reply.receiveBody(load, { bodyBytesMax, bodyBytesInFlightMax });
-    // The parsed JSON stays in memory until the reply has left.
-    reply.once('close', () => reader.release());
+    held.push(() => reader.release());
     const body = await reader.read();
     if (body === undefined) throw badRequest('the client went away');
     return body;
@@ -215,16 +230,3 @@ function send(reply: ClientReply, answer: Answer): void {
     reply.req.method === 'HEAD' || status === 204 ? undefined : bytes,
   );
 }
-
-/** Any Content-Type is read as JSON, since `curl -d` calls JSON a form. */
-function parseJson(body: Uint8Array): unknown {
-  try {
-    const text = utf8.decode(body);
-    return text === '' ? null : JSON.parse(text);
-  } catch (cause) {
-    // Decoding invalid UTF-8 leniently could turn one key into another.
-    throw new StoreError('BAD_REQUEST', 'the body is not valid JSON in UTF-8', { cause });
-  }
-}
-
-const utf8 = new TextDecoder('utf-8', { fatal: true });

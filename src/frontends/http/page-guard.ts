@@ -21,13 +21,15 @@ export function foreignPageFault(
 ): ErrorReply | undefined {
   const { host = '', origin, 'sec-fetch-site': site } = headers;
   if (site !== undefined) {
-    // `none` is an address that the user typed.
+    // `none` is an address that the user typed, or a prefetch that any page can ask for: see `mayBeForged`.
     if (site === 'same-origin' || site === 'none') return undefined;
-    return refused('a page of another origin may not use this node; open the address by itself');
+    return refused(
+      'a page of another origin may not use this node, unless "allowedOrigins" in nodes.json names it',
+    );
   }
   if (origin !== undefined && !isOriginOf(origin, host)) {
     return refused(
-      `the Origin ${quoted(origin)} is not this node (${quoted(host)}), so its pages may not use it`,
+      `the Origin ${quoted(origin)} is not this node (${quoted(host)}), and "allowedOrigins" in nodes.json does not name it`,
     );
   }
   if (loopbackNames === undefined || !mayBeBrowser(headers)) return undefined;
@@ -45,6 +47,19 @@ export function foreignPageFault(
 export function mayBeBrowser(headers: IncomingHttpHeaders): boolean {
   if (headers.origin !== undefined || headers['sec-fetch-site'] !== undefined) return true;
   return headers['accept-language'] !== undefined && headers['sec-fetch-mode'] === undefined;
+}
+
+/**
+ * Whether a foreign page can have caused this `GET` or `HEAD`. An image, a link or a prefetch does not name its page, so that holds
+ * for every such request of a browser.
+ */
+export function mayBeForged(method: string | undefined, headers: IncomingHttpHeaders): boolean {
+  if (method !== 'GET' && method !== 'HEAD') return false;
+  const { 'user-agent': agent = '', 'sec-purpose': purpose } = headers;
+  // The `fetch` of Deno sends `Accept-Language` as a browser does.
+  if (agent.startsWith('Deno/')) return false;
+  // Headless browsers may send no language. PowerShell calls itself Mozilla too, but names no engine.
+  return mayBeBrowser(headers) || purpose !== undefined || /Gecko|AppleWebKit|Trident/.test(agent);
 }
 
 /** Whether a host, without brackets, is this machine as seen by itself. */

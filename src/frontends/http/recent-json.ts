@@ -2,7 +2,13 @@
 
 import type { NodeApi } from '../../replica/node-api.ts';
 import type { User } from '../access/users.ts';
-import { recentMs, type NotedRequest } from '../recent/recent-requests.ts';
+import {
+  recentMs,
+  withoutTokens,
+  wordsFor,
+  type Failure,
+  type NotedRequest,
+} from '../recent/recent-requests.ts';
 import type { RequestMemory } from '../recent/request-memory.ts';
 import { encodeBase64, keyFieldsOf, utf8TextOf } from '../values/json-key.ts';
 import type { RequestsPage } from './console-answers.ts';
@@ -12,11 +18,14 @@ const shownMax = 200;
 /** The page of one node, with the requests for keys that the user may read. */
 export function requestsPage(node: NodeApi, { recent }: RequestMemory, user: User | undefined): RequestsPage {
   const nowMs = node.wallNow();
-  const isShown = ({ keys }: NotedRequest): boolean =>
-    user === undefined || (keys.length === 0 ? user.isMonitor : keys.every((key) => user.mayRead(key)));
+  const isShown = ({ keys, hasMoreKeys }: NotedRequest): boolean => {
+    if (user === undefined) return true;
+    if (keys.length === 0) return user.isMonitor;
+    return hasMoreKeys ? user.mayReadAll : keys.every((key) => user.mayRead(key));
+  };
   const failed = recent.failed.filter(isShown);
   const shown = (requests: readonly NotedRequest[]): RequestsPage['slow'] =>
-    requests.slice(0, shownMax).map((request) => requestJson(node.id, request));
+    requests.slice(0, shownMax).map((request) => requestJson(node.id, request, user));
   return {
     failed_last_minute:
       user?.mayReadAll === false
@@ -27,20 +36,40 @@ export function requestsPage(node: NodeApi, { recent }: RequestMemory, user: Use
   };
 }
 
-function requestJson(node: string, request: NotedRequest): RequestsPage['slow'][number] {
-  const { beganAtMs, tookMs, client, address, words, keys, code, outcome, cause } = request;
+function requestJson(
+  node: string,
+  request: NotedRequest,
+  viewer: User | undefined,
+): RequestsPage['slow'][number] {
+  const { beganAtMs, tookMs, client, address, keys, failure, cause } = request;
+  const { code = '', outcome = 'done', acknowledged, required } = failure ?? {};
   return {
     node,
     at: Math.round(beganAtMs),
     took_ms: Number(tookMs.toFixed(1)),
     client,
     address,
-    request: words.map(shownWord).join(' '),
-    ...(keys[0] === undefined ? {} : keyFieldsOf(keys[0])),
+    request: wordsFor(request, viewer).map(shownWord).join(' '),
+    ...(keys[0] === undefined ? {} : keyFieldsOf(withoutTokens(keys[0]))),
     code,
-    outcome,
+    ...(acknowledged === undefined ? { result: outcome } : { result: outcome, acknowledged, required }),
+    outcome: outcomeText(failure),
     cause,
   };
+}
+
+const outcomeTexts: Readonly<Record<Failure['outcome'], string>> = {
+  'not-read': 'Not read',
+  'not-applied': 'Not applied',
+  unknown: 'Unknown: read the key',
+  failed: 'Failed: its other commands may have been applied',
+};
+
+function outcomeText(failure: Failure | undefined): string {
+  if (failure === undefined) return 'Done';
+  const { outcome, acknowledged = 0, required } = failure;
+  if (outcome !== 'unknown' || acknowledged === 0) return outcomeTexts[outcome];
+  return `Unknown. Stored, on ${acknowledged} ${acknowledged === 1 ? 'node' : 'nodes'} instead of ${required}`;
 }
 
 /** A word as one would type it. */

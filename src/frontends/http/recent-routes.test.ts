@@ -90,8 +90,15 @@ test('a failed request is told with its client, cause and what became of the wri
         entry['cause'],
       ]),
     [
-      ['shop', 'SET stock/1 5', 'stock/1', 'UNKNOWN', 'Stored, on 1 node instead of 2', 'n2 is down'],
-      ['alice', 'PUT cart/1?w=2', 'cart/1', 'QUORUM_NOT_MET', 'Stored, on 1 node instead of 2', 'n2 is down'],
+      ['shop', 'SET stock/1 5', 'stock/1', 'UNKNOWN', 'Unknown: read the key', 'n2 is down'],
+      [
+        'alice',
+        'PUT cart/1?w=2',
+        'cart/1',
+        'QUORUM_NOT_MET',
+        'Unknown. Stored, on 1 node instead of 2',
+        'n2 is down',
+      ],
     ],
   );
   assert.equal(count, 2);
@@ -105,7 +112,7 @@ test('a failed request is told with its client, cause and what became of the wri
   assert.equal(
     requestRemarks('n1', seen)[0],
     'n1: 1 request failed in the last minute. The latest, of alice: PUT cart/1?w=2 (QUORUM_NOT_MET, n2 is down). ' +
-      'Stored, on 1 node instead of 2.',
+      'Unknown. Stored, on 1 node instead of 2.',
   );
 });
 

@@ -153,19 +153,21 @@ function isError(value: unknown): value is { readonly error: string } {
 
 /** Events as the replies of Redis, with commas between their words. */
 function linesOf(kind: 'channels' | 'patterns', names: Words): StreamForm {
-  const eventOf = (...words: readonly (string | Uint8Array)[]): string => {
-    const text = words.map((word) => Buffer.from(word).toString()).join(',');
-    return `${text
-      .split(/\r\n|\r|\n/)
-      .map((line) => `data: ${line}\n`)
-      .join('')}\n`;
-  };
   const begun = kind === 'channels' ? 'subscribe' : 'psubscribe';
-  return {
-    beginning: names.map((name, index) => eventOf(begun, name, String(index + 1))).join(''),
-    eventOf: ({ channel, content }, pattern) =>
-      pattern === undefined
-        ? eventOf('message', channel, content)
-        : eventOf('pmessage', pattern, channel, content),
-  };
+  const beginning = names.map((name, index) => eventOf(begun, name, String(index + 1))).join('');
+  return { beginning, eventOf: messageEventOf };
+}
+
+const messageEventOf: StreamForm['eventOf'] = ({ channel, content }, pattern) =>
+  pattern === undefined
+    ? eventOf('message', channel, content)
+    : eventOf('pmessage', pattern, channel, content);
+
+/** Lines are converted piece by piece, since a message can have millions. */
+function eventOf(...words: readonly (string | Uint8Array)[]): Buffer {
+  const text = words.map((word) => Buffer.from(word).toString()).join(',');
+  const pieces = [Buffer.from('data: ')];
+  for (const [piece] of text.matchAll(/[^]{1,16384}(?:(?<=\r)\n)?/gu))
+    pieces.push(Buffer.from(piece.replaceAll(/\r\n?|\n/g, '\ndata: ')));
+  return Buffer.concat([...pieces, Buffer.from('\n\n')]);
 }

@@ -8,6 +8,7 @@
  * A browser that is answered 401 asks its user, and then sends the name and password with each request.
  */
 
+import type { IncomingHttpHeaders } from 'node:http';
 import { isAllowed, type Access } from '../access/access.ts';
 import { textOfSecret, type Credentials, type Login } from '../access/password-check.ts';
 import type { Permission } from '../access/permission.ts';
@@ -15,6 +16,7 @@ import type { User, Users } from '../access/users.ts';
 import { isRedisPath, refuseUndone, type ErrorReply } from './error-reply.ts';
 import type { KeyExchange } from './key-exchange.ts';
 import { isKeyPath, keyOfPath, type RequestTarget } from './key-path.ts';
+import { mayBeForged } from './page-guard.ts';
 
 /** The parameter of a query that has a token. */
 export const tokenParameter = '_token';
@@ -36,14 +38,15 @@ export function admitRequest(
     readonly serve: (user: User | undefined) => void;
   },
 ): void {
-  const { method = '', requestHeaders, remoteAddress } = exchange;
+  const { method = '', remoteAddress } = exchange;
   // Any user may learn that there is no such page.
   const permission = needed ?? 'user';
   if (permission === 'none') return serve(undefined);
 
   function judge(user: User | undefined): void {
     if (user !== undefined && isAllowed(user, permission, keysOf(target))) return serve(user);
-    const path = isKeyPath(target.path) ? '/kv/' : target.path;
+    // These paths hold keys and values.
+    const path = isKeyPath(target.path) ? '/kv/' : isRedisPath(target.path) ? '/redis' : target.path;
     const reason = `${method} ${needed === undefined ? 'of no page' : path} without permission`;
     access.refused({ user: user?.name, address: remoteAddress, reason });
     // A client that has not logged in may have a user who is allowed.
@@ -58,7 +61,7 @@ export function admitRequest(
     else refuseUndone(exchange, refusalOf(login));
   }
 
-  const { authorization = authorizationIn(target) } = requestHeaders;
+  const authorization = authorizationOf(exchange, target);
   if (authorization === undefined) return judge(users.anonymous);
   const credentials = credentialsOf(authorization);
   if (credentials === undefined) return judge(undefined);
@@ -67,6 +70,30 @@ export function admitRequest(
   login.then(receive, () =>
     refuseUndone(exchange, { code: 'INTERNAL', message: 'the password could not be checked' }),
   );
+}
+
+/**
+ * Whether an admitted request has a token that no foreign page can have supplied. A browser adds a name and password
+ * automatically, but never a `Bearer` header, which a page can send only after a preflight. Any page can put a token into a URL,
+ * so that counts only where there are users, and it was checked.
+ */
+export function hasExplicitToken(
+  { requestHeaders, user }: Pick<KeyExchange, 'requestHeaders' | 'user'>,
+  target: RequestTarget,
+): boolean {
+  return hasBearer(requestHeaders) || (user !== undefined && authorizationIn(target) !== undefined);
+}
+
+function hasBearer({ authorization = '' }: IncomingHttpHeaders): boolean {
+  return /^bearer /i.test(authorization);
+}
+
+function authorizationOf({ method, requestHeaders }: KeyExchange, target: RequestTarget): string | undefined {
+  const inQuery = authorizationIn(target);
+  // Otherwise any `_token` would unlock the login that a browser has cached.
+  if (inQuery !== undefined && !hasBearer(requestHeaders) && mayBeForged(method, requestHeaders))
+    return inQuery;
+  return requestHeaders.authorization ?? inQuery;
 }
 
 const lacks: Readonly<Record<Permission, string>> = {

@@ -4,20 +4,30 @@ import * as z from 'zod';
 
 import { knownTypes } from './console-answers.ts';
 
+/** The forms of a body: a schema for JSON, or another media type. The usual one comes first. */
+export type Content = z.ZodType | string | readonly (z.ZodType | string)[];
+
 export interface Description {
   readonly summary: string;
   readonly query?: z.ZodObject;
   readonly headers?: z.ZodObject;
-  /** The form of its JSON, or another media type, unless `answer-table.ts` has it. */
-  readonly answer?: z.ZodType | string;
+  /** Unless `answer-table.ts` has it. */
+  readonly answer?: Content;
   readonly status?: number;
-  /** The media type of a body that is no JSON. */
-  readonly body?: string;
+  /** Further answers that are no errors, by status. */
+  readonly others?: Readonly<Record<number, { readonly description: string; readonly answer?: Content }>>;
+  /** It answers 503 with the same body as 200. */
+  readonly isProbe?: true;
+  /** A body that is no JSON. */
+  readonly body?: Content;
+  readonly isBodyOptional?: true;
 }
 
 const text = z.string().optional();
 const number = z.int().optional();
-const anything = '*/*';
+/** Generators need a concrete type to read or send bytes. */
+const bytes = 'application/octet-stream';
+const anything = [bytes, '*/*'];
 const events = 'text/event-stream';
 /** A page for people, whose fields may change. */
 const page = z.looseObject({});
@@ -26,7 +36,22 @@ const ofNode = { of: z.literal('node').optional().describe('only what this node 
 const result = z.object({ result: z.unknown() });
 const results = z.array(z.union([result, z.object({ error: z.string() })]));
 
+const siblings = z.object({
+  siblings: z.array(
+    z.object({
+      value: text,
+      value_base64: text,
+      content_type: z.string(),
+      stored_type: text,
+      written_at: z.int(),
+      etag: z.string(),
+      expires_at: number,
+    }),
+  ),
+});
+
 const ofWrite = {
+  regions: number.describe('2 waits until another region has it, too'),
   w: number.describe('replicas that must have it on disk'),
   mode: z.enum(['strict', 'sloppy']).optional(),
   timeout: number.describe('milliseconds'),
@@ -34,6 +59,9 @@ const ofWrite = {
 const conditions = z.object({
   'If-Match': text.describe('only if the key has this version, or with * any value'),
   'If-None-Match': text.describe('with *, only if the key has no value'),
+  'X-Causal-Context': text.describe('that of the read which this write replaces, or its ETag'),
+  'X-Retry-Of': text.describe('that of an answer with an unknown outcome, to repeat the write once'),
+  'X-Counts-Until': text.describe('milliseconds since 1970, after which the write is refused'),
 });
 
 /** The paths of keys, which are no routes. */
@@ -45,9 +73,23 @@ export const keyPaths: Readonly<Record<string, Readonly<Record<string, Descripti
         r: number.describe('replicas that must answer'),
         mode: ofWrite.mode,
         timeout: ofWrite.timeout,
+        read: z.enum(['home']).optional().describe('asks the home region of the key'),
       }),
-      headers: z.object({ 'If-None-Match': text.describe('the ETag of a version: 304 if it is still that') }),
+      headers: z.object({
+        'If-None-Match': text.describe('the ETag of a version: 304 if it is still that'),
+        'If-Match': text.describe('the ETag of a version: 412 if it is another'),
+        Prefer: text.describe('wait=2 waits so many seconds for a change instead of 304 or 404'),
+        Range: text.describe('items=0- reads a large collection in parts'),
+      }),
       answer: anything,
+      others: {
+        206: { description: 'A part of a large collection.', answer: anything },
+        300: {
+          description: 'The values of a key that keeps siblings.',
+          answer: [siblings, 'multipart/mixed'],
+        },
+        304: { description: 'The key still has this version.' },
+      },
     },
     put: {
       summary: 'Writes a value, which keeps its Content-Type.',
@@ -57,7 +99,7 @@ export const keyPaths: Readonly<Record<string, Readonly<Record<string, Descripti
         expires_at: number.describe('when it expires, in milliseconds since 1970'),
       }),
       headers: conditions,
-      body: anything,
+      body: bytes,
       status: 204,
     },
     delete: {
@@ -74,7 +116,9 @@ export const keyPaths: Readonly<Record<string, Readonly<Record<string, Descripti
         ttl: number,
         timeout: ofWrite.timeout,
       }),
-      answer: z.number(),
+      headers: conditions,
+      answer: z.unknown().meta({ type: 'integer', format: 'int64' }),
+      others: { 204: { description: 'The items of a request with Content-Range were appended.' } },
     },
   },
 };
@@ -82,17 +126,26 @@ export const keyPaths: Readonly<Record<string, Readonly<Record<string, Descripti
 export const descriptions: Readonly<Partial<Record<string, Description>>> = {
   'GET /openapi.json': { summary: 'This document.', answer: page },
   'GET /openapi': { summary: 'This document as a page.', answer: 'text/html' },
-  'GET /health': { summary: 'Whether this node is well.', answer: 'text/plain' },
+  'GET /health': {
+    summary: 'Whether this node is well.',
+    answer: ['text/plain', z.looseObject({ ok: z.boolean() })],
+    isProbe: true,
+  },
   'GET /ready': {
     summary: 'Whether reads and writes find their quorum through this node now.',
+    isProbe: true,
   },
-  'GET /spare': { summary: 'Whether the cluster can do without this node now.' },
+  'GET /spare': { summary: 'Whether the cluster can do without this node now.', isProbe: true },
   'GET /metrics': { summary: 'Metrics for Prometheus.', answer: 'text/plain' },
   'GET /keys': {
     summary: 'A page of all keys, in no useful order.',
     query: z.object({ prefix: text, limit: number, cursor: text.describe('that of the page before') }),
   },
-  'POST /keys': { summary: 'Changes several keys in one step, if all conditions hold.', status: 204 },
+  'POST /keys': {
+    summary: 'Changes several keys in one step, if all conditions hold.',
+    headers: conditions.pick({ 'X-Retry-Of': true, 'X-Counts-Until': true }),
+    status: 204,
+  },
   'GET /keys/tree': {
     summary: 'The keys below a prefix, and its branches.',
     query: z.object({
@@ -122,7 +175,7 @@ export const descriptions: Readonly<Partial<Record<string, Description>>> = {
   'POST /messages': {
     summary: 'Sends a message to all who subscribe to a channel.',
     query: z.object({ channel: z.string() }),
-    body: anything,
+    body: bytes,
     answer: z.object({ delivered: z.int() }),
   },
   'GET /messages': {
@@ -136,12 +189,14 @@ export const descriptions: Readonly<Partial<Record<string, Description>>> = {
   'GET /redis/*': { summary: 'Runs the Redis command in the path.', answer: result },
   'POST /redis/*': {
     summary: 'Runs the Redis command in the path, with the body as its last word.',
-    body: anything,
+    body: bytes,
+    isBodyOptional: true,
     answer: result,
   },
   'PUT /redis/*': {
     summary: 'Runs the Redis command in the path, with the body as its last word.',
-    body: anything,
+    body: bytes,
+    isBodyOptional: true,
     answer: result,
   },
   'GET /redis/subscribe/*': {
@@ -222,6 +277,6 @@ export const descriptions: Readonly<Partial<Record<string, Description>>> = {
   'GET /debug/backup/file': {
     summary: 'A piece of a file of a copy.',
     query: z.object({ copy: z.string(), path: z.string(), from: z.string() }),
-    answer: 'application/octet-stream',
+    answer: bytes,
   },
 };

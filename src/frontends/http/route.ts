@@ -47,6 +47,11 @@ export interface Route {
   readonly body: z.ZodType | 'bytes' | undefined;
   /** The most bytes of a body; undefined for a limit that suits all but values. */
   readonly bodyBytesMax: number | undefined;
+  /**
+   * The body holds Redis commands. It may have many values, and a number that a double would round arrives as a string. `body`
+   * only describes it: a schema would allocate an error for every wrong argument, so the handler checks it.
+   */
+  readonly hasCommands?: true;
   readonly handle: Handler<unknown>;
 }
 
@@ -66,6 +71,16 @@ export function routeWithBody<Body>(
   return { name, permission, body, bodyBytesMax, handle: handle as Handler<unknown> };
 }
 
+/** A route for all users whose JSON holds Redis commands; see `Route.hasCommands`. */
+export function routeWithCommands(
+  name: Route['name'],
+  body: z.ZodType,
+  bodyBytesMax: number,
+  handle: Handler<unknown>,
+): Route {
+  return { name, permission: 'user', body, bodyBytesMax, hasCommands: true, handle };
+}
+
 /** A route that takes any bytes, at most so many. */
 export function routeWithBytes(
   name: Route['name'],
@@ -76,6 +91,8 @@ export function routeWithBytes(
   return { name, permission, body: 'bytes', bodyBytesMax, handle: handle as Handler<unknown> };
 }
 
+export const jsonType = 'application/json; charset=utf-8';
+
 export function json(value: object, status = 200): Answer {
-  return { status, type: 'application/json; charset=utf-8', body: JSON.stringify(value) };
+  return { status, type: jsonType, body: JSON.stringify(value) };
 }

@@ -6,6 +6,7 @@
  */
 
 import type { NodeApi } from '../../replica/node-api.ts';
+import type { User } from '../access/users.ts';
 
 /** A request that has ended, as a frontend describes it. */
 export interface EndedRequest {
@@ -18,9 +19,10 @@ export interface EndedRequest {
   readonly name: string;
   /** The words of the request, for operators: passwords are left out, and long words are cut. */
   readonly words: readonly Buffer[];
+  /** Given where there are users: the sender, who alone sees `words`, and the words that others see. */
+  readonly privacy?: { readonly sender: User | undefined; readonly words: readonly Buffer[] } | undefined;
   /** Its keys, as they are named in the store. */
   readonly keys: readonly Uint8Array[];
-  readonly isWrite: boolean;
   /** The work that makes this request slow even on a healthy cluster; undefined for an ordinary one. */
   readonly effort?: string | undefined;
 }
@@ -28,23 +30,31 @@ export interface EndedRequest {
 export interface NotedRequest extends EndedRequest {
   /** Wall milliseconds at its beginning. */
   readonly beganAtMs: number;
-  /** The error code that the client got; empty for a request that went well. */
-  readonly code: string;
-  /** Its outcome in words, such as `Not applied`. */
-  readonly outcome: string;
+  /** The error that the client got; undefined for a request that succeeded. */
+  readonly failure: Failure | undefined;
+  /** The request had further keys, which are not kept. */
+  readonly hasMoreKeys: boolean;
   /** Why it failed or took long; empty if nothing is known. */
   readonly cause: string;
 }
 
+/** An error as the client got it. */
 export interface Failure {
   readonly code: string;
   readonly message: string;
+  /** `failed` is for a script or a batch, whose other commands may have taken effect. */
+  readonly outcome: 'not-read' | 'not-applied' | 'unknown' | 'failed';
+  /** The replicas that stored a plain write, and how many had to. */
+  readonly acknowledged?: number | undefined;
+  readonly required?: number | undefined;
 }
 
 /** The part of a node that tells why a request failed or took long. */
 type AskedNode = Pick<NodeApi, 'id' | 'peers' | 'placementOf' | 'admission' | 'wallNow'>;
 
 const failuresMax = 500;
+/** One request can name hundreds of thousands. */
+const keysKeptMax = 32;
 const failuresPerSecondMax = 50;
 export const recentMs = 10 * 60_000;
 
@@ -60,6 +70,21 @@ const faults: ReadonlySet<string> = new Set(
 /** Whether the store failed a request, rather than its client. */
 export function isFaultOfStore(code: string): boolean {
   return faults.has(code);
+}
+
+/** The words of a request for this viewer, who is undefined where there are no users. */
+export function wordsFor({ words, privacy }: EndedRequest, viewer: User | undefined): readonly Buffer[] {
+  // Clients without a login share one user.
+  const isOwn = viewer?.isForStrangers === false && privacy?.sender?.name === viewer.name;
+  return (privacy === undefined || isOwn ? words : privacy.words).map(withoutTokens);
+}
+
+/** A token as `mini-dynamo user` makes them, or any in a `_token` parameter. */
+const tokens = /mdt_[\w-]{16,}|(?<=(?:^|[?&;])_token=)[^&\s]+/g;
+
+/** Redacts tokens that a client has put in the wrong place. */
+export function withoutTokens(word: Uint8Array): Buffer {
+  return Buffer.from(Buffer.from(word).toString('latin1').replaceAll(tokens, '(redacted)'), 'latin1');
 }
 
 export class RecentRequests {
@@ -113,22 +138,21 @@ export class RecentRequests {
     return [...this.#failures].reduce((sum, [second, count]) => (second > since ? sum + count : sum), 0);
   }
 
-  noteSlow(request: EndedRequest): void {
-    const noted = this.#noteOf(request, { code: '', outcome: 'Done', cause: this.#causeOf(request) });
+  noteSlow(request: EndedRequest, failure?: Failure): void {
+    const noted = this.#noteOf(request, { failure, cause: this.#causeOf(request) });
     this.#slowSoFar++;
     this.#slow = [noted, ...this.#slow].slice(0, this.lengthMax);
   }
 
   /** `describe` is called only if the request is kept. */
-  noteFailed({ code, message }: Failure, describe: () => EndedRequest): void {
+  noteFailed(failure: Failure, describe: () => EndedRequest): void {
     const second = Math.floor(this.#wallNow() / 1_000);
     const count = (this.#failures.get(second) ?? 0) + 1;
     this.#failures.set(second, count);
     if (count === 1) this.#forgetBefore(second - recentMs / 1_000);
     if (count > failuresPerSecondMax) return;
     const request = describe();
-    const cause = this.#causeOf(request) || message;
-    const noted = this.#noteOf(request, { code, cause, outcome: outcomeOf(request, { code, message }) });
+    const noted = this.#noteOf(request, { failure, cause: this.#causeOf(request) || failure.message });
     this.#failed = [noted, ...this.#failed].slice(0, failuresMax);
   }
 
@@ -140,11 +164,11 @@ export class RecentRequests {
     for (const earlier of this.#failures.keys()) if (earlier < second) this.#failures.delete(earlier);
   }
 
-  #noteOf(request: EndedRequest, told: Pick<NotedRequest, 'code' | 'outcome' | 'cause'>): NotedRequest {
+  #noteOf(request: EndedRequest, told: Pick<NotedRequest, 'failure' | 'cause'>): NotedRequest {
     // Keys are copied, since each may be a view that keeps a whole packet in memory.
-    const keys = request.keys.map((key) => Uint8Array.from(key));
+    const keys = request.keys.slice(0, keysKeptMax).map((key) => Uint8Array.from(key));
     const beganAtMs = this.#wallNow() - request.tookMs;
-    return { ...request, keys, ...told, beganAtMs };
+    return { ...request, keys, hasMoreKeys: keys.length < request.keys.length, ...told, beganAtMs };
   }
 
   /** The present trouble of the nodes that a request needs; without any, the request's own effort. */
@@ -158,16 +182,4 @@ export class RecentRequests {
     if (slow.length > 0) return `${slow.join(' and ')} answer${slow.length === 1 ? 's' : ''} slowly`;
     return this.#node.admission().queued > 0 ? `${id} has more requests than it can take at once` : effort;
   }
-}
-
-/** Errors that prove that a write was not stored. After any other, it may have been. */
-const undone =
-  /^(?:NOQUORUM|TRYAGAIN|BUSY|NO_MAJORITY|HOME_AWAY|NOT_READY|OVERLOADED|STOPPING|CLAIMED|AGREED|CLOCK_|HINTS_FULL)/;
-
-function outcomeOf({ isWrite }: EndedRequest, { code, message }: Failure): string {
-  if (!isWrite) return 'Not read';
-  if (undone.test(code)) return 'Not applied';
-  const [, have, wanted] = /(\d+) of the required (\d+) replicas ack/.exec(message) ?? [];
-  if (have === undefined || have === '0') return 'Not known: look at the key';
-  return `Stored, on ${have} ${have === '1' ? 'node' : 'nodes'} instead of ${wanted}`;
 }

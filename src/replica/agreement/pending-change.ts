@@ -6,6 +6,7 @@
  */
 
 import { equalBytes } from '../../core/bytes.ts';
+import type { NodeId } from '../../core/config.ts';
 import type { Dot } from '../../core/record/dot.ts';
 import { copyOf, keyBytes, keyText, type TokenKey } from '../../core/record/key-bytes.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
@@ -13,6 +14,7 @@ import { tokenOf } from '../../core/ring/token.ts';
 import type { CancelTimer, Clock } from '../../ports/clock.ts';
 import { replicaLimits } from '../replica-limits.ts';
 import type { ChangeOutcome, ChangeTogetherRequest } from '../requests/change-request.ts';
+import type { Silence } from '../requests/request-outcomes.ts';
 import type { Refusal } from '../requests/version-check.ts';
 
 export type Outcome = ChangeOutcome<unknown>;
@@ -57,9 +59,10 @@ export interface PendingGround {
   readonly clock: Clock;
   /** Names the owners of a key for a message, such as `n1, n2, n3; down: n2`. */
   readonly ownersOf: (key: TokenKey) => string;
+  /** The owners of a key that are down, or from which nothing has come for this long. */
+  readonly silentOwners: (key: TokenKey, forMs: number) => readonly NodeId[];
 }
 
-const nothingChanged = '; nothing was changed';
 const none: readonly never[] = [];
 
 export class PendingChange {
@@ -145,14 +148,15 @@ export class PendingChange {
   }
 
   /** The outcome if the owners do not agree. Attempts that were sent may still take effect. */
-  outcomeWithout({ code, message }: Refusal): Outcome {
+  outcomeWithout({ code, message }: Refusal, silence?: Silence): Outcome {
     const attempts = [...this.retryOf, ...this.attempts.map(({ dot }) => dot), ...this.entering];
-    const reason = message.replace(nothingChanged, '');
-    if (attempts.length === 0) return { kind: 'refused', code, message: reason + nothingChanged };
+    const cause = { code, ...(silence && { silence }) };
+    if (attempts.length === 0)
+      return { kind: 'refused', ...cause, message: `${message}; nothing was changed` };
     return {
       kind: 'unknown',
-      code,
-      message: `${reason}; the change may have taken effect, or may yet`,
+      ...cause,
+      message: `${message}; the change may have taken effect, or may yet`,
       attempts,
     };
   }
@@ -168,7 +172,7 @@ export class PendingChange {
   }
 
   #onTimer(): void {
-    const { clock, ownersOf } = this.#ground;
+    const { clock, ownersOf, silentOwners } = this.#ground;
     const nowMs = clock.monotonicNow();
     if (
       this.leftMs(nowMs) < 1 &&
@@ -185,9 +189,11 @@ export class PendingChange {
       return;
     }
     const owners = [...new Set(this.records.map(ownersOf))].join(' and ');
-    const whose = `the owners of the ${this.isOfSeveral ? 'keys' : 'key'} (${owners})`;
-    const message = `${whose} did not agree within ${Math.round(nowMs - this.#beganAtMs)} ms`;
-    this.fail({ code: 'QUORUM_NOT_MET', message });
+    const tookMs = nowMs - this.#beganAtMs;
+    const replicas = [...new Set(this.records.flatMap((key) => silentOwners(key, tookMs)))].toSorted();
+    const silent = replicas.length === 0 ? '' : `no answer from ${replicas.join(', ')}; `;
+    const message = `timed out after ${Math.round(tookMs)} ms without a quorum (${silent}replicas ${owners})`;
+    this.settle(this.outcomeWithout({ code: 'QUORUM_NOT_MET', message }, { isTimeout: true, replicas }));
   }
 }
 

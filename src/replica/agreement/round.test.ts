@@ -166,12 +166,12 @@ class ScriptedOwners {
 
   add(change: WaitingChange): void {
     const wanted = { ...change, request: ofOneKey({ ...change, key }), purpose: 'request' } as const;
-    this.#lines.add(new PendingChange(wanted, { clock: this.clock, ownersOf }));
+    this.#lines.add(new PendingChange(wanted, { clock: this.clock, ownersOf, silentOwners: () => [] }));
   }
 
   addTogether(decide: WantedChange['request']['decide']): void {
     const wanted = { request: { key, decide }, purpose: 'request', timeoutMs, onOutcome: () => {} } as const;
-    this.#lines.add(new PendingChange(wanted, { clock: this.clock, ownersOf }));
+    this.#lines.add(new PendingChange(wanted, { clock: this.clock, ownersOf, silentOwners: () => [] }));
   }
 
   /** Adds one to the number, and lets time pass until the line is done. */

@@ -85,6 +85,11 @@ export class KeyWatch {
     };
   }
 
+  /** The keys with listeners or open questions. */
+  get size(): number {
+    return this.#watched.size;
+  }
+
   /** Asks the new owners, after owners have changed. */
   moveTo(): void {
     for (const watched of this.#watched.values()) {
@@ -157,7 +162,16 @@ export class KeyWatch {
     }
   }
 
-  #ask(watched: Watched, owner: NodeId, known: Fingerprints): void {
+  /**
+   * A question stays open after its last listener has left. Most watches are short, so only the questions about a quiet key get a
+   * longer timeout: otherwise abandoned ones would pile up faster than they expire.
+   */
+  #ask(
+    watched: Watched,
+    owner: NodeId,
+    known: Fingerprints,
+    timeoutMs: number = replicaLimits.watchMsMin,
+  ): void {
     const { id, ownersOf, takesQuestions } = this.#options;
     const { token, asked, listeners } = watched;
     const onResult = (result: CallResult): void => {
@@ -165,11 +179,16 @@ export class KeyWatch {
       if (listeners.size === 0 || !ownersOf(token).includes(owner)) return this.#dropIfUnused(watched);
       switch (result.kind) {
         case 'fingerprints':
-          this.#ask(watched, owner, result.fingerprints);
+          this.#ask(
+            watched,
+            owner,
+            result.fingerprints,
+            result.fingerprints.isSame(0, known) ? this.#patienceMs : undefined,
+          );
           if (!result.fingerprints.isSame(0, known)) for (const onNews of [...listeners]) onNews();
           return;
         case 'timeout':
-          return this.#ask(watched, owner, known);
+          return this.#ask(watched, owner, known, this.#patienceMs);
         default: {
           const missed = this.#missed.get(owner) ?? new Map<Watched, Fingerprints>();
           this.#missed.set(owner, missed.set(watched, known));
@@ -178,7 +197,6 @@ export class KeyWatch {
     };
     this.#missed.get(owner)?.delete(watched);
     asked.set(owner, known);
-    const timeoutMs = this.#patienceMs;
     const request = { kind: 'watch', timeoutMs, token, known } as const;
     if (owner === id) void this.answer(request).then(onResult);
     else if (takesQuestions(owner) === undefined) onResult({ kind: 'unreachable' });

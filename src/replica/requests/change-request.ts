@@ -10,7 +10,7 @@ import type { HlcTime } from '../../core/hybrid-logical-clock.ts';
 import type { PageTree } from '../../core/pages/page-tree.ts';
 import { compareDots, type Dot } from '../../core/record/dot.ts';
 import type { TimeBounds } from '../../core/time-bounds.ts';
-import type { RequestOptions } from './request-outcomes.ts';
+import type { RequestOptions, Silence } from './request-outcomes.ts';
 import { writtenTime } from '../../core/record/former-dot.ts';
 import type { WriteRequest } from './client-request.ts';
 
@@ -213,6 +213,12 @@ export type ChangeOutcome<Answer> =
       readonly code: ErrorCode;
       readonly message: string;
       readonly attempts: readonly Dot[];
+      readonly silence?: Silence | undefined;
     }
   /** Nothing was changed, and nothing will be. */
-  | { readonly kind: 'refused'; readonly code: ErrorCode; readonly message: string };
+  | {
+      readonly kind: 'refused';
+      readonly code: ErrorCode;
+      readonly message: string;
+      readonly silence?: Silence | undefined;
+    };

@@ -32,7 +32,7 @@ import type { Dot } from '../../core/record/dot.ts';
 import type { CancelTimer } from '../../ports/clock.ts';
 import type { RefusedRecord, Reply } from '../../protocol/messages.ts';
 import { preferenceOf, sendRecords, type NodeContext } from '../node-context.ts';
-import type { WriteOutcome } from './request-outcomes.ts';
+import type { Silence, WriteOutcome } from './request-outcomes.ts';
 import type { CallResult } from '../peers/remote-calls.ts';
 import { plainWriteQuorum } from '../agreement/owner-votes.ts';
 import { needsQuorum } from '../healing/replay-writes.ts';
@@ -116,6 +116,10 @@ class CoordinatedWrites {
   #unsafe: Map<number, 'waiting' | 'hinted'> | undefined;
   /** Writes to keys whose owners agree on changes. */
   #agreed: Set<number> | undefined;
+  /** Owners that answered with a refusal, of any write. */
+  #refusers: Set<NodeId> | undefined;
+  /** Whether a call has timed out, which may be noticed just before the deadline of the writes. */
+  #hasTimedOut = false;
   /** Writes that were refused because a disk is full. */
   #diskFull: Set<number> | undefined;
   /** Writes that go over a limit of the store: the reason, and how many owners refused for it. */
@@ -201,6 +205,7 @@ class CoordinatedWrites {
     if (result.kind === 'stored' && result.count === indexes.length) {
       this.#onStored(asked, result.refusals);
     } else {
+      this.#hasTimedOut ||= result.kind === 'timeout';
       const refusal = result.kind === 'refused' ? result : undefined;
       this.#onMissed(asked, indexes, () => refusal);
     }
@@ -307,6 +312,7 @@ class CoordinatedWrites {
     const toHint = indexes.filter((index) => {
       const refusal = refusalOf(index);
       if (refusal === undefined) return true;
+      if (asked.hintFor === undefined) (this.#refusers ??= new Set()).add(asked.holder);
       this.#note(index, refusal);
       if (refusal.code === 'LIMIT_EXCEEDED' && asked.hintFor === undefined)
         this.#noteLimit(index, refusal.message);
@@ -456,19 +462,29 @@ class CoordinatedWrites {
       code === 'DISK_FULL'
         ? 'The disk of an owner is full: delete keys, or give it more space.'
         : `${acknowledged < required ? '' : 'Too few nodes could store a hint of it. '}Read the key, or write again.`;
+    const silence = this.#silenceAt(index, reason);
+    const silent = silence.replicas.length === 0 ? '' : ` (no answer from ${silence.replicas.join(', ')})`;
     this.#resolve(index, {
       kind: 'unknown',
       code,
       dot: this.#dotOf(index),
       acknowledged,
       required,
+      silence,
       message:
-        `${acknowledged} of the required ${required} replicas acknowledged the write` +
-        `${reason === 'deadline' ? ` within ${limitText(timeoutMs)}` : ''}; it may still take effect. ` +
+        (silence.isTimeout ? `timed out: within ${limitText(timeoutMs)}, ` : '') +
+        `${acknowledged} of the required ${required} replicas acknowledged the write${silent}; it may still take effect. ` +
         (this.#clockLags
           ? "This node's clock lags behind the others: write through another, and check NTP here."
           : (overLimit?.message ?? usualAdvice)),
     });
+  }
+
+  #silenceAt(index: number, reason: 'missed' | 'deadline'): Silence {
+    const isSilent = (owner: NodeId): boolean =>
+      !this.#copies.isAt(index, owner) && this.#refusers?.has(owner) !== true;
+    const replicas = this.#batch.holders.owners.filter(isSilent).toSorted();
+    return { isTimeout: reason === 'deadline' || this.#hasTimedOut, replicas };
   }
 
   /** Finishes a write as an agreed change, after the owners refused it as a plain one. */

@@ -5,7 +5,7 @@
  * `refused` means that it was certainly applied nowhere.
  */
 
-import type { NodeConfig } from '../../core/config.ts';
+import type { NodeConfig, NodeId } from '../../core/config.ts';
 import type { ErrorCode } from '../../core/errors.ts';
 import type { Dot } from '../../core/record/dot.ts';
 import type { StoredRecord, Version, VersionDigest } from '../../core/record/record.ts';
@@ -44,6 +44,14 @@ export interface PutRequest extends RequestOptions {
   readonly expiresAtMs?: number | undefined;
 }
 
+/** Why a write missed its quorum. */
+export interface Silence {
+  /** False if it was given up earlier, because too few replicas were left to ask. */
+  readonly isTimeout: boolean;
+  /** The replicas that did not answer. */
+  readonly replicas: readonly NodeId[];
+}
+
 export type WriteOutcome =
   | {
       readonly kind: 'stored';
@@ -60,6 +68,7 @@ export type WriteOutcome =
       readonly acknowledged: number;
       readonly required: number;
       readonly message: string;
+      readonly silence?: Silence | undefined;
     }
   | {
       /** The write was applied nowhere. */

@@ -69,11 +69,11 @@ export const tooLate: Refusal = {
 /** The refusal of a plain write to a key whose home is moving, or is another region; undefined if it may be made here. */
 export function problemWithHome(home: Home | undefined): Refusal | undefined {
   if (home?.kind === 'away') {
-    const message = `this region follows ${home.region}, which takes the writes; nothing was changed`;
+    const message = `this region follows ${home.region}, which takes the writes`;
     return { code: 'HOME_AWAY', message };
   }
   if (home?.kind !== 'moving') return undefined;
-  return { code: 'HOME_AWAY', message: 'this key is getting another home; nothing was changed, try again' };
+  return { code: 'HOME_AWAY', message: 'this key is getting another home; try again' };
 }
 
 /** The refusal of a change that depends on the value of a key with this home; undefined if it may be decided here. */

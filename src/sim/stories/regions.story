@@ -26,7 +26,7 @@ sleep 3s
 put n1 cart/1 pears
     stored
 put us1 cart/1 plums
-    refused, HOME_AWAY: this region follows eu, which takes the writes; nothing was changed
+    refused, HOME_AWAY: this region follows eu, which takes the writes
 get us1 cart/1
     apples
 put n2 session/ada shopping

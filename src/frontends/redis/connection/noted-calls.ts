@@ -2,9 +2,14 @@
 
 import { tokenOf, type Token } from '../../../core/ring/token.ts';
 import { keysOf, type Call } from '../command.ts';
-import type { Reply } from '../reply.ts';
-import { isFaultOfStore, type EndedRequest } from '../../recent/recent-requests.ts';
-import { shownWordsOf } from '../server/shown-words.ts';
+import type { ErrorReply, Reply } from '../reply.ts';
+import {
+  isFaultOfStore,
+  withoutTokens,
+  type EndedRequest,
+  type Failure,
+} from '../../recent/recent-requests.ts';
+import { publicWordsOf, shownWordsOf } from '../server/shown-words.ts';
 import type { Session } from '../session.ts';
 
 /** As in Redis. */
@@ -23,19 +28,47 @@ interface EndedCall {
 /** Notes a finished command. */
 export function noteCall(session: Session, { reply, tookMs, token, isWrite, call }: EndedCall): void {
   const { recent, activity } = session.server.memory;
-  if (reply.kind === 'error') {
-    const [code = ''] = reply.text.split(' ', 1);
-    if (isFaultOfStore(code))
-      recent.noteFailed({ code, message: reply.text.slice(code.length + 1) }, () =>
-        endedCall(session, call(), tookMs),
-      );
-  }
+  const error =
+    reply.kind === 'error' ? reply : reply.kind === 'array' ? faultAmong(reply.items, call()) : undefined;
+  const code = error === undefined ? '' : codeOf(error);
+  if (error !== undefined && isFaultOfStore(code))
+    recent.noteFailed(failureOf(error, reply, call()), () => endedCall(session, call(), tookMs));
   // The write's outcome may be unknown, but this client is the last that may have written.
-  if (isWrite && (reply.kind !== 'error' || reply.text.startsWith('UNKNOWN '))) {
+  if (isWrite && (reply.kind !== 'error' || code === 'UNKNOWN')) {
     if (token !== undefined) activity.noteWriter(token, session.label);
     if (token === undefined || activity.isWatching) noteChange(session, call());
   }
-  if (tookMs > recent.slowerThanMs) recent.noteSlow(endedCall(session, call(), tookMs));
+  if (tookMs <= recent.slowerThanMs) return;
+  recent.noteSlow(endedCall(session, call(), tookMs), error && failureOf(error, reply, call()));
+}
+
+/** A transaction that runs command by command has the errors of the store among its replies. */
+function faultAmong(replies: readonly Reply[], { command }: Call): ErrorReply | undefined {
+  if (command.name !== 'exec') return undefined;
+  const faults = replies
+    .filter((reply) => reply.kind === 'error')
+    .filter((error) => isFaultOfStore(codeOf(error)));
+  return faults.find((error) => codeOf(error) === 'UNKNOWN') ?? faults[0];
+}
+
+/** In the Redis protocol the first word of an error is its code. */
+function codeOf({ text }: ErrorReply): string {
+  return text.split(' ', 1)[0] ?? '';
+}
+
+/** Only `UNKNOWN` leaves the outcome open (`store-replies.ts`). */
+function failureOf(error: ErrorReply, whole: Reply, { command }: Call): Failure {
+  const code = codeOf(error);
+  const isScript = command.script !== undefined;
+  // A client's own errors repeat its arguments, and a script can answer any text.
+  const told = {
+    code: /^[A-Z_]{1,32}$/.test(code) ? code : 'ERR',
+    message: isScript || !isFaultOfStore(code) ? '' : error.text.slice(code.length + 1),
+  };
+  if (code === 'UNKNOWN') return { ...told, outcome: 'unknown' };
+  if (!command.flags.includes('write') && command.name !== 'exec') return { ...told, outcome: 'not-read' };
+  const isPartial = whole.kind === 'array' ? whole.items.length > 1 : isScript && !isFaultOfStore(code);
+  return { ...told, outcome: isPartial ? 'failed' : 'not-applied' };
 }
 
 /** Notes which client has changed the keys of a call, and also how, if the activity is being watched. */
@@ -48,22 +81,26 @@ export function noteChange(session: Session, call: Call): void {
     activity.noteWriter(tokenOf(key), session.label);
     if (!activity.isWatching) continue;
     activity.noteChange(key, session.label, () => {
-      const [command = '', ...others] = shownWordsOf(call, shown).map(String);
-      // A user who may read this key must not see words about other keys.
-      return keys.length > 1 ? [command] : [command, ...others.filter((_, at) => words[at + 1] !== name)];
+      const [first = '', ...others] = shownWordsOf(call, shown).map((word) => String(withoutTokens(word)));
+      // A user who may read this key must not see words about other keys, nor the arguments of a script.
+      return keys.length > 1 || command.script !== undefined
+        ? [first]
+        : [first, ...others.filter((_, at) => words[at + 1] !== name)];
     });
   }
 }
 
 function endedCall(session: Session, { command, words }: Call, tookMs: number): EndedRequest {
+  const keys = keysOf(command, words);
+  const { users } = session.server.access;
   return {
     tookMs,
     address: session.address,
     client: session.label,
     name: session.name,
     words: shownWordsOf({ command, words }, shown),
-    keys: keysOf(command, words).map((key) => session.storedKeyOf(key)),
-    isWrite: command.flags.includes('write'),
+    privacy: users && { sender: session.userOf(users), words: publicWordsOf(words, keys, shown) },
+    keys: keys.map((key) => session.storedKeyOf(key)),
     effort: command.effort,
   };
 }

@@ -20,6 +20,16 @@ export function shownWordsOf(
   ];
 }
 
+/** The name and the keys of a command, for other users than its sender. */
+export function publicWordsOf(
+  words: readonly Buffer[],
+  keys: readonly Buffer[],
+  limits: Parameters<typeof shownWordsOf>[1],
+): readonly Buffer[] {
+  const rest = words.length > keys.length + 1 ? [redacted] : [];
+  return shownWordsOf({ command: { remarks: [] }, words: [...words.slice(0, 1), ...keys, ...rest] }, limits);
+}
+
 /** A copy, since the word is part of a longer request, which would stay in memory. */
 function cut(word: Buffer, bytesMax: number): Buffer {
   if (word.length <= bytesMax) return Buffer.from(word);

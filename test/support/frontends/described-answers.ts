@@ -1,0 +1,52 @@
+/** Compares real answers with `/openapi.json`, as strictly as a generated client reads them. */
+
+import * as z from 'zod';
+
+type Schema = Parameters<typeof z.fromJSONSchema>[0];
+type Content = Readonly<Partial<Record<string, { readonly schema: Schema }>>>;
+
+export interface DescribedOperation {
+  readonly requestBody?: { readonly content: Content };
+  readonly responses: Readonly<Partial<Record<string, { readonly content?: Content }>>>;
+}
+
+export interface ApiDocument {
+  readonly paths: Readonly<Record<string, Readonly<Partial<Record<string, DescribedOperation>>>>>;
+  readonly components: { readonly schemas: object };
+}
+
+export interface SeenAnswer {
+  readonly status: number;
+  readonly contentType: string | null;
+  readonly text: string;
+}
+
+const compiled = new WeakMap<object, z.ZodType>();
+
+/** How an answer differs from the description of its operation, such as `GET /kv/{key}`; undefined if it does not. */
+export function mismatchOf(
+  document: ApiDocument,
+  name: string,
+  { status, contentType, text }: SeenAnswer,
+): string | undefined {
+  const [method = '', path = ''] = name.split(' ');
+  const { responses = {} } = document.paths[path]?.[method.toLowerCase()] ?? {};
+  const response = responses[status] ?? (status >= 400 ? responses['default'] : undefined);
+  const what = `${status} of ${name}`;
+  if (response === undefined) return `${what} is not described`;
+  const { content } = response;
+  if (contentType === null) return content === undefined ? undefined : `${what} has no body`;
+  const [type = ''] = contentType.split(';');
+  const { schema } = content?.[type] ?? content?.['*/*'] ?? {};
+  if (typeof schema !== 'object') return `${what} is ${type}, which is not described`;
+  if (type !== 'application/json' || content?.[type] === undefined) return undefined;
+  if (!compiled.has(schema)) {
+    const whole = JSON.stringify({ ...schema, $defs: document.components.schemas });
+    compiled.set(
+      schema,
+      z.fromJSONSchema(JSON.parse(whole.replaceAll('#/components/schemas/', '#/$defs/')) as Schema),
+    );
+  }
+  const error = compiled.get(schema)?.safeParse(JSON.parse(text)).error;
+  return error && `${what}: ${z.prettifyError(error)} in ${text.slice(0, 300)}`;
+}
