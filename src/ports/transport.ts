@@ -90,6 +90,11 @@ export interface TransportHandler {
    * up the region of this node. This may be called at every attempt to connect.
    */
   onUnknown(by: NodeId, recordVersion: number): void;
+  /**
+   * For how long a peer has been silent since it was probed; 0 if it was not. In a large cluster a healthy connection may be idle for
+   * many seconds, so only such silence shows that it is dead. Without this method any silence does.
+   */
+  unansweredMs?(peer: PeerIdentity): number;
 }
 
 /** Another member or a node of another region, and its address for peers. */

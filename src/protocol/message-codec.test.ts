@@ -169,6 +169,15 @@ const requests: fc.Arbitrary<Request> = fc.oneof(
   fc
     .tuple(wallTimes, sums)
     .map(([logEntries, sharedSum]): Request => ({ kind: 'ping', logEntries, sharedSum })),
+  fc.record(
+    {
+      kind: fc.constant('ping' as const),
+      logEntries: wallTimes,
+      sharedSum: sums,
+      rumours: fc.subarray(['n1', 'n22'] as NodeId[]),
+    },
+    { requiredKeys: ['kind', 'logEntries', 'rumours'] },
+  ),
   healingRequests,
   channelRequests,
   fc.record({

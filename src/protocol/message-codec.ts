@@ -11,7 +11,8 @@
  *  22  u16  sender's clock, counter
  *  24       fields of the kind
  *
- *   ping (1)      u48 entries of the sender's log · sum, if any
+ *   ping (1)      u48 entries of the sender's log · sum, if any · from level 5 optionally, after a sum:
+ *                 u8 1 if that sum stands for none · rumours: u8 length · node id
  *   pong (129)    nothing, or sum, or sum · condition
  *   sum           of the partitions that both own: u32 high · u32 low · u32 count
  *   condition     u48 wall ms of the sender's machine · u8 flags: 1 vouches, 2 takes records, 4 the sum stands
@@ -27,7 +28,10 @@
  * `FRAME_INVALID`, `RECORD_INVALID` or `FORMAT_UNSUPPORTED`.
  */
 
+import type { NodeId } from '../core/config.ts';
 import { isErrorCode } from '../core/errors.ts';
+import { shortText } from '../core/fields.ts';
+import { limits } from '../core/limits.ts';
 import { emptySum, type VersionSum } from '../core/tree/version-sum.ts';
 import {
   publishReplies,
@@ -40,8 +44,15 @@ import { floorReplies, floorRequests } from './floor-messages.ts';
 import { forwardReplies, forwardRequests } from './forward-messages.ts';
 import { healingReplies, healingRequests } from './healing-messages.ts';
 import { keyTraceReply, keyTraceRequests } from './key-trace-messages.ts';
-import { formOf, FormTable, sum } from './message-form.ts';
-import { beginFrame, bodyReader, newFrame, readHeader, type MessageHeader } from './message-frame.ts';
+import { formOf, FormTable, nodeIdIn, sum } from './message-form.ts';
+import {
+  beginFrame,
+  bodyReader,
+  invalidFrame,
+  newFrame,
+  readHeader,
+  type MessageHeader,
+} from './message-frame.ts';
 import type { Message, Ping, RegionLag, Reply, Request, Traced } from './messages.ts';
 import { pageReplies, pageRequests } from './page-messages.ts';
 import { recordReply, recordRequest } from './record-messages.ts';
@@ -121,16 +132,29 @@ export function decodeMessage(bytes: Uint8Array): Message {
   return { type: 'reply', header, reply: replies.decode(bytes) };
 }
 
-function encodePing(header: MessageHeader, { logEntries, sharedSum }: Ping): Uint8Array {
-  const bytes = pingFixedBytes + (sharedSum === undefined ? 0 : sumBytes);
-  const writer = beginFrame(header, kinds.ping, bytes).uint48(logEntries);
-  if (sharedSum !== undefined) sum.write(writer, sharedSum);
+function encodePing(header: MessageHeader, { logEntries, sharedSum, rumours }: Ping): Uint8Array {
+  const rumourBytes = rumours?.reduce((bytes, id) => bytes + 1 + id.length, 1) ?? 0;
+  const hasSum = sharedSum !== undefined || rumours !== undefined;
+  const writer = beginFrame(header, kinds.ping, pingFixedBytes + (hasSum ? sumBytes : 0) + rumourBytes);
+  writer.uint48(logEntries);
+  if (hasSum) sum.write(writer, sharedSum ?? emptySum);
+  if (rumours !== undefined) writer.uint8(Number(sharedSum === undefined));
+  for (const id of rumours ?? []) shortText.write(writer, id);
   return writer.frame;
 }
 
 function decodePing(bytes: Uint8Array): Ping {
   const reader = bodyReader(bytes);
-  return { kind: 'ping', logEntries: reader.uint48(), ...decodeSharedSum(reader) };
+  const ping = { kind: 'ping', logEntries: reader.uint48() } as const;
+  const shared = decodeSharedSum(reader);
+  if (reader.restBytes === 0) return { ...ping, ...shared };
+  const hasSum = reader.uint8() === 0;
+  const rumours: NodeId[] = [];
+  while (reader.restBytes > 0) {
+    if (rumours.length > limits.membersMax) throw invalidFrame('more rumours than a cluster has members');
+    rumours.push(nodeIdIn(shortText.read(reader)));
+  }
+  return { ...ping, ...(hasSum ? shared : {}), rumours };
 }
 
 function encodePong(header: MessageHeader, { sharedSum, condition }: Pong): Uint8Array {

@@ -20,6 +20,13 @@ export const replicaLimits = {
   strangerGraceMs: 5_000,
   /** Requests of a later epoch that wait until this node serves it, which takes a sync or two. */
   earlyRequestsMax: 4_096,
+  /**
+   * Peers that a node probes at each heartbeat, in rotation. With their answers that is 24 messages a second, and a rotation among
+   * 100 nodes takes 8.5 s.
+   */
+  probesPerHeartbeat: 6,
+  /** A peer that a round waits for is probed after this silence, and has as long to answer. Under load that is rare. */
+  quietPeerMs: 50,
   /** Requests without a reply yet, per peer. A paused peer can't pile up more. */
   peerRequestsInFlightMax: 16_384,
   /**

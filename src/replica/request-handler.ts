@@ -74,6 +74,8 @@ interface RequestHandlerOptions {
   readonly clock: Clock;
   /** This node's own condition, for heartbeats. */
   readonly condition?: () => NodeCondition;
+  /** Takes the nodes that a peer's probe names. */
+  readonly onRumours?: (from: NodeId, rumours: readonly NodeId[]) => void;
   readonly requestAge: RequestAge;
   readonly otherEpochs: OtherEpochs;
   /** Receives the spans of traced requests. */
@@ -182,6 +184,7 @@ export class RequestHandler {
   ): Reply | Promise<Reply> {
     const { replica, healing, turns, epoch, condition } = this.#options;
     if (request.kind === 'ping') {
+      if (request.rumours !== undefined) this.#options.onRumours?.(from.id, request.rumours);
       const pong = healing.onPing(from, request, header.epoch === epoch);
       return condition === undefined ? pong : { ...pong, condition: condition() };
     }

@@ -75,6 +75,7 @@ export interface LastingParts extends Omit<
   readonly requestAge: RequestAge;
   readonly serving: Serving;
   readonly condition: () => NodeCondition;
+  readonly onRumours: (from: NodeId, rumours: readonly NodeId[]) => void;
   readonly onPeerLog: OnPeerLog;
   readonly otherEpochs: OtherEpochs;
   readonly regions: RegionPeers;

@@ -7,6 +7,22 @@ const ofSetBack = ['src/replica/peers/clocks-set-back.test.ts'];
 
 export const clockMutations: readonly Mutation[] = [
   {
+    name: 'gossip-announces-clock-step',
+    promise: 'in a large cluster all nodes hear at once of a clock that was set',
+    file: 'src/replica/peers/heartbeat.ts',
+    find: 'return isStepped || state',
+    replace: 'return state',
+    tests: ['test/simulation/failure-detection.test.ts'],
+  },
+  {
+    name: 'gossip-spreads-suspicion',
+    promise: 'in a large cluster all nodes know of a silent one as soon as in a small cluster',
+    file: 'src/replica/peers/probe-schedule.ts',
+    find: 'rumours.push(peer);',
+    replace: '',
+    tests: ['test/simulation/failure-detection.test.ts'],
+  },
+  {
     name: 'clock-majorities-intersect',
     promise: 'the clocks that set an expiry and those that judge it share one',
     file: 'src/core/time-bounds.ts',

@@ -41,4 +41,6 @@ export const levelFor = {
   confirmedTimestamps: 5,
   /** One message asks a peer for the records of some keys and the fingerprints of others. */
   mixedReads: 5,
+  /** Probes carry rumours, so a node need not probe all its peers at each heartbeat. */
+  rumours: 5,
 } as const;

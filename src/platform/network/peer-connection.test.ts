@@ -11,7 +11,7 @@ import { PeerConnection } from './peer-connection.ts';
 import { nodeId } from '../../../test/support/platform/transport-contract-raw-peer.ts';
 
 /** A connection whose socket takes every write, and receives only data that the test sends. */
-function newConnection(options: { readonly silentMsMax?: number }): {
+function newConnection(options: { readonly silentMsMax?: number; readonly unansweredMs?: () => number }): {
   readonly clock: ManualClock;
   readonly connection: PeerConnection;
   readonly lost: string[];
@@ -35,6 +35,15 @@ function newConnection(options: { readonly silentMsMax?: number }): {
 }
 
 const frame = Uint8Array.of(0, 0, 0, 1, 7);
+
+test('an idle connection stays open until its peer leaves a probe unanswered', () => {
+  let unansweredMs = 0;
+  const { clock, lost } = newConnection({ silentMsMax: 800, unansweredMs: () => unansweredMs });
+  for (let nowMs = 0; nowMs < 5_000; nowMs += 100) clock.advance(100);
+  assert.equal(lost.length, 0);
+  for (unansweredMs = 1; unansweredMs <= 800; unansweredMs += 100) clock.advance(100);
+  assert.equal(lost.length, 1);
+});
 
 test('a connection over which nothing comes is given up, whatever is sent over it', () => {
   const { clock, connection, lost } = newConnection({ silentMsMax: 800 });

@@ -23,6 +23,8 @@ export interface PeerConnectionOptions {
   readonly queueBytesMax: number;
   /** Silence after which the connection is closed; undefined for no limit. */
   readonly silentMsMax?: number;
+  /** See `TransportHandler.unansweredMs`. */
+  readonly unansweredMs?: () => number;
   readonly clock: Clock;
   readonly observer: Observer;
   readonly onFrame: (from: PeerIdentity, frame: Uint8Array) => void;
@@ -139,7 +141,8 @@ export class PeerConnection {
   #watch(silentMsMax: number): void {
     const heardMs = this.lastHeardMs;
     this.#cancelCheck = this.#options.clock.startTimer(Math.ceil(silentMsMax / silentChecksMax), () => {
-      this.#silentChecks = this.lastHeardMs === heardMs ? this.#silentChecks + 1 : 0;
+      const isSilent = this.lastHeardMs === heardMs && this.#options.unansweredMs?.() !== 0;
+      this.#silentChecks = isSilent ? this.#silentChecks + 1 : 0;
       if (this.#silentChecks < silentChecksMax) this.#watch(silentMsMax);
       else this.destroy(`nothing came for ${silentMsMax} ms, no heartbeat either`);
     });

@@ -449,6 +449,7 @@ export class TcpTransport implements Transport {
       peer,
       version,
       ...(silentMsMax === undefined ? {} : { silentMsMax }),
+      unansweredMs: () => this.#unansweredMs(peer),
       frameBytesMax: levelOf(version) > firstLevel ? laterFrameBytesMax : frameBytesMax,
       queueBytesMax: this.#options.queueBytesMax ?? networkLimits.peerQueueBytesMax,
       clock: this.#options.clock,
@@ -481,7 +482,12 @@ export class TcpTransport implements Transport {
   #isPresent(id: NodeId, life: NodeLife): boolean {
     const connection = this.#connections.get(id);
     if (connection === undefined || !isSameLife(connection.peer, life)) return false;
-    return this.#options.clock.monotonicNow() - connection.lastHeardMs < limits.peerPresentMs;
+    const silentMs = this.#options.clock.monotonicNow() - connection.lastHeardMs;
+    return Math.min(silentMs, this.#unansweredMs(connection.peer)) < limits.peerPresentMs;
+  }
+
+  #unansweredMs(peer: PeerIdentity): number {
+    return this.#handler?.unansweredMs?.(peer) ?? Infinity;
   }
 
   #onLost(connection: PeerConnection, reason: string): void {

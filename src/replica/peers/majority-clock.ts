@@ -36,6 +36,8 @@ export interface Owners {
 type ClockTiming = Pick<Timing, 'clockSkewMsMax' | 'peerDownAfterMs' | 'heartbeatMs'>;
 
 export class MajorityClock {
+  /** How many heartbeats pass between two readings of one clock. */
+  beatsPerReading = 1;
   readonly #timing: ClockTiming;
   readonly #differences = new Map<NodeId, ClockDifference>();
   #owners: Owners = { peers: [], hasSelf: true };
@@ -108,7 +110,7 @@ export class MajorityClock {
         mostMs: monotonicMs + difference.mostMs + driftMs,
       };
       all.push(reading);
-      if (monotonicMs - difference.askedAtMs <= this.#timing.peerDownAfterMs) fresh.push(reading);
+      if (monotonicMs - difference.askedAtMs <= this.#freshMs) fresh.push(reading);
     }
     const clocks = peers.length + Number(hasSelf);
     const byAll = majorityBounds(all, clocks);
@@ -119,14 +121,18 @@ export class MajorityClock {
     return { leastMs, mostMs: byAll.mostMs };
   }
 
+  /** How long a reading stays fresh: until its peer would count as down for not answering the next probe. */
+  get #freshMs(): number {
+    return this.#timing.peerDownAfterMs + (this.beatsPerReading - 1) * this.#timing.heartbeatMs;
+  }
+
   /** The greatest upper bound of the time for which a reading stays fresh, and one heartbeat before. */
   #greatestRecent(mostMs: number, { monotonicMs }: OwnClocks): number {
-    const { peerDownAfterMs, heartbeatMs } = this.#timing;
     const recent = this.#recent;
     const offsetMs = mostMs - monotonicMs;
     while ((recent[0]?.untilMs ?? Infinity) < monotonicMs) recent.shift();
     while ((recent.at(-1)?.offsetMs ?? Infinity) <= offsetMs) recent.pop();
-    recent.push({ offsetMs, untilMs: monotonicMs + peerDownAfterMs + heartbeatMs });
+    recent.push({ offsetMs, untilMs: monotonicMs + this.#freshMs + this.#timing.heartbeatMs });
     const greatestMs = recent[0]?.offsetMs ?? offsetMs;
     return greatestMs === offsetMs ? mostMs : monotonicMs + greatestMs;
   }

@@ -10,15 +10,26 @@ test('a peer is up from its connection until it was silent for too long', () => 
   const deciding = health();
   assert.equal(deciding.isUp(peer, 0), false);
   deciding.connected({ id: peer, incarnation: 1, life: 1 }, 0);
+  deciding.probed(peer, 0);
   assert.equal(deciding.isUp(peer, 1_599), true);
   assert.equal(deciding.isUp(peer, 1_600), false);
   deciding.heard(peer, 1_700);
   assert.equal(deciding.isUp(peer, 1_700), true);
 });
 
+test('a quiet peer is up until it has left a probe unanswered', () => {
+  const deciding = health();
+  deciding.connected({ id: peer, incarnation: 1, life: 1 }, 0);
+  assert.equal(deciding.isUp(peer, 8_000), true);
+  deciding.probed(peer, 8_000);
+  deciding.probed(peer, 8_500);
+  assert.deepEqual([deciding.isUp(peer, 9_099), deciding.isUp(peer, 9_100)], [true, false]);
+});
+
 test('a connection that ends takes the peer down at once', () => {
   const deciding = health();
   deciding.connected({ id: peer, incarnation: 1, life: 1 }, 0);
+  deciding.probed(peer, 0);
   deciding.disconnected({ id: peer, incarnation: 1, life: 1 });
   assert.equal(deciding.isUp(peer, 1), false);
 });
@@ -33,6 +44,7 @@ test('the end of a connection of a past incarnation says nothing about the prese
 test('a node that stood still itself does not hold the silence against its peers', () => {
   const deciding = health();
   deciding.connected({ id: peer, incarnation: 1, life: 1 }, 0);
+  deciding.probed(peer, 0);
   deciding.tick(0);
   deciding.tick(500);
   deciding.tick(10_000);
@@ -44,6 +56,7 @@ test('a node that stood still itself does not hold the silence against its peers
 test('its peers are up as soon as it goes on, before it has read what they sent', () => {
   const deciding = health();
   deciding.connected({ id: peer, incarnation: 1, life: 1 }, 0);
+  deciding.probed(peer, 0);
   deciding.tick(0);
   assert.equal(deciding.isUp(peer, 10_000), true);
   deciding.tick(10_001);

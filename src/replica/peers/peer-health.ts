@@ -1,8 +1,9 @@
 /**
  * Tells which peers count as up. This only guides routing: liveness never changes who owns a key.
  *
- * A decider that takes `nowMs` as an argument. A peer is up while it is connected and was heard within
- * `peerDownAfterMs`; every frame counts as a sign of life. A node whose own event loop stood still suspects
+ * A decider that takes `nowMs` as an argument. A peer is up while it is connected, and has not been silent for `peerDownAfterMs`.
+ * Every frame counts as a sign of life. Silence counts from one heartbeat before an unanswered probe at the earliest: in a large
+ * cluster two healthy nodes may have nothing to say for seconds. A node whose own event loop stood still suspects
  * itself first: silence during that time is not held against its peers (cf. Lifeguard, Dadgar et al. 2017). Their
  * messages may have arrived, and wait to be read.
  */
@@ -15,6 +16,8 @@ interface PeerState {
   incarnation: number | undefined;
   connected: boolean;
   lastHeardMs: number | undefined;
+  /** The first probe since the peer was last heard. */
+  probedAtMs: number | undefined;
   condition: NodeCondition | undefined;
 }
 
@@ -43,6 +46,7 @@ export class PeerHealth {
         incarnation: undefined,
         connected: false,
         lastHeardMs: undefined,
+        probedAtMs: undefined,
         condition: undefined,
       });
     }
@@ -54,7 +58,7 @@ export class PeerHealth {
     if (state.incarnation !== peer.incarnation) state.condition = undefined;
     state.incarnation = peer.incarnation;
     state.connected = true;
-    state.lastHeardMs = nowMs;
+    this.heard(peer.id, nowMs);
   }
 
   disconnected(peer: PeerIdentity): void {
@@ -64,7 +68,24 @@ export class PeerHealth {
 
   heard(peer: NodeId, nowMs: number): void {
     const state = this.#peers.get(peer);
-    if (state !== undefined) state.lastHeardMs = nowMs;
+    if (state === undefined) return;
+    state.lastHeardMs = nowMs;
+    state.probedAtMs = undefined;
+  }
+
+  probed(peer: NodeId, nowMs: number): void {
+    const state = this.#peers.get(peer);
+    if (state !== undefined) state.probedAtMs ??= nowMs;
+  }
+
+  /** Whether a peer has been silent since it was probed. */
+  isProbed(peer: NodeId): boolean {
+    return this.#peers.get(peer)?.probedAtMs !== undefined;
+  }
+
+  /** For how long a peer has been silent since it was probed; 0 if it was not. */
+  unansweredMs(peer: NodeId, nowMs: number): number {
+    return nowMs - (this.#peers.get(peer)?.probedAtMs ?? nowMs);
   }
 
   told(peer: NodeId, condition: NodeCondition): void {
@@ -87,13 +108,16 @@ export class PeerHealth {
     if (lateMs <= this.#heartbeatMs) return;
     for (const state of this.#peers.values()) {
       if (state.lastHeardMs !== undefined) state.lastHeardMs = Math.min(nowMs, state.lastHeardMs + lateMs);
+      if (state.probedAtMs !== undefined) state.probedAtMs = Math.min(nowMs, state.probedAtMs + lateMs);
     }
   }
 
   isUp(peer: NodeId, nowMs: number): boolean {
     const state = this.#peers.get(peer);
     if (state === undefined || !state.connected || state.lastHeardMs === undefined) return false;
-    return this.#silenceUntil(nowMs) - state.lastHeardMs < this.#peerDownAfterMs;
+    if (state.probedAtMs === undefined) return true;
+    const silentSinceMs = Math.max(state.lastHeardMs, state.probedAtMs - this.#heartbeatMs);
+    return this.#silenceUntil(nowMs) - silentSinceMs < this.#peerDownAfterMs;
   }
 
   /** The time up to which silence counts. If `tick` is overdue, this node may stand still: later silence proves nothing. */

@@ -308,6 +308,7 @@ export class RegionPeers {
     for (const [peer, known] of this.#regionOf) {
       const incarnation = this.incarnationOf(peer);
       if (incarnation !== undefined && !this.isUp(peer)) this.#endRequests({ id: peer, incarnation });
+      this.#health.probed(peer, this.#options.clock.monotonicNow());
       this.#talk.ask([peer], ping, config.timing.peerDownAfterMs, (_, result) => {
         if (result.kind !== 'pong' || result.condition === undefined) return;
         this.#health.told(peer, result.condition);

@@ -194,7 +194,10 @@ export class SimTransport implements Transport, ConnectedLife {
     return this.#admission.judge(peer, (known) => {
       const open = this.#open.get(peer.id);
       if (open === undefined || !isSameLife(open.identity, known)) return false;
-      return this.#network.scheduler.nowMicros - open.lastHeardMicros < limits.peerPresentMs * 1_000;
+      const silentMs = (this.#network.scheduler.nowMicros - open.lastHeardMicros) / 1_000;
+      return (
+        Math.min(silentMs, this.#handler?.unansweredMs?.(open.identity) ?? Infinity) < limits.peerPresentMs
+      );
     });
   }
 

@@ -62,6 +62,27 @@ export class CountedCluster {
     return count;
   }
 
+  /** Messages of all kinds that one node sends per second, on average. */
+  async countIdleMessages(forMicros: number): Promise<number> {
+    const { network, nodes } = this.cluster;
+    let count = 0;
+    network.beforeSend = () => count++;
+    await this.world.sleep(forMicros);
+    network.beforeSend = undefined;
+    return count / nodes.length / (forMicros / 1e6);
+  }
+
+  /** Cuts a node's power, so that no connection is reset. Resolves to the milliseconds until all others count it as down. */
+  async timeUntilAllMiss(victim: SimNode): Promise<number> {
+    const { cluster, world } = this;
+    const beganAtMicros = world.scheduler.nowMicros;
+    victim.crash({ kind: 'powerLost', unsynced: 'lose' });
+    const isMissed = ({ api }: SimNode): boolean =>
+      api?.peers().some(({ id, up }) => id === victim.id && up) !== true;
+    assert.ok(await cluster.waitUntil(() => cluster.nodes.every(isMissed), 60e6, 20_000));
+    return (world.scheduler.nowMicros - beganAtMicros) / 1_000;
+  }
+
   /** Counts the round trips between nodes that an action waits for, on an idle cluster. */
   async countRoundTrips(action: () => Promise<unknown>): Promise<number> {
     const roundTripMs = this.#roundTripMs ?? assert.fail('round trips need an exact delay');

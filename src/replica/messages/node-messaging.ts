@@ -1,0 +1,57 @@
+/** Puts together the parts of a node that talk to peers in every epoch: pub/sub, and watches of keys. */
+
+import type { NodeId } from '../../core/config.ts';
+import type { Token } from '../../core/ring/token.ts';
+import type { Clock } from '../../ports/clock.ts';
+import type { Observer } from '../../ports/observer.ts';
+import type { NodeOptions } from '../node-options.ts';
+import type { NodeClock } from '../peers/node-clock.ts';
+import type { PeerHealth } from '../peers/peer-health.ts';
+import type { PeerSuspicion } from '../peers/peer-suspicion.ts';
+import { KeyWatch } from './key-watch.ts';
+import { MessageExchange } from './message-exchange.ts';
+
+interface MessagingParts {
+  readonly clock: Clock;
+  readonly observer: Observer;
+  readonly nodeClock: NodeClock;
+  readonly health: PeerHealth;
+  readonly suspicion: PeerSuspicion;
+  /** The other members at present. */
+  readonly peers: () => readonly NodeId[];
+  readonly ownersOf: (token: Token) => readonly NodeId[];
+}
+
+export function createMessaging(
+  { config, identity, transport, store }: NodeOptions,
+  { clock, observer, nodeClock, health, suspicion, peers, ownersOf }: MessagingParts,
+): { readonly messages: MessageExchange; readonly keyWatch: KeyWatch } {
+  const shared = {
+    id: config.id,
+    incarnation: identity.incarnation,
+    transport,
+    clock,
+    clockReading: () => nodeClock.last,
+    peerIncarnation: (peer: NodeId) => health.incarnationOf(peer),
+  };
+  // Nodes of earlier releases take no messages, and their heartbeats lack the field.
+  const takesMessages = (peer: NodeId): boolean | undefined => health.conditionOf(peer)?.takesMessages;
+  const isPrompt = (peer: NodeId): boolean =>
+    health.isUp(peer, clock.monotonicNow()) && !suspicion.isSuspect(peer);
+  const messages = new MessageExchange({
+    ...shared,
+    valueBytesMax: config.valueBytesMax,
+    observer,
+    peers: () =>
+      peers()
+        .filter((id) => takesMessages(id) === true)
+        .map((id) => ({ id, isPrompt: isPrompt(id) })),
+  });
+  const keyWatch = new KeyWatch({
+    ...shared,
+    ownersOf,
+    takesQuestions: takesMessages,
+    fingerprints: (tokens) => store.fingerprints(tokens),
+  });
+  return { messages, keyWatch };
+}

@@ -1,0 +1,98 @@
+/**
+ * Probes peers, as probe-schedule.ts decides. Each answer shows that the peer is alive, and carries its clock, its condition and the
+ * sum of the partitions that both own.
+ */
+
+import type { NodeId, Timing } from '../../core/config.ts';
+import type { Clock } from '../../ports/clock.ts';
+import type { NodeCondition, Ping, Reply } from '../../protocol/messages.ts';
+import { replicaLimits } from '../replica-limits.ts';
+import type { PeerHealth } from './peer-health.ts';
+import { ProbeSchedule } from './probe-schedule.ts';
+import type { RemoteCalls } from './remote-calls.ts';
+
+export type Pong = Extract<Reply, { readonly kind: 'pong' }>;
+
+export interface HeartbeatOptions {
+  readonly self: NodeId;
+  readonly timing: Pick<Timing, 'heartbeatMs' | 'peerDownAfterMs' | 'clockSkewMsMax'>;
+  readonly clock: Pick<Clock, 'monotonicNow'>;
+  readonly health: PeerHealth;
+  /** Those of the present epoch. */
+  readonly calls: () => Pick<RemoteCalls, 'ask'>;
+  readonly pingFor: (peer: NodeId) => Ping;
+  readonly condition: () => NodeCondition;
+  /** `askedAtMs` is monotonic. */
+  readonly onPong: (peer: NodeId, pong: Pong, askedAtMs: number) => void;
+}
+
+export class Heartbeat {
+  readonly #options: HeartbeatOptions;
+  readonly #schedule: ProbeSchedule;
+  /** This node's condition as it was last announced, and how far its wall clock was from its monotonic one. */
+  #announced: { readonly state: string; readonly offsetMs: number } | undefined;
+
+  constructor(options: HeartbeatOptions) {
+    this.#options = options;
+    this.#schedule = new ProbeSchedule(options.self);
+  }
+
+  setPeers(peers: readonly NodeId[], level: number): void {
+    this.#schedule.setPeers(peers, level);
+  }
+
+  /** Called every `heartbeatMs`. */
+  beat(): void {
+    const { health, clock, timing } = this.#options;
+    const nowMs = clock.monotonicNow();
+    const { peers, rumours } = this.#schedule.beat({
+      isUp: (peer) => health.isUp(peer, nowMs),
+      isOverdue: (peer) => health.unansweredMs(peer, nowMs) >= timing.heartbeatMs / 2,
+      hasNews: this.#schedule.spreadsRumours && this.#takeNews(nowMs),
+    });
+    for (const peer of peers) this.probe(peer, rumours);
+  }
+
+  onRumours(from: NodeId, rumours: readonly NodeId[]): void {
+    for (const peer of this.#schedule.hear(from, rumours)) this.probe(peer);
+  }
+
+  probe(peer: NodeId, rumours: readonly NodeId[] = []): void {
+    const { health, clock, timing, calls, pingFor, onPong } = this.#options;
+    const askedAtMs = clock.monotonicNow();
+    health.probed(peer, askedAtMs);
+    this.#schedule.probed(peer);
+    const ping = rumours.length === 0 ? pingFor(peer) : { ...pingFor(peer), rumours };
+    calls().ask([peer], ping, timing.peerDownAfterMs, (_, result) => {
+      if (result.kind !== 'pong') return;
+      this.#schedule.answered(peer);
+      onPong(peer, result, askedAtMs);
+    });
+  }
+
+  /**
+   * For how long a peer has been silent; `Infinity` for one that is down. A healthy peer may be quiet for seconds. So this probes a
+   * quiet one, whose silence counts only once that probe is overdue.
+   */
+  stalledMs(peer: NodeId): number {
+    const { health, clock } = this.#options;
+    const nowMs = clock.monotonicNow();
+    const quietMs = health.msWithout(peer, nowMs);
+    if (quietMs <= replicaLimits.quietPeerMs || quietMs === Infinity) return quietMs;
+    if (!health.isProbed(peer)) this.probe(peer);
+    const unansweredMs = health.unansweredMs(peer, nowMs);
+    return unansweredMs < replicaLimits.quietPeerMs ? unansweredMs : quietMs;
+  }
+
+  /** Whether something has changed that peers act on. Progress counters count only when they reach zero. */
+  #takeNews(nowMs: number): boolean {
+    const { wallMs, toFetch, toHandOver, confirmedMs: _, regionLag, ...flags } = this.#options.condition();
+    const state = JSON.stringify([flags, toFetch === 0, toHandOver === 0, regionLag?.ms === Infinity]);
+    const offsetMs = wallMs - nowMs;
+    const before = this.#announced;
+    const isStepped =
+      Math.abs(offsetMs - (before?.offsetMs ?? offsetMs)) > this.#options.timing.clockSkewMsMax / 10;
+    this.#announced = { state, offsetMs };
+    return isStepped || state !== before?.state;
+  }
+}
