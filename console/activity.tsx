@@ -6,6 +6,7 @@ import type { NotedRequest, Seen } from './cluster.ts';
 import { CommandLine } from './command-line.tsx';
 import { nameOf } from './key-names.ts';
 import { messageOf, send } from './node.ts';
+import { countText, failedCount, slowCount } from './failure-counts.ts';
 import { countsOf, QueueSearch, type QueueCounts } from './queues.ts';
 import { useReading } from './reading.ts';
 import { Table, type Column } from './table.tsx';
@@ -35,8 +36,8 @@ export function Activity({ seen, found, tab, onTab, onOpen }: ActivityProps): JS
   const failedJobs = found.queues.reduce((sum, queue) => sum + queue.failed, 0);
   const tabs: readonly (readonly [tab: Tab, title: string, count: string, isTrouble: boolean])[] = [
     ['commands', 'Commands', '', false],
-    ['failed', 'Failed', String(failed.length), failed.length > 0],
-    ['slow', 'Slow', String(slow.length), false],
+    ['failed', 'Failed', countText(failedCount(seen.requests)), failed.length > 0],
+    ['slow', 'Slow', countText(slowCount(seen.requests)), false],
     ['queues', 'Queues', failedJobs === 0 ? '' : `${failedJobs} failed`, true],
     ['messages', 'Messages', '', false],
   ];

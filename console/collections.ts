@@ -1,32 +1,24 @@
 /** Reads hashes, lists, sets and sorted sets in pages, and changes them an element at a time. */
 
+import {
+  hashPlanner,
+  listPlanner,
+  setPlanner,
+  sortedSetPlanner,
+  type Call,
+  type Edit,
+  type Element,
+  type Planner,
+} from './element-changes.ts';
 import { escapedGlob } from './text.ts';
 import { checked, listOf, run, runAll, textOf, wordOf, type Reply, type Word } from './node.ts';
 
 export const pageLength = 200;
 
-/** An element as the table shows it; `cells` are those that can be edited. */
-export interface Element {
-  /** The name by which the store finds it: a field, a position or a member. */
-  readonly id: string;
-  readonly cells: readonly string[];
-}
-
 export interface Page {
   readonly elements: readonly Element[];
   /** The cursor of the next page; undefined at the end. */
   readonly next: string | undefined;
-}
-
-/** Commands without their key, which is always the same. */
-type Call = readonly Word[];
-
-/** A change of one element: what has to be there for it, and what it does. */
-export interface ElementChange {
-  readonly expects: readonly { readonly call: Call; readonly is: string | undefined }[];
-  readonly calls: readonly Call[];
-  /** Calls that move other elements, and so run after those of all changes. */
-  readonly lastCalls?: readonly Call[];
 }
 
 export interface CollectionKind {
@@ -38,12 +30,8 @@ export interface CollectionKind {
   readonly read: (name: string, from: string) => Promise<Page>;
   /** Elements that have a text in them, or the one with that value. */
   readonly find: (name: string, text: string) => Promise<readonly Element[]>;
-  /** `before` is undefined for a new element, and `after` for one that is removed. */
-  readonly change: (before: Element | undefined, after: readonly string[] | undefined) => ElementChange;
+  readonly planner: Planner;
 }
-
-/** Marks an item that is about to go from its list, since lists remove by value. */
-const removedItem = '\u0000removed by the console\u0000';
 
 export const collections: Readonly<Record<string, CollectionKind>> = {
   hash: {
@@ -53,22 +41,7 @@ export const collections: Readonly<Record<string, CollectionKind>> = {
     hasPlaces: false,
     read: (name, from) => scanned('HSCAN', name, from, pairsOf),
     find: (name, text) => searched('HSCAN', name, text, pairsOf),
-    change: (before, after) => {
-      const [field = '', value = ''] = after ?? [];
-      const isRenamed = before !== undefined && before.id !== field;
-      return {
-        expects: [
-          ...(before === undefined ? [] : [{ call: ['HGET', wordOf(before.id)], is: before.cells[1] }]),
-          ...(after !== undefined && before?.id !== field
-            ? [{ call: ['HGET', wordOf(field)], is: undefined }]
-            : []),
-        ],
-        calls: [
-          ...(isRenamed || after === undefined ? [['HDEL', wordOf(before?.id ?? '')]] : []),
-          ...(after === undefined ? [] : [['HSET', wordOf(field), wordOf(value)]]),
-        ],
-      };
-    },
+    planner: hashPlanner,
   },
   set: {
     title: 'Set',
@@ -77,13 +50,7 @@ export const collections: Readonly<Record<string, CollectionKind>> = {
     hasPlaces: false,
     read: (name, from) => scanned('SSCAN', name, from, membersOf),
     find: (name, text) => searched('SSCAN', name, text, membersOf),
-    change: (before, after) => ({
-      expects: before === undefined ? [] : [{ call: ['SISMEMBER', wordOf(before.id)], is: '1' }],
-      calls: [
-        ...(before === undefined ? [] : [['SREM', wordOf(before.id)]]),
-        ...(after === undefined ? [] : [['SADD', wordOf(after[0] ?? '')]]),
-      ],
-    }),
+    planner: setPlanner,
   },
   list: {
     title: 'List',
@@ -104,15 +71,7 @@ export const collections: Readonly<Record<string, CollectionKind>> = {
       );
       return places.map((place) => ({ id: textOf(place), cells: [text] }));
     },
-    change: (before, after) => ({
-      expects: before === undefined ? [] : [{ call: ['LINDEX', before.id], is: before.cells[0] }],
-      calls: [
-        before === undefined
-          ? ['RPUSH', wordOf(after?.[0] ?? '')]
-          : ['LSET', before.id, after === undefined ? removedItem : wordOf(after[0] ?? '')],
-      ],
-      ...(after === undefined && { lastCalls: [['LREM', 1, removedItem]] }),
-    }),
+    planner: listPlanner,
   },
   zset: {
     title: 'Sorted set',
@@ -125,17 +84,7 @@ export const collections: Readonly<Record<string, CollectionKind>> = {
       return pageOf(scoresOf(found), start);
     },
     find: (name, text) => searched('ZSCAN', name, text, scoresOf),
-    change: (before, after) => {
-      const [score = '', member = ''] = after ?? [];
-      const isRenamed = before !== undefined && before.id !== member;
-      return {
-        expects: before === undefined ? [] : [{ call: ['ZSCORE', wordOf(before.id)], is: before.cells[0] }],
-        calls: [
-          ...(isRenamed || after === undefined ? [['ZREM', wordOf(before?.id ?? '')]] : []),
-          ...(after === undefined ? [] : [['ZADD', score, wordOf(member)]]),
-        ],
-      };
-    },
+    planner: sortedSetPlanner,
   },
 };
 
@@ -190,21 +139,23 @@ async function searched(
   return found;
 }
 
-/** Another person has changed what this would replace. */
+/** Another person has changed what an edit would replace. */
 export class Overtaken extends Error {
-  readonly change: number;
+  /** The index of the edit. */
+  readonly edit: number;
+  /** The value or score that the element has now; undefined if it is gone. */
   readonly found: string | undefined;
 
-  constructor(change: number, found: string | undefined) {
+  constructor(edit: number, found: string | undefined) {
     super('Somebody has changed it meanwhile.');
-    this.change = change;
+    this.edit = edit;
     this.found = found;
   }
 }
 
 /**
- * Checks and changes in one step. The words come as they are, since JSON could not hold all bytes: the number of changes, and
- * for each its checks and its calls, with their numbers before them.
+ * Checks and changes atomically. The words come as they are, since JSON could not hold all bytes: the checks and then the
+ * calls, each list after its length. Returns the number of a check that fails, and what it found.
  */
 const script = `
 local at = 0
@@ -216,29 +167,32 @@ local function call()
 end
 local checks = tonumber(take())
 for check = 1, checks do
-  local change, found = take(), call()
+  local found = call()
   local isThere, expected = take(), take()
   local text = found and tostring(found) or ''
-  if (isThere == '1') ~= (found ~= false) or text ~= expected then return {change, found} end
+  if (isThere == '1') ~= (found ~= false) or text ~= expected then return {check, found} end
 end
 for each = 1, tonumber(take()) do call() end
 return 'OK'`;
 
-/** Makes all of these changes, or none. Throws `Overtaken`. */
-export async function applyChanges(name: string, changes: readonly ElementChange[]): Promise<void> {
+/** Makes all of these edits, or none. Throws `Overtaken`, and an `Error` if an edit would overwrite another element. */
+export async function applyEdits(name: string, kind: CollectionKind, edits: readonly Edit[]): Promise<void> {
+  const { checks, calls } = kind.planner.plan(edits);
   const wordsOf = (call: Call): Call => [call.length, ...call];
-  const checks = changes.flatMap(({ expects }, index) =>
-    expects.map(({ call, is }) => [index, ...wordsOf(call), is === undefined ? 0 : 1, wordOf(is ?? '')]),
-  );
-  const calls = [
-    ...changes.flatMap((change) => change.calls),
-    ...changes.flatMap(({ lastCalls = [] }) => lastCalls),
-  ].map(wordsOf);
-  const words = [checks.length, ...checks.flat(), calls.length, ...calls.flat()];
+  const words = [
+    checks.length,
+    ...checks.flatMap(({ call, is }) => [...wordsOf(call), is === undefined ? 0 : 1, wordOf(is ?? '')]),
+    calls.length,
+    ...calls.flatMap(wordsOf),
+  ];
   const [reply = null] = await runAll([['EVAL', script, 1, wordOf(name), ...words]]);
-  const [change, found] = listOf(checked(reply));
-  if (change !== undefined)
-    throw new Overtaken(Number(change), found === undefined || found === null ? undefined : textOf(found));
+  const [place, found = null] = listOf(checked(reply));
+  const failed = checks[Number(place) - 1];
+  if (failed === undefined) return;
+  if (failed.freeName !== undefined)
+    throw new Error(`There is a ${kind.element} “${failed.freeName}” already. Change or remove that one.`);
+  // A set answers 0 for a member that is gone.
+  throw new Overtaken(failed.edit, found === null || found === 0 ? undefined : textOf(found));
 }
 
 /** A call as one would type it. */

@@ -3,6 +3,7 @@
 import type { JSX } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
 import type { CommandsPage } from '../src/frontends/http/console-answers.ts';
+import { wordsOf } from './command-words.ts';
 import { ask, isError, messageOf, runAll, type Reply } from './node.ts';
 import { useReading } from './reading.ts';
 
@@ -36,7 +37,7 @@ export function CommandLine({ node }: { readonly node: string }): JSX.Element {
     event.preventDefault();
     const command = text.trim();
     if (command === '') return;
-    const isForAll = /^flush(?:all|db)\b/i.test(command);
+    const isForAll = deletesAllKeys(command);
     if (isForAll && !confirm('Delete all keys of the cluster?')) return;
     setText('');
     setBack(0);
@@ -110,22 +111,14 @@ export function CommandLine({ node }: { readonly node: string }): JSX.Element {
   );
 }
 
-/** The words of a line, with quotes and escapes as in `redis-cli`. */
-function wordsOf(line: string): readonly string[] {
-  return Array.from(
-    line.matchAll(/"((?:\\.|[^"\\])*)"|'((?:\\'|[^'])*)'|(\S+)/g),
-    ([, double, single, bare]) => {
-      if (double !== undefined)
-        return double.replaceAll(/\\(x[\da-f]{2}|.)/gi, (_, escape: string) => escaped(escape));
-      return single?.replaceAll("\\'", "'") ?? bare ?? '';
-    },
-  );
-}
-
-function escaped(escape: string): string {
-  const letters: Readonly<Record<string, string>> = { n: '\n', r: '\r', t: '\t', b: '\b', a: '\u0007' };
-  if (/^x../i.test(escape)) return String.fromCharCode(Number.parseInt(escape.slice(1), 16));
-  return letters[escape] ?? escape;
+function deletesAllKeys(line: string): boolean {
+  try {
+    const [name] = wordsOf(line);
+    return typeof name === 'string' && /^flush(?:all|db)$/i.test(name);
+  } catch {
+    // A line that can't be split is not run.
+    return false;
+  }
 }
 
 /** A reply as `redis-cli` shows it. */

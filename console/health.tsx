@@ -4,6 +4,7 @@ import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import type { ClusterFigures } from '../src/frontends/http/console-answers.ts';
 import type { Member, Seen } from './cluster.ts';
+import { failedCount } from './failure-counts.ts';
 import { Table } from './table.tsx';
 import { countOf, several, sizeOf } from './text.ts';
 import { troubleOf, type Hurt } from './trouble.ts';
@@ -55,11 +56,11 @@ function Health({ seen }: { readonly seen: Seen }): JSX.Element {
   else if (cluster !== undefined) {
     const count = cluster.members.length;
     const up = count === 1 ? 'The node is up' : `All ${count} nodes are up`;
-    const last = requests.failed[0];
+    const failed = failedCount(requests);
     text =
-      last === undefined
+      failed.count === 0
         ? `${up}, and nothing failed for 10 minutes.`
-        : `${up}. ${several(requests.failed.length, 'request')} failed in the last 10 minutes.`;
+        : `${up}. ${failed.isLowerBound ? 'At least ' : ''}${several(failed.count, 'request')} failed in the last 10 minutes.`;
   } else if (atMs > 0) text = 'The store works.';
   return (
     <p class="health">

@@ -25,7 +25,7 @@ const order = new Intl.Collator('en', { numeric: true });
 const keysAtOnce = 200;
 /** Pages with few keys after which a search stops. */
 const pagesAtOnceMax = 40;
-/** The pages of a short listing, which is read whole and renewed. A busy node ends its pages early, so this is more than one. */
+/** The pages of a short listing, which is read whole and renewed at each refresh. A busy node ends its pages early, so this is more than one. */
 const shortPagesMax = 3;
 
 /** The part of a tree below a prefix, or what a search finds. */
@@ -40,7 +40,11 @@ class Listing {
   problem = '';
   isReading = false;
   /** A newer listing of the same keys is being read. */
-  isRenewing = false;
+  #isRenewing = false;
+  /** The refreshes since it was last read again. */
+  #age = 0;
+  /** A key that was opened, or its branch. It stays in sight although the pages that were read may miss it. */
+  revealed: { readonly name: string; readonly isBranch: boolean } | undefined;
   #reading = new AbortController();
 
   constructor(query: string) {
@@ -71,6 +75,31 @@ class Listing {
     }
     this.isReading = false;
     onPage();
+  }
+
+  /** A new listing of as large a share of the keys; undefined if none is due, or this one was read further meanwhile. */
+  async renewedIfDue(): Promise<Listing | undefined> {
+    const { pages, share, cursor } = this;
+    const isShort = cursor === null && pages <= shortPagesMax;
+    if (this.#isRenewing || this.isReading || (!isShort && ++this.#age < pages)) return undefined;
+    this.#isRenewing = true;
+    this.#age = 0;
+    const renewed = new Listing(this.query);
+    // The keys may have grown much, and a busy node ends its pages early.
+    const pagesMax = Math.max(shortPagesMax, 2 * pages);
+    const isWanted = (): boolean => cursor === null || renewed.share < share;
+    while (renewed.pages < pagesMax && renewed.cursor !== null && renewed.problem === '' && isWanted())
+      await renewed.read(() => undefined, 1);
+    this.#isRenewing = false;
+    if (renewed.problem !== '' || this.isReading || this.pages !== pages) return undefined;
+    if (renewed.cursor !== null && this.revealed !== undefined) renewed.reveal(this.revealed);
+    return renewed;
+  }
+
+  reveal(revealed: NonNullable<Listing['revealed']>): void {
+    const { name, isBranch } = (this.revealed = revealed);
+    if (isBranch) this.seen.set(name, this.seen.get(name) ?? 0);
+    else this.keys.add(name);
   }
 
   end(): void {
@@ -116,19 +145,21 @@ export class KeyTree {
     if (name.startsWith('base64:')) return;
     let prefix = '';
     for (const branch of branchesOf(name)) {
-      const seen = this.#open.get(prefix)?.seen;
-      seen?.set(branch, seen.get(branch) ?? 0);
+      this.#open.get(prefix)?.reveal({ name: branch, isBranch: true });
       // A link to one key is no reason for a long search.
       if (!this.#open.has(branch)) this.open(branch, shortPagesMax);
       prefix = branch;
     }
-    this.#open.get(prefix)?.keys.add(name);
+    this.#open.get(prefix)?.reveal({ name, isBranch: false });
     this.#onChange();
   }
 
-  /** Takes a deleted key out: long listings are not read again. */
+  /** Takes a deleted key out at once: long listings are read again only after a while. */
   forget(name: string): void {
-    for (const listing of [this.#found, ...this.#open.values()]) listing?.keys.delete(name);
+    for (const listing of [this.#found, ...this.#open.values()]) {
+      listing?.keys.delete(name);
+      if (listing?.revealed?.name === name) listing.revealed = undefined;
+    }
     this.#onChange();
   }
 
@@ -151,22 +182,15 @@ export class KeyTree {
     void (this.#found ?? this.#open.get(name))?.read(this.#onChange);
   }
 
-  /** Reads what is shown again, as far as it is short enough to do that often. */
+  /** Reads what is shown again. A short listing is read at each call, and a long one at the rate of a page for each call. */
   refresh(): void {
     const renew = (listing: Listing, put: (renewed: Listing) => void): void => {
       if (listing.problem !== '') return void listing.read(this.#onChange);
-      // A listing that takes many looks is too much to repeat all the time.
-      if (listing.isRenewing || listing.cursor !== null || listing.pages > shortPagesMax) return;
-      const renewed = new Listing(listing.query);
-      listing.isRenewing = true;
-      void renewed
-        .read(() => undefined)
-        .then(() => {
-          listing.isRenewing = false;
-          if (renewed.cursor !== null) return;
-          put(renewed);
-          this.#onChange();
-        });
+      void listing.renewedIfDue().then((renewed) => {
+        if (renewed === undefined) return;
+        put(renewed);
+        this.#onChange();
+      });
     };
     const found = this.#found;
     if (found !== undefined) renew(found, (renewed) => this.#found === found && (this.#found = renewed));

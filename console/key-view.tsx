@@ -130,8 +130,10 @@ function Expiry({
   const ms = draft === undefined ? undefined : msOfDuration(draft);
   const save = (event: Event): void => {
     event.preventDefault();
-    if (ms === undefined) return setProblem('Say it like “10 min”, “4 d 9 h” or “never”.');
-    const words = ms === 0 ? ['PERSIST', wordOf(name)] : ['PEXPIRE', wordOf(name), Math.round(ms)];
+    // The time that is shown is rounded.
+    if (draft === undefined || draft === shown) return;
+    if (ms === undefined) return setProblem('Say it like “10 min”, “4 d 9 h”, “1 month” or “never”.');
+    const words = ms === Infinity ? ['PERSIST', wordOf(name)] : ['PEXPIRE', wordOf(name), ms];
     run(...words).then(
       () => {
         setDraft(undefined);

@@ -1,5 +1,7 @@
 /** Compares two values line by line, and proposes one that has the content of both. */
 
+import { isFields, normalString, prettyJson, textOfTree, treeOf, type JsonTree } from './json-text.ts';
+
 /** A line of both values, or of one alone. */
 export interface Pair {
   readonly left: string | undefined;
@@ -61,37 +63,24 @@ function withChangedLines(pairs: readonly Pair[]): readonly Pair[] {
 
 /** One value for all of these, the latest last: lists are joined, and of single values the latest is taken. */
 export function mergedText(texts: readonly string[]): string {
-  try {
-    const values = texts.map((text): unknown => JSON.parse(text));
-    return JSON.stringify(values.reduce(mergedValue), null, 2);
-  } catch {
-    // Some values are no JSON, so all are joined line by line.
-    return texts.reduce((left, right) =>
-      aligned(left, right)
-        .map((pair) => pair.left ?? pair.right)
-        .join('\n'),
-    );
-  }
-}
-
-function mergedValue(earlier: unknown, later: unknown): unknown {
-  if (Array.isArray(earlier) && Array.isArray(later)) {
-    const known = new Set(earlier.map((item) => JSON.stringify(item)));
-    return [
-      ...(earlier as unknown[]),
-      ...(later as unknown[]).filter((item) => !known.has(JSON.stringify(item))),
-    ];
-  }
-  if (!isObject(earlier) || !isObject(later)) return later;
-  const names = new Set([...Object.keys(earlier), ...Object.keys(later)]);
-  return Object.fromEntries(
-    Array.from(names, (name) => {
-      if (!Object.hasOwn(later, name)) return [name, earlier[name]];
-      return [name, Object.hasOwn(earlier, name) ? mergedValue(earlier[name], later[name]) : later[name]];
-    }),
+  const trees = texts.map(treeOf).filter((tree) => tree !== undefined);
+  if (trees.length === texts.length) return prettyJson(textOfTree(trees.reduce(mergedTree))) ?? '';
+  // Some values are no JSON, so all are joined line by line.
+  return texts.reduce((earlier, later) =>
+    aligned(earlier, later)
+      .map((pair) => pair.right ?? pair.left)
+      .join('\n'),
   );
 }
 
-function isObject(value: unknown): value is Readonly<Record<string, unknown>> {
-  return typeof value === 'object' && value !== null && !Array.isArray(value);
+function mergedTree(earlier: JsonTree, later: JsonTree): JsonTree {
+  if (typeof earlier === 'string' || typeof later === 'string') return later;
+  if (!isFields(earlier) && !isFields(later)) {
+    const known = new Set(earlier.map((item) => textOfTree(item, normalString)));
+    return [...earlier, ...later.filter((item) => !known.has(textOfTree(item, normalString)))];
+  }
+  if (!isFields(earlier) || !isFields(later)) return later;
+  const fields = new Map(earlier);
+  for (const [name, value] of later) fields.set(name, mergedTree(earlier.get(name) ?? '', value));
+  return fields;
 }

@@ -4,6 +4,8 @@ import { bytesOf, nameOf } from './key-names.ts';
 
 /** A busy node may take long. The alarm tells much sooner that it is away. */
 const patienceMs = 30_000;
+/** A node takes so many commands in one request. */
+const commandsMax = 1_000;
 
 /** The node answers, and refuses. */
 export class Refusal extends Error {
@@ -71,7 +73,11 @@ export async function runAll(
   commands: readonly (readonly Word[])[],
   signal?: AbortSignal,
 ): Promise<readonly Reply[]> {
-  const { replies } = await post<{ replies: readonly Reply[] }>('commands', { commands }, signal);
+  const replies: Reply[] = [];
+  for (let first = 0; first < commands.length; first += commandsMax) {
+    const body = { commands: commands.slice(first, first + commandsMax) };
+    replies.push(...(await post<{ replies: readonly Reply[] }>('commands', body, signal)).replies);
+  }
   return replies;
 }
 

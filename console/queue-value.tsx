@@ -2,11 +2,13 @@
 
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
+import { prettyJson } from './json-text.ts';
 import { messageOf } from './node.ts';
 import { useReading } from './reading.ts';
 import { Outcome } from './save-bar.tsx';
+import { rulesOf, withoutActions } from './queue-actions.ts';
 import { countsOf, jobsOf, pauseQueue, retryJobs, type Job, type Jobs, type QueueCounts } from './queues.ts';
-import { countOf, durationOf, prettyJson, several, timeOf } from './text.ts';
+import { countOf, durationOf, several, timeOf } from './text.ts';
 
 const refreshMs = 2_000;
 
@@ -62,6 +64,10 @@ export function QueueValue({
   const nowMs = Date.now();
   const { failed, active, waiting } = jobs;
   const isPaused = counts?.isPaused === true;
+  const rules = mayWrite ? rulesOf(counts?.version ?? '') : undefined;
+  const retryable = failed.filter(
+    ({ hasParent }) => rules !== undefined && (rules.retriesInFlows || !hasParent),
+  );
   const rows = { chosen, onChoose: setChosen };
   return (
     <>
@@ -71,13 +77,17 @@ export function QueueValue({
           {counts?.oldestMs !== undefined &&
             `The oldest job waits for ${durationOf(nowMs - counts.oldestMs)}.`}{' '}
           {!mayWrite && 'You may read this queue, not change it.'}
+          {mayWrite && counts !== undefined && rules === undefined && withoutActions(counts.version)}
+          {rules !== undefined &&
+            retryable.length < failed.length &&
+            'Jobs of flows can be retried here from BullMQ 5.79.2 on.'}
         </p>
-        {mayWrite && failed.length > 1 && (
-          <button type="button" onClick={() => retry(failed.map(({ id }) => id))}>
-            Retry {failed.length === counts?.failed ? 'all' : 'these'} {failed.length} failed jobs
+        {retryable.length > 1 && (
+          <button type="button" onClick={() => retry(retryable.map(({ id }) => id).reverse())}>
+            Retry {retryable.length === counts?.failed ? 'all' : 'these'} {retryable.length} failed jobs
           </button>
         )}
-        {mayWrite && counts !== undefined && (
+        {rules !== undefined && (
           <button type="button" onClick={() => pause(isPaused ? 'resumed' : 'paused')}>
             {isPaused ? 'Resume queue' : 'Pause queue'}
           </button>
@@ -92,7 +102,7 @@ export function QueueValue({
                 {...rows}
                 job={job}
                 cells={[timeOf(job.endedMs), `${job.attempts} of ${job.attemptsMax}`, job.failure]}
-                onRetry={mayWrite ? () => retry([job.id]) : undefined}
+                onRetry={retryable.includes(job) ? () => retry([job.id]) : undefined}
               />
             ))}
           </Group>

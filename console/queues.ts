@@ -4,6 +4,8 @@ import type { TreePage } from '../src/frontends/http/console-answers.ts';
 import { escaped, nameOf } from './key-names.ts';
 import { ask, checked, listOf, runAll, textOf, type Word } from './node.ts';
 
+export { pauseQueue, retryJobs } from './queue-actions.ts';
+
 /** The default prefix of BullMQ's queues. */
 const queuePrefix = 'bull:';
 
@@ -21,6 +23,8 @@ export interface QueueCounts {
   readonly delayed: number;
   readonly done: number;
   readonly isPaused: boolean;
+  /** Its library, such as `bullmq:5.81.6`; empty if it names none. */
+  readonly version: string;
   /** The time at which the longest waiting job was added; undefined if none waits. */
   readonly oldestMs: number | undefined;
 }
@@ -38,6 +42,8 @@ export interface Job {
   /** The latest attempt first. */
   readonly traces: readonly string[];
   readonly worker: string;
+  /** Whether it is a child in a flow. */
+  readonly hasParent: boolean;
 }
 
 export interface Jobs {
@@ -49,7 +55,7 @@ export interface Jobs {
 const jobsShown = 20;
 const jobFields = [
   ...['name', 'data', 'timestamp', 'processedOn', 'finishedOn', 'atm', 'attemptsMade', 'opts'],
-  ...['failedReason', 'stacktrace', 'pb'],
+  ...['failedReason', 'stacktrace', 'pb', 'parentKey'],
 ];
 
 /** Looks for queues a few thousand keys at a time, since the node has no list of them. */
@@ -78,7 +84,6 @@ export class QueueSearch {
 }
 
 export async function countsOf(names: readonly string[]): Promise<readonly QueueCounts[]> {
-  if (names.length === 0) return [];
   const calls = names.flatMap((name): (readonly Word[])[] => [
     ['ZCARD', `${name}:failed`],
     ['LLEN', `${name}:active`],
@@ -89,20 +94,17 @@ export async function countsOf(names: readonly string[]): Promise<readonly Queue
     ['ZCARD', `${name}:completed`],
     ['HGET', `${name}:meta`, 'paused'],
     ['LINDEX', `${name}:wait`, -1],
+    ['LINDEX', `${name}:paused`, -1],
+    ['HGET', `${name}:meta`, 'version'],
     ['EXISTS', `${name}:meta`],
   ]);
   const replies = await runAll(calls);
   const each = calls.length / names.length;
   const rows = names.map((name, at) => ({ name, replies: replies.slice(at * each, (at + 1) * each) }));
   const queues = rows.filter(({ replies }) => replies.at(-1) === 1);
-  const oldest = await runAll([
-    ...queues.map(({ name, replies }): readonly Word[] => [
-      'HGET',
-      `${name}:${textOf(replies[8])}`,
-      'timestamp',
-    ]),
-    ['PING'],
-  ]);
+  const oldest = await runAll(
+    queues.map(({ name, replies }) => ['HGET', `${name}:${textOf(replies[9] ?? replies[8])}`, 'timestamp']),
+  );
   return queues.map(({ name, replies }, at) => {
     const [failed, active, wait, paused, prioritized, delayed, done, pause] = replies.map(
       (reply) => Number(reply) || 0,
@@ -115,6 +117,7 @@ export async function countsOf(names: readonly string[]): Promise<readonly Queue
       delayed: delayed ?? 0,
       done: done ?? 0,
       isPaused: pause === 1,
+      version: textOf(replies[10]),
       oldestMs: Number(oldest[at]) || undefined,
     };
   });
@@ -126,11 +129,13 @@ export async function jobsOf(queue: string): Promise<Jobs> {
     ['LRANGE', `${queue}:active`, 0, jobsShown - 1],
     // Jobs wait at the end from which they are taken.
     ['LRANGE', `${queue}:wait`, -jobsShown, -1],
+    ['LRANGE', `${queue}:paused`, -jobsShown, -1],
   ]);
-  const [failed = [], active = [], waiting = []] = lists.map((list) => listOf(checked(list)).map(textOf));
-  const ids = [...failed, ...active, ...waiting.reverse()];
-  const found =
-    ids.length === 0 ? [] : await runAll(ids.map((id) => ['HMGET', `${queue}:${id}`, ...jobFields]));
+  const [failed = [], active = [], waiting = [], paused = []] = lists.map((list) =>
+    listOf(checked(list)).map(textOf),
+  );
+  const ids = [...failed, ...active, ...[...waiting, ...paused].reverse().slice(0, jobsShown)];
+  const found = await runAll(ids.map((id) => ['HMGET', `${queue}:${id}`, ...jobFields]));
   const jobs = ids.map((id, at) => jobOf(id, listOf(found[at]).map(textOf)));
   return {
     failed: jobs.slice(0, failed.length),
@@ -155,6 +160,7 @@ function jobOf(id: string, values: readonly string[]): Job {
     failure: field('failedReason'),
     traces: ((parsed(field('stacktrace')) as readonly string[] | undefined) ?? []).toReversed(),
     worker: field('pb'),
+    hasParent: field('parentKey') !== '',
   };
 }
 
@@ -164,54 +170,4 @@ function parsed(text: string): unknown {
   } catch {
     return undefined;
   }
-}
-
-/** Lets a failed job wait again, as `job.retry()` does, in one step. Answers 0 for a job that has not failed any more. */
-const retryScript = `
-local job, failed, wait, meta, marker, prioritized, counter, events, paused = unpack(KEYS)
-if redis.call('EXISTS', job) == 0 or redis.call('ZREM', failed, ARGV[1]) == 0 then return 0 end
-redis.call('HDEL', job, 'finishedOn', 'processedOn', 'failedReason')
-local isPaused = redis.call('HEXISTS', meta, 'paused') == 1
-local priority = tonumber(redis.call('HGET', job, 'priority')) or 0
-if priority > 0 then
-  local count = redis.call('INCR', counter)
-  redis.call('ZADD', prioritized, priority * 0x100000000 + count % 0x100000000, ARGV[1])
-elseif isPaused and redis.call('EXISTS', paused) == 1 then
-  redis.call('RPUSH', paused, ARGV[1])
-else
-  redis.call('RPUSH', wait, ARGV[1])
-end
-if not isPaused then redis.call('ZADD', marker, 0, '0') end
-redis.call('XADD', events, 'MAXLEN', '~', 10000, '*', 'event', 'waiting', 'jobId', ARGV[1], 'prev', 'failed')
-return 1`;
-
-export async function retryJobs(queue: string, ids: readonly string[]): Promise<number> {
-  const parts = ['failed', 'wait', 'meta', 'marker', 'prioritized', 'pc', 'events', 'paused'];
-  const replies = await runAll(
-    ids.map((id) => {
-      const keys = [`${queue}:${id}`, ...parts.map((part) => `${queue}:${part}`)];
-      return ['EVAL', retryScript, keys.length, ...keys, id];
-    }),
-  );
-  return replies.map(checked).filter((reply) => reply === 1).length;
-}
-
-/** As `queue.pause()` and `queue.resume()` do, in one step. Releases before 6 keep the jobs of a paused queue in another list. */
-const pauseScript = `
-local meta, marker, events, paused, wait = unpack(KEYS)
-if ARGV[1] == 'paused' then
-  redis.call('HSET', meta, 'paused', 1)
-  redis.call('DEL', marker)
-else
-  redis.call('HDEL', meta, 'paused')
-  while redis.call('RPOPLPUSH', paused, wait) do end
-  redis.call('ZADD', marker, 0, '0')
-end
-redis.call('XADD', events, 'MAXLEN', '~', 10000, '*', 'event', ARGV[1])`;
-
-/** Workers of a paused queue end the jobs that they have, and begin no others. */
-export async function pauseQueue(queue: string, state: 'paused' | 'resumed'): Promise<void> {
-  const keys = ['meta', 'marker', 'events', 'paused', 'wait'].map((part) => `${queue}:${part}`);
-  const replies = await runAll([['EVAL', pauseScript, keys.length, ...keys, state]]);
-  replies.forEach(checked);
 }

@@ -3,12 +3,13 @@
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import type { EditorProps } from './editor.ts';
+import { isJson, lineStyleOf, oneLineJson, prettyJson } from './json-text.ts';
 import { pathOf } from './key-names.ts';
 import { aligned, mergedText } from './merging.ts';
 import { messageOf, send } from './node.ts';
 import { useReading } from './reading.ts';
 import { SaveBar } from './save-bar.tsx';
-import { isJson, prettyJson, timeOf } from './text.ts';
+import { timeOf } from './text.ts';
 
 interface Side {
   readonly title: string;
@@ -21,8 +22,10 @@ interface Sibling {
   readonly value?: string;
   readonly value_base64?: string;
   readonly content_type: string;
+  /** `none` if its writer gave no type. */
+  readonly stored_type?: string;
   readonly written_at: number;
-  readonly expires_at?: number;
+  readonly expires_at?: number | undefined;
   readonly etag: string;
 }
 
@@ -42,10 +45,13 @@ export function Siblings({ name, about, version, mayWrite, onSaved }: EditorProp
   const proposed = areTexts && texts.length > 0 ? mergedText(texts) : '';
   const latest = found?.siblings.at(-1);
   const keep = async (
-    body: BodyInit,
-    { content_type: type, expires_at: expiresAt }: Sibling,
+    body: Uint8Array<ArrayBuffer>,
+    { content_type: type, stored_type: storedType, expires_at: expiresAt }: Sibling,
   ): Promise<void> => {
-    const headers = { 'Content-Type': type, 'X-Causal-Context': found?.context ?? '' };
+    const headers = {
+      ...(storedType !== 'none' && { 'Content-Type': type }),
+      'X-Causal-Context': found?.context ?? '',
+    };
     const query = expiresAt === undefined ? '' : `?expires_at=${expiresAt}`;
     await send(pathOf(name) + query, { method: 'PUT', headers, body });
     setEdited(undefined);
@@ -99,7 +105,7 @@ export function Siblings({ name, about, version, mayWrite, onSaved }: EditorProp
           outcome={problem || outcome}
           saveLabel="Save as the only value"
           discardLabel="As proposed"
-          onSave={() => keep(draft ?? proposed, latest)}
+          onSave={() => keep(...joinedSibling(draft ?? proposed, latest, found?.siblings ?? []))}
           onDiscard={() => setEdited(undefined)}
         >
           <p class="faint">One that comes meanwhile stays.</p>
@@ -117,12 +123,25 @@ async function read(name: string): Promise<Found | undefined> {
   return { siblings, context: reply.headers.get('x-causal-context') ?? '' };
 }
 
+/** The merged text in the layout and with the type of the latest value. It expires with the one that lives longest. */
+function joinedSibling(
+  text: string,
+  latest: Sibling,
+  siblings: readonly Sibling[],
+): [body: Uint8Array<ArrayBuffer>, like: Sibling] {
+  const style = isJson(text) ? lineStyleOf(latest.value ?? '') : undefined;
+  const body = new TextEncoder().encode(style === undefined ? text : oneLineJson(text, style));
+  const expiresAt = Math.max(...siblings.map((sibling) => sibling.expires_at ?? Infinity));
+  return [body, { ...latest, expires_at: expiresAt === Infinity ? undefined : expiresAt }];
+}
+
 function textOfSibling({ value }: Sibling): string | undefined {
   return value === undefined ? undefined : (prettyJson(value) ?? value);
 }
 
-function bytesOfSibling({ value, value_base64: encoded = '' }: Sibling): BodyInit {
-  return value ?? Uint8Array.from(atob(encoded), (character) => character.charCodeAt(0));
+function bytesOfSibling({ value, value_base64: encoded = '' }: Sibling): Uint8Array<ArrayBuffer> {
+  if (value !== undefined) return new TextEncoder().encode(value);
+  return Uint8Array.from(atob(encoded), (character) => character.charCodeAt(0));
 }
 
 function nodeOf(tag: string): string {

@@ -3,25 +3,19 @@
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import {
-  applyChanges,
+  applyEdits,
   collections,
   commandText,
   Overtaken,
   pageLength,
   type CollectionKind,
-  type Element,
   type Page,
 } from './collections.ts';
 import type { EditorProps } from './editor.ts';
+import { duplicateName, type Edit, type Element } from './element-changes.ts';
 import { useReading, type Reading } from './reading.ts';
 import { Outcome, SaveBar, type Change } from './save-bar.tsx';
 import { several, sizeOf } from './text.ts';
-
-/** An edited element; `after` is undefined for one that is to go. */
-interface Edit {
-  readonly before: Element | undefined;
-  readonly after: readonly string[] | undefined;
-}
 
 const linesShownMax = 6;
 
@@ -166,14 +160,11 @@ function useEdits({ name, kind, onSaved }: TableProps): Editing {
   };
   const save = async (): Promise<void> => {
     try {
-      await applyChanges(
-        name,
-        Array.from(edits.values(), ({ before, after }) => kind.change(before, after)),
-      );
+      await applyEdits(name, kind, [...edits.values()]);
       finish('Saved.');
     } catch (error) {
       if (!(error instanceof Overtaken)) throw error;
-      setConflict({ id: [...edits.keys()][error.change] ?? '', found: error.found });
+      setConflict({ id: [...edits.keys()][error.edit] ?? '', found: error.found });
     }
   };
   const accept = (): void => {
@@ -324,9 +315,9 @@ function placeOf(kind: CollectionKind, { id }: Element, at: number | undefined):
 }
 
 function changeOf(name: string, kind: CollectionKind, { before, after }: Edit): Change {
-  const { calls, lastCalls } = kind.change(before, after);
   // No single command removes the item at a place.
-  const call = lastCalls === undefined ? calls.at(-1) : undefined;
+  const [call] =
+    kind.title === 'List' && after === undefined ? [] : kind.planner.plan([{ before, after }]).calls;
   // The cell that has changed says more than the whole row.
   const at = after?.findIndex((cell, index) => cell !== before?.cells[index]) ?? 0;
   return {
@@ -347,7 +338,8 @@ function problemOf(kind: CollectionKind, edits: ReadonlyMap<string, Edit>): stri
     changed.some(([score = '']) => !/^[+-]?(?:inf|\d*\.?\d+(?:e[+-]?\d+)?)$/i.test(score))
   )
     return 'A score is a number.';
-  return '';
+  const duplicate = duplicateName(kind.planner, [...edits.values()]);
+  return duplicate === undefined ? '' : `The ${kind.element} “${duplicate}” is there twice.`;
 }
 
 function ElementRow({

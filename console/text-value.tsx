@@ -3,13 +3,14 @@
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import type { EditorProps } from './editor.ts';
+import { isJson, lineStyleOf, oneLineJson, prettyJson, type LineStyle } from './json-text.ts';
 import { base64Of, bytesOf, pathOf } from './key-names.ts';
 import { aligned } from './merging.ts';
 import { Refusal, run, send, textOf, wordOf } from './node.ts';
 import { useReading } from './reading.ts';
 import { Outcome, SaveBar, type Change } from './save-bar.tsx';
 import { Sides } from './siblings.tsx';
-import { compactJson, isJson, prettyJson, sizeOf } from './text.ts';
+import { sizeOf } from './text.ts';
 
 /** A longer value would make the page slow; its beginning is shown. */
 const wholeBytesMax = 256 * 1024;
@@ -25,8 +26,8 @@ interface Stored {
   readonly type: string | undefined;
   readonly expiresAt: string | null;
   readonly lineEnd: string;
-  /** The JSON was stored in one line, and is shown in several. */
-  readonly isCompact: boolean;
+  /** Set for JSON that was stored on one line, and is shown on several. */
+  readonly lineStyle: LineStyle | undefined;
   readonly canEdit: boolean;
   readonly about: string;
 }
@@ -141,7 +142,7 @@ async function read(name: string, bytes: number): Promise<Stored> {
       type: undefined,
       expiresAt: null,
       lineEnd: '\n',
-      isCompact: false,
+      lineStyle: undefined,
       canEdit: false,
       about,
     };
@@ -151,12 +152,14 @@ async function read(name: string, bytes: number): Promise<Stored> {
   const value = new Uint8Array(await reply.arrayBuffer());
   const type = headers.get('content-type') ?? '';
   const text = decoded(value);
-  const pretty = text !== undefined && /json/.test(type) ? prettyJson(text) : undefined;
+  // Redis clients give their JSON no type.
+  const isOfJson = text !== undefined && (/json/.test(type) || (/^\s*[{[]/.test(text) && isJson(text)));
+  const pretty = isOfJson ? prettyJson(text) : undefined;
   // A text field has only one kind of line end, which a write has to turn back.
   const lineEnd = text?.includes('\r\n') === true ? '\r\n' : '\n';
   const canEdit = text !== undefined && !/[\r\n]/.test(text.replaceAll(lineEnd, ''));
   const hasType = headers.get('x-stored-type') !== 'none';
-  const kind = /json/.test(type) ? 'JSON' : text === undefined ? 'Bytes that are no text, as base64' : 'Text';
+  const kind = isOfJson ? 'JSON' : text === undefined ? 'Bytes that are no text, as base64' : 'Text';
   return {
     shown: pretty ?? text?.replaceAll(lineEnd, '\n') ?? base64Of(value),
     etag: headers.get('etag') ?? '',
@@ -164,7 +167,7 @@ async function read(name: string, bytes: number): Promise<Stored> {
     type: hasType ? type : undefined,
     expiresAt: headers.get('x-expires-at'),
     lineEnd,
-    isCompact: pretty !== undefined && pretty !== text,
+    lineStyle: isOfJson && pretty !== text ? lineStyleOf(text) : undefined,
     canEdit,
     about: `${kind}, ${sizeOf(value.length)}${hasType && !/json|text\/plain/.test(type) ? `, ${type}` : ''}`,
   };
@@ -194,7 +197,10 @@ async function write(
   over: Stored | undefined,
   newType: string | undefined,
 ): Promise<void> {
-  const whole = over?.isCompact === true ? compactJson(text) : text.replaceAll('\n', over?.lineEnd ?? '\n');
+  const whole =
+    over?.lineStyle !== undefined && isJson(text)
+      ? oneLineJson(text, over.lineStyle)
+      : text.replaceAll('\n', over?.lineEnd ?? '\n');
   const type = over === undefined ? newType : over.type;
   const body = new TextEncoder().encode(whole);
   const query = typeof over?.expiresAt === 'string' ? `?expires_at=${over.expiresAt}` : '';

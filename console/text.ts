@@ -18,16 +18,32 @@ export function durationOf(ms: number): string {
   return `${Math.floor(ms / unit)} ${name}${rest === 0 ? '' : ` ${rest} ${next?.[0]}`}`;
 }
 
-/** Milliseconds of `4 d 9 h`, `10 min` or `30s`; 0 for `never`, and undefined for any other text. */
+const day = 86_400 * second;
+/** The units that can be typed. A lone capital M is none: it is a month for some, and a minute for others. */
+const typedUnits: readonly (readonly [names: RegExp, ms: number])[] = [
+  [/^(?:ms|msecs?|millis|milliseconds?)$/i, 1],
+  [/^(?:s|secs?|seconds?)$/i, second],
+  [/^m$|^[mM](?:in|IN)(?:s|S|utes?|UTES?)?$/, 60 * second],
+  [/^(?:h|hrs?|hours?)$/i, 3_600 * second],
+  [/^(?:d|days?)$/i, day],
+  [/^(?:w|wks?|weeks?)$/i, 7 * day],
+  [/^(?:mos?|months?)$/i, 30 * day],
+  [/^(?:y|yrs?|years?)$/i, 365 * day],
+];
+
+/**
+ * Whole milliseconds of `4 d 9 h`, `10 min` or `1 month`, which has 30 days; `Infinity` for `never`. Undefined for any
+ * other text, for no time at all, and for `1.000 s`, whose dot may separate thousands.
+ */
 export function msOfDuration(text: string): number | undefined {
-  const words = text.trim().toLowerCase().replace(/^in /, '');
-  if (words === '' || words === 'never') return 0;
-  const parts = [...words.matchAll(/(\d+(?:\.\d+)?)\s*(d|h|min|m|s)[a-z]*\s*/g)];
-  if (parts.length === 0 || parts.map(([part]) => part).join('') !== words) return undefined;
-  return parts.reduce((sum, [, count, letter]) => {
-    const unit = units.find(([name]) => name.startsWith(letter ?? ''))?.[1] ?? 0;
-    return sum + Number(count) * unit;
+  const words = text.trim().replace(/^in /i, '');
+  if (/^(?:never)?$/i.test(words)) return Infinity;
+  const parts = [...words.matchAll(/(\d+(?:\.\d\d?)?)\s*([a-z]+)\s*/gi)];
+  if (parts.map(([part]) => part).join('') !== words) return undefined;
+  const ms = parts.reduce((sum, [, count, unit = '']) => {
+    return sum + Number(count) * (typedUnits.find(([names]) => names.test(unit))?.[1] ?? NaN);
   }, 0);
+  return ms >= 1 && ms <= Number.MAX_SAFE_INTEGER ? Math.round(ms) : undefined;
 }
 
 /** `14:03:02` of today, and with its date of any other day. */
@@ -59,30 +75,6 @@ export function several(count: number, one: string, many = `${one}s`): string {
 export function joined(names: readonly string[]): string {
   const last = names.at(-1) ?? '';
   return names.length < 2 ? last : `${names.slice(0, -1).join(', ')} and ${last}`;
-}
-
-/** JSON by lines, if it says the same without its blanks; undefined for any other text. */
-export function prettyJson(text: string): string | undefined {
-  try {
-    const value: unknown = JSON.parse(text);
-    return JSON.stringify(value) === text ? JSON.stringify(value, null, 2) : undefined;
-  } catch {
-    return undefined;
-  }
-}
-
-/** JSON without the blanks between its words; numbers stay as they are written. */
-export function compactJson(text: string): string {
-  return text.replaceAll(/("(?:\\.|[^"\\])*")|\s+/g, '$1');
-}
-
-export function isJson(text: string): boolean {
-  try {
-    JSON.parse(text);
-    return true;
-  } catch {
-    return false;
-  }
 }
 
 /** A text that a pattern takes as it is. */

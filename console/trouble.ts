@@ -5,6 +5,7 @@
 
 import type { ClusterFigures, RequestsPage } from '../src/frontends/http/console-answers.ts';
 import type { Member, NotedRequest, Readiness, Seen } from './cluster.ts';
+import { failedCount } from './failure-counts.ts';
 import { nameOf } from './key-names.ts';
 import { durationOf, joined, several, timeOf } from './text.ts';
 
@@ -197,10 +198,8 @@ function nextOf(remarks: readonly string[]): Trouble['todo'] {
   };
 }
 
-function hurtOf(
-  { failed, failed_last_minute: count }: RequestsPage,
-  cluster: ClusterFigures | undefined,
-): Trouble['hurt'] {
+function hurtOf(page: RequestsPage, cluster: ClusterFigures | undefined): Trouble['hurt'] {
+  const { failed, failed_last_minute: count } = page;
   if (count === 0)
     return {
       title: 'No request failed in the last minute',
@@ -208,17 +207,16 @@ function hurtOf(
       clients: [],
     };
   const nowMs = Date.now();
-  const byClient = Map.groupBy(
-    failed.filter(({ at }) => at > nowMs - minuteMs),
-    ({ client }) => client,
-  );
+  const listed = failed.filter(({ at }) => at > nowMs - minuteMs);
+  const byClient = Map.groupBy(listed, ({ client }) => client);
+  const isLowerBound = count > listed.length && failedCount(page).isLowerBound;
   const clients = [...byClient].sort(([, left], [, right]) => right.length - left.length);
   return {
     title: `${several(count, 'request')} failed in the last minute`,
     text: clients.length > clientsMax ? `${several(clients.length - clientsMax, 'more client')} below.` : '',
     clients: clients
       .slice(0, clientsMax)
-      .map(([client, requests]) => hurtClient(client, requests, cluster, nowMs)),
+      .map(([client, requests]) => hurtClient(client, requests, cluster, { nowMs, isLowerBound })),
   };
 }
 
@@ -226,7 +224,7 @@ function hurtClient(
   client: string,
   requests: readonly NotedRequest[],
   cluster: ClusterFigures | undefined,
-  nowMs: number,
+  { nowMs, isLowerBound }: { readonly nowMs: number; readonly isLowerBound: boolean },
 ): Hurt {
   const seconds = Array.from({ length: 60 }, () => 0);
   for (const { at } of requests) {
@@ -236,7 +234,7 @@ function hurtClient(
   const writes = requests.filter(({ outcome }) => outcome !== 'Not read').length;
   const kind = writes === 0 ? 'read' : writes === requests.length ? 'write' : 'request';
   const goesOn = requests.some(({ at }) => at > nowMs - goesOnMs);
-  const what = `${several(requests.length, kind)} ${kind === 'read' ? 'of' : 'to'} ${branchOf(requests)}`;
+  const what = `${isLowerBound ? 'At least ' : ''}${several(requests.length, kind)} ${kind === 'read' ? 'of' : 'to'} ${branchOf(requests)}`;
   return {
     client,
     seconds,

@@ -58,7 +58,7 @@ async function fillShop(shop: TestCluster): Promise<void> {
     ['HSET', 'user:1042', 'name', 'Ada', 'mail', 'ada@example.org'],
     ['SET', 'visits', 90_210],
     ['XADD', 'orders', '*', 'buyer', 'ada', 'item', 'apples'],
-    ['HSET', 'bull:mails:meta', 'opts.maxLenEvents', 10],
+    ['HSET', 'bull:mails:meta', 'opts.maxLenEvents', 10, 'version', 'bullmq:6.7.12'],
     [
       'HSET',
       'bull:mails:7',

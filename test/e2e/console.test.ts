@@ -235,6 +235,31 @@ describe('the console', { skip: withoutBrowser() }, () => {
     await shows('.cells input', 'green');
   });
 
+  test('a rename keeps the expiry and replaces no other element, and JSON of a Redis client keeps its digits', async () => {
+    const order = '{"id": 1234567890123456789, "items": []}';
+    await run(['ZADD', 'ranks', 100, 'ada', 5, 'adb'], ['SET', 'order', order]);
+    await choose('ranks');
+    await page.getByLabel('Expires').fill('1 month');
+    await press('Set');
+    await says('.expiry .faint', /\d/);
+    await page.getByLabel('Member of place 2').fill('ada');
+    await save();
+    await outcome('There is a member “ada” already.');
+    await page.getByRole('button', { name: 'Remove ada' }).first().click();
+    await save();
+    await outcome('Saved.');
+    const [members, leftSeconds] = await run(['ZRANGE', 'ranks', 0, -1, 'WITHSCORES'], ['TTL', 'ranks']);
+    assert.deepEqual(members, ['ada', '5']);
+    assert.ok(Number(leftSeconds) > 29 * 86_400);
+
+    await choose('order');
+    await shows('#value', '{\n  "id": 1234567890123456789,\n  "items": []\n}');
+    await page.locator('#value').fill('{\n  "id": 1234567890123456789,\n  "items": [1]\n}');
+    await save();
+    await outcome('Saved.');
+    assert.deepEqual(await run(['GET', 'order']), [order.replace('[]', '[1]')]);
+  });
+
   test('a list of 100,000 items comes in pages, and an item is found in it', async () => {
     const items = Array.from({ length: 20_000 }, (_, at) => `item ${at}`);
     for (let part = 0; part < 5; part++) await run(['RPUSH', 'long', ...items]);
@@ -253,7 +278,7 @@ describe('the console', { skip: withoutBrowser() }, () => {
       ['XADD', 'orders', '*', 'buyer', 'ada'],
       ['XGROUP', 'CREATE', 'orders', 'mail', 0],
       ['XREADGROUP', 'GROUP', 'mail', 'w1', 'STREAMS', 'orders', '>'],
-      ['HSET', 'bull:mails:meta', 'opts.maxLenEvents', 10],
+      ['HSET', 'bull:mails:meta', 'opts.maxLenEvents', 10, 'version', 'bullmq:6.7.12'],
       [
         'HSET',
         'bull:mails:7',

@@ -1,0 +1,46 @@
+/** Splits a typed line into the words of a command, with the quotes and escapes of `redis-cli`. */
+
+import { base64Of } from './key-names.ts';
+import type { Word } from './node.ts';
+
+/** A word is bare text that may end with one quoted part. */
+const word = /([^ \t\r\n"']*)(?:"((?:\\.|[^"\\])*)"|'((?:\\'|\\(?!')|[^'\\])*)')?(?:[ \t\r\n]+|$)/suy;
+const letters: Readonly<Record<string, string>> = { n: '\n', r: '\r', t: '\t', b: '\b', a: '\u0007' };
+
+/** Throws if a quote is not closed, or not followed by a blank. */
+export function wordsOf(line: string): readonly Word[] {
+  const text = line.trimStart();
+  const words: Word[] = [];
+  for (word.lastIndex = 0; word.lastIndex < text.length;) {
+    const match = word.exec(text);
+    if (match === null) throw new Error('Invalid argument(s): a quote must be closed at the end of its word');
+    const [, bare = '', double, single = ''] = match;
+    words.push(
+      double === undefined
+        ? bare + single.replaceAll("\\'", "'")
+        : wordOfBytes([...bytesOf(bare), ...unescaped(double)]),
+    );
+  }
+  return words;
+}
+
+/** `\xNN` is one byte, not a character. */
+function unescaped(quoted: string): readonly number[] {
+  return [...quoted.matchAll(/\\x([\da-fA-F]{2})|\\(.)|[^\\]+/gsu)].flatMap(([plain, hex, escaped]) => {
+    if (hex !== undefined) return Number.parseInt(hex, 16);
+    return [...bytesOf(escaped === undefined ? plain : (letters[escaped] ?? escaped))];
+  });
+}
+
+function bytesOf(text: string): Uint8Array {
+  return new TextEncoder().encode(text);
+}
+
+function wordOfBytes(numbers: readonly number[]): Word {
+  const bytes = Uint8Array.from(numbers);
+  try {
+    return new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }).decode(bytes);
+  } catch {
+    return { base64: base64Of(bytes) };
+  }
+}

@@ -1,0 +1,123 @@
+/**
+ * Turns the edited rows of a collection into checks and commands that give exactly the table that was shown.
+ *
+ * Edits are planned together, since one row may take the name that another gives up. Elements are written before others
+ * are removed: a collection that is empty for a moment would lose its expiry.
+ */
+
+import { wordOf, type Word } from './node.ts';
+
+/** An element as the table shows it; `cells` are those that can be edited. */
+export interface Element {
+  /** The name by which the store finds it: a field, a position or a member. */
+  readonly id: string;
+  readonly cells: readonly string[];
+}
+
+/** `before` is undefined for a new element, and `after` for one that is removed. */
+export interface Edit {
+  readonly before: Element | undefined;
+  readonly after: readonly string[] | undefined;
+}
+
+/** A command without its key, which is always the same. */
+export type Call = readonly Word[];
+
+export interface Check {
+  /** The index of its edit. */
+  readonly edit: number;
+  readonly call: Call;
+  /** The expected reply; undefined for nil. */
+  readonly is: string | undefined;
+  /** Set if the check is that no element has this name yet. */
+  readonly freeName?: string;
+}
+
+export interface Plan {
+  readonly checks: readonly Check[];
+  readonly calls: readonly Call[];
+}
+
+export interface Planner {
+  readonly plan: (edits: readonly Edit[]) => Plan;
+  /** The name of an element, which no other may have; absent for lists. */
+  readonly nameOf?: (cells: readonly string[]) => string;
+}
+
+/** The commands of a collection whose elements have names. */
+interface NamedElements {
+  readonly nameAt: number;
+  /** The command that reads an element, and its reply for these cells, or for no element. */
+  readonly read: string;
+  readonly reply: (cells: readonly string[] | undefined) => string | undefined;
+  readonly write: (cells: readonly string[]) => Call;
+  readonly remove: string;
+}
+
+export const hashPlanner: Planner = namedPlanner({
+  nameAt: 0,
+  read: 'HGET',
+  reply: (cells) => cells?.[1],
+  write: (cells) => ['HSET', ...cells.map(wordOf)],
+  remove: 'HDEL',
+});
+
+export const setPlanner: Planner = namedPlanner({
+  nameAt: 0,
+  read: 'SISMEMBER',
+  reply: (cells) => (cells === undefined ? '0' : '1'),
+  write: (cells) => ['SADD', ...cells.map(wordOf)],
+  remove: 'SREM',
+});
+
+export const sortedSetPlanner: Planner = namedPlanner({
+  nameAt: 1,
+  read: 'ZSCORE',
+  reply: (cells) => cells?.[0],
+  write: (cells) => ['ZADD', ...cells.map(wordOf)],
+  remove: 'ZREM',
+});
+
+/** Marks an item that is about to go from its list, since lists remove by value. */
+const removedItem = '\u0000removed by the console\u0000';
+
+export const listPlanner: Planner = {
+  plan: (edits) => {
+    const checks = edits.flatMap(({ before }, edit) =>
+      before === undefined ? [] : [{ edit, call: ['LINDEX', before.id], is: before.cells[0] }],
+    );
+    const writes = edits.map(({ before, after }) => {
+      const item = after === undefined ? removedItem : wordOf(after[0] ?? '');
+      return before === undefined ? ['RPUSH', item] : ['LSET', before.id, item];
+    });
+    const removed = edits.filter(({ after }) => after === undefined).length;
+    return { checks, calls: removed === 0 ? writes : [...writes, ['LREM', removed, removedItem]] };
+  },
+};
+
+/** A name that several edited rows have; undefined if there is none. */
+export function duplicateName({ nameOf }: Planner, edits: readonly Edit[]): string | undefined {
+  if (nameOf === undefined) return undefined;
+  const names = edits.flatMap(({ after }) => (after === undefined ? [] : nameOf(after)));
+  return names.find((name, at) => names.indexOf(name) < at);
+}
+
+function namedPlanner({ nameAt, read, reply, write, remove }: NamedElements): Planner {
+  const nameOf = (cells: readonly string[]): string => cells[nameAt] ?? '';
+  const plan = (edits: readonly Edit[]): Plan => {
+    const formerNames = new Set(edits.flatMap(({ before }) => before?.id ?? []));
+    const written = edits.flatMap(({ after }) => (after === undefined ? [] : [after]));
+    const newNames = new Set(written.map(nameOf));
+    const checks: Check[] = [];
+    for (const [edit, { before, after }] of edits.entries()) {
+      if (before !== undefined)
+        checks.push({ edit, call: [read, wordOf(before.id)], is: reply(before.cells) });
+      const freeName = after && nameOf(after);
+      if (freeName !== undefined && !formerNames.has(freeName))
+        checks.push({ edit, call: [read, wordOf(freeName)], is: reply(undefined), freeName });
+    }
+    const removed = [...formerNames].filter((name) => !newNames.has(name));
+    return { checks, calls: [...written.map(write), ...removed.map((name) => [remove, wordOf(name)])] };
+  };
+  return { plan, nameOf };
+}

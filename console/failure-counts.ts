@@ -1,0 +1,28 @@
+/** The numbers of failed and slow requests. Nodes list only the latest ones, so the length of a list may be a lower bound. */
+
+import type { RequestsPage } from '../src/frontends/http/console-answers.ts';
+
+export interface RequestCount {
+  readonly count: number;
+  /** There may be more. */
+  readonly isLowerBound: boolean;
+}
+
+/** A node lists so many failures of one second, and by default so many slow requests. Shorter lists are complete. */
+const failuresListedMin = 50;
+const slowListedMin = 128;
+
+/** The failures of the last ten minutes. Those of the last minute are all counted. */
+export function failedCount({ failed, failed_last_minute: lastMinute }: RequestsPage): RequestCount {
+  const count = Math.max(failed.length, lastMinute);
+  return { count, isLowerBound: count > failed.length || count >= failuresListedMin };
+}
+
+export function slowCount({ slow }: RequestsPage): RequestCount {
+  return { count: slow.length, isLowerBound: slow.length >= slowListedMin };
+}
+
+/** `12`, or `200+`. */
+export function countText({ count, isLowerBound }: RequestCount): string {
+  return `${count.toLocaleString('en')}${isLowerBound ? '+' : ''}`;
+}

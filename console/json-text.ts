@@ -1,0 +1,109 @@
+/**
+ * Formats JSON by its tokens. Numbers, escapes and the order of fields stay as they were written, which they would not
+ * through `JSON.parse`: it rounds 1234567890123456789.
+ */
+
+/** A value as it was written: the text of a string, number or literal, the items of an array, or fields by their quoted names. */
+export type JsonTree = string | readonly JsonTree[] | ReadonlyMap<string, JsonTree>;
+
+/** JSON on one line: without blanks, or with one after each comma and colon, as Python writes it. */
+export type LineStyle = 'compact' | 'spaced';
+
+const token = /"[^"\\]*(?:\\.[^"\\]*)*"|[{}[\],:]|[^\s"{}[\],:]+/g;
+/** Deeper levels are not indented further, so that the text grows only linearly. */
+const indentsMax = 32;
+/** Trees are walked by recursion. */
+const treeDepthMax = 500;
+
+export function isJson(text: string): boolean {
+  try {
+    JSON.parse(text);
+    return true;
+  } catch {
+    return false;
+  }
+}
+
+/** The style that `oneLineJson` restores a text by. Undefined for any other layout, and for what is not JSON. */
+export function lineStyleOf(text: string): LineStyle | undefined {
+  if (!isJson(text)) return undefined;
+  return (['compact', 'spaced'] as const).find((style) => oneLineJson(text, style) === text);
+}
+
+/** Valid JSON on one line. */
+export function oneLineJson(text: string, style: LineStyle): string {
+  const blank = style === 'spaced' ? ' ' : '';
+  return tokensOf(text)
+    .map((each) => (each === ',' || each === ':' ? each + blank : each))
+    .join('');
+}
+
+/** JSON of one line on several; undefined for any other text. */
+export function prettyJson(text: string): string | undefined {
+  return lineStyleOf(text) === undefined ? undefined : indented(tokensOf(text));
+}
+
+/** Undefined for what is not JSON, or is nested too deeply. */
+export function treeOf(text: string): JsonTree | undefined {
+  if (!isJson(text)) return undefined;
+  const tokens = tokensOf(text).filter((each) => each !== ',' && each !== ':');
+  let depth = 0;
+  if (tokens.some((each) => (depth += Number(isOpening(each)) - Number(isClosing(each))) > treeDepthMax))
+    return undefined;
+  let at = 0;
+  const next = (): JsonTree => {
+    const first = tokens[at++] ?? '';
+    if (first !== '[' && first !== '{') return first;
+    const items: JsonTree[] = [];
+    const fields = new Map<string, JsonTree>();
+    while (!isClosing(tokens[at])) {
+      if (first === '[') items.push(next());
+      else fields.set(normalString(tokens[at++] ?? ''), next());
+    }
+    at++;
+    return first === '[' ? items : fields;
+  };
+  return next();
+}
+
+/** A tree as compact JSON. `leafText` may rewrite strings, numbers and literals. */
+export function textOfTree(tree: JsonTree, leafText = (leaf: string): string => leaf): string {
+  if (typeof tree === 'string') return leafText(tree);
+  if (!isFields(tree)) return `[${tree.map((item) => textOfTree(item, leafText)).join()}]`;
+  return `{${Array.from(tree, ([name, value]) => `${name}:${textOfTree(value, leafText)}`).join()}}`;
+}
+
+export function isFields(tree: JsonTree): tree is ReadonlyMap<string, JsonTree> {
+  return tree instanceof Map;
+}
+
+/** The same token for all ways to escape a string. Other tokens stay. */
+export function normalString(leaf: string): string {
+  return leaf.startsWith('"') ? JSON.stringify(JSON.parse(leaf)) : leaf;
+}
+
+function tokensOf(text: string): readonly string[] {
+  return text.match(token) ?? [];
+}
+
+/** The layout of `JSON.stringify(value, null, 2)`. */
+function indented(tokens: readonly string[]): string {
+  let [text, depth] = ['', 0];
+  for (const [at, each] of tokens.entries()) {
+    const former = tokens[at - 1];
+    if (isClosing(each)) depth--;
+    const startsLine = former === ',' || isOpening(former) !== isClosing(each);
+    if (startsLine) text += `\n${'  '.repeat(Math.min(depth, indentsMax))}`;
+    text += each === ':' ? ': ' : each;
+    if (isOpening(each)) depth++;
+  }
+  return text;
+}
+
+function isOpening(each: string | undefined): boolean {
+  return each === '[' || each === '{';
+}
+
+function isClosing(each: string | undefined): boolean {
+  return each === ']' || each === '}';
+}

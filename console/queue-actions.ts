@@ -1,0 +1,122 @@
+/**
+ * Retries jobs and pauses queues, with the effects of `job.retry()`, `queue.pause()` and `queue.resume()`.
+ *
+ * These effects depend on the version of BullMQ, which writes it to the queue's `meta` hash. For a version whose effects are
+ * not known here, no action is offered.
+ */
+
+import { checked, run, runAll, textOf, wordOf } from './node.ts';
+
+/** The differences between versions of BullMQ. */
+export interface QueueRules {
+  /** Version 5 moves the waiting jobs of a paused queue to the list `paused`. */
+  readonly hasPausedList: boolean;
+  /** From 6.3.15 on a job with a priority keeps it when it is retried. */
+  readonly retriesByPriority: boolean;
+  /** Before 5.79.2 a retry can leave the parent of a job with a failure that is over, so the console offers none in flows. */
+  readonly retriesInFlows: boolean;
+}
+
+/** The rules for a `version` such as `bullmq:5.81.6`; undefined for any other library, and for versions but 5 and 6. */
+export function rulesOf(version: string): QueueRules | undefined {
+  const [, ...numbers] = /^bullmq:([56])\.(\d+)\.(\d+)$/.exec(version) ?? [];
+  if (numbers.length === 0) return undefined;
+  const isAtLeast = (...least: readonly number[]): boolean =>
+    (least.map((number, at) => Number(numbers[at]) - number).find((difference) => difference !== 0) ?? 0) >=
+    0;
+  return {
+    hasPausedList: !isAtLeast(6),
+    retriesByPriority: isAtLeast(6, 3, 15),
+    retriesInFlows: isAtLeast(5, 79, 2),
+  };
+}
+
+/** Both scripts get the queue's name, the version that the rules are for, and the rules. */
+const prelude = `
+local call, queue, rules = redis.call, ARGV[1] .. ':', cjson.decode(ARGV[3])
+local meta, marker, events = queue .. 'meta', queue .. 'marker', queue .. 'events'
+local wait, paused, prioritized = queue .. 'wait', queue .. 'paused', queue .. 'prioritized'
+if call('HGET', meta, 'version') ~= ARGV[2] then
+  return redis.error_reply('ERR The version of BullMQ has just changed. Try again.')
+end`;
+
+/** Returns 0 for a job that is not failed any more, or that the rules exclude. */
+const retryScript = `${prelude}
+local id = ARGV[4]
+local job = queue .. id
+local options, priority, parent = unpack(call('HMGET', job, 'opts', 'priority', 'parentKey'))
+if call('EXISTS', job) == 0 or (parent and not rules.retriesInFlows) then return 0 end
+local isLifo = options and cjson.decode(options).lifo == true
+if call('ZREM', queue .. 'failed', id) == 0 then return 0 end
+call('HDEL', job, 'finishedOn', 'processedOn', 'failedReason')
+local isPaused, concurrency = unpack(call('HMGET', meta, 'paused', 'concurrency'))
+priority = tonumber(priority) or 0
+if priority ~= 0 and rules.retriesByPriority then
+  call('ZADD', prioritized, priority * 0x100000000 + call('INCR', queue .. 'pc') % 0x100000000, id)
+else
+  call(isLifo and 'RPUSH' or 'LPUSH', isPaused and rules.hasPausedList and paused or wait, id)
+end
+local isFull = concurrency and call('LLEN', queue .. 'active') >= tonumber(concurrency)
+if not isPaused and not isFull then call('ZADD', marker, 0, '0') end
+if parent and call('EXISTS', parent) == 1 then
+  local wasCounted = call('ZREM', parent .. ':unsuccessful', job) == 1 or call('HDEL', parent .. ':failed', job) == 1
+  if wasCounted then call('SADD', parent .. ':dependencies', job) end
+end
+call('HSETNX', meta, 'opts.maxLenEvents', 10000)
+local eventsMax = call('HGET', meta, 'opts.maxLenEvents')
+call('XADD', events, 'MAXLEN', '~', eventsMax, '*', 'event', 'waiting', 'jobId', id, 'prev', 'failed')
+return 1`;
+
+/** Where both lists have jobs they are joined, as version 6 does. Version 5 would overwrite one of them. */
+const pauseScript = `${prelude}
+local function move(from, to)
+  if call('EXISTS', from) == 0 then return end
+  if call('EXISTS', to) == 0 then return call('RENAME', from, to) end
+  for first = 0, call('LLEN', from) - 1, 1000 do call('RPUSH', to, unpack(call('LRANGE', from, first, first + 999))) end
+  call('DEL', from)
+end
+if ARGV[4] == 'paused' then
+  if rules.hasPausedList then move(wait, paused) end
+  call('HSET', meta, 'paused', 1)
+  call('DEL', marker)
+else
+  move(paused, wait)
+  call('HDEL', meta, 'paused')
+  if call('EXISTS', wait, prioritized) > 0 then
+    call('ZADD', marker, 0, '0')
+  else
+    local due = call('ZRANGE', queue .. 'delayed', 0, 0, 'WITHSCORES')[2]
+    if due then call('ZADD', marker, tonumber(due) / 0x1000, '1') end
+  end
+end
+call('XADD', events, '*', 'event', ARGV[4])`;
+
+/** Lets failed jobs wait again, in this order and each atomically. Returns how many do. */
+export async function retryJobs(queue: string, ids: readonly string[]): Promise<number> {
+  return (await runScript(retryScript, queue, ids)).filter((reply) => reply === 1).length;
+}
+
+/** Workers of a paused queue finish the jobs that they have, and start no others. */
+export async function pauseQueue(queue: string, state: 'paused' | 'resumed'): Promise<void> {
+  await runScript(pauseScript, queue, [state]);
+}
+
+/** Runs a script once for each argument. Throws for a queue without rules. */
+async function runScript(
+  script: string,
+  queue: string,
+  each: readonly string[],
+): Promise<readonly unknown[]> {
+  const version = textOf(await run('HGET', `${queue}:meta`, 'version'));
+  const rules = rulesOf(version);
+  if (rules === undefined) throw new Error(withoutActions(version));
+  const keys = ['meta', 'marker', 'events', 'wait', 'paused'].map((part) => `${queue}:${part}`);
+  const words = ['EVAL', script, keys.length, ...keys, queue, version, JSON.stringify(rules)];
+  return (await runAll(each.map((last) => [...words, wordOf(last)]))).map(checked);
+}
+
+/** Says why a queue without rules has no buttons. */
+export function withoutActions(version: string): string {
+  const what = version === '' ? 'This queue does not name its library' : `This is a queue of ${version}`;
+  return `${what}. The console retries and pauses only those of BullMQ 5 and 6.`;
+}

@@ -1,0 +1,77 @@
+/** Saving the table of a collection. */
+
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+
+import { applyEdits, collections, Overtaken } from '../../console/collections.ts';
+import { duplicateName, setPlanner, type Edit } from '../../console/element-changes.ts';
+import { run } from '../../console/node.ts';
+import { startConsoleHarness } from '../support/frontends/command-harness.ts';
+
+type Rows = readonly (string | undefined)[];
+
+/** Saves the table of the key `k` with these rows, each with blanks between its cells; undefined removes one. */
+async function save(
+  type: string,
+  rows: Rows,
+  meanwhile?: () => Promise<unknown>,
+): Promise<readonly string[]> {
+  const kind = collections[type];
+  assert.ok(kind !== undefined);
+  const { elements } = await kind.read('k', '0');
+  const edits = rows
+    .map((row, at): Edit => ({ before: elements[at], after: row?.split(' ') }))
+    .filter(({ before, after }) => before?.cells.join() !== after?.join());
+  await meanwhile?.();
+  await applyEdits('k', kind, edits);
+  return (await kind.read('k', '0')).elements.map(({ cells }) => cells.join(' '));
+}
+
+test('a save gives exactly the rows that were shown, and keeps the expiry', async (t) => {
+  await startConsoleHarness(t);
+  const cases: readonly [type: string, command: string, rows: Rows][] = [
+    ['hash', 'HSET k usr ada', ['user ada']],
+    ['hash', 'HSET k a 1 b 2', ['b 1', 'a 2']],
+    ['hash', 'HSET k a 1', [undefined, 'a 2']],
+    ['hash', 'HSET k a 1', [undefined, 'b 2']],
+    ['set', 'SADD k 1', ['2']],
+    ['set', 'SADD k 1 2', ['2', '3']],
+    ['set', 'SADD k 1 2', ['2', undefined]],
+    ['zset', 'ZADD k 1 a', ['1 b']],
+    ['zset', 'ZADD k 2 a 1 b', ['2 b', '1 c']],
+    ['list', 'RPUSH k a b', [undefined, undefined, 'c']],
+  ];
+  for (const [type, command, rows] of cases) {
+    await run('DEL', 'k');
+    await run(...command.split(' '));
+    await run('EXPIRE', 'k', 5_000);
+    assert.deepEqual(new Set(await save(type, rows)), new Set(rows.filter(Boolean)), command);
+    assert.equal(await run('TTL', 'k'), 5_000, command);
+  }
+});
+
+test('a row that takes the name of another element is refused, and nothing is saved', async (t) => {
+  await startConsoleHarness(t);
+  const cases: readonly [type: string, command: string, rows: Rows][] = [
+    ['hash', 'HSET k a 1 b 2', ['a 1', 'a 2']],
+    ['set', 'SADD k a b', ['a', 'a']],
+    ['zset', 'ZADD k 100 a 5 b', ['100 a', '5 a']],
+    ['zset', 'ZADD k 100 a', ['100 a', '5 a']],
+  ];
+  for (const [type, command, rows] of cases) {
+    await run('DEL', 'k');
+    await run(...command.split(' '));
+    const before = await save(type, []);
+    await assert.rejects(save(type, rows), /“a” already/);
+    assert.deepEqual(await save(type, []), before);
+  }
+  const added = { before: undefined, after: ['a'] };
+  assert.equal(duplicateName(setPlanner, [added, added]), 'a');
+});
+
+test('a member that somebody has removed meanwhile is reported as gone', async (t) => {
+  await startConsoleHarness(t);
+  await run('SADD', 'k', 'a');
+  const saving = save('set', ['b'], () => run('SREM', 'k', 'a'));
+  await assert.rejects(saving, new Overtaken(0, undefined));
+});

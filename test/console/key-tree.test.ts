@@ -1,0 +1,44 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+
+import { KeyTree } from '../../console/key-tree.ts';
+import type { TreePage } from '../../src/frontends/http/console-answers.ts';
+
+test('the count of keys follows the store, whether it is listed in one page, in several or only in part', async (t) => {
+  let [keys, pages, requests] = [10, 1, 0];
+  t.mock.method(globalThis, 'fetch', async (path: string) => {
+    requests++;
+    const next = Number(/cursor=(\d+)/.exec(path)?.[1] ?? 0) + 1;
+    const branches = [{ key: 'cart/', seen: keys / pages, about: keys }];
+    const page: TreePage = {
+      keys: [],
+      branches,
+      share: 1 / pages,
+      cursor: next === pages ? null : String(next),
+    };
+    return { ok: true, json: async () => page };
+  });
+  const tree = new KeyTree(() => undefined);
+  const refresh = async (times: number): Promise<string> => {
+    for (let count = 0; count < times; count++) {
+      await new Promise(setImmediate);
+      tree.refresh();
+    }
+    await new Promise(setImmediate);
+    return tree.status;
+  };
+  assert.equal(await refresh(0), '10 keys');
+  [keys, pages] = [25_000, 5];
+  assert.equal(await refresh(1), 'About 25 thousand keys');
+  tree.more('');
+  assert.equal(await refresh(0), '25,000 keys');
+  keys = 20_000;
+  assert.equal(await refresh(5), '20,000 keys');
+  [keys, pages] = [1_000_000, 200];
+  assert.equal(await refresh(5), 'About 1 million keys');
+  [keys, requests] = [2_000_000, 0];
+  assert.equal(await refresh(30), 'About 2 million keys');
+  assert.ok(requests <= 33, `${requests} pages for 30 refreshes`);
+  [keys, pages] = [0, 1];
+  assert.equal(await refresh(12), '0 keys');
+});

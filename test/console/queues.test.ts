@@ -1,0 +1,186 @@
+/** The console's actions leave the same keys as those of the real libraries: each acts on one of two equal queues. */
+
+import assert from 'node:assert/strict';
+import { test, type TestContext } from 'node:test';
+import * as bullmq6 from 'bullmq';
+import * as bullmq5 from 'bullmq5';
+
+import { fieldsOf, listOf, run, runAll, textOf, type Word } from '../../console/node.ts';
+import { rulesOf } from '../../console/queue-actions.ts';
+import { countsOf, jobsOf, pauseQueue, retryJobs } from '../../console/queues.ts';
+import { startConsoleHarness } from '../support/frontends/command-harness.ts';
+
+type Library = typeof bullmq6;
+type Actor = 'library' | 'console';
+
+/** All keys of the queues of one actor, without its name and without times. */
+async function keysOf(actor: Actor): Promise<unknown> {
+  const keys = listOf(await run('KEYS', `${actor}:*`))
+    .map(textOf)
+    .sort();
+  const types = await runAll(keys.map((key) => ['TYPE', key]));
+  const reads: Readonly<Record<string, readonly Word[]>> = {
+    string: ['GET'],
+    hash: ['HGETALL'],
+    list: ['LRANGE', 0, -1],
+    set: ['SMEMBERS'],
+    zset: ['ZRANGE', 0, -1, 'WITHSCORES'],
+    stream: ['XRANGE', '-', '+'],
+  };
+  const values = await runAll(
+    keys.map((key, at) => {
+      const [command = '', ...words] = reads[textOf(types[at])] ?? [];
+      return [command, key, ...words];
+    }),
+  );
+  const entries = keys.map((key, at) => {
+    const value = values[at];
+    // Jobs that failed in one millisecond are sorted by name, so only scores are compared.
+    if (types[at] === 'hash' || types[at] === 'zset')
+      return [key, { ...fieldsOf(value), stacktrace: undefined }];
+    return [key, types[at] === 'stream' ? listOf(value).map((entry) => listOf(entry)[1]) : value];
+  });
+  const text = JSON.stringify(Object.fromEntries(entries));
+  return JSON.parse(
+    text
+      .replaceAll(`${actor}:`, '')
+      .replaceAll(`\\"${actor}\\"`, '')
+      .replaceAll(/\d{13,}/g, 'time'),
+  );
+}
+
+async function stageOf(t: TestContext, { Queue, Worker, FlowProducer }: Library, port: number, actor: Actor) {
+  const options = { connection: { host: '127.0.0.1', port }, prefix: actor };
+  const queue = new Queue('mails', { ...options, streams: { events: { maxLen: 5_000 } } });
+  const worker = new Worker('mails', null, { ...options, autorun: false });
+  const flows = new FlowProducer(options);
+  const close = (): Promise<unknown> => Promise.all([queue.close(), worker.close(true), flows.close()]);
+  t.after(close);
+  const failNext = async (): Promise<void> => {
+    const job = await worker.getNextJob('token', { block: false });
+    await job?.moveToFailed(new Error('no mailbox'), 'token', false);
+  };
+  const name = `${actor}:mails`;
+  const isLibrary = actor === 'library';
+  return {
+    queue,
+    close,
+    addFailed: async (jobId: string, jobOptions: bullmq6.JobsOptions = {}): Promise<void> => {
+      await queue.add('mail', {}, { jobId, ...jobOptions });
+      await failNext();
+    },
+    addFailedChild: async (jobId: string, childOptions: object): Promise<void> => {
+      const children = [{ name: 'mail', queueName: 'mails', opts: { jobId, ...childOptions } }];
+      await flows.add({ name: 'report', queueName: 'reports', opts: { jobId: `of-${jobId}` }, children });
+      await failNext();
+    },
+    retry: async (id: string) => (isLibrary ? (await queue.getJob(id))?.retry() : retryJobs(name, [id])),
+    pause: () => (isLibrary ? queue.pause() : pauseQueue(name, 'paused')),
+    resume: () => (isLibrary ? queue.resume() : pauseQueue(name, 'resumed')),
+  };
+}
+
+type Stage = Awaited<ReturnType<typeof stageOf>>;
+
+const steps: Readonly<Record<string, (stage: Stage) => Promise<unknown>>> = {
+  'pause an empty queue': ({ pause }) => pause(),
+  'resume an empty queue': ({ resume }) => resume(),
+  'fail jobs': async ({ addFailed, addFailedChild, queue }) => {
+    for (const id of ['plain', 'held', 'full']) await addFailed(id);
+    await addFailed('lifo', { lifo: true });
+    await addFailed('urgent', { priority: 3 });
+    await addFailedChild('child', {});
+    await addFailedChild('fatal', { failParentOnFailure: true });
+    await addFailedChild('ignored', { ignoreDependencyOnFailure: true });
+    await queue.add('mail', {}, { jobId: 'later', delay: 3_600_000 });
+    assert.equal(await queue.getFailedCount(), 8);
+  },
+  'pause with a delayed job': ({ pause }) => pause(),
+  'resume with a delayed job': ({ resume }) => resume(),
+  'retry at the limit of concurrency': async ({ queue, retry }) => {
+    await queue.setGlobalConcurrency(0);
+    await retry('full');
+  },
+  'lift the limit': ({ queue }) => queue.removeGlobalConcurrency(),
+  ...Object.fromEntries(
+    ['plain', 'lifo', 'urgent', 'child', 'fatal', 'ignored'].map((id) => [
+      `retry ${id}`,
+      ({ retry }: Stage) => retry(id),
+    ]),
+  ),
+  'pause with waiting jobs': ({ pause }) => pause(),
+  'pause again': ({ pause }) => pause(),
+  'add while paused': ({ queue }) => queue.add('mail', {}, { jobId: 'new' }),
+  'retry while paused': ({ retry }) => retry('held'),
+  resume: async ({ queue, resume }) => {
+    await resume();
+    assert.equal(await queue.count(), 10);
+  },
+};
+
+for (const [version, library] of [
+  [5, bullmq5 as unknown as Library],
+  [6, bullmq6],
+] as const) {
+  test(`retry, pause and resume have the effects of BullMQ ${version}`, async (t) => {
+    const { redisPort } = await startConsoleHarness(t);
+    const stages = [
+      await stageOf(t, library, redisPort, 'library'),
+      await stageOf(t, library, redisPort, 'console'),
+    ];
+    // The library writes its version once it is connected.
+    for (const { queue } of stages) while ((await queue.getVersion()) === null);
+    for (const [name, step] of Object.entries(steps)) {
+      for (const stage of stages) await step(stage);
+      assert.deepEqual(await keysOf('console'), await keysOf('library'), name);
+    }
+    for (const { close } of stages) await close();
+  });
+}
+
+test('a queue of an unknown library is left alone, and so is a flow of a version that can not retry it', async (t) => {
+  await startConsoleHarness(t);
+  for (const version of ['', 'bullmq:4.18.3', 'bullmq:7.0.0', 'bullmq-pro:7.1.0'])
+    assert.equal(rulesOf(version), undefined);
+  assert.deepEqual(
+    ['5.81.6', '6.3.13', '6.3.15', '6.10.0'].map(
+      (version) => rulesOf(`bullmq:${version}`)?.retriesByPriority,
+    ),
+    [false, false, true, true],
+  );
+  await run('HSET', 'bull:q:7', 'parentKey', 'bull:p:1');
+  await run('ZADD', 'bull:q:failed', 1, 7);
+  await assert.rejects(pauseQueue('bull:q', 'paused'), /does not name its library/);
+  await assert.rejects(retryJobs('bull:q', ['7']), /does not name its library/);
+  await run('HSET', 'bull:q:meta', 'version', 'bullmq:5.79.1');
+  assert.equal(await retryJobs('bull:q', ['7']), 0);
+  assert.equal(await run('ZCARD', 'bull:q:failed'), 1);
+});
+
+test('jobs in both lists of a paused queue are shown, and all wait after it is resumed', async (t) => {
+  await startConsoleHarness(t);
+  await run('HSET', 'bull:q:meta', 'version', 'bullmq:5.81.6', 'paused', 1);
+  await run('LPUSH', 'bull:q:wait', 3);
+  await run('LPUSH', 'bull:q:paused', 1, 2);
+  assert.deepEqual(
+    (await jobsOf('bull:q')).waiting.map(({ id }) => id),
+    ['1', '2', '3'],
+  );
+  await pauseQueue('bull:q', 'resumed');
+  assert.deepEqual(await run('LRANGE', 'bull:q:wait', 0, -1), ['3', '2', '1']);
+});
+
+test('any number of queues is counted', async (t) => {
+  await startConsoleHarness(t);
+  const names = Array.from({ length: 101 }, (_, at) => `bull:q${at}`);
+  await runAll(
+    names.flatMap((name) => [
+      ['HSET', `${name}:meta`, 'version', 'v'],
+      ['LPUSH', `${name}:wait`, 1],
+    ]),
+  );
+  assert.deepEqual(
+    (await countsOf(names)).map(({ name, waiting }) => [name, waiting]),
+    names.map((name) => [name, 1]),
+  );
+});

@@ -1,0 +1,36 @@
+/** Both frontends before one `MemoryNode`, so that Redis commands also come by HTTP. */
+
+import type { TestContext } from 'node:test';
+
+import { startRedisHarness } from '../redis/test-harness.ts';
+import { MemoryNode } from './memory-node.ts';
+import { startHarness } from './test-harness.ts';
+
+export interface CommandHarness {
+  readonly node: MemoryNode;
+  readonly url: string;
+  readonly redisPort: number;
+  /** Stops the HTTP frontend. */
+  readonly stop: () => Promise<void>;
+}
+
+export async function startCommandHarness(
+  test: TestContext,
+  node = new MemoryNode(),
+): Promise<CommandHarness> {
+  const redis = await startRedisHarness(test, { node });
+  const http = await startHarness(test, { node, redis: redis.frontend.byHttp });
+  return { node, url: `http://127.0.0.1:${http.port}`, redisPort: redis.port, stop: () => http.stop() };
+}
+
+/** Lets the console's modules, which use relative addresses, ask this harness until the test ends. */
+export async function startConsoleHarness(test: TestContext): Promise<CommandHarness> {
+  const harness = await startCommandHarness(test);
+  // Streams need trees.
+  harness.node.treesFromBytes = 4_096;
+  const { fetch } = globalThis;
+  test.mock.method(globalThis, 'fetch', (path: string, init: RequestInit) =>
+    fetch(new URL(path, harness.url), init),
+  );
+  return harness;
+}
