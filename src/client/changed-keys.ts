@@ -8,11 +8,9 @@
 import { readEvents } from './event-stream.ts';
 import type { Failover } from './failover.ts';
 import type { Key } from './found.ts';
+import { StoreError } from './store-error.ts';
 import { bytesOfBase64 } from './stored-siblings.ts';
-import { keyFieldsOf } from './transaction.ts';
-
-/** Keys to watch, or the beginning of some. */
-export type Watched = { readonly keys: readonly Key[] } | { readonly prefix: string };
+import { allKeysRequest, watchRequestOf, type Watched } from './watch-request.ts';
 
 interface Follower {
   readonly watched: Watched;
@@ -29,6 +27,8 @@ interface NewsFields {
 /** Several that begin in one moment share a stream from the start. */
 const gatheringMs = 20;
 const lookMs = 1_000;
+/** The request names too much, or a prefix of which the user may read only a part. */
+const refusedCodes = /^(?:BAD_REQUEST|KEY_TOO_LARGE|LIMIT_EXCEEDED|PERMISSION_DENIED|VALUE_TOO_LARGE)$/;
 
 export class ChangedKeys {
   readonly #failover: Failover;
@@ -62,26 +62,21 @@ export class ChangedKeys {
   }
 
   async #stream(signal: AbortSignal, onBegun: () => void): Promise<void> {
-    const watched = [...this.#followers].map((follower) => follower.watched);
-    const keys = watched.flatMap((each) => ('keys' in each ? each.keys : []));
-    const prefixes = watched.flatMap((each) => ('prefix' in each ? [each.prefix] : []));
-    const body = JSON.stringify({ keys: keys.map(keyFieldsOf), prefixes });
-    const request = {
-      method: 'POST',
-      path: '/keys/watch',
-      body,
-      isStream: true,
-      isRepeatable: true,
-    } as const;
+    const wanted = watchRequestOf(Array.from(this.#followers, ({ watched }) => watched));
+    if (wanted === undefined) return onBegun();
+    let body = wanted;
+    const request = { method: 'POST', path: '/keys/watch', isStream: true, isRead: true } as const;
     const headers = { Accept: 'text/event-stream', 'Content-Type': 'application/json' };
     while (!signal.aborted) {
       try {
-        const sent = await this.#failover.send({ ...request, headers, signal });
+        const sent = await this.#failover.send({ ...request, headers, body, signal });
         onBegun();
         await readEvents(this.#failover, sent, (data) => this.#tell(JSON.parse(data) as NewsFields), signal);
-      } catch {
+      } catch (error) {
         // The next read of a watcher tells what is wrong.
         onBegun();
+        if (error instanceof StoreError && refusedCodes.test(error.code))
+          body = body === wanted ? allKeysRequest : wanted;
       }
       if (signal.aborted) return;
       this.#tell({});

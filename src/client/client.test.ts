@@ -99,11 +99,6 @@ describe('values', () => {
     await assert.rejects(db.put('k', new Map([[1, 2]])), TypeError);
     // @ts-expect-error: JSON has no such number
     await assert.rejects(db.put('k', 1n), TypeError);
-    // @ts-expect-error: a text would come back
-    const dated = (): Promise<unknown> => db.put('k', { lines: [{ at: new Date() }] });
-    // @ts-expect-error: the same for a read
-    const read = async (): Promise<unknown> => (await db.get<{ at: Date }>('k'))?.value.at;
-    assert.ok([dated, read]);
     // @ts-expect-error: it may be nothing
     await assert.rejects(db.put('k', [1].at(1)), TypeError);
     const save = async <Value>(value: Value): Promise<Value> => {

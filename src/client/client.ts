@@ -12,15 +12,19 @@
  * another client wrote in between.
  */
 
-import { ChangedKeys, type Watched } from './changed-keys.ts';
+import { ChangedKeys } from './changed-keys.ts';
+import { ExactNumbers } from './exact-numbers.ts';
 import { foundIn, isMissing, versionOf, type Found, type Key, type Sum } from './found.ts';
 import { Failover, type Sent } from './failover.ts';
 import { workUnderLock, type Held, type LockKey, type LockOptions } from './lock.ts';
 import { pathOf } from './key-path.ts';
+import { conditionsOf, sendForKey, type KeyRequest } from './key-request.ts';
 import { eachOnItsOwn, type OutcomeOf } from './many.ts';
+import { onceIn, untilKnown } from './once.ts';
 import {
   checkOptions,
   type AddOptions,
+  type CommandOptions,
   type ConnectOptions,
   type DeleteOptions,
   type LimitOptions,
@@ -33,6 +37,8 @@ import {
   type WatchOptions,
   type WriteOptions,
 } from './options.ts';
+import { countUse, type LimitCounter, type Limited } from './rate-limit.ts';
+import { runCommand, splitOptions, type CommandArgument, type CommandReply } from './redis-command.ts';
 import {
   decodeToReplace,
   encodeOver,
@@ -41,7 +47,8 @@ import {
   ttlOf,
   type NewValue,
 } from './replaced-value.ts';
-import { StoreError } from './store-error.ts';
+import { isolatesRequests } from './runtime.ts';
+import { redirected, StoreError } from './store-error.ts';
 import { openSubscription, type Message, type SubscribeOptions, type Subscription } from './subscription.ts';
 import {
   bytesOfBase64,
@@ -51,7 +58,6 @@ import {
   writtenAtMsOf,
 } from './stored-siblings.ts';
 import {
-  onceIn,
   OpenTransaction,
   type NewValues,
   type ReadKey,
@@ -59,6 +65,7 @@ import {
   type ValuesOrNone,
 } from './transaction.ts';
 import { untilUndisturbed } from './undisturbed.ts';
+import type { Watched } from './watch-request.ts';
 import { statesOf, type WatchTools } from './watching.ts';
 import { decodeValue, encodeValue, type Storable } from './value-encoding.ts';
 
@@ -75,6 +82,7 @@ export { StoreError, type StoreErrorOutcome } from './store-error.ts';
 export type { ClientEnvironment } from './failover.ts';
 export type {
   AddOptions,
+  CommandOptions,
   ConnectOptions,
   DeleteOptions,
   LimitOptions,
@@ -88,6 +96,8 @@ export type {
   WriteOptions,
 } from './options.ts';
 export type { Found, Key, Sum } from './found.ts';
+export type { Limited } from './rate-limit.ts';
+export type { CommandArgument, CommandReply } from './redis-command.ts';
 export type { Held, LockOptions } from './lock.ts';
 export type { NewValues, SetOptions, Transaction, ValuesOrNone } from './transaction.ts';
 export type { Message, SubscribeOptions, Subscription } from './subscription.ts';
@@ -114,17 +124,6 @@ export interface Sibling<Value> {
 
 /** A client that repeats a call for longer has forgotten it. */
 const onceTtlMs = 24 * 60 * 60 * 1_000;
-/** The longest pause before a call whose outcome is unknown looks for it. */
-const onceRestMsMax = 250;
-
-/** The answer of `limit`. */
-export interface Limited {
-  readonly isAllowed: boolean;
-  /** The uses that are left now. */
-  readonly left: number;
-  /** The time until the next attempt; 0 if it is allowed. */
-  readonly retryAfterMs: number;
-}
 
 export interface Written {
   readonly version: string;
@@ -158,7 +157,7 @@ export class Client {
    */
   get(key: Key, options: ReadOptions & { readonly as: 'text' }): Promise<Found<string> | undefined>;
   get(key: Key, options: ReadOptions & { readonly as: 'bytes' }): Promise<Found<Uint8Array> | undefined>;
-  get<Value = unknown>(key: Key, options?: ReadOptions): Promise<Found<Storable<Value>> | undefined>;
+  get<Value = unknown>(key: Key, options?: ReadOptions): Promise<Found<Value> | undefined>;
   async get(key: Key, options: ReadOptions = {}): Promise<Found<unknown> | undefined> {
     checkOptions('get', options);
     const { r, as } = options;
@@ -173,7 +172,7 @@ export class Client {
   async *watch<Value = unknown>(
     key: Key,
     options: WatchOptions = {},
-  ): AsyncGenerator<Found<Storable<Value>> | undefined, void> {
+  ): AsyncGenerator<Found<Value> | undefined, void> {
     checkOptions('watch', options);
     for await (const { result, error } of this.#watched<Value>({ keys: [key] }, options)) {
       if (error !== undefined) throw error;
@@ -188,20 +187,17 @@ export class Client {
   async *watchMany<Value = unknown>(
     keys: Iterable<Key> | { readonly prefix: string },
     options: WatchOptions = {},
-  ): AsyncGenerator<ReadOutcome<Storable<Value>>, void> {
+  ): AsyncGenerator<ReadOutcome<Value>, void> {
     checkOptions('watchMany', options);
     yield* this.#watched<Value>('prefix' in keys ? keys : { keys: [...keys] }, options);
   }
 
-  async *#watched<Value>(
-    watched: Watched,
-    options: WatchOptions,
-  ): AsyncGenerator<ReadOutcome<Storable<Value>>, void> {
+  async *#watched<Value>(watched: Watched, options: WatchOptions): AsyncGenerator<ReadOutcome<Value>, void> {
     const { r, as, signal, everyMs = 1_000 } = options;
     if (!(everyMs >= 1)) throw new RangeError('everyMs must be a time of 1 ms or more');
     const tools: WatchTools = {
       failover: this.#failover,
-      changed: this.#changed,
+      changed: isolatesRequests ? new ChangedKeys(this.#failover) : this.#changed,
       look: (key, known) => {
         const headers: Record<string, string> = known === undefined ? {} : { 'If-None-Match': known };
         return this.#ask({ method: 'GET', key, options, headers, query: { r } });
@@ -210,8 +206,7 @@ export class Client {
     };
     try {
       for await (const { key, result: answer, error } of statesOf(tools, watched, { everyMs, signal })) {
-        if (error !== undefined) yield { key, error };
-        else yield { key, result: foundIn(answer, as) as Found<Storable<Value>> | undefined };
+        yield error === undefined ? readOutcomeOf<Value>(key, answer, as) : { key, error };
       }
     } catch (error) {
       if (signal?.aborted !== true) throw error;
@@ -219,14 +214,14 @@ export class Client {
   }
 
   /** All values of a key that keeps siblings, for a write or delete that replaces them by their `context`. */
-  async siblings<Value = unknown>(key: Key, options: ReadOptions = {}): Promise<Siblings<Storable<Value>>> {
+  async siblings<Value = unknown>(key: Key, options: ReadOptions = {}): Promise<Siblings<Value>> {
     checkOptions('siblings', options);
     const { r, as } = options;
     const stored = storedSiblingsOf(await this.#ask({ method: 'GET', key, options, query: { r } }));
     const siblings = stored.siblings.map((sibling) => {
       const { version } = sibling;
       return {
-        value: decodeValue(sibling, as) as Storable<Value>,
+        value: decodeValue(sibling, as) as Value,
         version,
         writtenAtMs: writtenAtMsOf(version),
       };
@@ -272,7 +267,7 @@ export class Client {
   async getMany<Value = unknown>(
     keys: Iterable<Key>,
     options: ReadOptions = {},
-  ): Promise<ReadOutcome<Storable<Value>>[]> {
+  ): Promise<ReadOutcome<Value>[]> {
     checkOptions('getMany', options);
     const items = Array.from(keys, (key) => ({ key }));
     return await eachOnItsOwn(items, ({ key }) => this.get<Value>(key, options));
@@ -343,9 +338,10 @@ export class Client {
     checkOptions('update', options);
     return await untilUndisturbed(this.#failover, [key], options, async (inTime) => {
       const found = await this.#readToReplace(key, inTime());
-      const former = found && decodeToReplace(found.stored, options.as);
+      const numbers = new ExactNumbers();
+      const former = found && decodeToReplace(found.stored, options.as, numbers);
       const value: Value = await change(former as Value | undefined);
-      const written = encodeOver(value, found?.stored, options);
+      const written = encodeOver(value, found?.stored, options, { numbers });
       const condition = found === undefined ? { ifAbsent: true } : { ifVersion: found.version };
       return async () => {
         const { version } = await this.#write(key, written, { ...condition, ...inTime() });
@@ -395,6 +391,14 @@ export class Client {
     options: TransactOptions = {},
   ): Promise<Result> {
     checkOptions('transact', options);
+    return await this.#transact(keys, change, options);
+  }
+
+  async #transact<Result>(
+    keys: Iterable<Key>,
+    change: (transaction: OpenTransaction) => Result | Promise<Result>,
+    options: TransactOptions,
+  ): Promise<Result> {
     const names = [...new Map(Array.from(keys, (key) => [pathOf(key), key])).values()];
     return await untilUndisturbed(this.#failover, names, options, async (inTime) => {
       // Each may be of another moment: the change is made only if all are still there.
@@ -407,7 +411,7 @@ export class Client {
         const headers = { 'Content-Type': 'application/json' };
         const request = { method: 'POST', path: '/keys', headers, body, isRepeatable };
         const { status } = await this.#failover.send({ ...request, ...inTime() });
-        if (status !== 204) throw notChanged(status);
+        if (status !== 204) throw redirected(status);
         return result;
       };
     });
@@ -415,7 +419,7 @@ export class Client {
 
   /**
    * Makes a change like `transact`, but only once, however often it is sent: `id` is a key that keeps the result in the
-   * same step, and a repetition answers that. A call without changes keeps no result.
+   * same step, and a repetition answers that. A call without changes keeps no result. Rejects if `id` is a key with data.
    */
   async once<Result>(
     id: Key,
@@ -424,22 +428,11 @@ export class Client {
     options: OnceOptions = {},
   ): Promise<Result> {
     checkOptions('once', options);
-    const { ttlMs = onceTtlMs, timeoutMs, ...others } = options;
-    const deadline = this.#failover.deadlineAfter(timeoutMs);
-    for (;;) {
-      const leftMs = Math.max(1, this.#failover.remainingMs(deadline));
-      try {
-        return await this.transact([id, ...keys], (transaction) => onceIn(transaction, id, change, ttlMs), {
-          ...others,
-          timeoutMs: leftMs,
-        });
-      } catch (error) {
-        // The key tells whether the change was made.
-        const isOpen = error instanceof StoreError && error.outcome === 'unknown';
-        if (!isOpen || this.#failover.remainingMs(deadline) <= 0) throw error;
-        await this.#failover.restAtMost(onceRestMsMax, options.signal);
-      }
-    }
+    const { ttlMs = onceTtlMs, ...others } = options;
+    const names = [id, ...keys];
+    return await untilKnown(this.#failover, options, (leftMs) =>
+      this.#transact(names, (open) => onceIn(open, { id, ttlMs }, change), { ...others, timeoutMs: leftMs }),
+    );
   }
 
   async #readToReplace(key: Key, options: RequestOptions): Promise<ReadKey['found']> {
@@ -489,17 +482,35 @@ export class Client {
    */
   async limit(key: Key, options: LimitOptions): Promise<Limited> {
     checkOptions('limit', options);
-    const { count, perMs, ...others } = options;
-    try {
-      // The count goes down, since a node can refuse a sum that is too small.
-      const { value } = await this.add(key, -1, { ...others, least: -count, ttlMs: perMs });
-      return { isAllowed: true, left: count + value, retryAfterMs: 0 };
-    } catch (error) {
-      if (!(error instanceof StoreError && error.code === 'CONDITION_FAILED')) throw error;
-    }
-    const found = await this.get(key, others);
-    const leftMs = this.#failover.wallMsUntil(found?.expiresAtMs ?? 0);
-    return { isAllowed: false, left: 0, retryAfterMs: Math.max(1, Math.min(Math.ceil(leftMs), perMs)) };
+    const { count, perMs, signal, timeoutMs } = options;
+    const deadline = this.#failover.deadlineAfter(timeoutMs);
+    const inTime = (): RequestOptions => ({
+      timeoutMs: Math.max(1, this.#failover.remainingMs(deadline)),
+      ...(signal === undefined ? {} : { signal }),
+    });
+    const counter: LimitCounter = {
+      decrement: async (least, ttlMs) => (await this.add(key, -1, { ...inTime(), least, ttlMs })).value,
+      read: () => this.get(key, { ...inTime(), as: 'text' }),
+      expireAt: ({ value: body, version: ifVersion }, expiresAtMs) =>
+        this.#write(key, { body, contentType: 'application/json', expiresAtMs }, { ...inTime(), ifVersion }),
+      remove: ({ version: ifVersion }) => this.#delete(key, { ...inTime(), ifVersion }),
+    };
+    return await countUse(counter, this.#failover, { count, perMs });
+  }
+
+  /**
+   * Runs a Redis command, such as `command('ZINCRBY', 'board', 1, 'ada')`, and answers its reply. Options come last. An
+   * error reply rejects with a `StoreError` that has its first word as `code`.
+   */
+  command<Reply = CommandReply>(name: string, ...words: readonly CommandArgument[]): Promise<Reply>;
+  command<Reply = CommandReply>(
+    name: string,
+    ...words: readonly [...CommandArgument[], CommandOptions]
+  ): Promise<Reply>;
+  async command(name: string, ...words: readonly unknown[]): Promise<CommandReply> {
+    const [command, options] = splitOptions([name, ...words]);
+    checkOptions('command', options);
+    return await runCommand(this.#failover, command, options);
   }
 
   #lockKey(key: Key): LockKey {
@@ -552,7 +563,8 @@ export class Client {
     const deadline = this.#failover.deadlineAfter(options.timeoutMs);
     const answer = await this.#ask({ method: 'GET', key, options, query: { r } });
     const { siblings, context } = storedSiblingsOf(answer);
-    const value = await merge(siblings.map((sibling) => decodeToReplace(sibling, as) as Value));
+    const numbers = new ExactNumbers();
+    const value = await merge(siblings.map((sibling) => decodeToReplace(sibling, as, numbers) as Value));
     const write = { ...options, context, timeoutMs: Math.max(1, this.#failover.remainingMs(deadline)) };
     if (value === undefined) {
       if (siblings.length > 0) await this.#delete(key, write);
@@ -560,7 +572,10 @@ export class Client {
     }
     const [only, ...more] = siblings;
     const isAsked = ttlMs !== undefined || contentType !== undefined;
-    const written = encodeOver(value, longestLived(siblings), options);
+    const written = encodeOver(value, longestLived(siblings), options, {
+      numbers,
+      isOneOfSeveral: more.length > 0,
+    });
     if (only !== undefined && more.length === 0 && !isAsked && isStoredAs(written, only)) {
       return { value, version: only.version, context };
     }
@@ -628,57 +643,25 @@ export class Client {
     return await openSubscription(this.#failover, `/messages?${wanted.join('&')}`, listener, options);
   }
 
-  async #ask(request: {
-    readonly method: 'GET' | 'HEAD' | 'PUT' | 'POST' | 'DELETE';
-    readonly key: Key;
-    readonly options: RequestOptions & Pick<DeleteOptions, 'context'>;
-    readonly query: Readonly<Record<string, number | bigint | undefined>>;
-    readonly headers?: Readonly<Record<string, string>>;
-    readonly body?: Uint8Array | string;
-    readonly isRepeatable?: boolean;
-  }): Promise<Sent> {
-    const { method, key, options, query, headers = {}, body } = request;
-    const { mode, signal, timeoutMs } = options;
-    const parameters = Object.entries({ ...query, mode })
-      .filter(([, value]) => value !== undefined)
-      .map(([name, value]) => `${name}=${value ?? ''}`);
-    const encoded = pathOf(key);
-    if (/^(?:%2E){1,2}$/.test(encoded)) {
-      throw new TypeError('fetch can\'t ask for the keys "." and "..": it takes them for folders');
-    }
-    const path = `/kv/${encoded}${parameters.length === 0 ? '' : `?${parameters.join('&')}`}`;
-    // A version that was replaced never comes back, and a sibling replaces only what its writer has read.
-    const isRepeatable =
-      request.isRepeatable ?? (headers['If-Match'] !== undefined || options.context !== undefined);
-    return await this.#failover.send({ method, path, headers, body, signal, timeoutMs, isRepeatable });
+  #ask(request: KeyRequest): Promise<Sent> {
+    return sendForKey(this.#failover, request);
   }
 }
 
-/** `fetch` follows a redirect of a `POST` by a `GET`, which succeeds and changes nothing. */
-function notChanged(status: number): StoreError {
-  const message = 'a redirect made a read of this change: connect to the address that it leads to';
-  return new StoreError(`HTTP_${status}`, message, { outcome: 'not-applied' });
+/** A value that can't be decoded is the error of its key alone. */
+function readOutcomeOf<Value>(key: Key, answer: Sent, as: ReadOptions['as']): ReadOutcome<Value> {
+  try {
+    return { key, result: foundIn(answer, as) as Found<Value> | undefined };
+  } catch (error) {
+    if (error instanceof StoreError) return { key, error };
+    throw error;
+  }
 }
 
 /** An answer to `GET /keys`. */
 interface KeysPage {
   readonly keys: readonly { readonly key?: string; readonly key_base64?: string }[];
   readonly cursor: string | null;
-}
-
-function conditionsOf(options: DeleteOptions): Record<string, string> {
-  const { after, ifVersion, context } = options;
-  if (after !== undefined && context !== undefined) {
-    throw new TypeError('after is for plain keys, and context for keys that keep siblings');
-  }
-  if ('ifVersion' in options && !ifVersion) {
-    throw new TypeError('ifVersion names no version; use ifAbsent for a key without a value');
-  }
-  return {
-    ...(after === undefined ? {} : { 'X-Causal-Context': `"${after}"` }),
-    ...(context === undefined ? {} : { 'X-Causal-Context': context }),
-    ...(ifVersion === undefined ? {} : { 'If-Match': `"${ifVersion}"` }),
-  };
 }
 
 function writtenOf(answer: Sent): Written {

@@ -6,10 +6,13 @@
  *   It also goes on if it can take effect only once: the node named its attempts (`X-Retry-Of`), or the write replaces
  *   one version. And it goes on if a repetition is harmless: beside siblings, it replaces only what its context names.
  *   Otherwise the failure is thrown with `outcome: 'unknown'`.
+ * - A node that may be dead is probed before it gets a write (`node-liveness.ts`).
  * - After every node has failed, the client rests a moment and begins again, until its time is up.
  */
 
-import { StoreError, withOutcome } from './store-error.ts';
+import { NodeLiveness } from './node-liveness.ts';
+import { isolatesRequests } from './runtime.ts';
+import { StoreError, unknownAfter, withOutcome } from './store-error.ts';
 import { UpdateTurns } from './update-turns.ts';
 
 export interface ClientEnvironment {
@@ -35,6 +38,10 @@ export interface Sending {
   readonly isRepeatable?: boolean;
   /** The answer goes on for as long as its reader wants. */
   readonly isStream?: boolean;
+  /** Whether the request changes nothing; by its method unless told. */
+  readonly isRead?: boolean;
+  /** Finds the failure in an answer whose status says success. */
+  readonly failureIn?: (answer: Sent) => Failure | undefined;
 }
 
 /** An answer that is no failure: 2xx; to a read also 404, 304, and 300 for a key with several values. */
@@ -47,7 +54,7 @@ export interface Sent {
   readonly stream?: ReadableStream<Uint8Array>;
 }
 
-interface Failure {
+export interface Failure {
   /** Its outcome is that of this attempt alone. */
   readonly error: StoreError;
   /** Whether another node, or this one a little later, may do better. */
@@ -92,11 +99,19 @@ interface Node {
   readonly headers: Readonly<Record<string, string>>;
 }
 
+interface Attempt {
+  readonly remainingMs: number;
+  /** The number of times that all nodes have failed. */
+  readonly round: number;
+  readonly retryOf?: string | undefined;
+  readonly context?: string | undefined;
+}
+
 /** The turns of all clients with one environment: those of this process. */
 const turnsByEnvironment = new WeakMap<ClientEnvironment, UpdateTurns>();
 
 export class Failover {
-  readonly turns: UpdateTurns;
+  readonly #liveness: NodeLiveness;
   readonly #nodes: readonly Node[];
   readonly #environment: ClientEnvironment;
   readonly #timeoutMs: number;
@@ -110,6 +125,8 @@ export class Failover {
    * has to do; undefined after a node has found it wrong.
    */
   #nodesAheadMs: number | undefined;
+  /** The nodes' wall clocks minus that of this machine, which unlike `now` continues while the machine sleeps. */
+  #nodesAheadOfWallMs = 0;
 
   constructor(
     nodes: readonly string[],
@@ -125,14 +142,21 @@ export class Failover {
       throw new TypeError('connect needs the address of a node, such as http://127.0.0.1:9001');
     this.#nodes = nodes.map((node) => nodeOf(node, options));
     this.#environment = options.environment ?? platform;
-    this.turns = turnsByEnvironment.get(this.#environment) ?? new UpdateTurns(this.#environment.after);
-    turnsByEnvironment.set(this.#environment, this.turns);
+    const usesPlatformFetch = this.#environment === platform;
+    this.#liveness = new NodeLiveness({ nodeCount: nodes.length, usesPlatformFetch });
     this.#timeoutMs = options.timeoutMs ?? defaultTimeoutMs;
     this.#headers = options.headers ?? {};
     const { now, wallNow } = this.#environment;
     this.#nodesAheadMs = wallNow === undefined ? undefined : wallNow() - now();
     // Many clients with one list spread over its nodes.
     this.#present = Math.floor(this.#environment.random() * nodes.length);
+  }
+
+  /** The queues in which the updates of this process wait for each other. */
+  get turns(): UpdateTurns {
+    const turns = turnsByEnvironment.get(this.#environment) ?? new UpdateTurns(this.#environment.after);
+    if (!isolatesRequests) turnsByEnvironment.set(this.#environment, turns);
+    return turns;
   }
 
   /** Rejects with a `StoreError`, or with the reason of the signal. */
@@ -153,7 +177,7 @@ export class Failover {
       const answersBefore = this.#answers;
       const round = Math.floor((failures - 1) / this.#nodes.length);
       const remainingMs = deadline - now();
-      const attempt = this.#attempt(node, request, { remainingMs, round, retryOf, context });
+      const attempt = this.#probedAttempt(node, request, { remainingMs, round, retryOf, context });
       const answer = await attempt.catch((reason: unknown) => {
         // The caller has ended the call, perhaps because this node hangs.
         if (this.#answers === answersBefore) this.#leave(place);
@@ -213,7 +237,9 @@ export class Failover {
   /** The time until then by the clocks of the nodes, as far as they are known. */
   wallMsUntil(wallMs: number): number {
     const { now, wallNow = now } = this.#environment;
-    return wallMs - now() - (this.#nodesAheadMs ?? wallNow() - now());
+    const byWallMs = wallNow() + this.#nodesAheadOfWallMs;
+    // The wall clock may have been set back, and the other one may have stopped.
+    return wallMs - Math.max(byWallMs, now() + (this.#nodesAheadMs ?? -Infinity));
   }
 
   /** Calls back after so long; the function returned takes that back. */
@@ -243,24 +269,27 @@ export class Failover {
     await this.rest(this.#environment.random() * longestMs, signal);
   }
 
+  /** Sends a write only to a node that is known to be up. */
+  async #probedAttempt(node: Node, request: Sending, attempt: Attempt): Promise<Sent | Failure> {
+    if (!writes(request) || !this.#liveness.needsProbe(node.base, this.#environment.now()))
+      return await this.#attempt(node, request, attempt);
+    const { remainingMs, round } = attempt;
+    const deadline = this.deadlineAfter(remainingMs);
+    const probe = { method: 'GET', path: '/health', signal: request.signal };
+    const answer = await this.#attempt(node, probe, { remainingMs, round });
+    // A node that calls itself unwell may still coordinate, and a proxy may not pass this path.
+    if ('error' in answer && answer.isWorthAnother && !isOfNode(answer.error))
+      return { error: withOutcome(answer.error, 'not-applied'), isWorthAnother: true };
+    return await this.#attempt(node, request, { ...attempt, remainingMs: this.remainingMs(deadline) });
+  }
+
   async #attempt(
     { base, headers: login }: Node,
     request: Sending,
-    {
-      remainingMs,
-      round,
-      retryOf,
-      context,
-    }: {
-      readonly remainingMs: number;
-      /** The number of times that all nodes have failed. */
-      readonly round: number;
-      readonly retryOf?: string | undefined;
-      readonly context?: string | undefined;
-    },
+    { remainingMs, round, retryOf, context }: Attempt,
   ): Promise<Sent | Failure> {
     const { method, path, headers, body, signal, isRepeatable = false } = request;
-    const isWrite = method !== 'GET' && method !== 'HEAD';
+    const isWrite = writes(request);
     const ending = new AbortController();
     const end = (): void => ending.abort();
     const forgetSignal = whenAborted(signal, end);
@@ -286,6 +315,7 @@ export class Failover {
         signal: ending.signal,
       });
       this.#answers++;
+      this.#liveness.noteAnswer(base, this.#environment.now());
       if (request.isStream === true && response.ok && response.body !== null) {
         const { status, headers: answered, body: stream } = response;
         return { status, headers: answered, contentType: '', body: new Uint8Array(0), stream };
@@ -308,15 +338,23 @@ export class Failover {
           (status === 300 && answered.has('x-causal-context')));
       if (response.ok || isRead) {
         if (isWrite && retryOf === undefined) this.#learnTime(answered.get('etag'));
-        return { status, headers: answered, contentType: answered.get('content-type') ?? '', body: bytes };
+        const sent = {
+          status,
+          headers: answered,
+          contentType: answered.get('content-type') ?? '',
+          body: bytes,
+        };
+        return request.failureIn?.(sent) ?? sent;
       }
       const refusal = refusalOf(response, bytes, { isWrite, isRepeatable });
+      if (status >= 500 && !isOfNode(refusal.error)) this.#liveness.noteFailure(base);
       const isTooLate = refusal.error.code === 'REQUEST_TIMEOUT' && 'X-Counts-Until' in countsUntil;
       if (!isTooLate) return refusal;
       // This client still waits, so it is wrong about the nodes' time. The next attempt goes without.
       this.#nodesAheadMs = undefined;
       return { ...refusal, isWorthAnother: true };
     } catch (cause) {
+      this.#liveness.noteFailure(base);
       signal?.throwIfAborted();
       const isNowhere = !isWrite || wasNeverSent(cause);
       const outcome = isWrite ? (isNowhere ? 'not-applied' : 'unknown') : undefined;
@@ -346,7 +384,10 @@ export class Failover {
   /** The stamp of a write that has just been answered is a time of the nodes. */
   #learnTime(tag: string | null): void {
     const stampMs = Number(/^(?:W\/)?"?(\d+)-/.exec(tag ?? '')?.[1] ?? NaN);
-    if (!Number.isNaN(stampMs)) this.#nodesAheadMs = stampMs - this.#environment.now();
+    if (Number.isNaN(stampMs)) return;
+    const { now, wallNow = now } = this.#environment;
+    this.#nodesAheadMs = stampMs - now();
+    this.#nodesAheadOfWallMs = stampMs - wallNow();
   }
 
   /** Ends sooner once `until` resolves. Rejects with the reason of the signal as soon as that fires. */
@@ -364,6 +405,10 @@ export class Failover {
     });
     signal?.throwIfAborted();
   }
+}
+
+function writes({ method, isRead = method === 'GET' || method === 'HEAD' }: Sending): boolean {
+  return !isRead;
 }
 
 /** The longest attempt of a request that can be repeated, with so many bytes to send or to receive. */
@@ -410,12 +455,6 @@ function isOfNode({ code }: StoreError): boolean {
   return !/^(?:UNREACHABLE|TIMEOUT|HTTP_\d+)$/.test(code);
 }
 
-/** The failure of a write that another attempt may have carried out. */
-function unknownAfter(error: StoreError): StoreError {
-  if (error.outcome === 'unknown') return error;
-  return withOutcome(error, 'unknown', `${error.message}; another attempt may have taken effect`);
-}
-
 /** The failure that the answer of a node, or of a proxy in front of it, stands for. */
 function refusalOf(
   { status, headers }: Response,
@@ -460,7 +499,7 @@ function fieldsOf(text: string): Readonly<Record<string, unknown>> {
   }
 }
 
-/** Codes of Node, Deno and Bun for a connection that never opened. A browser doesn't tell. */
+/** Codes of Node, Deno and Bun for a connection that never opened. Browsers and workerd don't tell. */
 const neverSent =
   /ECONNREFUSED|ENOTFOUND|EAI_AGAIN|EHOSTUNREACH|ENETUNREACH|UND_ERR_CONNECT_TIMEOUT|ConnectionRefused|tcp connect error/;
 

@@ -1,4 +1,4 @@
-/** The options of the client's calls. An option that a call does not have is refused. */
+/** The options of the client's calls. A misspelt option is refused; any other field that a call does not use is ignored. */
 
 import type { ClientEnvironment } from './failover.ts';
 import type { LockOptions } from './lock.ts';
@@ -106,8 +106,13 @@ export interface OnceOptions extends TransactOptions {
 export interface LimitOptions extends Omit<RequestOptions, 'mode'> {
   /** The number of uses that are allowed in that time. */
   readonly count: number;
-  /** The milliseconds from the first use after which the count begins anew. */
+  /** The milliseconds from the first use after which the count starts again; `Infinity` for never. */
   readonly perMs: number;
+}
+
+export interface CommandOptions extends Omit<RequestOptions, 'mode'> {
+  /** With `bytes` all strings of the reply are bytes; otherwise only those that are not UTF-8. */
+  readonly as?: 'bytes';
 }
 
 /** All options of a type: the compiler misses one that is left out, and one too many. */
@@ -166,17 +171,47 @@ const optionsOf = {
   lock: ofLock,
   keys: { prefix: true, ...ofRequest },
   publish: ofAgreement,
+  command: { as: true, ...ofAgreement },
   subscribe: ofSubscribe,
 } as const;
 
+/** The options of any call, which are never taken for a misspelling of another one. */
+const allNames: ReadonlySet<string> = new Set(
+  Object.values(optionsOf).flatMap((names) => Object.keys(names)),
+);
+/** Shorter names are one letter away from too many other words. */
+const typoLengthMin = 6;
+
 /**
- * Throws a `TypeError` for an option that a call does not have. A misspelt one would go unnoticed, and a value that was to be
- * gone after its `ttl` would stay for ever.
+ * Throws a `TypeError` for a near miss of an option that is not given: a value with a `ttl` would silently stay for ever.
+ * Other fields are ignored, since programs share one object among calls, or pass all their settings.
  */
 export function checkOptions(call: keyof typeof optionsOf, options: object): void {
-  const known = optionsOf[call];
-  for (const [name, value] of Object.entries(options)) {
-    if (value === undefined || Object.hasOwn(known, name)) continue;
-    throw new TypeError(`${call} has no option "${name}"; it has ${Object.keys(known).join(', ')}`);
+  const given = options as Readonly<Record<string, unknown>>;
+  for (const [name, value] of Object.entries(given)) {
+    if (value === undefined || allNames.has(name)) continue;
+    const meant = Object.keys(optionsOf[call]).find((known) => isNearMiss(name, known));
+    if (meant !== undefined && given[meant] === undefined)
+      throw new TypeError(`${call} has no option "${name}"; did you mean "${meant}"?`);
   }
+}
+
+/** Whether a name differs only in case, separators, its unit of time, or by one typo. */
+function isNearMiss(name: string, known: string): boolean {
+  const [typed, meant] = [name.toLowerCase().replaceAll(/[_-]/g, ''), known.toLowerCase()];
+  if (typed === meant || (meant.length >= typoLengthMin && isOneTypoApart(typed, meant))) return true;
+  const unit = /^(?:(?:in)?(?:ms|millis|milliseconds|s|secs?|seconds|mins?|minutes|hours|days))?$/;
+  const stem = meant.slice(0, -2);
+  return known.endsWith('Ms') && typed.startsWith(stem) && unit.test(typed.slice(stem.length));
+}
+
+/** One letter is missing, added or replaced, or two are swapped. */
+function isOneTypoApart(one: string, other: string): boolean {
+  let at = 0;
+  while (at < one.length && one[at] === other[at]) at++;
+  const [left, right] = [one.slice(at), other.slice(at)];
+  const swapped = right.charAt(1) + right.charAt(0) + right.slice(2);
+  return (
+    left.slice(1) === right.slice(1) || left.slice(1) === right || left === right.slice(1) || left === swapped
+  );
 }

@@ -1,11 +1,12 @@
 /**
- * A value that a function turns into a new one, which keeps its type and its expiry.
+ * A value that a function turns into a new one, which keeps its type, its expiry and the digits of its numbers.
  *
  * The function must get the value as its writer meant it. Redis clients write texts without a type, which are read as
  * bytes unless told, and arithmetic or `{ ...cart }` on these would store nonsense. Their hashes, sets and lists are
  * shown as JSON, which would take the place of the collection.
  */
 
+import type { ExactNumbers } from './exact-numbers.ts';
 import type { Sent } from './failover.ts';
 import { StoreError } from './store-error.ts';
 import { decodeValue, encodeValue, isText, readingOf, type Reading } from './value-encoding.ts';
@@ -57,7 +58,11 @@ export function refuseCollection({ storedType = '' }: StoredValue): void {
 }
 
 /** The argument of the function. Throws `VALUE_INVALID` for a value that it could only destroy. */
-export function decodeToReplace(stored: StoredValue, as: Reading | undefined): unknown {
+export function decodeToReplace(
+  stored: StoredValue,
+  as: Reading | undefined,
+  numbers: ExactNumbers,
+): unknown {
   refuseCollection(stored);
   const { storedType, body } = stored;
   if (as === undefined && storedType === 'none' && isText(body)) {
@@ -65,14 +70,18 @@ export function decodeToReplace(stored: StoredValue, as: Reading | undefined): u
       "this text was written without a type, as Redis clients do: say how to read it, such as { as: 'json' }";
     throw new StoreError('VALUE_INVALID', message, { outcome: 'not-applied' });
   }
-  return decodeValue(stored, as);
+  const value = decodeValue(stored, as);
+  if ((as ?? readingOf(stored.contentType, body)) === 'json')
+    numbers.note(stored, new TextDecoder().decode(body), value);
+  return value;
 }
 
-/** The new value as it is sent. */
+/** The new value as it is sent. `isOneOfSeveral` says that it is made of siblings, of which `replaced` is one. */
 export function encodeOver(
   value: unknown,
   replaced: StoredValue | undefined,
   options: NewValueOptions,
+  { numbers, isOneOfSeveral = false }: { readonly numbers: ExactNumbers; readonly isOneOfSeveral?: boolean },
 ): NewValue {
   const { as, ttlMs } = options;
   const { body, contentType } = encodeValue(value);
@@ -80,8 +89,9 @@ export function encodeOver(
   const kept = replaced?.storedType === undefined ? replaced : undefined;
   const isAlike =
     kept !== undefined && readingOf(contentType, body) === (as ?? readingOf(kept.contentType, kept.body));
+  const isJson = typeof body === 'string' && typeof value !== 'string';
   return {
-    body,
+    body: isJson ? numbers.restore(value, body, isOneOfSeveral ? undefined : replaced) : body,
     contentType: options.contentType ?? (isAlike ? kept.contentType : contentType),
     ttlMs,
     expiresAtMs,

@@ -47,3 +47,15 @@ export function withOutcome(
   const { code, acknowledged, required, retryAfterMs, cause } = error;
   return new StoreError(code, message, { acknowledged, required, retryAfterMs, cause, outcome });
 }
+
+/** `fetch` follows a redirect of a `POST` by a `GET`, which succeeds and changes nothing. */
+export function redirected(status: number): StoreError {
+  const message = 'a redirect made a read of this change: connect to the address that it leads to';
+  return new StoreError(`HTTP_${status}`, message, { outcome: 'not-applied' });
+}
+
+/** The failure of a write that another attempt may have carried out. */
+export function unknownAfter(error: StoreError): StoreError {
+  if (error.outcome === 'unknown') return error;
+  return withOutcome(error, 'unknown', `${error.message}; another attempt may have taken effect`);
+}

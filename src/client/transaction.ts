@@ -3,6 +3,7 @@
  * the change if all of them still have the versions that were read.
  */
 
+import { ExactNumbers } from './exact-numbers.ts';
 import type { Key } from './found.ts';
 import { pathOf } from './key-path.ts';
 import {
@@ -13,6 +14,7 @@ import {
   type NewValueOptions,
   type StoredValue,
 } from './replaced-value.ts';
+import { base64Of } from './stored-siblings.ts';
 import type { Reading, Storable } from './value-encoding.ts';
 
 /** The keys of `transact`, as of one moment. What is set or deleted here takes effect together, or not at all. */
@@ -20,7 +22,8 @@ export interface Transaction {
   /** The value of one of the keys; undefined for a key without one. */
   get(key: Key, as: 'text'): string | undefined;
   get(key: Key, as: 'bytes'): Uint8Array | undefined;
-  get<Value = unknown>(key: Key, as?: Reading): Storable<Value> | undefined;
+  // oxlint-disable-next-line typescript/no-unnecessary-type-parameters -- the caller names the type, as for `Client.get`
+  get<Value = unknown>(key: Key, as?: Reading): Value | undefined;
   /** Gives a key another value. It keeps the expiry of the former one unless told. */
   set<Value>(key: Key, value: Storable<Value>, options?: SetOptions): void;
   delete(key: Key): void;
@@ -58,6 +61,7 @@ export class OpenTransaction implements Transaction {
   readonly #as: Reading | undefined;
   readonly #read = new Map<string, ReadKey>();
   readonly #changes = new Map<string, Change>();
+  readonly #numbers = new ExactNumbers();
 
   /** `as` tells how values are read unless `get` is told. */
   constructor(read: readonly ReadKey[], as: Reading | undefined) {
@@ -67,12 +71,13 @@ export class OpenTransaction implements Transaction {
 
   get(key: Key, as: 'text'): string | undefined;
   get(key: Key, as: 'bytes'): Uint8Array | undefined;
-  get<Value = unknown>(key: Key, as?: Reading): Storable<Value> | undefined;
+  // oxlint-disable-next-line typescript/no-unnecessary-type-parameters -- the caller names the type, as for `Client.get`
+  get<Value = unknown>(key: Key, as?: Reading): Value | undefined;
   get(key: Key, as = this.#as): unknown {
     const { path, found } = this.#placeOf(key);
     const change = this.#changes.get(path);
     if (change !== undefined) return change.kind === 'set' ? change.value : undefined;
-    return found && decodeToReplace(found.stored, as);
+    return found && decodeToReplace(found.stored, as, this.#numbers);
   }
 
   set<Value>(key: Key, value: Storable<Value>, options: SetOptions = {}): void {
@@ -80,12 +85,22 @@ export class OpenTransaction implements Transaction {
     if (found !== undefined) refuseCollection(found.stored);
     const whole = { as: this.#as, ...options };
     // A value that can't be stored is refused here, where the application sees it.
-    encodeOver(value, found?.stored, whole);
+    encodeOver(value, found?.stored, whole, { numbers: this.#numbers });
     this.#changes.set(path, { kind: 'set', value, options: whole });
   }
 
   delete(key: Key): void {
     this.#changes.set(this.#placeOf(key).path, { kind: 'delete' });
+  }
+
+  /** The value that was read for a key. */
+  stored(key: Key): StoredValue | undefined {
+    return this.#placeOf(key).found?.stored;
+  }
+
+  /** Whether a key was set or deleted. */
+  changes(key: Key): boolean {
+    return this.#changes.has(pathOf(key));
   }
 
   get isChanged(): boolean {
@@ -107,7 +122,7 @@ export class OpenTransaction implements Transaction {
     const changes = [...this.#read].map(([path, { key, found }]) => ({
       ...keyFieldsOf(key),
       ...(found === undefined ? { if_absent: true } : { if_match: `"${found.version}"` }),
-      ...contentOf(this.#changes.get(path), found?.stored),
+      ...contentOf(this.#changes.get(path), found?.stored, this.#numbers),
     }));
     return JSON.stringify({ changes });
   }
@@ -120,24 +135,16 @@ export class OpenTransaction implements Transaction {
   }
 }
 
-/** Makes a change unless `id` has its result. */
-export async function onceIn<Result>(
-  transaction: Transaction,
-  id: Key,
-  change: (transaction: Transaction) => Result | Promise<Result>,
-  ttlMs: number,
-): Promise<Result> {
-  const done = transaction.get<{ readonly result: Result }>(id, 'json');
-  if (done !== undefined) return done.result;
-  const result = await change(transaction);
-  if (transaction.isChanged) transaction.set<unknown>(id, { result }, { ttlMs });
-  return result;
-}
-
-function contentOf(change: Change | undefined, replaced: StoredValue | undefined): object {
+function contentOf(
+  change: Change | undefined,
+  replaced: StoredValue | undefined,
+  numbers: ExactNumbers,
+): object {
   if (change === undefined) return {};
   if (change.kind === 'delete') return replaced === undefined ? {} : { delete: true };
-  const { body, contentType, ttlMs, expiresAtMs } = encodeOver(change.value, replaced, change.options);
+  const { body, contentType, ttlMs, expiresAtMs } = encodeOver(change.value, replaced, change.options, {
+    numbers,
+  });
   return {
     ...(typeof body === 'string' ? { value: body } : { value_base64: base64Of(body) }),
     content_type: contentType,
@@ -149,10 +156,4 @@ function contentOf(change: Change | undefined, replaced: StoredValue | undefined
 /** A key as the nodes' JSON names it. */
 export function keyFieldsOf(key: Key): object {
   return typeof key === 'string' ? { key } : { key_base64: base64Of(key) };
-}
-
-function base64Of(bytes: Uint8Array): string {
-  let text = '';
-  for (const byte of bytes) text += String.fromCharCode(byte);
-  return btoa(text);
 }

@@ -10,53 +10,25 @@ export interface EncodedValue {
   readonly contentType: string;
 }
 
-/** JSON has no text for these, or one that comes back as something else: a `Date` as a string. */
-type LostWithin =
-  | bigint
-  | Date
-  | ReadonlyMap<unknown, unknown>
-  | ReadonlySet<unknown>
-  | PromiseLike<unknown>
-  | ArrayBufferView;
-/** A lone value may be bytes. Fields may be left out, and the functions of objects are never stored. */
+/** JSON has no text for these, or an empty one. */
 type Lost =
-  | Exclude<LostWithin, ArrayBufferView>
   | undefined
   | void
+  | bigint
   | symbol
-  | ((...parameters: never[]) => unknown);
-type IsAny<Value> = [0] extends [1 & Value] ? true : false;
-type IsLost<Value> =
-  IsAny<Value> extends true
+  | ((...parameters: never[]) => unknown)
+  | ReadonlyMap<unknown, unknown>
+  | ReadonlySet<unknown>
+  | PromiseLike<unknown>;
+type IsLost<Value> = [0] extends [1 & Value]
+  ? false
+  : Value extends { toJSON(): unknown }
     ? false
     : Value extends Lost
       ? true
-      : Value extends ArrayBufferView | ArrayBuffer
-        ? false
-        : HasLost<Value>;
+      : false;
 
-/** Looks a few levels deep, since types may contain themselves. */
-type HasLost<Value, Depth extends readonly 0[] = [0, 0, 0, 0]> = Depth extends readonly [
-  0,
-  ...infer Deeper extends readonly 0[],
-]
-  ? Value extends object
-    ? { [Name in keyof Value]-?: IsLostWithin<Value[Name], Deeper> }[keyof Value]
-    : false
-  : false;
-type IsLostWithin<Value, Depth extends readonly 0[]> =
-  IsAny<Value> extends true
-    ? false
-    : Value extends LostWithin
-      ? true
-      : Value extends (...parameters: never[]) => unknown
-        ? false
-        : HasLost<Value, Depth>;
-
-/**
- * `Value` itself, or `never` if it would come back as something else. An open type, such as `unknown` or a type
- * parameter, is allowed.
- */
+/** `Value` itself, or `never` if it can't be stored. An open type, such as `unknown` or a type parameter, is allowed. */
 export type Storable<Value> = true extends IsLost<Value> ? never : Value;
 
 /** Throws a `TypeError` for what JSON has no text for, or an empty one: a function, a `Map`, `NaN`, a promise. */

@@ -1,97 +1,168 @@
-/** The states of some keys, one after the other, and each change of them. */
+/** The states of some keys, one after the other, and each change of them. No failure of a node or of one key ends a watch. */
 
-import type { ChangedKeys, Watched } from './changed-keys.ts';
+import type { ChangedKeys } from './changed-keys.ts';
 import type { Failover, Sent } from './failover.ts';
 import type { Key } from './found.ts';
 import { pathOf } from './key-path.ts';
 import { eachOnItsOwn, type OutcomeOf } from './many.ts';
+import { StoreError } from './store-error.ts';
+import { versionOfTag, writtenAtMsOf } from './stored-siblings.ts';
 import { isFinal } from './subscription.ts';
+import type { Watched } from './watch-request.ts';
 
 export interface WatchTools {
   readonly failover: Failover;
   readonly changed: ChangedKeys;
   /** Reads a key. With the tag of the known state the answer is 304 if that is still so. */
   readonly look: (key: Key, known: string | undefined) => Promise<Sent>;
-  /** The keys that begin so. */
+  /** The keys with this prefix. */
   readonly list: (prefix: string) => AsyncIterable<Key>;
 }
 
 interface Known {
   readonly key: Key;
-  /** Empty for a key without a value; undefined after a failed read. */
-  readonly tag: string | undefined;
-  readonly expiresAtMs: number;
+  /** Differs after each change. Empty for a key without a value; undefined after a failed read. */
+  readonly state?: string;
+  readonly tag?: string | undefined;
+  /** By the nodes' clocks. */
+  readonly expiresAtMs?: number;
+  /** By the monotonic clock: the value has expired by then, however far the wall clock of this machine is behind. */
+  readonly deadline?: number;
 }
+
+/** Nodes send no event for an expiry, and timers stop while a machine sleeps. So the clock is read at least this often. */
+const expiryCheckMsMax = 1_000;
 
 /**
  * Yields the answer to a read of each key, and then of those that change, at most every `everyMs`. Yields an error for
- * a key whose first read fails, or that is refused for good. Keys below a prefix appear with their first value.
+ * a key whose first read fails, or that is refused for good. Keys below a prefix appear with their first value; if the first
+ * listing fails, the prefix itself gets the error.
  */
 export async function* statesOf(
-  { failover, changed, look, list }: WatchTools,
+  tools: WatchTools,
   watched: Watched,
   { everyMs, signal }: { readonly everyMs: number; readonly signal: AbortSignal | undefined },
 ): AsyncGenerator<OutcomeOf<Key, Sent>, void> {
-  const known = new Map<string, Known>();
-  const due = new Map<string, Key>();
-  let isAllDue = true;
-  let wake = (): void => undefined;
-  const end = changed.follow(watched, (key) => {
-    if (key === undefined) isAllDue = true;
-    else if (isWatched(watched, key)) due.set(pathOf(key), key);
-    else return;
-    wake();
-  });
+  const { failover, changed } = tools;
+  const watch = new Watch(tools, watched, signal);
+  const end = changed.follow(watched, (key) => watch.onNews(key));
   try {
     for (;;) {
       const nextLook = failover.deadlineAfter(everyMs);
-      if (isAllDue) {
-        isAllDue = false;
-        for (const { key } of known.values()) due.set(pathOf(key), key);
-        for await (const key of 'keys' in watched ? watched.keys : list(watched.prefix))
-          due.set(pathOf(key), key);
-      }
-      const keys = Array.from(due, ([path, key]) => ({ path, key }));
-      due.clear();
-      const outcomes = await eachOnItsOwn<Key, { readonly path: string; readonly key: Key }, Sent>(
-        keys,
-        ({ path, key }) => look(key, known.get(path)?.tag || undefined),
-      );
-      signal?.throwIfAborted();
-      for (const [index, outcome] of outcomes.entries()) {
-        const { key, result: answer, error } = outcome;
-        const path = keys[index]?.path ?? '';
-        const former = known.get(path);
-        if (error !== undefined) {
-          if (former === undefined || isFinal(error)) yield outcome;
-          if (former === undefined) known.set(path, { key, tag: undefined, expiresAtMs: Infinity });
-          if (!isFinal(error)) due.set(path, key);
-          continue;
-        }
-        const tag = answer.status === 404 ? '' : (answer.headers.get('etag') ?? '');
-        if (answer.status === 304 || tag === former?.tag) continue;
-        known.set(path, { key, tag, expiresAtMs: Number(answer.headers.get('x-expires-at') ?? Infinity) });
-        if (tag !== '' || former !== undefined || 'keys' in watched) yield outcome;
-      }
+      yield* watch.list();
+      yield* watch.read();
       await failover.rest(failover.remainingMs(nextLook), signal);
-      const isNews = (): boolean => isAllDue || due.size > 0;
-      if (!isNews()) {
-        const news = new Promise<void>((resolve) => (wake = resolve));
-        const expiriesMs = [...known.values()].map(({ expiresAtMs }) => failover.wallMsUntil(expiresAtMs));
-        await failover.rest(Math.max(0, Math.min(...expiriesMs)), signal, news);
-      }
-      for (const [path, { key, expiresAtMs }] of known) {
-        if (failover.wallMsUntil(expiresAtMs) <= 0) due.set(path, key);
-      }
+      await watch.untilDue();
     }
   } finally {
     end();
   }
 }
 
-function isWatched(watched: Watched, key: Key): boolean {
-  const path = pathOf(key);
-  return 'keys' in watched
-    ? watched.keys.some((other) => pathOf(other) === path)
-    : path.startsWith(pathOf(watched.prefix));
+class Watch {
+  readonly #tools: WatchTools;
+  readonly #watched: Watched;
+  readonly #signal: AbortSignal | undefined;
+  readonly #isWatched: (path: string) => boolean;
+  readonly #known = new Map<string, Known>();
+  /** The keys to read next, by their paths. */
+  readonly #due = new Map<string, Key>();
+  #isAllDue = true;
+  #isFirstListing = true;
+  #wake = (): void => undefined;
+
+  constructor(tools: WatchTools, watched: Watched, signal: AbortSignal | undefined) {
+    this.#tools = tools;
+    this.#watched = watched;
+    this.#signal = signal;
+    const paths = new Set('keys' in watched ? watched.keys.map(pathOf) : []);
+    const prefix = 'prefix' in watched ? pathOf(watched.prefix) : undefined;
+    this.#isWatched = (path) => (prefix === undefined ? paths.has(path) : path.startsWith(prefix));
+  }
+
+  /** Gets a key that may have changed; undefined stands for all. */
+  onNews(key: Key | undefined): void {
+    if (key === undefined) this.#isAllDue = true;
+    else if (this.#isWatched(pathOf(key))) this.#due.set(pathOf(key), key);
+    else return;
+    this.#wake();
+  }
+
+  /** Makes all keys due if a change may have been missed. A listing that fails is repeated in the next round. */
+  async *list(): AsyncGenerator<OutcomeOf<Key, Sent>, void> {
+    if (!this.#isAllDue) return;
+    const watched = this.#watched;
+    const isFirst = this.#isFirstListing;
+    this.#isAllDue = this.#isFirstListing = false;
+    for (const [path, { key }] of this.#known) this.#due.set(path, key);
+    try {
+      for await (const key of 'keys' in watched ? watched.keys : this.#tools.list(watched.prefix))
+        this.#due.set(pathOf(key), key);
+    } catch (error) {
+      if (!isTemporary(error) || 'keys' in watched) throw error;
+      this.#isAllDue = true;
+      // Reads would wait for the same nodes, and the next listing makes them due again.
+      this.#due.clear();
+      if (isFirst) yield { key: watched.prefix, error };
+    }
+  }
+
+  /** Reads the keys that are due, and yields those that have changed. */
+  async *read(): AsyncGenerator<OutcomeOf<Key, Sent>, void> {
+    const keys = Array.from(this.#due, ([path, key]) => ({ path, key }));
+    this.#due.clear();
+    const outcomes = await eachOnItsOwn<Key, { readonly path: string; readonly key: Key }, Sent>(
+      keys,
+      ({ path, key }) => this.#tools.look(key, this.#known.get(path)?.tag),
+    );
+    this.#signal?.throwIfAborted();
+    for (const outcome of outcomes) if (this.#note(outcome)) yield outcome;
+  }
+
+  /** Resolves once there is something to read. */
+  async untilDue(): Promise<void> {
+    const { failover } = this.#tools;
+    for (;;) {
+      let restMs = Infinity;
+      for (const [path, { key, expiresAtMs = Infinity, deadline = Infinity }] of this.#known) {
+        if (expiresAtMs === Infinity) continue;
+        const leftMs = Math.min(failover.wallMsUntil(expiresAtMs), failover.remainingMs(deadline));
+        if (leftMs <= 0) this.#due.set(path, key);
+        restMs = Math.min(restMs, leftMs, expiryCheckMsMax);
+      }
+      if (this.#isAllDue || this.#due.size > 0) return;
+      await failover.rest(restMs, this.#signal, new Promise((resolve) => (this.#wake = resolve)));
+    }
+  }
+
+  /** Returns whether the application is told. */
+  #note({ key, result: answer, error }: OutcomeOf<Key, Sent>): boolean {
+    const path = pathOf(key);
+    const former = this.#known.get(path);
+    if (error !== undefined) {
+      const isNews = former === undefined || !isTemporary(error);
+      if (isNews) this.#known.set(path, { key });
+      if (isTemporary(error)) this.#due.set(path, key);
+      return isNews;
+    }
+    if (answer.status === 304) return false;
+    const known = answer.status === 404 ? { key, state: '' } : this.#knownOf(key, answer);
+    if (known.state === former?.state) return false;
+    if (known.state === '' && 'prefix' in this.#watched) return this.#known.delete(path);
+    this.#known.set(path, known);
+    return true;
+  }
+
+  #knownOf(key: Key, { headers }: Sent): Known {
+    const tag = headers.get('etag') ?? undefined;
+    // Several values have a context, and no tag.
+    const state = tag ?? headers.get('x-causal-context') ?? '';
+    const expiresAtMs = Number(headers.get('x-expires-at') ?? Infinity);
+    const lifeMs = expiresAtMs - (writtenAtMsOf(versionOfTag(tag ?? null)) || 0);
+    return { key, state, tag, expiresAtMs, deadline: this.#tools.failover.deadlineAfter(lifeMs) };
+  }
+}
+
+function isTemporary(error: unknown): error is StoreError {
+  return error instanceof StoreError && !isFinal(error);
 }

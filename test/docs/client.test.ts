@@ -8,6 +8,7 @@ import { test } from 'node:test';
 import { pathToFileURL } from 'node:url';
 
 import { startHarness } from '../support/frontends/test-harness.ts';
+import { startRedisHarness } from '../support/redis/test-harness.ts';
 
 const root = path.join(import.meta.dirname, '../..');
 const page = readFileSync(path.join(root, 'docs/client.md'), 'utf8');
@@ -18,7 +19,8 @@ const notRun = /db\.watch|mini-dynamo\/testing/;
 
 test('every example of the client library runs as it stands', async (t) => {
   const siblings = [{ prefix: 'notes/', redis: 'newest' }] as const;
-  const { port } = await startHarness(t, { groups: ['{}'], siblings });
+  const { node, frontend } = await startRedisHarness(t, { groups: ['{}'], siblings });
+  const { port } = await startHarness(t, { groups: ['{}'], node, redis: frontend.byHttp });
   const folder = mkdtempSync(path.join(tmpdir(), 'mini-dynamo-examples-'));
   t.after(() => rmSync(folder, { recursive: true }));
   const beginning = examples[0]?.split('\n').slice(0, 3).join('\n') ?? '';

@@ -1,0 +1,50 @@
+/** A request to `/kv`: its path, its conditions, and whether it may be repeated. */
+
+import type { Failover, Sent } from './failover.ts';
+import type { Key } from './found.ts';
+import { pathOf } from './key-path.ts';
+import type { DeleteOptions, RequestOptions } from './options.ts';
+
+export interface KeyRequest {
+  readonly method: 'GET' | 'HEAD' | 'PUT' | 'POST' | 'DELETE';
+  readonly key: Key;
+  readonly options: RequestOptions & Pick<DeleteOptions, 'context'>;
+  readonly query: Readonly<Record<string, number | bigint | undefined>>;
+  readonly headers?: Readonly<Record<string, string>>;
+  readonly body?: Uint8Array | string;
+  readonly isRepeatable?: boolean;
+}
+
+/** Rejects as `Failover.send` does, and with a `TypeError` for a key that `fetch` can't send. */
+export async function sendForKey(failover: Failover, request: KeyRequest): Promise<Sent> {
+  const { method, key, options, query, headers = {}, body } = request;
+  const { mode, signal, timeoutMs } = options;
+  const parameters = Object.entries({ ...query, mode })
+    .filter(([, value]) => value !== undefined)
+    .map(([name, value]) => `${name}=${value ?? ''}`);
+  const encoded = pathOf(key);
+  if (/^(?:%2E){1,2}$/.test(encoded)) {
+    throw new TypeError('fetch can\'t ask for the keys "." and "..": it takes them for folders');
+  }
+  const path = `/kv/${encoded}${parameters.length === 0 ? '' : `?${parameters.join('&')}`}`;
+  // A version that was replaced never comes back, and a sibling replaces only what its writer has read.
+  const isRepeatable =
+    request.isRepeatable ?? (headers['If-Match'] !== undefined || options.context !== undefined);
+  return await failover.send({ method, path, headers, body, signal, timeoutMs, isRepeatable });
+}
+
+/** The headers for the conditions of a write. Throws a `TypeError` for options that contradict each other. */
+export function conditionsOf(options: DeleteOptions): Record<string, string> {
+  const { after, ifVersion, context } = options;
+  if (after !== undefined && context !== undefined) {
+    throw new TypeError('after is for plain keys, and context for keys that keep siblings');
+  }
+  if ('ifVersion' in options && !ifVersion) {
+    throw new TypeError('ifVersion names no version; use ifAbsent for a key without a value');
+  }
+  return {
+    ...(after === undefined ? {} : { 'X-Causal-Context': `"${after}"` }),
+    ...(context === undefined ? {} : { 'X-Causal-Context': context }),
+    ...(ifVersion === undefined ? {} : { 'If-Match': `"${ifVersion}"` }),
+  };
+}

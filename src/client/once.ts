@@ -1,0 +1,155 @@
+/**
+ * The record of `once`: the result of a transaction, which is stored under the call's id in the same transaction.
+ *
+ *   {"result":{"at":"2026-01-01T00:00:00.000Z"},"result_types":{"members":{"at":{"type":"Date"}}}}
+ *
+ * `result_types` is present only if JSON alone would lose a type. Earlier clients neither write nor read it.
+ */
+
+import type { Failover } from './failover.ts';
+import type { Key } from './found.ts';
+import { pathOf } from './key-path.ts';
+import type { OnceOptions } from './options.ts';
+import type { StoredValue } from './replaced-value.ts';
+import { StoreError, unknownAfter } from './store-error.ts';
+import { base64Of, bytesOfBase64 } from './stored-siblings.ts';
+import type { OpenTransaction, Transaction } from './transaction.ts';
+import { decodeValue } from './value-encoding.ts';
+
+/** The types of a value and of its members, as far as they are not those of JSON. */
+interface Types {
+  readonly type?: keyof typeof revivers | undefined;
+  readonly members?: Readonly<Record<string, Types>>;
+}
+
+interface OnceRecord {
+  readonly result?: unknown;
+  readonly result_types?: Types | undefined;
+}
+
+const recordType = 'application/json';
+/** The longest pause before a call whose outcome is unknown looks for its record. */
+const restMsMax = 250;
+
+/** Absent in browsers. */
+const { Buffer } = globalThis as {
+  readonly Buffer?: { from(bytes: Uint8Array): Uint8Array; isBuffer(value: unknown): boolean };
+};
+
+const revivers = {
+  undefined: () => undefined,
+  number: Number,
+  bigint: (text: unknown) => BigInt(text as string),
+  Date: (text: unknown) => new Date((text as string | null) ?? NaN),
+  Uint8Array: (text: unknown) => bytesOfBase64(text as string),
+  Buffer: (text: unknown) => Buffer?.from(bytesOfBase64(text as string)) ?? bytesOfBase64(text as string),
+  Map: (entries: unknown) => new Map(entries as [unknown, unknown][]),
+  Set: (members: unknown) => new Set(members as unknown[]),
+};
+
+/**
+ * Makes a change unless `id` has its record. Throws if `id` is a key with data: `VALUE_INVALID` if it holds some, and a
+ * `TypeError` if the change writes it.
+ */
+export async function onceIn<Result>(
+  transaction: OpenTransaction,
+  { id, ttlMs }: { readonly id: Key; readonly ttlMs: number },
+  change: (transaction: Transaction) => Result | Promise<Result>,
+): Promise<Result> {
+  const advice = `give once an id that is no key of your data, such as once/${nameOf(id)}`;
+  const stored = transaction.stored(id);
+  if (stored !== undefined) {
+    const record = recordIn(stored, ttlMs);
+    if (record !== undefined) return resultOf(record) as Result;
+    throw new StoreError('VALUE_INVALID', `the id holds other data: ${advice}`, { outcome: 'not-applied' });
+  }
+  const result = await change(transaction);
+  if (transaction.changes(id))
+    throw new TypeError(`the change writes the key that keeps its result: ${advice}`);
+  if (!transaction.isChanged) return result;
+  const { json, types } = flattened(result);
+  const text = JSON.stringify({ result: json, result_types: types } satisfies OnceRecord);
+  transaction.set(id, text, { ttlMs, contentType: recordType });
+  // The first answer comes from the record too, so it can't differ from a repetition.
+  return resultOf(JSON.parse(text) as OnceRecord) as Result;
+}
+
+/** Repeats an attempt while its outcome is unknown and time is left: the next one finds the record, or makes the change. */
+export async function untilKnown<Result>(
+  failover: Failover,
+  { signal, timeoutMs }: OnceOptions,
+  attempt: (leftMs: number) => Promise<Result>,
+): Promise<Result> {
+  const deadline = failover.deadlineAfter(timeoutMs);
+  for (let isFirst = true; ; isFirst = false) {
+    try {
+      return await attempt(Math.max(1, failover.remainingMs(deadline)));
+    } catch (error) {
+      if (!(error instanceof StoreError)) throw error;
+      const isOver = error.outcome !== 'unknown' || failover.remainingMs(deadline) <= 0;
+      if (isOver) throw isFirst ? error : unknownAfter(error);
+      await failover.restAtMost(restMsMax, signal);
+    }
+  }
+}
+
+function nameOf(id: Key): string {
+  return typeof id === 'string' ? id : pathOf(id);
+}
+
+/** Undefined for a value that `once` has not written. */
+function recordIn(stored: StoredValue, ttlMs: number): OnceRecord | undefined {
+  if (stored.contentType !== recordType || stored.storedType !== undefined) return undefined;
+  const value = decodeValue(stored, 'json');
+  if (typeof value !== 'object' || value === null || Array.isArray(value)) return undefined;
+  const names = Object.keys(value);
+  // `{}` is the record of a call without a result, but also an empty cart. Records expire.
+  if (names.length === 0 && stored.expiresAtMs === undefined && ttlMs !== Infinity) return undefined;
+  return names.every((name) => name === 'result' || name === 'result_types') ? value : undefined;
+}
+
+function resultOf({ result, result_types: types }: OnceRecord): unknown {
+  return revived(result, types);
+}
+
+/** A value as JSON can hold it, and the types that restore it. */
+function flattened(value: unknown): { readonly json: unknown; readonly types?: Types | undefined } {
+  if (value === undefined) return { json: undefined, types: { type: 'undefined' } };
+  if (typeof value === 'bigint') return { json: String(value), types: { type: 'bigint' } };
+  if (typeof value === 'number' && !Number.isFinite(value))
+    return { json: String(value), types: { type: 'number' } };
+  if (typeof value !== 'object' || value === null) return { json: value };
+  // Not `instanceof`: in jest, values may be of another realm.
+  const type = Object.prototype.toString.call(value).slice('[object '.length, -1);
+  if (type === 'Date') return { json: (value as Date).toJSON(), types: { type } };
+  if (type === 'Uint8Array') {
+    const types = { type: Buffer?.isBuffer(value) === true ? 'Buffer' : type } as const;
+    return { json: base64Of(value as Uint8Array), types };
+  }
+  if (type === 'Map' || type === 'Set') {
+    const { json, types } = flattened([...(value as Iterable<unknown>)]);
+    return { json, types: { ...types, type } };
+  }
+  const { toJSON } = value as { readonly toJSON?: unknown };
+  if (typeof toJSON === 'function') return { json: value };
+  const parts = Object.entries(Array.isArray(value) ? Array.from<unknown>(value) : value).map(
+    ([name, member]) => ({ name, ...flattened(member) }),
+  );
+  const members = parts.flatMap(({ name, types }) => (types === undefined ? [] : [[name, types] as const]));
+  return {
+    json: Array.isArray(value)
+      ? parts.map(({ json }) => json)
+      : Object.fromEntries(parts.map(({ name, json }) => [name, json])),
+    types: members.length === 0 ? undefined : { members: Object.fromEntries(members) },
+  };
+}
+
+function revived(json: unknown, { type, members = {} }: Types = {}): unknown {
+  for (const [name, types] of Object.entries(members)) {
+    const holder = json as Record<string, unknown>;
+    const value = revived(Object.hasOwn(holder, name) ? holder[name] : undefined, types);
+    // An assignment to `__proto__` would change the prototype.
+    Object.defineProperty(holder, name, { value, enumerable: true, writable: true, configurable: true });
+  }
+  return type === undefined ? json : revivers[type](json);
+}

@@ -1,0 +1,78 @@
+import assert from 'node:assert/strict';
+import { test, type TestContext } from 'node:test';
+
+import { startHarness } from '../../test/support/frontends/test-harness.ts';
+import { connect, type Client, type LimitOptions } from './client.ts';
+
+/** A client whose clocks are the node's, which only `pass` advances. */
+async function stageOf(
+  t: TestContext,
+): Promise<{ readonly db: Client; readonly pass: (ms: number) => void }> {
+  const { port, node } = await startHarness(t);
+  const now = (): number => node.wallMs;
+  const environment = { fetch, now, wallNow: now, after: () => () => undefined, random: () => 0 };
+  const db = connect(`http://127.0.0.1:${port}`, { environment });
+  return { db, pass: (ms) => void (node.wallMs += ms) };
+}
+
+const allowed = (left: number): object => ({ isAllowed: true, left, retryAfterMs: 0 });
+const refused = (retryAfterMs: number): object => ({ isAllowed: false, left: 0, retryAfterMs });
+
+test('a limit lets so many uses pass, counts no refused one, and starts again after its time', async (t) => {
+  const { db, pass } = await stageOf(t);
+  const rule = { count: 3, perMs: 60_000 };
+  const uses = await Promise.all(Array.from({ length: 5 }, () => db.limit('ada', rule)));
+  assert.deepEqual(
+    uses.flatMap(({ isAllowed, left }) => (isAllowed ? left : [])).sort((a, b) => a - b),
+    [0, 1, 2],
+  );
+  assert.deepEqual(await db.limit('bob', rule), allowed(2));
+  pass(59_000);
+  assert.deepEqual(await db.limit('ada', rule), refused(1_000));
+  pass(1_001);
+  assert.deepEqual(await db.limit('ada', rule), allowed(2));
+});
+
+test('a counter that was reset by put starts a window with its next use', async (t) => {
+  const { db, pass } = await stageOf(t);
+  const rule = { count: 2, perMs: 1_000 };
+  await db.put('ada', 0);
+  assert.deepEqual(await db.limit('ada', rule), allowed(1));
+  pass(600);
+  assert.deepEqual([await db.limit('ada', rule), await db.limit('ada', rule)], [allowed(0), refused(400)]);
+  pass(401);
+  assert.deepEqual(await db.limit('ada', rule), allowed(1));
+});
+
+test('a used-up counter without an expiry, or with a longer one, ends when the refusal says', async (t) => {
+  const { db, pass } = await stageOf(t);
+  const rule = { count: 1, perMs: 2_000 };
+  for (const key of ['stuck', 'stuck long ago']) await db.put(key, -1);
+  for (const key of ['hour', 'hour long ago']) await db.limit(key, { count: 1, perMs: 3_600_000 });
+  for (const leftMs of [1_500, 1_000]) {
+    pass(500);
+    for (const key of ['stuck', 'hour']) assert.deepEqual(await db.limit(key, rule), refused(leftMs), key);
+  }
+  pass(1_001);
+  for (const key of ['stuck', 'hour', 'stuck long ago', 'hour long ago']) {
+    assert.deepEqual(await db.limit(key, rule), allowed(0), key);
+    assert.deepEqual(await db.limit(key, rule), refused(2_000), key);
+  }
+});
+
+test('a rule may be text, and one that is missing or no number is refused', async (t) => {
+  const { db } = await stageOf(t);
+  const limit = (rule: object): Promise<unknown> => db.limit('ada', rule as LimitOptions);
+  for (const perMs of [undefined, null, '', 'soon', 0, -1, NaN])
+    await assert.rejects(limit({ count: 1, perMs }), { name: 'RangeError', message: /^perMs/ });
+  for (const count of [undefined, '', 1.5, -1])
+    await assert.rejects(limit({ count, perMs: 1 }), { name: 'RangeError', message: /^count/ });
+  assert.equal(await db.has('ada'), false);
+  assert.deepEqual(await limit({ count: 0, perMs: 500 }), refused(500));
+  assert.deepEqual(await limit({ count: '5', perMs: '60000' }), allowed(4));
+  const quota = { count: 1, perMs: Infinity };
+  assert.deepEqual(
+    [await db.limit('bob', quota), await db.limit('bob', quota)],
+    [allowed(0), refused(Infinity)],
+  );
+});

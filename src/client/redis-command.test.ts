@@ -1,0 +1,88 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+
+import { startCommandHarness } from '../../test/support/frontends/command-harness.ts';
+import { idleClock } from '../../test/support/sim/idle-clock.ts';
+import { lostConnection } from '../../test/support/sim/simulated-fetch.ts';
+import { commands } from '../frontends/redis/command-table.ts';
+import { connect, StoreError, type CommandArgument } from './client.ts';
+import { readCommands } from './redis-command.ts';
+
+test('a command takes text, numbers and bytes, and answers as Redis does', async (t) => {
+  const db = connect((await startCommandHarness(t)).url);
+  assert.equal(await db.command('ZINCRBY', 'board', 1.5, 'ada'), '1.5');
+  assert.equal(await db.command('zadd', 'board', -Infinity, 'bob'), 1);
+  assert.deepEqual(await db.command('ZRANGE', 'board', 0, -1, 'WITHSCORES'), ['bob', '-inf', 'ada', '1.5']);
+  assert.equal(await db.command('INCRBY', 'id', 1234567890123456789n), '1234567890123456789');
+  assert.equal(await db.command('SET', 'raw', Uint8Array.of(255, 0), { timeoutMs: 60_000 }), 'OK');
+  assert.deepEqual(await db.command('MGET', 'raw', 'none'), [Uint8Array.of(255, 0), null]);
+  assert.deepEqual(await db.command('ECHO', 'a', { as: 'bytes' }), Uint8Array.of(97));
+  const [inner] = await db.command<unknown[]>('EVAL', "return {redis.error_reply('OWN problem')}", 0);
+  assert.ok(inner instanceof StoreError && inner.code === 'OWN');
+  await assert.rejects(db.command('LPUSH', 'board', 1), { code: 'WRONGTYPE', outcome: 'not-applied' });
+  await assert.rejects(db.command('GET', 'board'), { code: 'WRONGTYPE', outcome: undefined });
+  await assert.rejects(db.command('MULTI'), { code: 'ERR', message: /about a connection/ });
+  for (const bad of [undefined, null, NaN, true, [1], { apples: 1 }, 'a\uD83D'])
+    await assert.rejects(db.command('RPUSH', 'list', 'a', bad as CommandArgument), TypeError);
+  assert.equal(await db.has('list'), false);
+});
+
+test('a script that writes and then fails is not repeated, whatever its error says', async (t) => {
+  const db = connect((await startCommandHarness(t)).url);
+  const script = "redis.call('INCR', KEYS[1]) return redis.error_reply('BUSY locked')";
+  await assert.rejects(db.command('EVAL', script, 1, 'n'), { code: 'BUSY', outcome: 'unknown' });
+  assert.equal(await db.command('GET', 'n'), '1');
+});
+
+test('a command fails over only if it reads, or was certainly not applied', async () => {
+  const error = (text: string) => (): Response => Response.json({ replies: [{ error: text }] });
+  const lost = (kind: 'lost' | 'not-sent') => (): Response => {
+    throw lostConnection(kind);
+  };
+  const overloaded = (): Response =>
+    Response.json({ code: 'OVERLOADED', outcome: 'not-applied' }, { status: 503 });
+  const cases: readonly [command: string, first: () => Response, expected: string][] = [
+    ['INCR a', lost('not-sent'), 'ab done'],
+    ['INCR a', overloaded, 'ab done'],
+    ['INCR a', error('TRYAGAIN too few owners'), 'ab done'],
+    ['INCR a', error('STOPPING the node stops'), 'ab done'],
+    ['INCR a', lost('lost'), 'a unknown'],
+    ['INCR a', error('UNKNOWN outcome unknown'), 'a unknown'],
+    ['INCR a', () => new Response('Bad Gateway', { status: 502 }), 'a unknown'],
+    ['INCR a', () => new Response('<html>'), 'a unknown'],
+    ['INCR a', () => Response.json({ commands: [] }), 'a not-applied'],
+    ['SPOP a 99999', error('ERR it was carried out, but the replies are too long'), 'a unknown'],
+    ['DEL a', error('BUSY too much'), 'ab done'],
+    ['DEL a b', error('BUSY too much'), 'a unknown'],
+    ['MSET a 1 b 2', error('DISK_FULL (1 of 2 keys are known to be set)'), 'a unknown'],
+    ['EVALSHA 00 0', error('NOSCRIPT no such script'), 'a not-applied'],
+    ['ZRANGE a 0 -1', lost('lost'), 'ab done'],
+    ['get a', error('NOQUORUM too few replicas'), 'ab done'],
+  ];
+  for (const [command, first, expected] of cases) {
+    let asked = '';
+    const fetch = async (url: string): Promise<Response> => {
+      asked += url.charAt(7);
+      return asked === 'a' ? first() : Response.json({ replies: ['done'] });
+    };
+    const db = connect(['http://a', 'http://b'], { environment: { fetch, ...idleClock(), random: () => 0 } });
+    const [name = '', ...words] = command.split(' ');
+    const outcome = await db
+      .command<string>(name, ...words)
+      .catch((failure: unknown) => (failure as StoreError).outcome);
+    assert.equal(`${asked} ${outcome}`, expected, command);
+  }
+});
+
+test('no command that the client repeats is one that writes, and it knows those that write key by key', () => {
+  const writes = commands.filter(({ flags }) => flags.includes('write'));
+  assert.deepEqual(
+    writes.map(({ name }) => name).filter((name) => readCommands.has(name)),
+    [],
+  );
+  assert.deepEqual(writes.flatMap(({ name, byKey }) => (byKey === undefined ? [] : name)).sort(), [
+    'del',
+    'mset',
+    'unlink',
+  ]);
+});

@@ -1,0 +1,121 @@
+/**
+ * One Redis command by `POST /commands`.
+ *
+ * A command that only reads fails over like any read. Any other is sent again only if it was certainly not applied: it was
+ * never sent, or the node refused all of it. An error reply proves that only for commands that are all or nothing.
+ */
+
+import type { Failover, Failure, Sent } from './failover.ts';
+import type { CommandOptions } from './options.ts';
+import { redirected, StoreError, type StoreErrorOutcome } from './store-error.ts';
+import { base64Of, bytesOfBase64 } from './stored-siblings.ts';
+
+export type CommandArgument = string | number | bigint | Uint8Array;
+
+/** A reply as RESP2 has it. Strings that are not UTF-8 are bytes, and integers beyond 2^53 are text. */
+export type CommandReply = string | number | null | Uint8Array | StoreError | readonly CommandReply[];
+
+type JsonReply =
+  | string
+  | number
+  | null
+  | { readonly base64: string }
+  | { readonly error: string }
+  | readonly JsonReply[];
+
+/** Commands that change nothing. One that is missing here is treated as a write, which is safe. */
+export const readCommands: ReadonlySet<string> = new Set(
+  `get mget getrange substr strlen getbit bitcount bitpos bitfield_ro pfcount lcs
+  hget hmget hgetall hkeys hvals hexists hlen hstrlen hrandfield hscan httl hpttl hexpiretime hpexpiretime
+  smembers sismember smismember scard srandmember sscan sinter sunion sdiff sintercard
+  zcard zscore zmscore zrank zrevrank zrange zrevrange zrangebyscore zrevrangebyscore zrangebylex zrevrangebylex
+  zcount zlexcount zrandmember zscan zunion zinter zdiff zintercard
+  llen lrange lindex lpos xlen xrange xrevrange xread xinfo xpending
+  geodist geohash geopos geosearch georadius_ro georadiusbymember_ro
+  exists touch type object memory sort_ro ttl pttl expiretime pexpiretime dump scan keys randomkey dbsize
+  eval_ro evalsha_ro fcall_ro ping echo time info`.split(/\s+/),
+);
+
+/** A script keeps its writes when it fails, and may return any error. */
+const scriptCommands = /^(?:eval|evalsha|fcall)$/;
+/** Codes with which another node, or this one a little later, may do better. */
+const temporaryCodes = /^(?:TRYAGAIN|BUSY|NOQUORUM|STOPPING|CLUSTERDOWN)$/;
+
+/** Separates the options, a plain object at the end, from the words of a command. */
+export function splitOptions(all: readonly unknown[]): [words: readonly unknown[], options: CommandOptions] {
+  const last = all.at(-1);
+  if (Object.prototype.toString.call(last) !== '[object Object]') return [all, {}];
+  const names = Object.keys(last as object);
+  // An object that was meant as a value, as in `SET key { … }`, must not be dropped.
+  const isOptions = names.length === 0 || names.some((name) => /^(?:signal|timeoutMs|as)$/.test(name));
+  return isOptions ? [all.slice(0, -1), last as CommandOptions] : [all, {}];
+}
+
+/** Returns the reply. Rejects with a `StoreError` whose code is the first word of an error reply. */
+export async function runCommand(
+  failover: Failover,
+  words: readonly unknown[],
+  { signal, timeoutMs, as }: CommandOptions,
+): Promise<CommandReply> {
+  const [first] = words;
+  if (typeof first !== 'string') throw new TypeError("command needs a name first, such as 'ZINCRBY'");
+  const name = first.toLowerCase();
+  const isRead = readCommands.has(name);
+  const failureIn = (sent: Sent): Failure | undefined => {
+    const reply = replyIn(sent);
+    if (reply === undefined) return { error: redirected(sent.status), isWorthAnother: false };
+    if (!isError(reply)) return undefined;
+    const error = errorOf(reply, isRead ? undefined : outcomeOf(name, words.length - 1, reply.error));
+    return { error, isWorthAnother: temporaryCodes.test(error.code) && error.outcome !== 'unknown' };
+  };
+  const body = JSON.stringify({ commands: [words.map(jsonOfArgument)] });
+  const headers = { 'Content-Type': 'application/json' };
+  const request = { method: 'POST', path: '/commands', headers, body, isRead, failureIn };
+  return decoded(replyIn(await failover.send({ ...request, signal, timeoutMs })) ?? null, as);
+}
+
+/** The outcome of a write that was answered with an error. */
+function outcomeOf(name: string, argumentCount: number, error: string): StoreErrorOutcome {
+  const code = codeOf(error);
+  if (scriptCommands.test(name)) return code === 'NOSCRIPT' ? 'not-applied' : 'unknown';
+  // These write each key separately, so one may fail after others were written.
+  const isPartial = name === 'mset' ? argumentCount > 2 : /^(?:del|unlink)$/.test(name) && argumentCount > 1;
+  const mayBePartial = (isPartial || /^flush(?:all|db)$/.test(name)) && code !== 'NOPERM';
+  // A reply that is too long has no code of its own.
+  const isApplied = error.startsWith('ERR it was carried out');
+  return code === 'UNKNOWN' || mayBePartial || isApplied ? 'unknown' : 'not-applied';
+}
+
+/** Numbers are sent as text, so that no JSON parser rounds them. */
+function jsonOfArgument(word: unknown, at: number): string | { readonly base64: string } {
+  if (word instanceof Uint8Array) return { base64: base64Of(word) };
+  if (typeof word === 'string' && word.isWellFormed()) return word;
+  if (typeof word === 'bigint') return String(word);
+  if (typeof word === 'number' && !Number.isNaN(word)) return String(word).replace('Infinity', 'inf');
+  throw new TypeError(`argument ${at} of the command is no valid text, number, bigint or Uint8Array`);
+}
+
+/** Undefined for the list of commands, which a redirect leads to. Throws for a body that is not JSON. */
+function replyIn({ body }: Sent): JsonReply | undefined {
+  const { replies } = JSON.parse(new TextDecoder().decode(body)) as { replies?: readonly JsonReply[] };
+  return replies?.[0];
+}
+
+function isError(reply: JsonReply): reply is { readonly error: string } {
+  return typeof reply === 'object' && reply !== null && 'error' in reply;
+}
+
+function codeOf(error: string): string {
+  return error.split(' ', 1)[0] ?? '';
+}
+
+function errorOf({ error }: { readonly error: string }, outcome?: StoreErrorOutcome): StoreError {
+  return new StoreError(codeOf(error), error, { outcome });
+}
+
+function decoded(reply: JsonReply, as: CommandOptions['as']): CommandReply {
+  if (typeof reply === 'string' && as === 'bytes') return new TextEncoder().encode(reply);
+  if (typeof reply !== 'object' || reply === null) return reply;
+  if (isError(reply)) return errorOf(reply);
+  return 'base64' in reply ? bytesOfBase64(reply.base64) : reply.map((item) => decoded(item, as));
+}
