@@ -59,7 +59,7 @@ export interface PendingGround {
   readonly clock: Clock;
   /** Names the owners of a key for a message, such as `n1, n2, n3; down: n2`. */
   readonly ownersOf: (key: TokenKey) => string;
-  /** The owners of a key that are down, or from which nothing has come for this long. */
+  /** The owners of a key that are down, or from which nothing has come for this long. A call probes the quiet ones. */
   readonly silentOwners: (key: TokenKey, forMs: number) => readonly NodeId[];
 }
 
@@ -104,7 +104,7 @@ export class PendingChange {
     this.needsClaim = this.isSolitary || this.retryOf.length > 0;
     this.#beganAtMs = ground.clock.monotonicNow();
     this.#deadlineMs = this.#beganAtMs + timeoutMs;
-    this.#cancelTimer = ground.clock.startTimer(timeoutMs, () => this.#onTimer());
+    this.#cancelTimer = ground.clock.startTimer(timeoutMs / 2, () => this.#onHalfTime());
   }
 
   /** Attempts of earlier requests for this change. */
@@ -169,6 +169,15 @@ export class PendingChange {
   renew(nowMs: number, behind: 'short' | 'long'): void {
     const fromMs = behind === 'long' ? nowMs : Math.min(nowMs, this.#beganAtMs + replicaLimits.lineWaitMsMax);
     this.#deadlineMs = Math.max(this.#deadlineMs, fromMs + this.#wanted.timeoutMs);
+  }
+
+  /** Probes the quiet owners, so that it is known at the deadline which of them are silent. */
+  #onHalfTime(): void {
+    const { clock, silentOwners } = this.#ground;
+    for (const key of this.records) silentOwners(key, 0);
+    this.#cancelTimer = clock.startTimer(Math.max(0, this.leftMs(clock.monotonicNow())), () =>
+      this.#onTimer(),
+    );
   }
 
   #onTimer(): void {
