@@ -16,6 +16,19 @@ const path = `${logDirectory}/${fileName}`;
 const deletesOfSegment = { atFirst: 1 / 64, most: 1 / 8 };
 const deletesOfLog = 1 / 64;
 
+/** Gives some bytes of the reserve to another file, whether a store is open or not. Returns false if there are none. */
+export async function cutLogReserve(disk: Disk, bytes: number): Promise<boolean> {
+  const file = await disk.open(path, 'readwrite').catch(() => undefined);
+  if (file === undefined) return false;
+  try {
+    const length = await file.size();
+    await file.truncate(Math.max(0, length - bytes));
+    return length > 0;
+  } finally {
+    await file.close();
+  }
+}
+
 export class LogReserve {
   readonly #disk: Disk;
   readonly #segmentBytesMax: number;

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
 import { SimDisk } from '../../sim/disk/sim-disk.ts';
+import { LogReserve } from '../log/log-reserve.ts';
 import { publishVitalFile } from './publish-file.ts';
 import { keepReserve } from './reserve.ts';
 
@@ -24,4 +25,14 @@ test('without a reserve it is refused, and one is made once there is room', asyn
   await keepReserve(disk);
   disk.capacityBytes = disk.usedBytes;
   await publishVitalFile(disk, 'state', content);
+});
+
+test('once the log has taken the room of the reserve, a short file borrows from the reserve of the log', async () => {
+  const disk = new SimDisk({ capacityBytes: 8_000 });
+  await disk.makeDirectory('log');
+  await new LogReserve({ disk, segmentBytesMax: 8_192 }).keep(100_000);
+  assert.equal(disk.usedBytes, disk.capacityBytes);
+  for (let time = 0; time < 300; time++) await publishVitalFile(disk, 'state', content);
+  assert.deepEqual(disk.readNow('state'), content);
+  assert.ok((disk.readNow('log/reserve')?.length ?? 0) > 6_000, 'it takes little');
 });

@@ -3,27 +3,42 @@
  * incarnation. So the node can start on a completely full disk too, and serve reads.
  *
  * On a full disk, such a file uses the room of the reserve. Replacing a file frees its former blocks, so the reserve usually fits
- * again afterwards.
+ * again afterwards. But the log may take that room first, as after a crash at that moment. The next file then borrows from the log's
+ * own reserve.
  */
 
 import { errorCodeOf } from '../../core/errors.ts';
 import type { Disk } from '../../ports/disk.ts';
+import { cutLogReserve } from '../log/log-reserve.ts';
 import { storageLimits } from '../storage-limits.ts';
 
 const reservePath = 'reserve';
+/** The log needs its reserve to free space, so as little as possible is borrowed. */
+const borrowedBytesMin = 256;
 
 /** Runs `write`; if the disk is full, runs it again without the reserve. */
 export async function withReserve(disk: Disk, write: () => Promise<void>): Promise<void> {
-  try {
-    return await write();
-  } catch (error) {
-    if (errorCodeOf(error) !== 'DISK_FULL') throw error;
-  }
+  if ((await fullDiskError(write)) === undefined) return;
   await disk.remove(reservePath);
   try {
-    await write();
+    for (let bytes = borrowedBytesMin; ; bytes *= 2) {
+      const error = await fullDiskError(write);
+      if (error === undefined) return;
+      if (bytes > storageLimits.reserveBytes || !(await cutLogReserve(disk, bytes))) throw error;
+    }
   } finally {
     await keepReserve(disk);
+  }
+}
+
+/** Runs `write`, and returns its error if the disk is full. Throws any other. */
+async function fullDiskError(write: () => Promise<void>): Promise<Error | undefined> {
+  try {
+    await write();
+    return undefined;
+  } catch (error) {
+    if (error instanceof Error && errorCodeOf(error) === 'DISK_FULL') return error;
+    throw error;
   }
 }
 
