@@ -14,7 +14,7 @@ const db = connect(nodes.split(','));
 export async function POST(request) {
   const { id, item } = await request.json();
   const stock = `stock/${item}`;
-  const order = await db.once(`order/${id}`, [stock], (shop) => {
+  const order = await db.once(`once/order/${id}`, [stock], (shop) => {
     const left = (shop.get(stock) ?? 0) - 1;
     if (left < 0) return undefined;
     shop.set(stock, left);
