@@ -10,7 +10,7 @@ import type { Failover } from './failover.ts';
 import type { Key } from './found.ts';
 import { StoreError } from './store-error.ts';
 import { bytesOfBase64 } from './stored-siblings.ts';
-import { allKeysRequest, watchRequestOf, type Watched } from './watch-request.ts';
+import { watchRequestsOf, type Watched } from './watch-request.ts';
 
 interface Follower {
   readonly watched: Watched;
@@ -27,8 +27,9 @@ interface NewsFields {
 /** Several that begin in one moment share a stream from the start. */
 const gatheringMs = 20;
 const lookMs = 1_000;
-/** The request names too much, or a prefix of which the user may read only a part. */
-const refusedCodes = /^(?:BAD_REQUEST|KEY_TOO_LARGE|LIMIT_EXCEEDED|PERMISSION_DENIED|VALUE_TOO_LARGE)$/;
+/** After these a wider request may succeed. */
+const refusedCodes =
+  /^(?:BAD_REQUEST|KEY_TOO_LARGE|LIMIT_EXCEEDED|OVERLOADED|PERMISSION_DENIED|VALUE_TOO_LARGE)$/;
 
 export class ChangedKeys {
   readonly #failover: Failover;
@@ -62,21 +63,21 @@ export class ChangedKeys {
   }
 
   async #stream(signal: AbortSignal, onBegun: () => void): Promise<void> {
-    const wanted = watchRequestOf(Array.from(this.#followers, ({ watched }) => watched));
-    if (wanted === undefined) return onBegun();
-    let body = wanted;
+    const bodies = watchRequestsOf(Array.from(this.#followers, ({ watched }) => watched));
+    if (bodies.length === 0) return onBegun();
+    let refusals = 0;
     const request = { method: 'POST', path: '/keys/watch', isStream: true, isRead: true } as const;
     const headers = { Accept: 'text/event-stream', 'Content-Type': 'application/json' };
     while (!signal.aborted) {
       try {
+        const body = bodies[refusals % bodies.length];
         const sent = await this.#failover.send({ ...request, headers, body, signal });
         onBegun();
         await readEvents(this.#failover, sent, (data) => this.#tell(JSON.parse(data) as NewsFields), signal);
       } catch (error) {
         // The next read of a watcher tells what is wrong.
         onBegun();
-        if (error instanceof StoreError && refusedCodes.test(error.code))
-          body = body === wanted ? allKeysRequest : wanted;
+        if (error instanceof StoreError && refusedCodes.test(error.code)) refusals++;
       }
       if (signal.aborted) return;
       this.#tell({});

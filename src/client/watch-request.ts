@@ -18,20 +18,19 @@ const bodyLengthMax = 300_000;
 const coveringPrefixesMax = 100;
 const coveringLengthMax = 256;
 
-/** Watches all keys that the user may read. */
-export const allKeysRequest: string = JSON.stringify({ keys: [], prefixes: [''] });
-
-/** Undefined if nothing is watched. */
-export function watchRequestOf(watched: readonly Watched[]): string | undefined {
+/**
+ * The requests to try, from the most exact one to that for all keys which the user may read. A node may refuse one for its
+ * size, or for a prefix of which the user may read only a part. Empty if nothing is watched.
+ */
+export function watchRequestsOf(watched: readonly Watched[]): readonly string[] {
   const keys = [...new Set(watched.flatMap((each) => ('keys' in each ? each.keys : [])))];
   const prefixes = [...new Set(watched.flatMap((each) => ('prefix' in each ? [each.prefix] : [])))];
-  if (keys.length + prefixes.length === 0) return undefined;
-  if (prefixes.includes('')) return allKeysRequest;
-  if (keys.length <= namesMax && prefixes.length <= namesMax) {
-    const exact = JSON.stringify({ keys: keys.map(keyFieldsOf), prefixes });
-    if (exact.length <= bodyLengthMax) return exact;
-  }
-  return JSON.stringify({ keys: [], prefixes: coveringPrefixes([...keys.map(textPrefixOf), ...prefixes]) });
+  if (keys.length + prefixes.length === 0) return [];
+  const covering = coveringPrefixes([...keys.map(textPrefixOf), ...prefixes]);
+  const wider = [covering, ['']].map((each) => JSON.stringify({ keys: [], prefixes: each }));
+  if (keys.length > namesMax || prefixes.length > namesMax) return wider;
+  const exact = JSON.stringify({ keys: keys.map(keyFieldsOf), prefixes });
+  return exact.length > bodyLengthMax ? wider : [exact, ...wider];
 }
 
 /** The longest prefixes of these names of which there are few enough. */
@@ -42,6 +41,7 @@ function coveringPrefixes(names: readonly string[]): readonly string[] {
     const longer = new Set(names.map((name) => name.slice(0, length).replace(/[\uD800-\uDBFF]$/, '')));
     if (longer.size > coveringPrefixesMax) break;
     covering = [...longer];
+    if (names.every((name) => name.length <= length)) break;
   }
   return covering;
 }
