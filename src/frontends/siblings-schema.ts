@@ -45,6 +45,8 @@ export const siblingListSchema = z
   .array(entrySchema, { error: listError })
   .max(siblingPrefixesMax, { error: listError })
   .superRefine((entries, context) => {
+    // An invalid entry arrives untransformed, and too many would take quadratic time.
+    if (context.issues.length > 0) return;
     entries.forEach(({ prefix }, index) => {
       const other = entries.findIndex((each, at) => at !== index && prefix.startsWith(each.prefix));
       // Of two equal prefixes only the later one is reported.
