@@ -6,6 +6,8 @@ export interface CallsByHttp {
   readonly calls: readonly (readonly Buffer[])[];
   /** Whether they are one step, as between `MULTI` and `EXEC`. */
   readonly areTogether: boolean;
+  /** Commands that change anything are refused: a foreign web page may have sent the request. */
+  readonly isReadOnly?: boolean;
   readonly user: User | undefined;
   readonly address: string;
   /** The client's label for people; the console by default. */
@@ -23,6 +25,6 @@ export interface DescribedCommand {
 
 export interface CommandsByHttp {
   readonly commands: readonly DescribedCommand[];
-  /** Resolves to the reply to each call, as JSON. */
-  run(request: CallsByHttp): Promise<readonly unknown[]>;
+  /** Resolves to the replies in RESP2: one for each call, or one for a transaction. Unlike objects, they take no heap. */
+  run(request: CallsByHttp): Promise<Buffer>;
 }

@@ -279,6 +279,9 @@ export interface NodeApi {
    */
   watch(key: Uint8Array, known: VersionDigest | undefined, onNews: () => void): () => void;
 
+  /** The number of watched keys. A key counts until its owners have answered, which is some time after its last watch ended. */
+  watchedKeys(): number;
+
   /** Gives access to the pages of a long collection that was read; undefined for any other value. */
   pagesOf(outcome: ReadOutcome): TreePages | undefined;
   /** Collections of more bytes are written as trees. Infinity while some member can't read trees. */

@@ -56,6 +56,8 @@ export interface ClusterSettings {
   readonly nodes: readonly ClusterNode[];
   /** The settings that all nodes have in common. */
   readonly config: Omit<NodeConfig, 'id' | 'members'>;
+  /** Other origins whose web pages may use the nodes. */
+  readonly allowedOrigins: readonly string[];
   /** Whether `FLUSHALL` of Redis clients deletes all keys. */
   readonly redisFlush: boolean;
   /** Whether transactions of Redis clients may be batches on several keys. */

@@ -105,6 +105,7 @@ function settingsOf(
       ...(file.caches && { caches: file.caches }),
       upgrade: file.upgrade ?? 'automatic',
     },
+    allowedOrigins: file.allowedOrigins ?? [],
     redisFlush: file.redisFlush ?? false,
     redisTransactions: file.redisTransactions ?? 'all',
     durability: file.durability ?? { mode: 'always' },

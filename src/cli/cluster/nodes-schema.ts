@@ -15,6 +15,7 @@ import { addressForm, parseAddress, type Address } from '../address.ts';
 import { durabilityForm, engines, parseDurability } from './cluster-settings.ts';
 import { problemsOf } from '../schema-problems.ts';
 import { cachesSchema } from '../../frontends/caches-schema.ts';
+import { parseOrigin } from '../../frontends/http/allowed-origins.ts';
 import { siblingsSchema } from '../../frontends/siblings-schema.ts';
 import { userFields, usersSchema } from './users-schema.ts';
 import { problemWithNames } from '../../core/groups/group-names.ts';
@@ -156,6 +157,11 @@ const fileSchema = z.strictObject(
     hintedHandoff: flag('there is any hintedHandoff'),
     redisFlush: flag('FLUSHALL of Redis clients may delete all keys'),
     redisTransactions: choice(['all', 'batch', 'one-key'], ': what transactions of Redis clients are'),
+    allowedOrigins: z
+      .array(parsed('an origin such as "https://app.example.org", without a path or "*"', parseOrigin), {
+        error: 'must be a list such as ["https://app.example.org"]',
+      })
+      .optional(),
     scrubDays: number('a number of days from 0 (never) to 365', (schema, error) =>
       schema.min(0, { error }).max(365, { error }),
     ),

@@ -195,6 +195,7 @@ export class NodePorts {
         clientTls: this.#clientTls,
         partsCounters: () => counters.readAll(),
         processFigures: () => figuresOf(meter, version, openPorts),
+        allowedOrigins: settings.allowedOrigins,
         loopbackNames: loopbackNamesOf(settings),
         access,
         others: otherMembers(nodes, dataDirectory),

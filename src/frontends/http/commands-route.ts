@@ -5,34 +5,58 @@
  */
 
 import * as z from 'zod';
+import { badRequest, StoreError } from '../../core/errors.ts';
 import type { CommandsByHttp } from '../calls-by-http.ts';
 import { decodeBase64 } from '../values/json-key.ts';
-import { json, route, routeWithBody, type Route } from './route.ts';
+import { checkedInput } from './checked-input.ts';
+import { parseCommands, type ArgumentForm } from './command-arguments.ts';
+import { clientsNotReading } from './key-replies.ts';
+import {
+  arrayJson,
+  bytesOfJson,
+  fieldJson,
+  losslessForm,
+  ReplyReader,
+  type JsonPieces,
+} from './redis-reply-json.ts';
+import { json, jsonType, route, routeWithCommands, type Route } from './route.ts';
 
-const word = z.union([z.string(), z.number().transform(String), z.strictObject({ base64: z.string() })]);
-const body = z.strictObject({
-  commands: z.array(z.array(word).min(1)).min(1).max(1_000),
-  /** One step, as between `MULTI` and `EXEC`. */
-  together: z.boolean().exactOptional(),
-});
+function bodyOf<Command extends z.ZodType>(command: Command) {
+  return z.strictObject({
+    commands: z.array(command).min(1).max(1_000),
+    /** One transaction, as between `MULTI` and `EXEC`. */
+    together: z.boolean().exactOptional(),
+  });
+}
+
+const described = bodyOf(
+  z.array(z.union([z.string(), z.number(), z.strictObject({ base64: z.string() })])).min(1),
+);
+const checked = bodyOf(z.unknown());
+
+const argumentForm: ArgumentForm = {
+  allowed: 'a string, a number or {"base64":"…"}',
+  otherBytes: (value) => {
+    if (typeof value !== 'object' || value === null || !('base64' in value)) return undefined;
+    if (typeof value.base64 !== 'string' || Object.keys(value).length > 1) return undefined;
+    return Buffer.from(decodeBase64(value.base64, 'base64'));
+  },
+};
 
 export function commandsRoutes(redis: CommandsByHttp, bodyBytesMax: number): readonly Route[] {
-  const running = routeWithBody(
-    'POST /commands',
-    'user',
-    body,
-    async ({
-      body: { commands, together: areTogether = false },
-      reply: { user, remoteAddress: address },
-    }) => {
-      const calls = commands.map((words) => words.map(bytesOf));
-      return json({ replies: await redis.run({ calls, areTogether, user, address }) });
-    },
-    bodyBytesMax,
-  );
+  const running = routeWithCommands('POST /commands', described, bodyBytesMax, async ({ body, reply }) => {
+    const { commands, together: areTogether = false } = checkedInput(checked, body);
+    if (!reply.mayQueue(0)) throw new StoreError(clientsNotReading.code, clientsNotReading.message);
+    const calls = (await parseCommands(commands, argumentForm)).map((command, at) => {
+      if (typeof command === 'string') throw badRequest(`commands.${at}: ${command}`);
+      return command;
+    });
+    const replies = await redis.run({ calls, areTogether, user: reply.user, address: reply.remoteAddress });
+    return { type: jsonType, body: await bytesOfJson(fieldJson('replies', arrayJson(eachReply(replies)))) };
+  });
   return [running, route('GET /commands', 'user', () => json({ commands: redis.commands }))];
 }
 
-function bytesOf(text: z.infer<typeof word>): Buffer {
-  return Buffer.from(typeof text === 'string' ? text : decodeBase64(text.base64, 'base64'));
+function* eachReply(replies: Buffer): Iterable<JsonPieces> {
+  for (const reader = new ReplyReader(replies); !reader.isDone;) yield reader.json(losslessForm);
 }

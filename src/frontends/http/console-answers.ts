@@ -77,7 +77,13 @@ const requestSchema = z.object({
   request: z.string(),
   ...keyFields,
   code: z.string(),
-  outcome: z.string(),
+  result: z
+    .enum(['done', 'not-read', 'not-applied', 'unknown', 'failed'])
+    .optional()
+    .describe('the outcome for programs; nodes of earlier releases tell none'),
+  acknowledged: z.number().optional(),
+  required: z.number().optional(),
+  outcome: z.string().describe('the outcome in words'),
   cause: z.string(),
 });
 export const requestsSchema = z.object({

@@ -24,6 +24,7 @@ import type { User } from '../access/users.ts';
 import { keyFields, keyFieldsOf, keyOfFields } from '../values/json-key.ts';
 import type { ClientReply } from './client-reply.ts';
 import type { EventStreams } from './event-streams.ts';
+import type { HeapBudgets } from './heap-budget.ts';
 import { routeWithBody, type Route } from './route.ts';
 
 const keysMax = 1_000;
@@ -43,9 +44,10 @@ interface KeyStreamsOptions {
   readonly node: NodeApi;
   readonly access: Access;
   readonly streams: EventStreams;
+  readonly heap: HeapBudgets;
 }
 
-export function keyStreamRoutes({ node, access, streams }: KeyStreamsOptions): readonly Route[] {
+export function keyStreamRoutes({ node, access, streams, heap }: KeyStreamsOptions): readonly Route[] {
   const turns = new UpdateTurns((delayMs, callback) => {
     const timer = setTimeout(callback, delayMs);
     return () => clearTimeout(timer);
@@ -65,6 +67,10 @@ export function keyStreamRoutes({ node, access, streams }: KeyStreamsOptions): r
           return users === undefined || [...names, ...prefixes].every((key) => user?.mayRead(key) === true);
         };
         if (!mayRead()) throw forbidden;
+        if (names.length > 0 && node.watchedKeys() + names.length > heap.watchedKeysMax) {
+          const message = `this node watches at most ${heap.watchedKeysMax} keys; retry later, or watch a prefix`;
+          throw new StoreError('OVERLOADED', message, { retryable: true });
+        }
         const watch = new WatchStream((events) => {
           if (mayRead()) streams.send(reply, events);
           else reply.destroy();

@@ -8,7 +8,10 @@ import type { VersionDigest } from '../../core/record/record.ts';
 import type { NodeApi } from '../../replica/node-api.ts';
 import type { KeyRequest } from '../../replica/requests/client-request.ts';
 import { clientLimits } from '../client-limits.ts';
+import { heapBudgetsFor } from './heap-budget.ts';
 import type { FrontendLoad } from './key-exchange.ts';
+
+const { watchedKeysMax } = heapBudgetsFor();
 
 /** How long a request wants to wait, within the limit; 0 for one that doesn't. */
 export function waitMsOf({ prefer }: IncomingHttpHeaders): number {
@@ -36,7 +39,7 @@ interface NewsWanted<Outcome> {
 
 /** Looks until there are news, the time is over, or the client has gone. */
 export async function readNews<Outcome>(
-  node: Pick<NodeApi, 'watch' | 'wallNow'>,
+  node: Pick<NodeApi, 'watch' | 'watchedKeys' | 'wallNow'>,
   { key, client }: KeyRequest,
   { waitMs, load, look }: NewsWanted<Outcome>,
 ): Promise<Outcome> {
@@ -55,14 +58,14 @@ export async function readNews<Outcome>(
       if (isNews || isOver || client?.isGone === true) return outcome;
       const expiresInMs = expiresAtMs - node.wallNow();
       if (expiresInMs > 0 && expiresInMs < waitMs) timers.push(setTimeout(lookAgain, expiresInMs));
-      endWatch ??= node.watch(key, version, lookAgain);
+      if (node.watchedKeys() < watchedKeysMax) endWatch ??= node.watch(key, version, lookAgain);
       if (isDue) continue;
       // Any number of clients may wait, and keep no request out.
       load.requests--;
       await new Promise<void>((resolve) => (wake = resolve));
       load.requests++;
-      // No change is missed, so this read still holds.
-      if (!isDue) return outcome;
+      // A watch misses no change, so this read still holds. A node without room for one reads again at the end.
+      if (!isDue && endWatch !== undefined) return outcome;
     }
   } finally {
     for (const timer of timers) clearTimeout(timer);

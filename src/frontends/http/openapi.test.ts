@@ -7,7 +7,7 @@ import { descriptions } from './route-descriptions.ts';
 
 test('every route is in the document, with what it is for, its body and its answer', async (t) => {
   const { request, frontend } = await startHarness(t, {
-    redis: { commands: [], run: () => Promise.resolve([]) },
+    redis: { commands: [], run: () => Promise.resolve(Buffer.alloc(0)) },
   });
   const { headers, body } = await request('GET', '/openapi.json');
   assert.match(headers['content-type'] ?? '', /^application\/json/);

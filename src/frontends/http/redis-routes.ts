@@ -7,26 +7,43 @@
  *   POST /redis/multi-exec       the same in one step
  *   GET  /redis/subscribe/news   server-sent events, each as `data: message,news,hello`
  *
+ * Any web page can make a browser send a `GET` or `HEAD`, so from a browser these run only read commands unless they have a token.
+ *
  * https://upstash.com/docs/redis/features/restapi
  */
 
 import * as z from 'zod';
 
-import { badRequest } from '../../core/errors.ts';
-import type { CommandsByHttp } from '../calls-by-http.ts';
+import { badRequest, StoreError } from '../../core/errors.ts';
+import type { CallsByHttp, CommandsByHttp } from '../calls-by-http.ts';
 import { clientLimits } from '../client-limits.ts';
 import type { ClientReply } from './client-reply.ts';
+import { parseCommands, type ArgumentForm, type ParsedCommand } from './command-arguments.ts';
 import { percentDecode } from './key-path.ts';
+import { clientsNotReading } from './key-replies.ts';
 import type { MessageStreams, StreamForm } from './message-routes.ts';
-import { tokenParameter } from './request-admission.ts';
-import { json, route, routeWithBody, routeWithBytes, type Answer, type Route } from './route.ts';
+import { mayBeForged } from './page-guard.ts';
+import {
+  arrayJson,
+  base64Json,
+  bytesOfJson,
+  fieldJson,
+  ReplyReader,
+  textJson,
+  type JsonPieces,
+} from './redis-reply-json.ts';
+import { hasExplicitToken, tokenParameter } from './request-admission.ts';
+import { jsonType, route, routeWithBytes, routeWithCommands, type Answer, type Route } from './route.ts';
 
 type Words = readonly Buffer[];
-type Result = { readonly result: unknown } | { readonly error: string };
 
-const word = z.union([z.string(), z.number(), z.boolean()]);
-const command = z.array(word).min(1);
+const command = z.array(z.union([z.string(), z.number(), z.boolean()])).min(1);
 const commands = z.array(command).min(1);
+
+const argumentForm: ArgumentForm = {
+  allowed: 'a string, a number or a boolean',
+  otherBytes: (value) => (typeof value === 'boolean' ? Buffer.from(String(value)) : undefined),
+};
 
 const bodyBytesMax = clientLimits.redisRequestBytesMax;
 
@@ -34,54 +51,46 @@ export function redisRoutes(redis: CommandsByHttp, streams: MessageStreams): rea
   const run = async (
     reply: ClientReply,
     calls: readonly Words[],
-    areTogether = false,
-  ): Promise<readonly Result[]> => {
+    options: Partial<Pick<CallsByHttp, 'areTogether' | 'isReadOnly'>> = {},
+  ): Promise<Results> => {
+    if (!reply.mayQueue(0)) throw new StoreError(clientsNotReading.code, clientsNotReading.message);
     const { user, remoteAddress: address, requestHeaders } = reply;
-    const isBase64 = requestHeaders['upstash-encoding'] === 'base64';
-    const replies = await redis.run({ calls, areTogether, user, address, client: 'REST' });
-    const [step] = replies;
-    // A step that is refused has one error for all.
-    const each: readonly unknown[] = areTogether && Array.isArray(step) ? step : replies;
-    return each.map((value) => resultOf(value, isBase64));
-  };
-  const runOne = async (reply: ClientReply, words: Words): Promise<Answer> => {
-    const [result = { result: null }] = await run(reply, [words]);
-    return answerOf(result);
+    const replies = await redis.run({ calls, areTogether: false, user, address, client: 'REST', ...options });
+    return new Results(replies, requestHeaders['upstash-encoding'] === 'base64' ? base64Json : textJson);
   };
   const inPath = async ({ path, query, body, reply }: InPath): Promise<Answer> => {
-    const last = body === undefined || body.length === 0 ? [] : [Buffer.from(body)];
-    return await runOne(reply, [...wordsOfPath(path, '/redis/'), ...last, ...wordsOfQuery(query)]);
+    const last =
+      body === undefined || body.length === 0 ? [] : [Buffer.from(body.buffer, body.byteOffset, body.length)];
+    const words = [...wordsOfPath(path, '/redis/'), ...last, ...wordsOfQuery(query)];
+    const isReadOnly =
+      mayBeForged(reply.method, reply.requestHeaders) && !hasExplicitToken(reply, { path, query });
+    return await answerOne(await run(reply, [words], { isReadOnly }));
   };
   const listen = (kind: 'channels' | 'patterns', { path, reply }: InPath): undefined => {
     const names = wordsOfPath(path, kind === 'channels' ? '/redis/subscribe/' : '/redis/psubscribe/');
     streams.open(reply, { channels: [], patterns: [], [kind]: names }, linesOf(kind, names));
   };
   return [
-    routeWithBody(
-      'POST /redis',
-      'user',
-      command,
-      ({ body, reply }) => runOne(reply, bytesOf(body)),
-      bodyBytesMax,
-    ),
-    routeWithBody(
-      'POST /redis/pipeline',
-      'user',
-      commands,
-      async ({ body, reply }) => answerOf(await run(reply, body.map(bytesOf))),
-      bodyBytesMax,
-    ),
-    routeWithBody(
-      'POST /redis/multi-exec',
-      'user',
-      commands,
-      async ({ body, reply }) => {
-        const results = await run(reply, body.map(bytesOf), true);
-        const [refused] = results;
-        return answerOf(results.length < body.length && refused !== undefined ? refused : results);
-      },
-      bodyBytesMax,
-    ),
+    routeWithCommands('POST /redis', command, bodyBytesMax, async ({ body, reply }) => {
+      const calls = allValid(await parseCommands([listIn(body)], argumentForm));
+      return await answerOne(await run(reply, calls));
+    }),
+    routeWithCommands('POST /redis/pipeline', commands, bodyBytesMax, async ({ body, reply }) => {
+      const parsed = await parseCommands(listOfCommands(body), argumentForm);
+      const results = await run(
+        reply,
+        parsed.filter((words) => typeof words !== 'string'),
+      );
+      return await answerOf(200, arrayJson(results.each(parsed)));
+    }),
+    routeWithCommands('POST /redis/multi-exec', commands, bodyBytesMax, async ({ body, reply }) => {
+      const calls = allValid(await parseCommands(listOfCommands(body), argumentForm));
+      const results = await run(reply, calls, { areTogether: true });
+      // A transaction that is refused has one error for all.
+      if (results.isError) return await answerOne(results);
+      results.enterArray();
+      return await answerOf(200, arrayJson(results.each(calls)));
+    }),
     route('GET /redis/*', 'user', inPath),
     routeWithBytes('POST /redis/*', 'user', bodyBytesMax, inPath),
     routeWithBytes('PUT /redis/*', 'user', bodyBytesMax, inPath),
@@ -99,8 +108,25 @@ interface InPath {
   readonly reply: ClientReply;
 }
 
-function bytesOf(words: z.infer<typeof command>): Words {
-  return words.map((text) => Buffer.from(String(text)));
+function listIn(body: unknown): readonly unknown[] {
+  if (!Array.isArray(body)) throw badRequest('body: must be array');
+  if (body.length === 0) throw badRequest('body: must have a number of items >= 1');
+  return body;
+}
+
+/** An item that is no array is a mistake of the whole request, such as one command in the place of a list. */
+function listOfCommands(body: unknown): readonly unknown[] {
+  const list = listIn(body);
+  const wrong = list.findIndex((item) => !Array.isArray(item));
+  if (wrong >= 0) throw badRequest(`${wrong}: must be array`);
+  return list;
+}
+
+function allValid(parsed: readonly ParsedCommand[]): readonly Words[] {
+  return parsed.map((words, at) => {
+    if (typeof words === 'string') throw badRequest(parsed.length > 1 ? `command ${at}: ${words}` : words);
+    return words;
+  });
 }
 
 function wordsOfPath(path: string, prefix: string): Words {
@@ -127,28 +153,55 @@ function wordsOfQuery(query: string): Words {
 let answers = 0;
 
 /** Clients send back a token of the last answer, to read what they have written. Here every read sees that by itself. */
-function answerOf(results: Result | readonly Result[]): Answer {
-  const status = 'error' in results ? 400 : 200;
-  return { ...json(results, status), headers: ['Upstash-Sync-Token', String(++answers)] };
+async function answerOf(status: number, json: JsonPieces): Promise<Answer> {
+  return {
+    status,
+    type: jsonType,
+    body: await bytesOfJson(json),
+    headers: ['Upstash-Sync-Token', String(++answers)],
+  };
 }
 
-function resultOf(value: unknown, isBase64: boolean): Result {
-  if (isError(value)) return { error: value.error };
-  // The one word that is never encoded.
-  return { result: value === 'OK' ? value : shown(value, isBase64) };
+function answerOne(results: Results): Promise<Answer> {
+  return answerOf(results.isError ? 400 : 200, results.next());
 }
 
-function shown(value: unknown, isBase64: boolean): unknown {
-  if (Array.isArray(value)) return value.map((item) => shown(item, isBase64));
-  if (isError(value)) return shown(value.error, isBase64);
-  if (typeof value === 'string') return isBase64 ? Buffer.from(value).toString('base64') : value;
-  if (typeof value !== 'object' || value === null || !('base64' in value)) return value;
-  const encoded = String(value.base64);
-  return isBase64 ? encoded : Buffer.from(encoded, 'base64').toString();
-}
+const ok = Buffer.from('OK');
 
-function isError(value: unknown): value is { readonly error: string } {
-  return typeof value === 'object' && value !== null && 'error' in value;
+/** Replies as `{"result":…}` or `{"error":"…"}`. */
+class Results {
+  readonly #reader: ReplyReader;
+  readonly #encode: (bytes: Buffer) => JsonPieces;
+
+  constructor(replies: Buffer, encode: (bytes: Buffer) => JsonPieces) {
+    this.#reader = new ReplyReader(replies);
+    this.#encode = encode;
+  }
+
+  /** Whether the next reply is an error. */
+  get isError(): boolean {
+    return this.#reader.nextType === '-';
+  }
+
+  /** The items of the next reply become the next replies. */
+  enterArray(): void {
+    this.#reader.line();
+  }
+
+  next(): JsonPieces {
+    if (this.isError) return fieldJson('error', textJson(this.#reader.line()));
+    const encode = this.#encode;
+    // The one result that is never encoded.
+    const alone = (bytes: Buffer): JsonPieces => (bytes.equals(ok) ? textJson(bytes) : encode(bytes));
+    const string = this.#reader.nextType === '*' ? encode : alone;
+    return fieldJson('result', this.#reader.json({ string, error: encode }));
+  }
+
+  /** A command that could not be sent has its error in the place of a reply. */
+  *each(parsed: readonly ParsedCommand[]): Iterable<JsonPieces> {
+    for (const words of parsed)
+      yield typeof words === 'string' ? [JSON.stringify({ error: `ERR ${words}` })] : this.next();
+  }
 }
 
 /** Events as the replies of Redis, with commas between their words. */

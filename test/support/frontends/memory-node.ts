@@ -184,6 +184,10 @@ export class MemoryNode implements NodeApi {
   /** Who watches which key. */
   readonly watchers = new Set<{ readonly name: string; readonly onNews: () => void }>();
 
+  watchedKeys(): number {
+    return new Set([...this.watchers].map(({ name }) => name)).size;
+  }
+
   watch(key: Uint8Array, known: VersionDigest | undefined, onNews: () => void): () => void {
     const watcher = { name: textOf(key), onNews };
     this.watchers.add(watcher);

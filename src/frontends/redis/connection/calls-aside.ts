@@ -1,8 +1,10 @@
 /** Runs the calls of a client without a connection here, side by side wherever a connection could. */
 
 import { clientLimits } from '../../client-limits.ts';
+import type { TimeSlices } from '../../time-slices.ts';
 import { nullReply, replyBytesOf, type Reply } from '../reply.ts';
 import type { Session } from '../session.ts';
+import { keysAtOnce } from '../several-keys.ts';
 import { PendingQueue } from './pending-queue.ts';
 import { pendingOf, PendingReply, type Requester } from './pending-reply.ts';
 
@@ -13,30 +15,39 @@ export interface CallAside {
   readonly run: () => Promise<Reply>;
 }
 
+/** For a client that gets a reply to every call, however many it sends at once. */
+interface WholeRequest {
+  /** Beyond the limit on replies, they replace the reply of a call that has run, and of one that writes nothing and is skipped. */
+  readonly tooLong: Reply;
+  readonly notRead: Reply;
+  readonly slices: TimeSlices;
+}
+
 export class CallsAside implements Requester {
   readonly session: Session;
-  readonly #tooLong: Reply | undefined;
+  readonly #whole: WholeRequest | undefined;
   readonly #queue = new PendingQueue();
   #replyBytes = 0;
+  #ended = 0;
   #onEnd = (): void => {};
 
-  /**
-   * All replies stay in memory until the last one arrives, up to a limit. Beyond it, replies are replaced by
-   * `tooLong`; if that is absent, further calls do not begin.
-   */
-  constructor(session: Session, tooLong?: Reply) {
+  /** All replies stay in memory until the last one arrives, up to a limit. Without `whole`, no call begins beyond it. */
+  constructor(session: Session, whole?: WholeRequest) {
     this.session = session;
-    this.#tooLong = tooLong;
+    this.#whole = whole;
   }
 
   /** Resolves to the replies to the calls that have begun, at least to one. */
   async run(calls: readonly CallAside[]): Promise<readonly Reply[]> {
     const begun: PendingReply[] = [];
     for (const { words, run } of calls) {
+      if (this.#whole?.slices.isOver === true) await this.#whole.slices.next();
       // Nothing runs beside a transaction.
       const pending = words === undefined ? new PendingReply(this) : pendingOf(this, words, 0);
-      while (pending.reply === undefined && !this.#queue.allows(pending)) await this.#nextEnd();
-      if (this.#isFull && this.#tooLong === undefined) break;
+      while (pending.reply === undefined && !this.#mayBegin(pending)) await this.#nextEnd();
+      if (this.#isFull && this.#whole === undefined) break;
+      if (this.#isFull && pending.command?.flags.includes('write') === false && pending.access !== 'ahead')
+        pending.reply ??= this.#whole?.notRead;
       begun.push(pending);
       if (pending.reply !== undefined) continue;
       this.#queue.begin(pending);
@@ -53,8 +64,18 @@ export class CallsAside implements Requester {
     this.#queue.end(pending);
     const bytes = replyBytesOf(reply);
     this.#replyBytes += bytes;
-    pending.answer((this.#isFull ? this.#tooLong : undefined) ?? reply, bytes);
+    pending.answer((this.#isFull ? this.#whole?.tooLong : undefined) ?? reply, bytes);
+    this.#ended++;
+    // Conflicts are looked for in the whole queue.
+    while (this.#queue.head?.running === false) this.#queue.shift();
     this.#onEnd();
+  }
+
+  #mayBegin(next: PendingReply): boolean {
+    // Each read may bring the longest value.
+    const runningMax =
+      next.access === 'read' ? keysAtOnce(this.#ended, this.#replyBytes) : clientLimits.clientPipelineMax;
+    return (this.#whole === undefined || this.#queue.running < runningMax) && this.#queue.allows(next);
   }
 
   get #isFull(): boolean {

@@ -3,12 +3,14 @@
  * connection, and none waits for a key. With `areTogether` they form a transaction.
  */
 
+import { StoreError } from '../../../core/errors.ts';
 import type { CallsByHttp } from '../../calls-by-http.ts';
+import { TimeSlices } from '../../time-slices.ts';
 import { refusalOfCall } from '../command-admission.ts';
 import { commandOf } from '../command-table.ts';
-import type { Call } from '../command.ts';
+import { keysOf, type Call, type Command } from '../command.ts';
 import { optionOf } from '../command-words.ts';
-import { jsonOfReply } from '../protocol/reply-json.ts';
+import { ReplyEncoder } from '../protocol/reply-encoder.ts';
 import { CommandError, errorReply, type Reply } from '../reply.ts';
 import { runAmongOthers } from '../run-call.ts';
 import { Session, type ServerView } from '../session.ts';
@@ -17,23 +19,78 @@ import { Transaction } from '../transactions/transaction.ts';
 import { CallsAside } from './calls-aside.ts';
 import { noteCall } from './noted-calls.ts';
 
-/** The replies as JSON, in the order of the calls. */
-export async function runLoneCalls(server: ServerView, request: CallsByHttp): Promise<readonly unknown[]> {
-  const { calls, areTogether, user, address, client = 'console' } = request;
+/** See `CommandsByHttp.run`. Throws `FOREIGN_PAGE`. */
+export async function runLoneCalls(server: ServerView, request: CallsByHttp): Promise<Buffer> {
+  const { calls, areTogether, isReadOnly = false, user, address, client = 'console' } = request;
+  if (isReadOnly && calls.some(mayChange)) throw new StoreError('FOREIGN_PAGE', changeRefused);
   const session = new Session({ id: 0, server, address: `${address}:0`, localAddress: '' });
   session.user = user;
   session.libraryName = client;
-  if (areTogether) return [jsonOfReply(await runTogether(session, calls).catch(replyOfThrown))];
-  const running = calls.map((words) => ({ words, run: () => runOne(session, words) }));
-  return (await new CallsAside(session, tooLong).run(running)).map(jsonOfReply);
+  const slices = new TimeSlices();
+  const encoder = new ReplyEncoder();
+  if (areTogether) return encoded(encoder, await runTogether(session, calls, slices).catch(replyOfThrown));
+  // As objects, the replies that wait would take several times their size on the heap.
+  const run = async (words: readonly Buffer[]): Promise<Reply> => {
+    const reply = await runOne(session, words);
+    return 'items' in reply || 'entries' in reply
+      ? { kind: 'encoded', value: encoded(encoder, reply) }
+      : reply;
+  };
+  const running = calls.map((words) => ({ words, run: () => run(words) }));
+  for (const reply of await new CallsAside(session, { tooLong, notRead, slices }).run(running)) {
+    encoder.encode(reply, 2);
+    if (slices.isOver) await slices.next();
+  }
+  return Buffer.concat(encoder.take());
 }
 
+const changeRefused =
+  'a browser changes nothing by GET or HEAD, since any page can make it send these; use POST, or send a token';
+
+/** Commands without keys that only report. */
+const reporting: ReadonlySet<string> = new Set(
+  'ping echo time info dbsize lastsave role command pubsub'.split(' '),
+);
+
+function mayChange(words: readonly Buffer[]): boolean {
+  let command: Command;
+  try {
+    command = commandOf(words);
+  } catch {
+    // The call is refused when it runs.
+    return false;
+  }
+  // A script that only reads keys may still publish.
+  return (
+    !(command.flags.includes('readonly') && command.script === undefined) && !reporting.has(command.name)
+  );
+}
+
+function encoded(encoder: ReplyEncoder, reply: Reply): Buffer {
+  encoder.encode(reply, 2);
+  const bytes = Buffer.concat(encoder.take());
+  encoder.rewind();
+  return bytes;
+}
+
+const notRead = errorReply(
+  'ERR it was not run, since the replies to one request are too long together: send fewer commands at once',
+);
 const tooLong = errorReply(
   'ERR it was carried out, but the replies to one request are too long together: send fewer commands at once',
 );
 
 async function runOne(session: Session, words: readonly Buffer[]): Promise<Reply> {
-  const call = callOf(session, words);
+  let call: Call;
+  try {
+    call = callOf(session, words);
+    const isKeyByKey = (): boolean =>
+      call.command.byKey !== undefined && !session.areGrouped(keysOf(call.command, words));
+    if (words.length > keysReadMax && !isKeyByKey()) checkKeysRead([call]);
+  } catch (error) {
+    // If it were thrown, the refusal of a write would count as an unknown outcome.
+    return replyOfThrown(error);
+  }
   const beganAtMs = performance.now();
   const reply = await runAmongOthers(session, call);
   const tookMs = performance.now() - beganAtMs;
@@ -42,9 +99,46 @@ async function runOne(session: Session, words: readonly Buffer[]): Promise<Reply
   return reply;
 }
 
-async function runTogether(session: Session, calls: CallsByHttp['calls']): Promise<Reply> {
-  const all = calls.map((words) => callOf(session, words));
-  return await new Transaction(0, all).runNoted(session);
+const exec = [Buffer.from('EXEC')];
+
+async function runTogether(
+  session: Session,
+  calls: CallsByHttp['calls'],
+  slices: TimeSlices,
+): Promise<Reply> {
+  const all: Call[] = [];
+  for (const words of calls) {
+    all.push(callOf(session, words));
+    if (slices.isOver) await slices.next();
+  }
+  checkKeysRead(all);
+  if (all.filter(({ command }) => command.run !== undefined).length > serverCallsMax)
+    throw new CommandError(
+      `ERR a transaction by HTTP has at most ${serverCallsMax} commands such as INFO or SCAN`,
+    );
+  const beganAtMs = performance.now();
+  const reply = await new Transaction(0, all).runNoted(session).catch(replyOfThrown);
+  const tookMs = performance.now() - beganAtMs;
+  noteCall(session, {
+    reply,
+    tookMs,
+    isWrite: false,
+    call: () => ({ command: commandOf(exec), words: exec }),
+  });
+  return reply;
+}
+
+/** An atomic read holds some kilobytes for each key, and does not yield. Atomic updates have a lower limit of their own. */
+const keysReadMax = 10_000;
+
+/** Commands about the node or all keys run before their transaction without yielding, and may have long replies. */
+const serverCallsMax = 64;
+
+function checkKeysRead(calls: readonly Call[]): void {
+  const reads = calls.filter(({ command }) => !command.flags.includes('write'));
+  if (reads.reduce((sum, { command, words }) => sum + keysOf(command, words).length, 0) <= keysReadMax)
+    return;
+  throw new CommandError(`ERR a command or transaction by HTTP reads at most ${keysReadMax} keys atomically`);
 }
 
 /** The command of a call. Throws `CommandError` if it may not run. */

@@ -175,12 +175,8 @@ test('blocking commands by HTTP go home, and answer as they do there: at once', 
   const request = { calls, areTogether: false, user: undefined, address: '127.0.0.1' };
   const replies = await us.frontend.byHttp.run(request);
   assert.deepEqual(replies, await alone.frontend.byHttp.run(request));
-  assert.deepEqual(
-    replies.slice(1, 1 + blocking.length),
-    blocking.map(() => null),
-  );
-  assert.deepEqual(replies[4 + blocking.length], ['{a}list', '1']);
-  assert.match(JSON.stringify(replies.at(-2)), /^{"error":"WRONGTYPE /);
+  assert.match(replies.toString(), new RegExp(`^\\+OK\r\n(?:[*$]-1\r\n){${blocking.length}}:5\r\n`));
+  assert.ok(replies.includes('1-1\r\n*2\r\n$7\r\n{a}list\r\n$1\r\n1\r\n'));
 });
 
 test('CLIENT UNBLOCK ends a wait far away', async (t) => {

@@ -124,13 +124,13 @@ test('a batch reads no further once its replies are long, and still writes', asy
   const calls = ['GET a', 'GET a', 'GET a', 'SET c 1'].map((call) =>
     call.split(' ').map((word) => Buffer.from(word)),
   );
-  const [replies] = await harness.frontend.byHttp.run({
+  const replies = await harness.frontend.byHttp.run({
     calls,
     areTogether: true,
     user: undefined,
     address: 'here',
   });
-  assert.match(JSON.stringify((replies as unknown[]).slice(2)), /ERR the replies before this one.*OK/);
+  assert.match(replies.subarray(-200).toString(), /-ERR the replies before this one.*\r\n\+OK\r\n$/);
   assert.equal(node.gets.length, 2);
 });
 
