@@ -6,6 +6,7 @@
 
 import * as z from 'zod';
 import { badRequest, StoreError } from '../../core/errors.ts';
+import { tooLate } from '../../replica/requests/version-check.ts';
 import type { CommandsByHttp } from '../calls-by-http.ts';
 import { decodeBase64 } from '../values/json-key.ts';
 import { checkedInput } from './checked-input.ts';
@@ -43,7 +44,11 @@ const argumentForm: ArgumentForm = {
   },
 };
 
-export function commandsRoutes(redis: CommandsByHttp, bodyBytesMax: number): readonly Route[] {
+export function commandsRoutes(
+  redis: CommandsByHttp,
+  bodyBytesMax: number,
+  wallNow: () => number,
+): readonly Route[] {
   const running = routeWithCommands('POST /commands', described, bodyBytesMax, async ({ body, reply }) => {
     const { commands, together: areTogether = false } = checkedInput(checked, body);
     if (!reply.mayQueue(0)) throw new StoreError(clientsNotReading.code, clientsNotReading.message);
@@ -51,6 +56,8 @@ export function commandsRoutes(redis: CommandsByHttp, bodyBytesMax: number): rea
       if (typeof command === 'string') throw badRequest(`commands.${at}: ${command}`);
       return command;
     });
+    // The client has given up, and may have written again through another node.
+    if (wallNow() > (reply.waitsUntilMs ?? Infinity)) throw new StoreError(tooLate.code, tooLate.message);
     const replies = await redis.run({ calls, areTogether, user: reply.user, address: reply.remoteAddress });
     return { type: jsonType, body: await bytesOfJson(fieldJson('replies', arrayJson(eachReply(replies)))) };
   });

@@ -5,7 +5,7 @@
  *   POST /keys/turn   {"keys":[{"key":"stock/1"}]}                         an event when it is the client's turn to change them
  *
  * An event of `watch` names its key as `POST /keys` does, and `{}` stands for all keys. That comes first, and whenever a change may
- * have been missed: who then reads the keys knows them all.
+ * have been missed: who then reads the keys knows them all. The empty prefix stands for all keys that the user may read.
  *
  * Turns only save time: those who change a key at once would disturb each other, and read in vain. A turn ends with its stream,
  * or after a while (client/update-turns.ts).
@@ -36,7 +36,7 @@ const gatheringMs = 10;
 const keys = z.array(z.strictObject(keyFields)).max(keysMax);
 const watchBody = z.strictObject({
   keys: keys.default([]),
-  prefixes: z.array(z.string().min(1)).max(keysMax).default([]),
+  prefixes: z.array(z.string()).max(keysMax).default([]),
 });
 const turnBody = z.strictObject({ keys: keys.min(1) });
 
@@ -61,17 +61,18 @@ export function keyStreamRoutes({ node, access, streams, heap }: KeyStreamsOptio
         const names = body.keys.map((fields, index) => keyOfFields(fields, `keys.${index}.`));
         const prefixes = body.prefixes.map((prefix) => Buffer.from(prefix));
         if (names.length + prefixes.length === 0) throw badRequest('name some keys, or prefixes of keys');
-        const mayRead = (): boolean => {
+        const isReadable = (key: Uint8Array): boolean => {
           const { users } = access;
           const user = reply.user && users?.presentOf(reply.user);
-          return users === undefined || [...names, ...prefixes].every((key) => user?.mayRead(key) === true);
+          return users === undefined || (user !== undefined && (key.length === 0 || user.mayRead(key)));
         };
+        const mayRead = (): boolean => [...names, ...prefixes].every(isReadable);
         if (!mayRead()) throw forbidden;
         if (names.length > 0 && node.watchedKeys() + names.length > heap.watchedKeysMax) {
           const message = `this node watches at most ${heap.watchedKeysMax} keys; retry later, or watch a prefix`;
           throw new StoreError('OVERLOADED', message, { retryable: true });
         }
-        const watch = new WatchStream((events) => {
+        const watch = new WatchStream(isReadable, (events) => {
           if (mayRead()) streams.send(reply, events);
           else reply.destroy();
         });
@@ -117,13 +118,15 @@ function takeTurn(
 
 /** The changes that one client wants to hear of. */
 class WatchStream implements KeyNewsListener {
+  readonly #isReadable: (key: Uint8Array) => boolean;
   readonly #send: (events: string) => void;
   readonly #endings: (() => void)[] = [];
   #prefixes: readonly Uint8Array[] = [];
   readonly #due = new Set<string>();
   #timer: NodeJS.Timeout | undefined;
 
-  constructor(send: (events: string) => void) {
+  constructor(isReadable: (key: Uint8Array) => boolean, send: (events: string) => void) {
+    this.#isReadable = isReadable;
     this.#send = send;
   }
 
@@ -147,7 +150,7 @@ class WatchStream implements KeyNewsListener {
   onChange(key: Uint8Array): void {
     const begins = (prefix: Uint8Array): boolean =>
       prefix.length <= key.length && equalRanges(key, 0, prefix, 0, prefix.length);
-    if (this.#prefixes.some(begins)) this.#tell(keyFieldsOf(key));
+    if (this.#prefixes.some(begins) && this.#isReadable(key)) this.#tell(keyFieldsOf(key));
   }
 
   onGap(): void {

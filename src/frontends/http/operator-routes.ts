@@ -98,7 +98,10 @@ export class OperatorRoutes {
       ...recentRoutes(options),
       ...(redis === undefined
         ? []
-        : [...commandsRoutes(redis, valueBytesMax), ...redisRoutes(redis, messageStreams)]),
+        : [
+            ...commandsRoutes(redis, valueBytesMax, () => node.wallNow()),
+            ...redisRoutes(redis, messageStreams),
+          ]),
       togetherRoute(options.store, valueBytesMax),
       ...messageRoutes(messageStreams, withMessages),
       ...keyStreamRoutes({ ...options, streams }),

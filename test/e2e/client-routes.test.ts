@@ -1,0 +1,46 @@
+/** What the client library needs of a real node: a stream for all keys, and the refusal of a command that comes late. */
+
+import assert from 'node:assert/strict';
+import { after, before, describe, test } from 'node:test';
+
+import { startCluster, type TestCluster } from '../../src/cli/cluster/test-cluster.ts';
+import { tokenHashOf } from '../../src/frontends/access/password-hash.ts';
+import { boundMs } from './patience.ts';
+
+describe('a node', () => {
+  let cluster: TestCluster;
+  before(async () => {
+    const users = { default: { admin: true }, ada: { token: tokenHashOf('ada'), read: ['cart/'] } };
+    cluster = await startCluster({ nodes: 1, settings: { users, timing: { requestTimeoutMs: 30_000 } } });
+  });
+  after(() => cluster?.close());
+
+  test('streams the changes of all keys that a user may read for the empty prefix, and no others', async () => {
+    const { status, body } = await fetch(`${cluster.url('n1')}/keys/watch`, {
+      method: 'POST',
+      headers: { Authorization: 'Bearer ada' },
+      body: JSON.stringify({ prefixes: [''] }),
+    });
+    assert.ok(status === 200 && body !== null);
+    const db = cluster.client('n1', { timeoutMs: boundMs });
+    let heard = '';
+    for await (const text of body.pipeThrough(new TextDecoderStream())) {
+      heard += text;
+      if (heard.includes('{"key":"cart/1"}')) break;
+      // The first event says that the watch holds.
+      if (heard.includes('data: {}')) for (const key of ['secret', 'cart/1']) await db.put(key, 1);
+    }
+    assert.match(heard, /cart\/1/);
+    assert.doesNotMatch(heard, /secret/);
+  });
+
+  test('runs no command after its client has given up', async () => {
+    const { status } = await fetch(`${cluster.url('n1')}/commands`, {
+      method: 'POST',
+      headers: { 'X-Counts-Until': String(Date.now() - 60_000) },
+      body: JSON.stringify({ commands: [['SET', 'late', 1]] }),
+    });
+    assert.equal(status, 408);
+    assert.equal(await cluster.client('n1', { timeoutMs: boundMs }).command('GET', 'late'), null);
+  });
+});
