@@ -52,7 +52,7 @@ test('every dependency is pinned to one version', () => {
   const { dependencies, devDependencies } = manifest;
   const versions = Object.entries({ ...dependencies, ...devDependencies, ...runtime.optionalDependencies });
   assert.deepEqual(
-    versions.filter(([, version]) => !/^\d+\.\d+\.\d+$/.test(version)),
+    versions.filter(([, version]) => !/^(?:npm:[\w-]+@)?\d+\.\d+\.\d+$/.test(version)),
     [],
   );
 });
