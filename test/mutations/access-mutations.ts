@@ -42,6 +42,14 @@ export const accessMutations: readonly Mutation[] = [
     tests: [byHttp],
   },
   {
+    name: 'access-made-up-token',
+    promise: 'a token in a URL lets a browser write by GET only if it was checked',
+    file: 'src/frontends/http/request-admission.ts',
+    find: '(user !== undefined && authorizationIn(target) !== undefined)',
+    replace: 'authorizationIn(target) !== undefined',
+    tests: ['src/frontends/http/redis-routes.test.ts'],
+  },
+  {
     name: 'access-keys-listed',
     promise: 'lists leave out keys that the user may not read',
     file: 'src/frontends/redis/keys/scan-commands.ts',

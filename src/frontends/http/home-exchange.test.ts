@@ -117,3 +117,11 @@ test('siblings are written at home, and what was read nearby is their context', 
   assert.equal((await eu.request('GET', '/kv/cart/1')).body.toString(), 'merged');
   assert.equal((await us.request('DELETE', '/kv/cart/1')).status, 204);
 });
+
+test('a write that fails at its home is noted here with the outcome that the home gave', async (t) => {
+  const { us, eu } = await startRegions(t);
+  eu.node.write = async () => ({ kind: 'refused', code: 'DISK_FULL', message: 'the disk is full' });
+  assert.equal((await us.request('PUT', '/kv/a', { body: 'x' })).status, 507);
+  const page = (await us.request('GET', '/debug/requests')).body.toString();
+  assert.match(page, /"failed":\[[^\]]*"code":"DISK_FULL","result":"not-applied"/);
+});

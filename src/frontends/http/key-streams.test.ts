@@ -100,3 +100,44 @@ test('a client that watches many keys has one connection for them, and hears of 
   ending.abort();
   await Promise.all(watching);
 });
+
+test('streams of every kind are refused beyond their share of the heap, until others end', async (t) => {
+  // 128 KiB for streams, of which 100 keys take most.
+  const harness = await startHarness(t, { limits: { heapBytes: 1 << 20 } });
+  const keys = Array.from({ length: 100 }, (_, at) => ({ key: `key/${at}` }));
+  const first = await openStream(harness, '/keys/turn', { keys });
+  await first.hears('data: {}');
+  const body = '{"keys":[{"key":"a"}]}';
+  for (const [method, path] of [
+    ['POST', '/keys/turn'],
+    ['POST', '/keys/watch'],
+    ['GET', '/messages?channel=a'],
+  ] as const) {
+    const { status, headers } = await harness.request(method, path, method === 'POST' ? { body } : {});
+    assert.deepEqual([status, headers['retry-after']], [503, '1'], path);
+  }
+  assert.equal(harness.frontend.load.bodyBytes, 0, 'a stream does not hold the bytes of its request');
+  first.end();
+  await until(() => harness.sockets[0]?.closed === true);
+  assert.equal((await harness.request('POST', '/keys/watch', { body })).status, 200);
+});
+
+test('a watch is refused while the node watches too many keys', async (t) => {
+  const { request, node } = await startHarness(t, { limits: { heapBytes: 1 << 20 } });
+  for (let at = 0; at < 42; at++) node.watch(Buffer.from(`key/${at}`), undefined, () => {});
+  const { status, body } = await request('POST', '/keys/watch', { body: '{"keys":[{"key":"a"}]}' });
+  assert.equal(status, 503);
+  assert.match(body.toString(), /at most 42 keys/);
+});
+
+test('pipelined streams that never got their connection end with it', async (t) => {
+  const harness = await startHarness(t);
+  const client = await harness.connect();
+  for (const [at, key] of ['a', 'b'].entries()) {
+    client.send(requestText('POST', '/keys/watch', { body: JSON.stringify({ keys: [{ key }] }) }));
+    await until(() => harness.node.watchers.size === at + 1);
+  }
+  client.close();
+  await until(() => harness.node.watchers.size === 0);
+  assert.equal(harness.node.watchedKeys(), 0);
+});

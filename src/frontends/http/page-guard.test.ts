@@ -1,6 +1,8 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { requestText, startHarness } from '../../../test/support/frontends/test-harness.ts';
+import { accessWith } from '../../../test/support/access/known-users.ts';
+import { parseOrigin } from './allowed-origins.ts';
 import { foreignPageFault, isLoopbackName } from './page-guard.ts';
 import { PlainRequestReader } from './plain-request.ts';
 
@@ -127,4 +129,51 @@ test('a connection that served a program refuses the foreign page that comes nex
   assert.match(reply.body.toString(), /"test" is not its name; use localhost/);
   client.send(requestText('GET', '/kv/a'));
   assert.equal((await client.reply()).status, 200);
+});
+
+test('a page of an allowed origin passes its preflight without a user, and may read every reply', async (t) => {
+  const { access } = accessWith({ alice: { write: [''] } });
+  const origin = 'https://app.example';
+  const { request } = await startHarness(t, { access, allowedOrigins: [origin] });
+  const page = { Origin: origin, 'Sec-Fetch-Site': 'cross-site' };
+  const asked = { 'Access-Control-Request-Method': 'PUT', 'Access-Control-Request-Headers': 'authorization' };
+  const preflight = await request('OPTIONS', '/kv/a', { headers: { ...page, ...asked } });
+  assert.equal(preflight.headers['access-control-allow-headers'], 'authorization');
+  const written = await request('PUT', '/kv/a', {
+    headers: { ...page, Authorization: 'Bearer alice-token' },
+    body: 'x',
+  });
+  const refused = await request('GET', '/keys', { headers: page });
+  const other = await request('OPTIONS', '/kv/a', {
+    headers: { ...page, ...asked, Origin: `${origin}.evil.example` },
+  });
+  assert.deepEqual(
+    [preflight, written, refused, other].map(({ status, headers }) => [
+      status,
+      headers['access-control-allow-origin'],
+      headers['access-control-allow-credentials'],
+    ]),
+    [
+      [204, origin, undefined],
+      [204, origin, undefined],
+      [401, origin, undefined],
+      [403, undefined, undefined],
+    ],
+  );
+});
+
+test('an origin is read as browsers send it', () => {
+  assert.deepEqual(
+    ['HTTPS://App.Example:443/', ' http://localhost:3000', 'capacitor://localhost'].map(parseOrigin),
+    ['https://app.example', 'http://localhost:3000', 'capacitor://localhost'],
+  );
+  for (const text of [
+    '*',
+    'null',
+    'app.example',
+    'https://*.example',
+    'https://app.example/shop',
+    'https://a@b',
+  ])
+    assert.equal(parseOrigin(text), undefined, text);
 });

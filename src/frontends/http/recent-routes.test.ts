@@ -14,14 +14,15 @@ const as = (name: string): { headers: Record<string, string> } => ({
   headers: { Authorization: `Bearer ${name}-token` },
 });
 
-async function openDoors(context: TestContext) {
+async function openDoors(context: TestContext, { hasRedisUsers = false } = {}) {
   const node = new MemoryNode();
   const memory = requestMemoryOf(node);
   const { access } = accessWith({
     ops: { isAdmin: true },
-    alice: { read: ['shared/'], write: ['cart/'] },
+    watcher: { isMonitor: true, read: [''] },
+    alice: { channels: [''], read: ['shared/'], write: ['cart/'] },
   });
-  const redis = await startRedisHarness(context, { node, memory });
+  const redis = await startRedisHarness(context, { node, memory, ...(hasRedisUsers && { access }) });
   const http = await startHarness(context, {
     node,
     memory,
@@ -190,4 +191,77 @@ test('commands by HTTP are answered as JSON, with the rights of their user', asy
   assert.equal(none, null);
   assert.match(monitor.error, /about a connection/);
   assert.equal((await command('ops', { commands: [[]] })).status, 400);
+});
+
+test('only its sender sees the arguments of a request, and nobody a misplaced token', async (context) => {
+  const { node, memory, http, redis, read, command } = await openDoors(context, { hasRedisUsers: true });
+  memory.recent.slowerThanMs = -1;
+  const token = `mdt_${'a'.repeat(43)}`;
+  await command('alice', {
+    commands: [
+      ['PUBLISH', 'news', 'secret'],
+      ['KEYS', 'secret*'],
+      ['EVAL', 'return 1', 1, 'cart/1', 'secret'],
+      ['ECHO', token],
+    ],
+  });
+  node.scan = async () => ({
+    kind: 'unavailable',
+    code: 'QUORUM_NOT_MET',
+    message: '',
+    answered: 1,
+    required: 2,
+  });
+  for (const path of ['/kv/cart/1?r=1&_token=secret', '/kv/cart/1&_token=secret', '/keys?prefix=secret'])
+    await http.request('GET', path, as('alice'));
+  const client = await redis.connect();
+  client.send('AUTH ops ops-token\r\nSLOWLOG GET 100\r\n');
+  await client.reply();
+  const pages = await Promise.all(
+    ['watcher', 'ops'].map((name) => read<RequestsPage>('/debug/requests', name)),
+  );
+  for (const shown of [await client.reply(), ...pages.map((page) => JSON.stringify(page))]) {
+    assert.match(shown, /PUBLISH/);
+    assert.doesNotMatch(shown, /secret|mdt_/);
+  }
+  const requests = async (name: string): Promise<readonly string[]> =>
+    (await read<RequestsPage>('/debug/requests', name)).slow.map(({ request }) => request);
+  assert.ok((await requests('ops')).includes('EVAL cart/1 (redacted)'));
+  assert.ok((await requests('alice')).includes('EVAL "return 1" 1 cart/1 secret'));
+});
+
+test('the outcome of a request is the one that its client was told', async (context) => {
+  const { node, memory, http, redis, read, command } = await openDoors(context);
+  const results = async (list: 'failed' | 'slow'): Promise<readonly string[]> =>
+    (await read<RequestsPage>('/debug/requests'))[list]
+      .map(({ request, result }) => `${request}: ${result}`)
+      .toSorted();
+  memory.recent.slowerThanMs = -1;
+  await http.request('PUT', '/kv/a', { headers: { ...as('ops').headers, 'If-Match': '*' }, body: 'x' });
+  await command('ops', {
+    commands: [
+      ['SET', 'b', 'x'],
+      ['INCR', 'b'],
+    ],
+  });
+  assert.deepEqual(await results('slow'), ['INCR b: not-applied', 'PUT a: not-applied', 'SET b x: done']);
+
+  const failure = {
+    code: 'QUORUM_NOT_MET',
+    message: '1 of the required 2 replicas acknowledged it',
+  } as const;
+  const silence = { isTimeout: true, replicas: ['n2' as never] };
+  node.changeTogether = async () => ({ kind: 'refused', ...failure, silence });
+  const refused = JSON.parse(String((await http.request('POST', '/kv/c?add=1', as('ops'))).body)) as unknown;
+  assert.deepEqual(refused, { ...failure, outcome: 'not-applied', timed_out: true, silent: ['n2'] });
+  await redis.ask('INCR', 'c');
+  node.changeTogether = async () => ({ kind: 'unknown', code: 'NOT_READY', message: '', attempts: [] });
+  await http.request('POST', '/kv/d?add=1', as('ops'));
+  await command('ops', { commands: [['INCR', 'd']], together: true });
+  assert.deepEqual(await results('failed'), [
+    'EXEC: unknown',
+    'INCR c: not-applied',
+    'POST c?add=1: not-applied',
+    'POST d?add=1: unknown',
+  ]);
 });

@@ -131,3 +131,149 @@ test('messages are lines with commas between the words of Redis', async (t) => {
   await until(() => heard.includes('data: pmessage,n*,news,a\ndata: b\n\n'));
   client.close();
 });
+
+test('numbers of 64 bits keep their digits, by REST and in /commands', async (t) => {
+  const { ask, http } = await openDoor(t);
+  const pipeline =
+    '[["SET","id",1234567890123456789],["GET","id"],["INCRBY","sum",9007199254740993],' +
+    '["SADD","ids",1234567890123456789,1234567890123456788],["EXPIRE","id",60.0]]';
+  const results = ['OK', '1234567890123456789', '9007199254740993', 2, 1].map((result) => ({ result }));
+  assert.deepEqual(await ask('POST', '/pipeline', pipeline), [200, results]);
+  const big = '-9223372036854775807';
+  assert.deepEqual(await ask('POST', '', `["ECHO",${big}]`), [200, { result: big }]);
+  assert.deepEqual(await ask('POST', '/multi-exec', `[["ECHO",${big}]]`), [200, [{ result: big }]]);
+  const { body } = await http.request('POST', '/commands', { body: `{"commands":[["ECHO",${big}]]}` });
+  assert.equal(body.toString(), `{"replies":["${big}"]}`);
+});
+
+test('a wrong argument fails its own command of a pipeline, and a whole transaction', async (t) => {
+  const { ask } = await openDoor(t);
+  const error = (what: string): string => `argument 2 is ${what}; it must be a string, a number or a boolean`;
+  const commands = [
+    ['INCR', 'n'],
+    ['SET', 'a', null],
+    ['SET', 'a', {}],
+    ['INCR', 'n'],
+  ];
+  assert.deepEqual(await ask('POST', '/pipeline', commands), [
+    200,
+    [{ result: 1 }, { error: `ERR ${error('null')}` }, { error: `ERR ${error('an object')}` }, { result: 2 }],
+  ]);
+  assert.deepEqual(await ask('POST', '/multi-exec', commands), [
+    400,
+    { error: `BAD_REQUEST command 1: ${error('null')}` },
+  ]);
+  assert.deepEqual(await ask('GET', '/mget/n/a'), [200, { result: ['2', null] }]);
+});
+
+test('a forbidden write is refused as such, and the log has neither keys nor values', async (t) => {
+  const { access, logged } = accessWith({ alice: { read: [''] } });
+  const { ask } = await openDoor(t, { access });
+  assert.deepEqual(await ask('GET', '/set/secret-key/secret-value?_token=alice-token'), [
+    400,
+    { error: 'NOPERM No permissions to access a key' },
+  ]);
+  for (const path of ['/set/secret-key/secret-value', '/subscribe/secret', '/get/secret?_token=secret'])
+    await ask('GET', path);
+  assert.match(logged.join('\n'), /GET \/redis without permission/);
+  assert.doesNotMatch(logged.join('\n'), /secret/);
+});
+
+const browsers: readonly Record<string, string>[] = [
+  { 'Sec-Fetch-Site': 'none', 'Sec-Purpose': 'prefetch' },
+  { 'Sec-Fetch-Site': 'same-origin' },
+  { 'Accept-Language': 'en' },
+  { 'User-Agent': 'Mozilla/5.0 AppleWebKit/537.36 HeadlessChrome/120.0' },
+];
+
+test('a browser changes nothing by GET or HEAD, whatever token a page makes up', async (t) => {
+  const { ask, http } = await openDoor(t);
+  await ask('GET', '/set/kept/1');
+  const changes = [
+    'set/a/1',
+    'set/a/1?_token=any',
+    'DEL/kept',
+    'getdel/kept',
+    'getex/kept?PX=1',
+    'publish/a/b',
+    'eval/return%201/0',
+    'georadius/g/0/0/1/km/store/kept',
+    'config/set/slowlog-max-len/1',
+    'script/flush',
+  ];
+  for (const headers of browsers) {
+    for (const method of ['GET', 'HEAD'])
+      for (const words of changes)
+        assert.equal((await http.request(method, `/redis/${words}`, { headers })).status, 403, words);
+    assert.deepEqual(await ask('GET', '/mget/kept/a', undefined, headers), [200, { result: ['1', null] }]);
+    assert.deepEqual(await ask('GET', '/ping', undefined, headers), [200, { result: 'PONG' }]);
+  }
+  const programs: readonly Record<string, string>[] = [
+    { 'Accept-Language': '*', 'Sec-Fetch-Mode': 'cors', 'User-Agent': 'node' },
+    { 'Accept-Language': '*', 'User-Agent': 'Deno/2.1.0' },
+    { 'User-Agent': 'Mozilla/5.0 (Windows NT 10.0) PowerShell/7.4.0' },
+    { ...browsers[1], Authorization: 'Bearer any' },
+  ];
+  for (const headers of programs)
+    assert.deepEqual(await ask('GET', '/set/a/1', undefined, headers), [200, { result: 'OK' }]);
+});
+
+test('the login that a browser has cached changes nothing by GET, and a token does', async (t) => {
+  const { access } = accessWith({ alice: { write: [''] }, default: { write: [''] } });
+  const { http } = await openDoor(t, { access });
+  const status = async (query: string, headers: Record<string, string>): Promise<number> =>
+    (await http.request('GET', `/redis/set/a/1${query}`, { headers })).status;
+  const login = { Authorization: `Basic ${btoa('alice:alice-token')}` };
+  for (const headers of [{ 'Accept-Language': 'en' }, { 'Accept-Language': 'en', ...login }]) {
+    assert.equal(await status('', headers), 403);
+    assert.equal(await status('?_token=made-up', headers), 401);
+    assert.equal(await status('?_token=', headers), 401);
+    assert.equal(await status('?_token=alice-token', headers), 200);
+  }
+  assert.equal(await status('', login), 200);
+});
+
+test('a long pipeline lets the event loop run between its commands', async (t) => {
+  const { http, ask } = await openDoor(t);
+  // By this clock every look takes a millisecond, whatever the machine does.
+  let nowMs = performance.now();
+  t.mock.method(performance, 'now', () => ++nowMs);
+  const ticksAtCommands = new Set<number>();
+  let ticks = 0;
+  let ticking = setImmediate(function tick() {
+    ticks++;
+    ticking = setImmediate(tick);
+  });
+  t.after(() => clearImmediate(ticking));
+  const { wallMs } = http.node;
+  Object.defineProperty(http.node, 'wallMs', { get: () => (ticksAtCommands.add(ticks), wallMs) });
+  const [status] = (await ask(
+    'POST',
+    '/pipeline',
+    Array.from({ length: 1_000 }, () => ['TIME']),
+  )) as [number];
+  assert.equal(status, 200);
+  assert.ok(ticksAtCommands.size > 50, `${ticksAtCommands.size} ticks`);
+});
+
+test('a request that needs more heap than there is for JSON is refused, and gives it back', async (t) => {
+  const { ask } = await openDoor(t, { limits: { heapBytes: 2 << 20 } });
+  const pings = (length: number): string[][] => Array.from({ length }, () => ['PING']);
+  const statuses: number[] = [];
+  for (const length of [2_000, 1_000, 1_000, 1_000])
+    statuses.push(((await ask('POST', '/pipeline', pings(length))) as [number])[0]);
+  assert.deepEqual(statuses, [413, 200, 200, 200]);
+});
+
+test('once the replies of a pipeline are too long, it skips its reads and still writes', async (t) => {
+  const { ask, http } = await openDoor(t);
+  await http.request('PUT', '/kv/long', { body: 'x'.repeat(1 << 20) });
+  const reads = Array.from({ length: 200 }, () => ['GET', 'long']);
+  const [, results] = (await ask('POST', '/pipeline', [...reads, ['SET', 'a', 1]])) as [
+    number,
+    { error?: string }[],
+  ];
+  assert.match(results.at(-2)?.error ?? '', /^ERR it was not run/);
+  assert.match(results.at(-1)?.error ?? '', /^ERR it was carried out/);
+  assert.ok(http.node.gets.length <= 64, `${http.node.gets.length} reads`);
+});

@@ -156,3 +156,12 @@ test('clients look for themselves while an owner takes no questions, as nodes of
   clock.advance(10_000);
   assert.deepEqual([looks, clock.timers], [3, 0]);
 });
+
+test('short watches are forgotten after ten seconds, however many there were', () =>
+  playOnStage({}, async (stage) => {
+    const node = stage.node(1);
+    for (let index = 0; index < 2_000; index++) node.watch(keyOf(index), undefined, () => {})();
+    assert.equal(node.watchedKeys(), 2_000);
+    await stage.world.sleep(11 * second);
+    assert.equal(node.watchedKeys(), 0);
+  }));
