@@ -27,6 +27,9 @@ export const replicaLimits = {
   probesPerHeartbeat: 6,
   /** A peer that a round waits for is probed after this silence, and has as long to answer. Under load that is rare. */
   quietPeerMs: 50,
+  /** Records of one atomic read, all of which stay in memory; and how many of them are read at a time, so that other requests run between. */
+  recordsReadTogetherMax: 50_000,
+  recordsReadAtOnce: 1_000,
   /** Requests without a reply yet, per peer. A paused peer can't pile up more. */
   peerRequestsInFlightMax: 16_384,
   /**

@@ -68,6 +68,29 @@ test('a write that goes straight to consensus stays behind an earlier plain writ
     assert.equal(await far.ask('GET key'), 'second');
   }));
 
+test('an atomic read of too many keys is refused before any message, and a large one is read in parts', () =>
+  playCounted({ nodes: 3 }, async (counted) => {
+    const client = counted.connect();
+    const union = (count: number): Promise<unknown> =>
+      client.ask(`SUNION ${Array.from({ length: count }, (_, index) => `set:${index}`).join(' ')}`);
+    const refused = async (): Promise<void> =>
+      assert.match(String(await union(50_001)), /at most 50000 keys/);
+    assert.equal(await counted.countMessages(refused), 0);
+    await client.ask('SADD set:2400 last');
+    assert.deepEqual(await union(2_500), ['last']);
+  }));
+
+test('a transaction stops running commands about the node once their replies are too long', () =>
+  playCounted({ nodes: 3 }, async (counted) => {
+    const client = counted.connect();
+    const long = 'x'.repeat(1 << 20);
+    await client.ask('MULTI');
+    for (let count = 0; count < 80; count++) await client.ask(`ECHO ${long}`);
+    const replies = await client.ask('EXEC');
+    assert.ok(Array.isArray(replies) && replies[0] === long);
+    assert.match(String(replies.at(-1)).slice(0, 100), /the replies before this one have more than/);
+  }));
+
 test('a hot counter whose 18 clients use one replica of nine takes 4,000 updates a second', () =>
   playCounted({ nodes: 9, roundTripMs: 2, syncMs: 1 }, async (counted) => {
     const { scheduler } = counted.world;

@@ -4,7 +4,7 @@ import type { NodeConfig, NodeId } from '../../core/config.ts';
 import type { GroupKeys } from '../../core/groups/group-keys.ts';
 import { levelFor } from '../../core/ring/cluster-level.ts';
 import type { PlacementTable } from '../../core/ring/placement.ts';
-import type { Clock } from '../../ports/clock.ts';
+import { nextTurn, type Clock } from '../../ports/clock.ts';
 import type { Observer } from '../../ports/observer.ts';
 import type { Store } from '../../storage/store.ts';
 import { BackgroundTask } from '../background-task.ts';
@@ -41,7 +41,7 @@ export class NodeGroups extends GroupedKeys {
 
   constructor(options: NodeGroupsOptions) {
     const { records, keys, store, config, file, node, clock, observer } = options;
-    super({ records, keys, config });
+    super({ records, keys, config, pause: () => nextTurn(clock) });
     this.#options = options;
     this.#keys = keys;
     const intake = new GroupIntake({

@@ -8,6 +8,7 @@ import { copyOf, keyBytes, keyText } from '../../core/record/key-bytes.ts';
 import { exactTime } from '../../core/time-bounds.ts';
 import type { ReadTogether } from '../node-api.ts';
 import { PagesBehind, type TreePages } from '../pages/tree-pages.ts';
+import { replicaLimits } from '../replica-limits.ts';
 import type { HeldKeys, HeldValue } from '../requests/change-request.ts';
 import type { ReadOutcome } from '../requests/request-outcomes.ts';
 import { KeysInRecords, type RecordsOfRequest } from './keys-in-records.ts';
@@ -28,20 +29,33 @@ export interface ReadingOptions {
   /** Must ask a majority of the owners where there may be several records. */
   readonly read: (record: Uint8Array) => Promise<ReadOutcome>;
   readonly timeoutMs: number | undefined;
+  /** Lets other requests run between the parts of a large read. */
+  readonly pause: (() => Promise<void>) | undefined;
 }
 
 const readMsMax = 5_000;
 
+const tooMany: Unavailable = {
+  kind: 'unavailable',
+  code: 'LIMIT_EXCEEDED',
+  answered: 0,
+  required: 0,
+  message: `an atomic read has at most ${replicaLimits.recordsReadTogetherMax} keys outside of groups`,
+};
+
 export async function readTogether(
   request: RecordsOfRequest,
-  { records, known, read, timeoutMs = readMsMax }: ReadingOptions,
+  { records, known, read, pause, timeoutMs = readMsMax }: ReadingOptions,
 ): Promise<KeysRead | Unavailable> {
   const untilMs = records.wallNow() + timeoutMs;
   const wanted = new Map<string, Uint8Array>();
   const want = (record: Uint8Array): undefined => void wanted.set(keyText(keyBytes(record)), copyOf(record));
   const look = (): Promise<readonly Found[] | Unavailable> =>
-    lookTwice([...wanted.values()], read, () => records.wallNow() < untilMs);
-  for (const record of known) want(record);
+    lookTwice([...wanted.values()], { read, pause }, () => records.wallNow() < untilMs);
+  for (const record of known) {
+    want(record);
+    if (wanted.size > replicaLimits.recordsReadTogetherMax) return tooMany;
+  }
   const first = await look();
   if ('kind' in first) return first;
   const nowMs = records.wallNow();
@@ -89,10 +103,21 @@ export async function readTogether(
 /** Reads records until two reads in a row find the same versions: all of these existed together at a moment in between. */
 async function lookTwice(
   keys: readonly Uint8Array[],
-  read: ReadingOptions['read'],
+  { read, pause }: Pick<ReadingOptions, 'read' | 'pause'>,
   hasTime: () => boolean,
 ): Promise<readonly Found[] | Unavailable> {
-  const look = (): Promise<readonly ReadOutcome[]> => Promise.all(keys.map(read));
+  if (keys.length > replicaLimits.recordsReadTogetherMax) return tooMany;
+  const look = async (): Promise<readonly ReadOutcome[]> => {
+    const outcomes: ReadOutcome[] = [];
+    while (outcomes.length < keys.length) {
+      if (outcomes.length > 0) await pause?.();
+      const next = keys.slice(outcomes.length, outcomes.length + replicaLimits.recordsReadAtOnce);
+      const part = await Promise.all(next.map(read));
+      outcomes.push(...part);
+      if (part.some(({ kind }) => kind === 'unavailable')) break;
+    }
+    return outcomes;
+  };
   let before = await look();
   for (;;) {
     const now = keys.length === 1 ? before : await look();
