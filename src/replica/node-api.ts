@@ -286,6 +286,10 @@ export interface NodeApi {
   pagesOf(outcome: ReadOutcome): TreePages | undefined;
   /** Collections of more bytes are written as trees. Infinity while some member can't read trees. */
   readonly treesFromBytes: number;
+  /** True once every member reads hashes whose fields expire. */
+  readonly storesFieldExpiries: boolean;
+  /** True if this node acknowledges a write only after its fsync. */
+  readonly acknowledgesSynced: boolean;
 
   /** Derives a new value from the present one in one atomic step, on which the owners of the key agree. */
   change<Answer>(request: ChangeRequest<Answer>): Promise<ChangeOutcome<Answer>>;

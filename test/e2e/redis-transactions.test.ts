@@ -32,7 +32,9 @@ const leftOut =
 const unsettled = [
   // Redis answers some calls on a missing key before it checks their arguments.
   /^(?:bitcount|bitpos|delex|xackdel) \S+2 /,
-  /^p?expire .* [GL]T/,
+  /^h?p?expire .* [GL]T/,
+  // Only Valkey has these conditions, and its versions differ in what they do with times that have passed.
+  /^hsetex .* [NX]X/,
   /^xsetid |CREATECONSUMER|WEIGHTS.* -1|AGGREGATE COUNT|~.*(?:REF|ACKED)|(?:REF|ACKED).*~|IF(?:EQ|NE) .*NX|NX.* IF/,
 ];
 /** Their replies have no order. */
@@ -74,22 +76,30 @@ const keysOfGroups: Readonly<Record<string, string>> = {
 };
 const script = 'local r = redis.pcall(unpack(ARGV)) return r';
 
-/** Replies with the value of each key. Expiries are rounded, since the two clocks differ. */
+/** Replies with the value of each key. Expiries that came from a TTL are rounded, since the two clocks differ. */
 const contentScript = `
   local reads = {
     string = {'GET'}, list = {'LRANGE', 0, -1}, set = {'SMEMBERS'}, hash = {'HGETALL'},
     zset = {'ZRANGE', 0, -1, 'WITHSCORES'}, stream = {'XRANGE', '-', '+'}, none = {'EXISTS'},
   }
+  local function rounded(at, ttl)
+    if at < 0 or at >= 4102444800 then return at end
+    return math.floor((ttl + 500000) / 1000000)
+  end
   local all = {}
   for _, key in ipairs(KEYS) do
     local kind = redis.call('TYPE', key).ok
     local value = redis.call(reads[kind][1], key, unpack(reads[kind], 2))
     if kind == 'set' or kind == 'hash' then table.sort(value) end
     local groups = {}
+    for _, field in ipairs(kind == 'hash' and ARGV[1] == 'fields expire' and {'a', 'b', 'c', '1'} or {}) do
+      local function ask(command) return redis.call(command, key, 'FIELDS', 1, field)[1] end
+      table.insert(groups, rounded(ask('HEXPIRETIME'), ask('HTTL')))
+    end
     for _, group in ipairs(kind == 'stream' and redis.call('XINFO', 'GROUPS', key) or {}) do
       table.insert(groups, {group[2], group[6], group[8]})
     end
-    table.insert(all, {key, kind, value, groups, math.floor((redis.call('TTL', key) + 500000) / 1000000), redis.call('TTL', key) > 0})
+    table.insert(all, {key, kind, value, groups, rounded(redis.call('EXPIRETIME', key), redis.call('TTL', key))})
   end
   return all`;
 
@@ -185,7 +195,10 @@ test(
             ? calls
             : calls.map((call) => ['eval', script, '1', keys[0] ?? '', ...call]);
       history.push(`${way}: ${calls.map((call) => call.join(' ')).join(' | ')}`);
-      const replies = await send([...sent, ['eval', contentScript, String(keys.length), ...keys]]);
+      const replies = await send([
+        ...sent,
+        ['eval', contentScript, String(keys.length), ...keys, isKnown('7.4') ? 'fields expire' : ''],
+      ]);
       const [ours = [], theirs] = replies.map((all) => {
         const [results, content] = [way === 'multi' ? all.at(-2) : all.slice(0, -1), all.at(-1)];
         const each = Array.isArray(results)

@@ -324,6 +324,22 @@ export const redisMutations: readonly Mutation[] = [
     tests: ['src/frontends/redis/transactions/transaction.test.ts'],
   },
   {
+    name: 'redis-fields-expire-by-the-majority',
+    promise: 'a field lasts its TTL for atomic updates, however the clocks differ',
+    file: 'src/frontends/redis/key-cell.ts',
+    find: 'value.hideExpired(this.time.earliestMs)',
+    replace: 'value.hideExpired(this.time.nowMs)',
+    tests: ['src/frontends/redis/collections/field-expiry-at-nodes.test.ts'],
+  },
+  {
+    name: 'redis-field-expiry-waits-for-the-level',
+    promise: 'no field gets an expiry while a member may be unable to read it',
+    file: 'src/frontends/redis/collections/field-expiry-commands.ts',
+    find: 'cell.checkFieldExpiry();',
+    replace: '',
+    tests: ['src/frontends/redis/collections/field-expiry-commands.test.ts'],
+  },
+  {
     name: 'redis-scripts-have-random-numbers',
     promise: 'scripts get other random numbers with each request',
     file: 'src/frontends/redis/scripts/script-machine.ts',

@@ -6,6 +6,9 @@
  * A key or value that is no text is `key_base64` or `value_base64`. Collections of Redis clients are `hash`, `set`,
  * `sorted_set`, `list` or `stream`, in the JSON that HTTP shows, and become the same type again. A long one has several
  * lines: `first` tells how many of its elements came before.
+ *
+ * A hash whose fields expire has `field_expires_at_ms`. If all fields of the whole hash do, `last_field_expires_at_ms` tells
+ * when it ends.
  */
 
 import { StoreError } from '../../core/errors.ts';
@@ -21,7 +24,9 @@ import {
   type CollectionKind,
 } from '../../frontends/values/collection-codec.ts';
 import type { Element } from '../../frontends/values/collections/collection.ts';
-import { jsonOf } from '../../frontends/values/json-value.ts';
+import type { Hash } from '../../frontends/values/collections/hash.ts';
+import { endingWithFields } from '../../frontends/values/field-expiry.ts';
+import { expiriesJsonOf, jsonOf } from '../../frontends/values/json-value.ts';
 import { binaryOf, streamOfJson } from './stream-json.ts';
 import type { KeyVersion } from './version-writer.ts';
 
@@ -31,17 +36,21 @@ const colon = /\s*:/y;
 const kinds = { hash: 'hash', set: 'set', sorted_set: 'zset', list: 'list', stream: 'stream' } as const;
 const fieldNames = [
   ...['key', 'key_base64', 'value', 'value_base64', ...Object.keys(kinds)],
-  ...['content_type', 'expires_at_ms', 'version', 'first'],
+  ...['content_type', 'expires_at_ms', 'field_expires_at_ms', 'last_field_expires_at_ms', 'version', 'first'],
 ];
 
 export function lineOf(key: KeyVersion & { readonly value: Uint8Array }): string {
   const { value, contentType = '', expiresAtMs = 0, version, first = 0 } = key;
   const collection = decodeCollection({ value, contentType });
+  const hash = collection?.kind === 'hash' ? collection : undefined;
+  const keyMs = hash?.keyExpiryMs(expiresAtMs) ?? expiresAtMs;
   const fields = [
     JSON.stringify(keyFieldsOf(key.key)).slice(1, -1),
     collection === undefined ? valueField(value) : collectionField(collection),
     ...(collection !== undefined || contentType === '' ? [] : [field('content_type', contentType)]),
-    ...(expiresAtMs === 0 ? [] : [field('expires_at_ms', expiresAtMs)]),
+    ...(keyMs === 0 ? [] : [field('expires_at_ms', keyMs)]),
+    ...(hash?.hasExpiries === true ? [`"field_expires_at_ms":${expiriesJsonOf(hash)}`] : []),
+    ...(keyMs === expiresAtMs ? [] : [field('last_field_expires_at_ms', expiresAtMs)]),
     ...(version === undefined ? [] : [field('version', version)]),
     ...(first === 0 ? [] : [field('first', first)]),
   ];
@@ -69,19 +78,23 @@ export function keyOfLine(line: Uint8Array): KeyVersion {
   const first = fields.get('first') ?? 0;
   if (typeof first !== 'number' || !Number.isSafeInteger(first) || first < 0)
     throw invalid('first must be the number of elements before');
-  const content = contentOf(fields, text);
-  return { key, ...content, expiresAtMs: expiryOf(fields.get('expires_at_ms')), version, first };
+  const content = {
+    ...contentOf(fields, text),
+    expiresAtMs: expiryOf(fields.get('expires_at_ms'), 'expires_at_ms'),
+  };
+  const lastMs = expiryOf(fields.get('last_field_expires_at_ms'), 'last_field_expires_at_ms');
+  return { key, ...(lastMs === 0 ? content : endingWithFields(content, lastMs)), version, first };
 }
 
 /**
  * Spreadsheets and databases write long numbers as text. A later time than the store can hold, which Redis allows,
  * becomes its latest time.
  */
-function expiryOf(value: unknown): number {
+function expiryOf(value: unknown, name: string): number {
   const number = typeof value === 'string' && /^\d+$/.test(value) ? Number(value) : (value ?? 0);
   if (typeof number === 'number' && Number.isInteger(number) && number >= 0)
     return Math.min(number, wallMsMax);
-  throw invalid('expires_at_ms must be milliseconds since 1970');
+  throw invalid(`${name} must be milliseconds since 1970`);
 }
 
 function contentOf(
@@ -93,6 +106,8 @@ function contentOf(
   if (name === undefined || given.length > 1) {
     throw invalid(`it needs one of value, value_base64, ${Object.keys(kinds).join(', ')}`);
   }
+  const expiries = fields.get('field_expires_at_ms') ?? undefined;
+  if (expiries !== undefined && name !== 'hash') throw invalid('field_expires_at_ms is for a hash');
   const contentType = text('content_type') ?? '';
   // A request could not carry it.
   if (!/^[ -~]*$/.test(contentType)) throw invalid('content_type must be printable ASCII');
@@ -104,8 +119,20 @@ function contentOf(
   }
   const collection = collectionIn(kinds[name as keyof typeof kinds], fields.get(name));
   if (collection === undefined) throw invalid(`${name} is not as HTTP shows one, or it is empty`);
+  if (collection.kind === 'hash' && expiries !== undefined) setExpiries(collection, expiries);
   // The cluster checks the length itself.
   return encodeCollection(collection, Infinity);
+}
+
+function setExpiries(hash: Hash, json: unknown): void {
+  if (typeof json !== 'object' || json === null || Array.isArray(json))
+    throw invalid('field_expires_at_ms must be an object');
+  for (const [shown, atMs] of Object.entries(json)) {
+    const name = binaryOf(shown);
+    if (name === undefined || !hash.has(name))
+      throw invalid(`field_expires_at_ms names ${JSON.stringify(shown.slice(0, 64))}, which the hash lacks`);
+    hash.expireAt(name, expiryOf(atMs, 'each value of field_expires_at_ms'));
+  }
 }
 
 /** Field names may come in any case, as some programs write them. */

@@ -43,4 +43,6 @@ export const levelFor = {
   mixedReads: 5,
   /** Probes carry rumours, so a node need not probe all its peers at each heartbeat. */
   rumours: 5,
+  /** Hashes hold expiries of their fields. */
+  fieldExpiries: 5,
 } as const;

@@ -67,7 +67,7 @@ export async function typeOfKey(node: NodeApi, key: Uint8Array): Promise<AboutKe
   const { version } = read;
   const kind = kindOf(version);
   const type = kind === 'string' ? textTypeOf(version.contentType) : kind;
-  const shape = kind === 'string' ? undefined : shapeOf(version, node.pagesOf(read));
+  const shape = kind === 'string' ? undefined : shapeOf(version, node.pagesOf(read), node.wallNow());
   const { bytes = version.value.length, elements } = shape ?? {};
   return {
     type,

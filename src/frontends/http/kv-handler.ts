@@ -20,6 +20,9 @@ import { holdsSiblings } from '../../core/siblings/sibling-record.ts';
 import { badRequest } from '../../core/errors.ts';
 import { isValueOf } from '../../core/record/history.ts';
 import { tokenOf, type Token } from '../../core/ring/token.ts';
+import type { Version } from '../../core/record/record.ts';
+import { isExpiringHash } from '../values/collection-codec.ts';
+import { checkFieldExpiry } from '../values/field-expiry.ts';
 import { withWholeValue, type ShownRead } from '../values/whole-value.ts';
 import type { Span, Tracing } from '../../ports/tracing.ts';
 import type { NodeApi } from '../../replica/node-api.ts';
@@ -185,11 +188,11 @@ export class KeyHandler {
       if (agreement !== undefined) checkAgreedOptions(request);
       const body = kind === 'put' ? reply.wholeBody : noValue;
       if (body !== undefined && agreement === undefined && request.writtenAs === undefined) {
-        request.value = body;
+        request.value = this.#checked(body, contentType);
         return this.#options.gathering.write(new GatheredRequest(this.#node, reply, request));
       }
       void answerWrite(reply, kind === 'put' ? this.#options : undefined, async (value) => {
-        if (kind === 'put') request.value = value;
+        if (kind === 'put') request.value = this.#checked(value, contentType);
         if (agreement !== undefined)
           return await writeAgreed(this.#options, reply, { kind, request, ...agreement });
         const { writtenAs } = request;
@@ -205,6 +208,12 @@ export class KeyHandler {
     }
   }
 
+  /** Returns a value, or throws `NOT_SUPPORTED` if some member could not read it. */
+  #checked(value: Uint8Array, contentType = ''): Uint8Array {
+    if (isExpiringHash({ value, contentType })) checkFieldExpiry(this.#node);
+    return value;
+  }
+
   /** Adds to a number, or items to a collection. Throws for a wrong request. */
   #add(
     reply: KeyExchange,
@@ -214,7 +223,7 @@ export class KeyHandler {
     if (headers['content-range'] !== undefined) {
       const contentType = contentTypeOf(headers);
       return void answerWrite(reply, this.#options, (value) =>
-        this.#parts.add(reply, { ...request, value, contentType }),
+        this.#parts.add(reply, { ...request, value: this.#checked(value, contentType), contentType }),
       );
     }
     checkWriteHeaders(headers);
@@ -278,7 +287,7 @@ class GatheredRequest implements GatheredRead, GatheredWrite {
     this.#hasOutcome = true;
     try {
       if (!('answered' in outcome)) sendWritten(client, outcome);
-      else if (outcome.kind !== 'found' || outcome.version.isTree !== true) sendRead(client, outcome);
+      else if (outcome.kind !== 'found' || isShownAsStored(outcome.version)) sendRead(client, outcome);
       else sendWhole(client, this.#node, outcome).catch((error: unknown) => this.#refuse(error));
     } catch (error) {
       this.#refuse(error);
@@ -299,12 +308,16 @@ class GatheredRequest implements GatheredRead, GatheredWrite {
 /** Sends the result of a read, with all of a long collection unless the answer is that the client has it. */
 async function sendWhole(
   reply: KeyExchange,
-  node: Pick<NodeApi, 'pagesOf'>,
+  node: Pick<NodeApi, 'pagesOf' | 'wallNow'>,
   outcome: ReadOutcome,
 ): Promise<void> {
   const { accept, 'if-none-match': known } = reply.requestHeaders;
   const isKnown = outcome.kind === 'found' && known !== undefined && isNamed(outcome, known);
-  sendRead(reply, isKnown ? outcome : await withWholeValue(node, outcome, accept));
+  sendRead(reply, isKnown ? outcome : await withWholeValue(node, outcome, accept, node.wallNow()));
+}
+
+function isShownAsStored(version: Version): boolean {
+  return version.isTree !== true && !isExpiringHash(version);
 }
 
 function sendRead(reply: KeyExchange, outcome: ShownRead): void {

@@ -19,7 +19,7 @@ import { withPages } from '../../replica/pages/tree-pages.ts';
 import type { Change, Decision, HeldValue } from '../../replica/requests/change-request.ts';
 import type { Store } from '../carry-out.ts';
 import { decodeCollection, type Collection } from '../values/collection-codec.ts';
-import { partFrom, withPart, type CollectionPart } from '../values/collection-parts.ts';
+import { expiryWithPart, partFrom, withPart, type CollectionPart } from '../values/collection-parts.ts';
 import { longValueOf, storedOf, valueIn } from '../values/key-value.ts';
 import { agree, sendConflict, workOnKey } from './agreed-writes.ts';
 import { dotsOfEntityTags, entityTagOf } from './entity-tag.ts';
@@ -135,7 +135,7 @@ export class PartExchange {
   #added(held: HeldValue | undefined, { part, place, writtenAs }: SentPart): Decision<Added> {
     const refused = { change: { kind: 'keep' }, answer: 'other' } as const;
     if (held === undefined) return refused;
-    const { expiresAtMs, dot } = held;
+    const [{ dot }, expiresAtMs] = [held, expiryWithPart(held.expiresAtMs, part)];
     const value = valueIn(held);
     if (value.kind !== part.kind) return refused;
     const isSame =

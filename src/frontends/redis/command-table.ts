@@ -6,6 +6,7 @@ import { type Command, keysOf } from './command.ts';
 import { categoriesOf, docsOf, infoOf } from './command-description.ts';
 import { optionOf, quotedOf, syntaxError, wrongArguments } from './command-words.ts';
 import { defineCommand } from './define-command.ts';
+import { fieldExpiryCommands } from './collections/field-expiry-commands.ts';
 import { hashCommands } from './collections/hash-commands.ts';
 import { sortedSetCommands } from './collections/sorted-set-commands.ts';
 import { listCommands } from './collections/list-commands.ts';
@@ -96,6 +97,7 @@ export const commands: readonly Command[] = [
   ...bitFieldCommands,
   ...countingCommands,
   ...hashCommands,
+  ...fieldExpiryCommands,
   ...setCommands,
   ...sortedSetCommands,
   ...listCommands,

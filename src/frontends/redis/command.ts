@@ -195,11 +195,11 @@ export interface Command extends CommandLine, Partial<Bodies> {
 export function keysOf({ keys }: Pick<Command, 'keys'>, words: readonly Buffer[]): readonly Buffer[] {
   if (keys === undefined) return [];
   if (keys.among !== undefined) return keys.among(words);
+  let last = keys.last < 0 ? words.length + keys.last : keys.last;
   if (keys.countedAt !== undefined) {
     const count = Number(words[keys.countedAt]?.toString('latin1'));
-    return words.slice(keys.first, keys.first + count);
+    last = keys.first + count * keys.step - 1;
   }
-  const last = keys.last < 0 ? words.length + keys.last : keys.last;
   const all = words.slice(keys.first, last + 1);
   return keys.step === 1 ? all : all.filter((_, index) => index % keys.step === 0);
 }

@@ -21,6 +21,7 @@ test('the line of a command tells its parts, how many words it takes, and where 
     arity: -3,
     keys: oneKey,
     event: '',
+    mayWake: false,
     group: 'generic',
     flags: ['readonly', 'fast'],
     since: '7.0.0',

@@ -9,6 +9,7 @@ import type { MaybeParts } from '../../core/parts.ts';
 import type { Dot } from '../../core/record/dot.ts';
 import { hasPassed, type TimeBounds } from '../../core/time-bounds.ts';
 import type { Change, HeldValue } from '../../replica/requests/change-request.ts';
+import { checkFieldExpiry } from '../values/field-expiry.ts';
 import {
   longValueOf,
   storedOf,
@@ -31,6 +32,8 @@ export interface StepOfCells {
   readonly valueBytesMax: number;
   /** A collection of more bytes becomes trees. None does by default. */
   readonly treesFromBytes?: number;
+  /** Whether fields of hashes may get expiries. They may not by default. */
+  readonly storesFieldExpiries?: boolean;
   /** Numbers in [0, 1): others for each request, and the same ones each time that its steps run. */
   readonly random: () => number;
   /** A seed for `math.random`: another one for each script of the step, and the same ones each time that it runs. */
@@ -164,9 +167,27 @@ export class KeyCell {
   #read(): void {
     if (this.#isRead) return;
     const held = this.#held;
-    this.#value = held && (this.step.lastRead?.valueOf(this, held) ?? valueIn(held));
+    const value = held && (this.step.lastRead?.valueOf(this, held) ?? valueIn(held));
+    this.#value = value;
     this.#expiresAtMs = held?.expiresAtMs ?? 0;
+    if (value?.kind === 'hash') {
+      this.#hideExpiredFields(value);
+      if (value.size === 0) this.#value = undefined;
+      this.#expiresAtMs = value.size === 0 ? 0 : value.keyExpiryMs(this.#expiresAtMs);
+    }
     this.#isRead = true;
+  }
+
+  /** Fields expire by the same clocks as keys. Throws `NOT_READY` if those can't tell whether a field has expired. */
+  #hideExpiredFields(value: KeyValue): void {
+    if (value.kind !== 'hash' || !value.hasExpiries) return;
+    const { nextExpiryMs } = value.hideExpired(this.time.earliestMs);
+    if (nextExpiryMs !== 0) hasPassed(nextExpiryMs, this.time);
+  }
+
+  /** Throws `NOT_SUPPORTED` if no field may get an expiry yet. */
+  checkFieldExpiry(): void {
+    checkFieldExpiry({ storesFieldExpiries: this.step.storesFieldExpiries === true });
   }
 
   /** The version that the step found; undefined for a missing key. */
@@ -203,6 +224,7 @@ export class KeyCell {
    * elements deletes the key.
    */
   put(value: KeyValue): void {
+    if (value !== this.#value) this.#hideExpiredFields(value);
     if (value.kind !== 'string' && isEmptyValue(value)) {
       this.delete();
       return;
@@ -219,8 +241,11 @@ export class KeyCell {
 
   /** Makes the edits of a long collection that wait until the end, where there would be too many. */
   makeEdits(): void {
+    if (this.#value?.kind === 'hash') this.#value.removeSomeExpired();
     const stored = this.#value && storedOf(this.#value, this.treesFromBytes);
-    if (stored !== undefined && 'trees' in stored) this.#value = longValueOf(stored);
+    if (stored === undefined || !('trees' in stored)) return;
+    this.#value = longValueOf(stored);
+    this.#hideExpiredFields(this.#value);
   }
 
   /** Sets the expiry of a key that has a value; 0 for never. A time that has passed deletes the key. */
@@ -273,7 +298,8 @@ export class KeyCell {
     if (this.#changes === 0) return { kind: 'keep' };
     if (this.#value === undefined) return { kind: 'delete' };
     const value = this.#value;
-    const expiresAtMs = this.#expiresAtMs;
+    if (value.kind === 'hash') value.removeSomeExpired();
+    const expiresAtMs = value.kind === 'hash' ? value.endWith(this.#expiresAtMs) : this.#expiresAtMs;
     const isExpiryOnly = this.#changes === this.#expiryChanges;
     if (value.kind === 'string')
       return { kind: 'put', value: value.bytes, contentType: value.contentType, expiresAtMs, isExpiryOnly };

@@ -28,8 +28,8 @@ export class LastRead {
     if (last?.database === database && compareDots(last.dot, dot) === 0 && last.name.equals(name))
       return last.value;
     const value = valueIn(held);
-    // Of a long collection only some pages are read.
-    if (value.kind !== 'string' && held.trees === undefined)
+    // Of a long collection only some pages are read, and a hash with expiries differs by the time of its reader.
+    if (value.kind !== 'string' && held.trees === undefined && !(value.kind === 'hash' && value.hasExpiries))
       this.#last = { name: Buffer.from(name), database, dot, value };
     return value;
   }

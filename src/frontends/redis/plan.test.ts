@@ -21,7 +21,11 @@ interface Place {
 /** A client whose keys lie like that. */
 function clientAt({ areGrouped = false, areTogether = true, isAway = false }: Place): Session {
   const home = { isAway, usual: 'far', awayOf: () => 'far' };
-  const node = { members: { regions: { home } }, groupOf: () => (areGrouped ? Buffer.from('g') : undefined) };
+  const node = {
+    members: { regions: { home } },
+    isUnderConsensus: () => false,
+    groupOf: () => (areGrouped ? Buffer.from('g') : undefined),
+  };
   return {
     node,
     server: { transactions: 'all' },

@@ -9,11 +9,6 @@ const administrative = 'is about the inside of Redis. See INFO, and the HTTP rou
 
 const reasons: readonly (readonly [string, string])[] = [
   ['is not supported. Send GET and look at the value in the client', 'digest'],
-  [
-    'is about the expiry of single fields, and a hash of this store has one for the whole key. Send EXPIRE, or put ' +
-      'the field into a key of its own',
-    'hexpire hpexpire hexpireat hpexpireat httl hpttl hexpiretime hpexpiretime hpersist hgetex hsetex',
-  ],
   ['would have to rename all keys of two databases, one after the other', 'swapdb'],
   [
     administrative,

@@ -80,6 +80,7 @@ export class StepCells implements StepOfCells {
   readonly time: TimeBounds;
   readonly valueBytesMax: number;
   readonly treesFromBytes: number;
+  readonly storesFieldExpiries: boolean;
   readonly isWatched: boolean;
   readonly isTrial: boolean;
   readonly lastRead: LastRead | undefined;
@@ -106,6 +107,7 @@ export class StepCells implements StepOfCells {
     this.time = time;
     this.valueBytesMax = server.valueBytesMax;
     this.treesFromBytes = server.node.treesFromBytes;
+    this.storesFieldExpiries = server.node.storesFieldExpiries;
     this.isWatched = server.monitors.size > 0;
     this.isTrial = way === 'look';
     this.lastRead = way === 'plain read' ? server.lastRead : undefined;

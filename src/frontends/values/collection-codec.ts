@@ -1,7 +1,7 @@
 /**
  * Hashes, sets, sorted sets, lists and streams as bytes. Each has a content type of its own.
  *
- *   version  1 byte: 1
+ *   version  1 byte: 1, or 2 for a hash with fields that expire (collections/hash.ts)
  *   count    number of entries
  *   entries  hash: field and value, oldest field first; set: member, oldest first; list: item;
  *            sorted set: members by score, then by name; stream: see `Stream.inOnePiece`
@@ -17,7 +17,7 @@ import type { PageTree } from '../../core/pages/page-tree.ts';
 import { sizeText } from '../../core/size-text.ts';
 import { clientLimits } from '../client-limits.ts';
 import type { Element } from './collections/collection.ts';
-import { Hash } from './collections/hash.ts';
+import { expiringFormat, Hash } from './collections/hash.ts';
 import { List } from './collections/list.ts';
 import { MemberSet } from './collections/member-set.ts';
 import { SortedSet } from './collections/sorted-set.ts';
@@ -92,8 +92,8 @@ export function encodeCollection(
   { kind, size, inOnePiece }: Collection,
   bytesMax: number = clientLimits.collectionBytesMax,
 ): StoredValue {
-  const { text: entries, scores = [] } = inOnePiece;
-  const text = String.fromCharCode(formatVersion) + numberText(size) + entries;
+  const { text: entries, scores = [], format = formatVersion } = inOnePiece;
+  const text = String.fromCharCode(format) + numberText(size) + entries;
   const bytes = text.length + scoreBytes * scores.length;
   if (bytes > bytesMax) {
     const name = kind === 'zset' ? 'sorted set' : kind;
@@ -108,17 +108,25 @@ export function encodeCollection(
   return { value, contentType: collectionKinds[kind].contentType };
 }
 
+/** Whether a value in one piece claims to be a hash with fields that expire. */
+export function isExpiringHash({ value, contentType }: StoredValue): boolean {
+  return value[0] === expiringFormat && contentType === collectionKinds.hash.contentType;
+}
+
 /** Undefined for a value that is no collection, even if its content type claims one, and for one over the limit. */
 export function decodeCollection(
   { value, contentType }: StoredValue,
   bytesMax: number = clientLimits.clientOutputBytesMax,
 ): Collection | undefined {
   const kind = kinds.get(contentType);
-  if (kind === undefined || value[0] !== formatVersion) return undefined;
+  const isExpiring = isExpiringHash({ value, contentType });
+  if (kind === undefined || (value[0] !== formatVersion && !isExpiring)) return undefined;
   if (value.length > bytesMax) return undefined;
   const reader = new TextReader(value, countStart);
   const count = reader.count();
-  const collection = collectionKinds[kind].read(reader, count);
+  const collection = isExpiring
+    ? Hash.readExpiring(reader, count)
+    : collectionKinds[kind].read(reader, count);
   if (collection === undefined || (count === 0 && kind !== 'stream')) return undefined;
   // A name that occurs twice leaves the size below the count.
   return reader.isAtEnd && collection.size === count ? collection : undefined;

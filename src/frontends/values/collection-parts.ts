@@ -15,6 +15,8 @@ export interface CollectionPart extends StoredValue {
   readonly end: number;
 }
 
+type OfElements = Exclude<Collection, { readonly kind: 'stream' }>;
+
 /** One change adds a part, and may write a page for each element. */
 const partElementsMax = 5_000;
 const partBytesMax = 256 * 1024;
@@ -41,34 +43,51 @@ export function* partsOf(collection: Collection, first = 0): Generator<Collectio
 /** Appends the elements of a part. It changes `collection`, so the caller must own that. */
 export function withPart(collection: Collection, part: Collection): Collection {
   if (collection.kind !== 'stream') {
-    return part.kind === 'stream' ? collection : collection.append(part.elements.slice(0, part.size));
+    if (collection.kind === 'hash' && part.kind === 'hash') collection.end = part.end;
+    return part.kind === 'stream' ? collection : collection.append(slicerOf(part)(0, part.size));
   }
   if (part.kind === 'stream') joinStream(collection, part);
   return collection;
+}
+
+/** The expiry of a record once a part is added. A part of a hash tells when the last of all its fields expires. */
+export function expiryWithPart(expiresAtMs: number, part: Collection): number {
+  const endMs = part.kind === 'hash' ? part.end?.recordMs : undefined;
+  return endMs !== undefined && (expiresAtMs === 0 || endMs < expiresAtMs) ? endMs : expiresAtMs;
+}
+
+function slicerOf(collection: OfElements): (start: number, end: number) => readonly Element[] {
+  if (collection.kind === 'hash' && collection.hasExpiries)
+    return (...range) => collection.expiringElements(...range);
+  const { elements } = collection;
+  return (...range) => elements.slice(...range);
 }
 
 function streamCut(stream: Extract<Collection, { readonly kind: 'stream' }>): (start: number) => Collection {
   return (start) => stream.part({ start, end: Math.min(start + partElementsMax, stream.size) }, partBytesMax);
 }
 
-function elementsCut({
-  kind,
-  elements: all,
-}: Exclude<Collection, { readonly kind: 'stream' }>): (start: number) => Collection {
+function elementsCut(collection: OfElements): (start: number) => Collection {
+  const slice = slicerOf(collection);
+  const partOf = (elements: readonly Element[]): Collection => {
+    const part = collectionOf(collection.kind, elements);
+    if (part.kind === 'hash' && collection.kind === 'hash') part.end = collection.end;
+    return part;
+  };
   return (start) => {
     const elements: Element[] = [];
     let bytes = 0;
     for (;;) {
       const from = start + elements.length;
-      const next = all.slice(from, from + elementsAtOnce);
+      const next = slice(from, from + elementsAtOnce);
       for (const element of next) {
         bytes += lengthOf(element);
         // A single long element is a part of its own.
         const isFull = elements.length >= partElementsMax || bytes > partBytesMax;
-        if (isFull && elements.length > 0) return collectionOf(kind, elements);
+        if (isFull && elements.length > 0) return partOf(elements);
         elements.push(element);
       }
-      if (next.length === 0) return collectionOf(kind, elements);
+      if (next.length === 0) return partOf(elements);
     }
   };
 }

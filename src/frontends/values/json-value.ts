@@ -7,6 +7,7 @@
 
 import { keyNameOf } from './json-key.ts';
 import { decodeCollection, kinds, type Collection, type StoredValue } from './collection-codec.ts';
+import type { Hash } from './collections/hash.ts';
 import type { BinaryText } from './text-codec.ts';
 import { contentOfStream } from './streams/stream-content.ts';
 import { textOfId } from './streams/stream-id.ts';
@@ -73,6 +74,11 @@ export function jsonOf(collection: Collection): string {
     case 'stream':
       return JSON.stringify(streamJson(collection));
   }
+}
+
+/** The expiries of a hash as an object, with the fields written as `jsonOf` writes them. */
+export function expiriesJsonOf({ expiries }: Hash): string {
+  return `{${Array.from(expiries, ([field, atMs]) => `${ofText(field)}:${atMs}`).join()}}`;
 }
 
 /** A stream with its groups, as exports keep it. */

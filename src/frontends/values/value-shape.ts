@@ -15,11 +15,12 @@ export interface ValueShape {
 
 /**
  * Undefined for a value that is no collection. `pages` are the pages of a long collection that lies in a
- * group.
+ * group. A short hash is counted without the fields that have expired by `nowMs`.
  */
 export function shapeOf(
   { value, contentType, isTree }: Pick<Version, 'value' | 'contentType' | 'isTree'>,
   pages?: Pick<TreePages, 'trees'>,
+  nowMs = 0,
 ): ValueShape | undefined {
   const trees =
     pages?.trees ??
@@ -27,6 +28,7 @@ export function shapeOf(
   const held =
     trees === undefined ? decodeValue({ value, contentType }) : longValueOf({ trees, contentType });
   if (held.kind === 'string') return undefined;
+  if (held.kind === 'hash' && !held.isLong) held.hideExpired(nowMs);
   const type = held.kind === 'zset' ? 'sorted_set' : held.kind;
   return { type, elements: held.size, bytes: storedBytesOf(held) };
 }

@@ -11,6 +11,7 @@ import { restIsAway, withPages, type TreePages } from '../../replica/pages/tree-
 import { clientLimits } from '../client-limits.ts';
 import { decodeCollection, encodeCollection, kinds } from './collection-codec.ts';
 import { partFrom } from './collection-parts.ts';
+import { expiringHashOf } from './field-expiry.ts';
 import { jsonOf, shownFormOf, type ReadValue } from './json-value.ts';
 import { longValueOf } from './key-value.ts';
 
@@ -42,29 +43,38 @@ export type ShownRead =
   | Exclude<ReadOutcome, { readonly kind: 'found' }>
   | (Extract<ReadOutcome, { readonly kind: 'found' }> & { readonly version: Pick<ReadValue, 'json'> });
 
-/** The result of a read, with all of a long collection in the form that `accept` names. Throws like `wholeValueOf`. */
+/**
+ * The result of a read, with all of a long collection in the form that `accept` names. JSON lacks the
+ * fields that have expired by `nowMs`. Throws like `wholeValueOf`.
+ */
 export async function withWholeValue(
   node: Pick<NodeApi, 'pagesOf'>,
   outcome: ReadOutcome,
   accept: string | undefined,
+  nowMs = 0,
 ): Promise<ShownRead> {
-  if (outcome.kind !== 'found' || outcome.version.isTree !== true) return outcome;
+  if (outcome.kind !== 'found') return outcome;
   const { dot, tombstone, contentType, expiresAtMs, checksum, value } = outcome.version;
   const shown = { dot, tombstone, contentType, expiresAtMs, checksum };
+  if (outcome.version.isTree !== true) {
+    const hash = shownFormOf(contentType, accept).isJson ? expiringHashOf(outcome.version) : undefined;
+    if (hash === undefined) return outcome;
+    return { ...outcome, version: { ...shown, value, json: Buffer.from(jsonOf(hash.hideExpired(nowMs))) } };
+  }
   const pages = node.pagesOf(outcome);
   // A stream is one object.
   const isList = shownFormOf(contentType, accept).isJson && kinds.get(contentType) !== 'stream';
   if (pages === undefined || !isList) {
     return { ...outcome, version: { ...shown, value: await wholeValueOf(outcome, pages) } };
   }
-  return { ...outcome, version: { ...shown, value, json: await jsonInParts(pages, contentType) } };
+  return { ...outcome, version: { ...shown, value, json: await jsonInParts(pages, contentType, nowMs) } };
 }
 
 /**
  * Makes the JSON of some thousand elements at a time: all of them take seconds, and the node has other
  * clients to serve.
  */
-async function jsonInParts(pages: TreePages, contentType: string): Promise<Uint8Array> {
+async function jsonInParts(pages: TreePages, contentType: string, nowMs: number): Promise<Uint8Array> {
   const texts: string[] = [];
   let bytes = 0;
   for (let start = 0; ; await nextTurn()) {
@@ -77,8 +87,9 @@ async function jsonInParts(pages: TreePages, contentType: string): Promise<Uint8
     bytes += part.value.length;
     if (bytes > bytesMax) throw tooLong();
     const collection = decodeCollection(part);
+    if (collection?.kind === 'hash') collection.hideExpired(nowMs);
     const text = collection === undefined ? '[]' : jsonOf(collection);
-    texts.push(text.slice(1, -1));
+    if (text.length > 2) texts.push(text.slice(1, -1));
     start = part.end;
     if (start >= part.size) return Buffer.from(`${text.charAt(0)}${texts.join()}${text.slice(-1)}`);
   }

@@ -125,6 +125,8 @@ export class MemoryNode implements NodeApi {
   healthNow: Health = { ok: true };
   readyNow: Readiness = { ready: true, read: true, write: true, message: 'ready' };
   isCrowded = false;
+  storesFieldExpiries = true;
+  acknowledgesSynced = true;
   wallMs = 1_700_000_000_000;
   /** How far the majority of the clocks is ahead of this node's. */
   majorityAheadMs = 0;

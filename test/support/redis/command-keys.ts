@@ -71,6 +71,7 @@ export class CommandKeys {
     assert.ok(command?.onKey !== undefined, `there is no ${name} on one key`);
     const key = textOf(keysOf(command, words)[0]);
     this.#seed++;
+    if ((this.#held.get(key)?.expiresAtMs || Infinity) <= this.nowMs) this.#held.delete(key);
     const first = this.#decide(command, words, this.#held.get(key));
     const { change, reply } = this.#decide(command, words, this.#held.get(key));
     assert.deepEqual({ change, reply }, first, `a second run of ${words.join(' ')} does something else`);
@@ -106,6 +107,7 @@ export class CommandKeys {
     const step = {
       time: exactTime(nowMs),
       valueBytesMax,
+      storesFieldExpiries: true,
       treesFromBytes: this.#treesFromBytes,
       random: seededRandom(this.#seed),
       outbox: noOutbox,

@@ -76,7 +76,7 @@ xinfo X k
 
 const words: Readonly<Record<string, string>> = {
   A: '1-1 2-1 2-2 3-0 3-* 4 5-1 6-* 7-0 8-8 9 10-1 11-* 12-0 13 14-* 15-1 20-* 25-0 30-1 50-* 70-3 x 0-0 0-*',
-  I: '0 0-0 1 1-1 2-1 2-2 3-0 3-1 4-0 5-1 6-0 7-0 8-8 9-0 10-1 12-0 13-0 14-0 20-0 25-0 30-1 99-0 x 1-x - + (3 18446744073709551615-18446744073709551615',
+  I: '0 0-0 1 1-1 2-1 2-2 3-0 3-1 4-0 5-1 6-0 7-0 8-8 9-0 10-1 12-0 13-0 14-0 20-0 25-0 30-1 99-0 x 1-x - y (3 18446744073709551615-18446744073709551615',
   E: '- - - + + + 1 2-1 (2-1 3 (3 4-0 6 8-8 (9-0 12 14 20 30 x (x ( (18446744073709551615-18446744073709551615',
   G: 'g g g g h h none',
   N: 'c c d e',
@@ -107,7 +107,10 @@ export function randomStreamCalls(random: () => number, count: number): readonly
 
 /** A reply without times and the numbers of pages. */
 export function comparable(raw: string): string {
+  // Redis 7.2 has added a time to each consumer.
   return raw
+    .replace(/\$\d+\r\n(?:inactive|active-time)\r\n:-?\d+\r\n/g, '')
+    .replace(/[*%]\d+(\r\n\$4\r\nname\r\n\$\d+\r\n\w*\r\n\$\d+\r\n(?:pending|seen-time)\r\n)/g, 'consumer$1')
     .replace(/:\d{12,}/g, ':time')
     .replace(/(\r\n(?:idle|seen-time|radix-tree-keys|radix-tree-nodes)\r\n):\d+/g, '$1')
     .replace(

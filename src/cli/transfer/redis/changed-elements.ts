@@ -8,7 +8,8 @@
 
 import type { DatabaseClients } from './database-clients.ts';
 import { KeyRefused } from '../patient-client.ts';
-import type { RedisReply, Word } from './resp.ts';
+import { fieldWords, groupedByExpiry } from './field-words.ts';
+import { RedisError, type RedisReply, type Word } from './resp.ts';
 import type { CommandSender } from './sent-commands.ts';
 import type { RedisKey } from './store-keys.ts';
 
@@ -23,6 +24,8 @@ export interface ChangedElements {
 /** Past this many changed elements the whole key is copied. */
 const elementsMax = 10_000;
 const elementsAtOnce = 500;
+/** Replies of `HPEXPIRETIME`. */
+const [noExpiry, noField] = [-1, -2];
 
 /** The places of elements among the words of a command: the first one, and the distance to the next. */
 const places: ReadonlyMap<string, readonly [kind: Kind, first: number, step: number]> = new Map([
@@ -39,6 +42,8 @@ const places: ReadonlyMap<string, readonly [kind: Kind, first: number, step: num
   ['zrem', ['zset', 2, 1]],
 ]);
 
+const fieldCommands = /^h(?:p?expire(?:at)?|persist|setex|getex|getdel)$/;
+
 const commands = {
   hash: { read: 'HMGET', put: 'HSET', remove: 'HDEL' },
   set: { read: 'SMISMEMBER', put: 'SADD', remove: 'SREM' },
@@ -48,6 +53,7 @@ const commands = {
 /** The elements that a command changes; undefined if it may change others too. */
 export function elementsIn(words: readonly Buffer[]): ChangedElements | undefined {
   const name = String(words[0]).toLowerCase();
+  if (fieldCommands.test(name)) return fieldsIn(words, name === 'hsetex' ? 2 : 1);
   const place = places.get(name);
   if (place === undefined) return undefined;
   const [kind, first, step] = place;
@@ -55,6 +61,22 @@ export function elementsIn(words: readonly Buffer[]): ChangedElements | undefine
     name === 'zadd' && /^(?:nx|xx|gt|lt|ch|incr)$/i.test(String(word));
   const options = words.slice(2).findIndex((word) => !isOption(word));
   const names = words.slice(first + Math.max(0, options)).filter((_, index) => index % step === 0);
+  return changed(kind, names);
+}
+
+/** The fields of a command that counts them, of which each has `step` words. */
+function fieldsIn(words: readonly Buffer[], step: number): ChangedElements | undefined {
+  const at = words.findIndex((word, index) => index > 1 && /^fields$/i.test(String(word)));
+  const listed = words.slice(at + 2, at + 2 + step * Number(words[at + 1]));
+  return at < 0
+    ? undefined
+    : changed(
+        'hash',
+        listed.filter((_, index) => index % step === 0),
+      );
+}
+
+function changed(kind: Kind, names: readonly Buffer[]): ChangedElements {
   return { kind, names: new Map(names.map((each) => [each.toString('latin1'), each])) };
 }
 
@@ -86,14 +108,32 @@ export async function copyElements(
   const all = [...names.values()];
   for (let start = 0; start < all.length; start += elementsAtOnce) {
     const asked = all.slice(start, start + elementsAtOnce);
-    const found = await client.call(read, key, ...asked);
-    if (!Array.isArray(found)) return false;
+    // A server without expiring fields does not know the second command.
+    const [found, times] = await Promise.all([
+      client.call(read, key, ...asked),
+      kind === 'hash' ? client.call('HPEXPIRETIME', key, ...fieldWords(asked)) : undefined,
+    ]);
+    if (!Array.isArray(found) || (times instanceof RedisError && !times.message.startsWith('ERR unknown')))
+      return false;
     const values = found as readonly RedisReply[];
-    const isThere = (index: number): boolean => values[index] !== null && values[index] !== 0;
-    const here = asked.flatMap((name, index) => (isThere(index) ? wordsOf(kind, name, values[index]) : []));
+    const expiryAt = (index: number): number => (Array.isArray(times) ? Number(times[index]) : noExpiry);
+    const isThere = (index: number): boolean =>
+      values[index] !== null && values[index] !== 0 && expiryAt(index) !== noField;
+    const here = groupedByExpiry(
+      asked.flatMap((name, index) =>
+        isThere(index) ? [[wordsOf(kind, name, values[index]), expiryAt(index)] as const] : [],
+      ),
+    );
+    const puts = Array.from(here, ([atMs, elements]): readonly Word[] =>
+      atMs === noExpiry
+        ? [put, key, ...elements.flat()]
+        : ['HSETEX', key, 'PXAT', String(atMs), 'FIELDS', String(elements.length), ...elements.flat()],
+    );
     const gone = asked.filter((_, index) => !isThere(index));
     try {
-      if (here.length > 0) await sender.repeatable(database, put, key, ...here);
+      const outcomes = await Promise.allSettled(puts.map((words) => sender.repeatable(database, ...words)));
+      // No write may be in flight when the whole key is copied.
+      for (const outcome of outcomes) if (outcome.status === 'rejected') throw outcome.reason;
       if (gone.length > 0 && (await mayRemove())) await sender.repeatable(database, remove, key, ...gone);
     } catch (error) {
       // The key has another type by now, or its elements are so long that they have to come in parts.

@@ -1,6 +1,6 @@
 /**
  * Keys as commands that make them, as `redis-cli --pipe` takes them. All types are written as Redis itself writes them to its
- * append-only file; streams need Redis 7.
+ * append-only file; streams need Redis 7, and fields that expire Redis 7.4 or Valkey 9.
  */
 
 import { equalBytes } from '../../../core/bytes.ts';
@@ -17,6 +17,7 @@ import {
 import { leastId, textOfId } from '../../../frontends/values/streams/stream-id.ts';
 import type { BinaryText } from '../../../frontends/values/text-codec.ts';
 import type { ExportedPart } from '../export-keys.ts';
+import { fieldWords, groupedByExpiry } from './field-words.ts';
 import { bytesOfCommand, type Word } from './resp.ts';
 
 /** Entries of a collection in one command. */
@@ -61,7 +62,8 @@ export class CommandWriter {
         if (isLast) commands.push(...endOfStream(key, start, first + content.entries.length === 0));
       } else commands.push(...elementsOf(key, collection));
     }
-    if (expiresAtMs !== 0 && isLast) commands.push(['PEXPIREAT', key, String(expiresAtMs)]);
+    const keyMs = collection?.kind === 'hash' ? collection.keyExpiryMs(expiresAtMs) : expiresAtMs;
+    if (keyMs !== 0 && isLast) commands.push(['PEXPIREAT', key, String(keyMs)]);
     this.#database = database.index;
     return Buffer.concat(commands.map(bytesOfCommand));
   }
@@ -80,6 +82,8 @@ function elementsOf(
   const commands: Word[][] = [];
   for (let start = 0; start < entries.length; start += entriesAtOnce)
     commands.push([command, key, ...entries.slice(start, start + entriesAtOnce).flat()]);
+  for (const [atMs, names] of groupedByExpiry(collection.kind === 'hash' ? collection.expiries : []))
+    commands.push(['HPEXPIREAT', key, String(atMs), ...fieldWords(names.map(wordOf))]);
   return commands;
 }
 

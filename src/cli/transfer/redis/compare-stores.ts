@@ -161,7 +161,9 @@ function comparable({ value = new Uint8Array(0), contentType = '' }: KeyVersion)
   if (collection === undefined) return Buffer.from(value).toString('latin1');
   switch (collection.kind) {
     case 'hash':
-      return JSON.stringify([...collection].toSorted(([one], [other]) => (one < other ? -1 : 1)));
+      return JSON.stringify(
+        collection.expiringElements(0, collection.size).toSorted(([one], [other]) => (one < other ? -1 : 1)),
+      );
     case 'set':
       return JSON.stringify([...collection.keys()].toSorted());
     case 'stream': {

@@ -3,11 +3,13 @@
  * instants that have long passed, and later commands rest on the key all the same: they prolong a session, or count on.
  *
  * A held expiry is moved far into the future, and back after the last command. So the store carries it through `RENAME`,
- * `PERSIST` and all else, and an import that goes on after an interruption still knows it.
+ * `PERSIST` and all else, and an import that goes on after an interruption still knows it. The
+ * expiries of hash fields are all held, however far away they are, so that `GT` and `LT` compare like with like.
  */
 
 import { optionOf } from '../../../frontends/redis/command-words.ts';
 import { forEachAtOnce } from '../patient-client.ts';
+import { fieldWords, groupedByExpiry } from './field-words.ts';
 import type { RedisReply, Word } from './resp.ts';
 import { isStorable, nameOfKey, type RedisKey } from './store-keys.ts';
 
@@ -16,18 +18,29 @@ const movedByMs = 1_000 * 365 * 24 * 3_600_000;
 /** Later expiries outlast most imports, and cost no further commands. */
 const heldWithinMs = 3_600_000;
 
+const fieldsAtOnce = 1_000;
+
+type Send = (database: number, ...words: readonly Word[]) => Promise<RedisReply>;
+
 export class HeldExpiries {
   /** Keys that may have a held expiry, by their names. */
   readonly #keys = new Map<string, RedisKey>();
+  /** Keys that may have fields with a held expiry. */
+  readonly #hashes = new Map<string, RedisKey>();
   #hasCommands = false;
 
   get isEmpty(): boolean {
-    return this.#keys.size === 0;
+    return this.#keys.size + this.#hashes.size === 0;
   }
 
   /** The expiry for a key of a snapshot. It is held only if a former reading of the file has met commands. */
   ofSnapshot(key: RedisKey, expiresAtMs: number): number {
     return this.#hasCommands ? this.#held(key, expiresAtMs) : expiresAtMs;
+  }
+
+  /** The same for a field of a hash. */
+  ofSnapshotField(key: RedisKey, expiresAtMs: number): number {
+    return this.#hasCommands ? this.#heldField(key, expiresAtMs) : expiresAtMs;
   }
 
   /** The words to send for a command. */
@@ -37,16 +50,19 @@ export class HeldExpiries {
     if (key === undefined) return words;
     const source = { database, key };
     const target = targetOf(words, source);
-    if (target !== undefined && this.#keys.has(nameOfKey(source))) this.#note(target);
+    for (const noted of [this.#keys, this.#hashes])
+      if (target !== undefined && noted.has(nameOfKey(source))) note(noted, target);
     const instant = instantIn(words);
     if (instant === undefined) return words;
     const givenMs = Number(words[instant.at]) * instant.unitMs;
-    const heldMs = this.#held(source, givenMs);
+    const heldMs =
+      instant.isOfFields === true ? this.#heldField(source, givenMs) : this.#held(source, givenMs);
     return heldMs === givenMs ? words : words.with(instant.at, Buffer.from(String(heldMs / instant.unitMs)));
   }
 
   /** Gives all keys their true expiries, which deletes the expired keys. It may run twice. */
-  async release(send: (database: number, ...words: readonly Word[]) => Promise<RedisReply>): Promise<void> {
+  async release(send: Send): Promise<void> {
+    await forEachAtOnce([...this.#hashes.values()], (key) => releaseFields(send, key));
     await forEachAtOnce([...this.#keys.values()], async ({ database, key }) => {
       const trueMs = Number(await send(database, 'PEXPIRETIME', key)) - movedByMs;
       if (isMovable(trueMs)) await send(database, 'PEXPIREAT', key, String(trueMs));
@@ -56,15 +72,42 @@ export class HeldExpiries {
   /** All expiries of a key move once one has, so that `GT` and `LT` compare like with like. */
   #held(key: RedisKey, expiresAtMs: number): number {
     if (!isMovable(expiresAtMs)) return expiresAtMs;
-    if (expiresAtMs < Date.now() + heldWithinMs) this.#note(key);
+    if (expiresAtMs < Date.now() + heldWithinMs) note(this.#keys, key);
     return this.#keys.has(nameOfKey(key)) ? expiresAtMs + movedByMs : expiresAtMs;
   }
 
-  #note({ database, key }: RedisKey): void {
-    // The copy lets go of the chunk of the file that the name is a part of.
-    const own = { database, key: Buffer.from(key) };
-    if (isStorable(own)) this.#keys.set(nameOfKey(own), own);
+  #heldField(key: RedisKey, expiresAtMs: number): number {
+    if (!isMovable(expiresAtMs)) return expiresAtMs;
+    note(this.#hashes, key);
+    return expiresAtMs + movedByMs;
   }
+}
+
+function note(noted: Map<string, RedisKey>, { database, key }: RedisKey): void {
+  if (noted.has(nameOfKey({ database, key }))) return;
+  // The copy lets go of the chunk of the file that the name is a part of.
+  const own = { database, key: Buffer.from(key) };
+  if (isStorable(own)) noted.set(nameOfKey(own), own);
+}
+
+async function releaseFields(send: Send, { database, key }: RedisKey): Promise<void> {
+  // A later command may have replaced the hash.
+  if (String(await send(database, 'TYPE', key)) !== 'hash') return;
+  let cursor = '0';
+  do {
+    const page = await send(database, 'HSCAN', key, cursor, 'COUNT', String(fieldsAtOnce), 'NOVALUES');
+    const [next, names] = page as readonly [Buffer, readonly Buffer[]];
+    cursor = String(next);
+    if (names.length === 0) continue;
+    const heldMs = (await send(database, 'HPEXPIRETIME', key, ...fieldWords(names))) as readonly number[];
+    const byTime = groupedByExpiry(names.map((name, at) => [name, Number(heldMs[at]) - movedByMs]));
+    // Sent together, the commands share a batch.
+    await Promise.all(
+      [...byTime]
+        .filter(([trueMs]) => isMovable(trueMs))
+        .map(([trueMs, fields]) => send(database, 'HPEXPIREAT', key, String(trueMs), ...fieldWords(fields))),
+    );
+  } while (cursor !== '0');
 }
 
 function isMovable(expiresAtMs: number): boolean {
@@ -72,8 +115,13 @@ function isMovable(expiresAtMs: number): boolean {
 }
 
 /** The word of a command that is an instant. Servers write no durations into their files. */
-function instantIn(words: readonly Buffer[]): { readonly at: number; readonly unitMs: number } | undefined {
+function instantIn(
+  words: readonly Buffer[],
+): { readonly at: number; readonly unitMs: number; readonly isOfFields?: boolean } | undefined {
   const name = optionOf(words[0]);
+  if (name === 'hexpireat' || name === 'hpexpireat')
+    return { at: 2, unitMs: name === 'hexpireat' ? 1_000 : 1, isOfFields: true };
+  if (name === 'hsetex' || name === 'hgetex') return fieldInstantIn(words, name === 'hsetex' ? 2 : 1);
   if (name === 'expireat') return { at: 2, unitMs: 1_000 };
   if (name === 'pexpireat') return { at: 2, unitMs: 1 };
   if (name === 'restore')
@@ -81,6 +129,17 @@ function instantIn(words: readonly Buffer[]): { readonly at: number; readonly un
   if (name !== 'set') return undefined;
   const option = words.findIndex((word, index) => index > 2 && /^[ep]xat$/.test(optionOf(word)));
   return option < 0 ? undefined : { at: option + 1, unitMs: optionOf(words[option]) === 'exat' ? 1_000 : 1 };
+}
+
+/** The instant of `HSETEX` or `HGETEX`. Its option may follow the fields, of which each has `step` words. */
+function fieldInstantIn(words: readonly Buffer[], step: number): ReturnType<typeof instantIn> {
+  for (let at = 2; at < words.length; at++) {
+    const option = optionOf(words[at]);
+    if (/^[ep]xat$/.test(option))
+      return { at: at + 1, unitMs: option === 'exat' ? 1_000 : 1, isOfFields: true };
+    if (option === 'fields') at += 1 + step * Math.max(0, Number(words[at + 1]));
+  }
+  return undefined;
 }
 
 /** The key to which a command hands the expiry of its first one. */

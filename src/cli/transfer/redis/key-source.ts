@@ -7,6 +7,7 @@ import { StoreError } from '../../../core/errors.ts';
 import { valueOfDump } from '../../../frontends/redis/keys/dumped-value.ts';
 import { CommandError } from '../../../frontends/redis/reply.ts';
 import { encodeCollection } from '../../../frontends/values/collection-codec.ts';
+import { endingWithFields } from '../../../frontends/values/field-expiry.ts';
 import { storageLimits } from '../../../storage/storage-limits.ts';
 import { KeyRefused, type PatientClient } from '../patient-client.ts';
 import { writeVersion, type KeyVersion } from '../version-writer.ts';
@@ -80,13 +81,16 @@ export interface KeyCopying {
 export async function copyKey({ source, node, mayRemove }: KeyCopying, from: RedisKey): Promise<number> {
   const { client, sender } = node;
   const version = await refusing(() => source.read(from));
-  const { key, value, contentType, expiresAtMs = 0 } = version;
+  const { key, value, contentType = '', expiresAtMs = 0 } = version;
   if (value === undefined && !(await mayRemove())) return 0;
   if (value !== undefined && contentType === '') {
     await sender.set(from, value, expiresAtMs);
     return 0;
   }
-  const written = await writeVersion(client, version);
+  const written = await writeVersion(client, {
+    ...version,
+    ...(value && endingWithFields({ value, contentType, expiresAtMs })),
+  });
   if (written === 'expired') await writeVersion(client, { key, value: undefined });
   return written === 'expired' ? 0 : (value?.length ?? 0);
 }

@@ -70,7 +70,7 @@ export async function passValue(bytes: PulledBytes, type: number): Promise<void>
 
 /** Passes over the next piece of a collection, of which a length has told the number. */
 export async function passPiece(bytes: PulledBytes, type: number): Promise<void> {
-  await pass(bytes, layoutOf(type).replace('*', ''));
+  await pass(bytes, layoutOf(type).replace(/^.*\*/, ''));
 }
 
 /** Whether the end of a value of this type can be found. */

@@ -163,6 +163,28 @@ test('what Redis 8.8 logs for trims, deletions of entries and conditions has the
   assert.equal(await harness.ask('XLEN', 'events'), ':1\r\n');
 });
 
+test('no field of a hash expires before the last command, and then each has its true expiry', async (t) => {
+  const harness = await start(t);
+  const [past, future] = [harness.node.wallMs - 1_000, harness.node.wallMs + 60_000];
+  const commands = file(
+    ...[
+      'HSET h a 1 b 2 c 3',
+      `HPEXPIREAT h ${past} FIELDS 3 a b c`,
+      'HPERSIST h FIELDS 1 a',
+      'HINCRBY h c 1',
+    ],
+    ...[`HPEXPIREAT h ${future} GT FIELDS 1 b`, `HSETEX h FIELDS 1 PXAT 5 PXAT ${past}`, 'RENAME h renamed'],
+    ...[`HSETEX gone PXAT ${past} FIELDS 1 a 1`, `HSETEX text PXAT ${past} FIELDS 1 a 1`, 'SET text x'],
+  );
+  await imported(harness, commands);
+  assert.deepEqual(faults, []);
+  assert.equal(
+    await harness.ask(...'HPEXPIRETIME renamed FIELDS 4 a b c PXAT'.split(' ')),
+    `*4\r\n:-1\r\n:${future}\r\n:-2\r\n:-2\r\n`,
+  );
+  assert.equal(await harness.ask('EXISTS', 'gone', 'text'), ':1\r\n');
+});
+
 test('no key expires before the last command, and then each has its true expiry', async (t) => {
   const harness = await start(t);
   const [past, future] = [harness.node.wallMs - 1_000, harness.node.wallMs + 60_000];

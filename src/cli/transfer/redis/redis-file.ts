@@ -62,7 +62,7 @@ async function* entriesIn(
   const isSnapshot = start === 'snapshot';
   try {
     for (; start === 'snapshot'; start = await startOf(bytes)) {
-      for await (const entry of snapshotEntries(bytes))
+      for await (const entry of snapshotEntries(bytes, (key, atMs) => expiries.ofSnapshotField(key, atMs)))
         yield 'code' in entry
           ? entryOfLibrary(entry, number++, sender)
           : entryOfImport(

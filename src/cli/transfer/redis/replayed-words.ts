@@ -15,13 +15,6 @@ export function replayedWords(words: Words): readonly Words[] {
       return [withoutDigest(words)];
     case 'msetex':
       return setsOf(words);
-    case 'hsetex':
-      // Redis 8 logs `HINCRBYFLOAT` like this.
-      return [
-        optionOf(words[2]) === 'keepttl'
-          ? [Buffer.from('HSET'), ...words.slice(1, 2), ...words.slice(5)]
-          : words,
-      ];
     default:
       return [words];
   }

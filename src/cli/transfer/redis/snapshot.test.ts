@@ -72,6 +72,7 @@ function shownOf(entry: SnapshotEntry): unknown {
   const collection = decodeCollection(entry.stored);
   const value =
     collection === undefined ? Buffer.from(entry.stored.value).toString('latin1') : jsonOf(collection);
+  if (collection?.kind === 'hash' && collection.hasExpiries) return [value, [...collection.expiries]];
   return entry.expiresAtMs === 0 ? value : [value, entry.expiresAtMs];
 }
 
@@ -216,7 +217,8 @@ test('of the latest servers comes what the store has, and the rest is named', as
       groups[0]?.pending.map(([, consumer]) => consumer),
       holders,
     );
-    assert.match(String(h), /some of its fields expire/);
+    const expiresAtMs = { 'Redis 8.6': 1798106196775, 'Redis 8.8': 1798106196587 }[server] ?? 1798106196956;
+    assert.deepEqual(h, ['{"f":"1","g":"2"}', [['f', expiresAtMs]]]);
     assert.deepEqual(others, {
       '0/hp': '{"f":"1"}',
       '0/z': 'last',
@@ -226,7 +228,7 @@ test('of the latest servers comes what the store has, and the rest is named', as
   }
 });
 
-test('values of modules and hashes of any length are passed over, and the next key is read', async () => {
+test('values of modules are passed over, and the next key is read', async () => {
   const word = (text: string): Buffer => Buffer.concat([lengthBytes(text.length), Buffer.from(text)]);
   const time = Buffer.alloc(8, 1);
   const details = [Buffer.of(0xf3, 1), time.subarray(4), Buffer.of(5), word('of a module'), Buffer.of(0)];
@@ -239,7 +241,7 @@ test('values of modules and hashes of any length are passed over, and the next k
   const found = await contentOf(bytes, 3);
   assert.equal(found['0/last'], 'read');
   assert.match(String(found['0/m']), /type \S+ of a module/);
-  assert.match(String(found['0/r']), /fields expire/);
+  assert.deepEqual(found['0/r'], ['{"f":"x"}', [['f', 2 ** 48 - 1]]]);
 });
 
 test('a value of a later server is named, and what came before it is read', async () => {

@@ -9,7 +9,7 @@
 
 import { sizeText } from '../../../core/size-text.ts';
 import { isStreamType, nodeInDump, streamEndIn } from '../../../frontends/redis/keys/dumped-stream.ts';
-import { formOf, lackIn } from '../../../frontends/redis/keys/dumped-value.ts';
+import { formIn, lackIn } from '../../../frontends/redis/keys/dumped-value.ts';
 import { lengthIn, stringIn } from '../../../frontends/redis/keys/dumped-words.ts';
 import type { DumpReader } from '../../../frontends/redis/keys/packed-lists.ts';
 import { CommandError } from '../../../frontends/redis/reply.ts';
@@ -40,6 +40,8 @@ interface SnapshotPart extends SnapshotKey {
   readonly stored: StoredValue;
   /** A long collection comes in parts: so many elements came before this one. */
   readonly first: number;
+  /** On the last part of a hash whose fields all expire: when the last one does. */
+  readonly lastFieldMs?: number;
 }
 
 /** Why this store can't have the value, or an element of it: all others have come before. */
@@ -48,6 +50,9 @@ interface SnapshotLack extends SnapshotKey {
 }
 
 export type SnapshotEntry = SnapshotPart | SnapshotLack;
+
+/** The expiry that a field of a hash is to get, in the place of the one in the snapshot. */
+export type FieldExpiry = (key: SnapshotKey, expiresAtMs: number) => number;
 
 /** A library of functions, which is no key. */
 export interface SnapshotLibrary {
@@ -105,7 +110,10 @@ const partBytesMax = 256 * 1024;
 const limits = { bytesMax: storageLimits.valueBytesCeiling };
 
 /** All of a snapshot. Throws `CommandFailure` if it is cut off or damaged; the earlier entries may be intact. */
-export async function* snapshotEntries(bytes: PulledBytes): AsyncGenerator<SnapshotEntry | SnapshotLibrary> {
+export async function* snapshotEntries(
+  bytes: PulledBytes,
+  fieldExpiry: FieldExpiry = (_, atMs) => atMs,
+): AsyncGenerator<SnapshotEntry | SnapshotLibrary> {
   bytes.beginChecksum();
   const start = await bytes.read((reader) => reader.text(magicBytes));
   if (!magic.test(start))
@@ -129,7 +137,7 @@ export async function* snapshotEntries(bytes: PulledBytes): AsyncGenerator<Snaps
       else {
         const about = { database, key: await bytes.read(textIn), expiresAtMs };
         if (!isKnownType(code) && version > knownVersions[maker]) throw new UnknownValue(about, code);
-        yield* entriesOf(bytes, code, about);
+        yield* entriesOf(bytes, code, about, fieldExpiry);
         expiresAtMs = 0;
       }
     } catch (error) {
@@ -161,6 +169,7 @@ async function* entriesOf(
   bytes: PulledBytes,
   type: number,
   about: SnapshotKey,
+  fieldExpiry: FieldExpiry,
 ): AsyncGenerator<SnapshotEntry> {
   const lack = await bytes.read((reader) => {
     const { at } = reader;
@@ -174,16 +183,27 @@ async function* entriesOf(
     return;
   }
   const missing: string[] = [];
-  const form = type === stringType || isStreamType(type) ? undefined : formOf(type);
+  const form =
+    type === stringType || isStreamType(type)
+      ? undefined
+      : await bytes.read((reader) => formIn(reader, type));
   const isCounted = form?.isCounted ?? isStreamType(type);
   const pieces = <Piece>(read: (reader: DumpReader) => Piece): AsyncGenerator<Piece> =>
     piecesOf(bytes, { type, isCounted, read, missing });
   if (form !== undefined) {
     const elements = pieces((reader) => [...form.next(reader, limits)]);
-    for await (const { items, first } of inParts(elements, lengthOfElement)) {
+    let lastMs = 0;
+    for await (const { items, first, isLast } of inParts(elements, lengthOfElement)) {
       // Servers don't keep empty collections, but some have written them.
       if (items.length === 0) continue;
-      yield { ...about, stored: encodeCollection(collectionOf(form.kind, items), Infinity), first };
+      const timed = items.map(([name, value, atMs = 0]): Element => [
+        name,
+        value,
+        atMs && fieldExpiry(about, atMs),
+      ]);
+      for (const [, , atMs = 0] of timed) lastMs = Math.max(lastMs, atMs === 0 ? Infinity : atMs);
+      const stored = encodeCollection(collectionOf(form.kind, timed), Infinity);
+      yield { ...about, stored, first, ...(isLast && lastMs < Infinity ? { lastFieldMs: lastMs } : {}) };
     }
   } else if (isStreamType(type)) {
     const nodes = pieces((reader) => nodeInDump(reader, limits));

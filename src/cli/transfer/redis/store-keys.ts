@@ -3,6 +3,7 @@
 import { StoreError } from '../../../core/errors.ts';
 import { limits } from '../../../core/limits.ts';
 import { databases, firstDatabase, nameIn, storedKeyOf } from '../../../frontends/redis/database.ts';
+import { endingWithFields } from '../../../frontends/values/field-expiry.ts';
 import { keyNameOf } from '../../../frontends/values/json-key.ts';
 import type { KeyVersion } from '../version-writer.ts';
 import type { SnapshotEntry } from './snapshot.ts';
@@ -49,8 +50,9 @@ export function isStorable(key: RedisKey): boolean {
 export function versionOfEntry(entry: SnapshotEntry): KeyVersion {
   const key = storeKeyOf(entry);
   if ('reason' in entry) throw refused(entry.reason);
-  const { stored, first, expiresAtMs } = entry;
-  return { key, ...stored, first, expiresAtMs };
+  const { stored, first, expiresAtMs, lastFieldMs } = entry;
+  const whole = { ...stored, expiresAtMs };
+  return { key, first, ...(lastFieldMs === undefined ? whole : endingWithFields(whole, lastFieldMs)) };
 }
 
 function refused(reason: string): StoreError {

@@ -11,6 +11,7 @@ import { arrayReply, CommandError, integerReply, nullReply, okReply, type Reply 
 import { arrayOf, boundedPairs, elementReply, pairsOf, textOf } from './elements.ts';
 import { choose, chooseOne, randomRequestOf } from './random-elements.ts';
 import { cursorOf, emptyScan, scanReply } from './scan-elements.ts';
+import { fieldArgumentsOf } from './field-arguments.ts';
 import { integerIn } from '../../values/whole-number.ts';
 
 const wholeHash = 'It reads the whole hash. HSCAN reads it in parts';
@@ -157,7 +158,7 @@ function fieldsOf(cell: KeyCell): Hash {
 }
 
 /** `fieldsOf` for a command on these fields: fetches the missing pages of a long hash at once. */
-function fieldsFor(cell: KeyCell, names: readonly BinaryText[]): Hash {
+export function fieldsFor(cell: KeyCell, names: readonly BinaryText[]): Hash {
   const fields = fieldsOf(cell);
   fields.prepare(names);
   return fields;
@@ -180,19 +181,12 @@ function setFields(cell: KeyCell, words: Words): number {
 }
 
 function getAndDelete(cell: KeyCell, words: Words): Reply {
-  const fields = fieldsOf(cell);
-  if (optionOf(words[2]) !== 'fields') {
-    throw new CommandError('ERR Mandatory argument FIELDS is missing or not at the right position');
-  }
-  const count = integerIn(words[3]) ?? 0;
-  if (count < 1) throw new CommandError('ERR Number of fields must be a positive integer');
-  if (Number(count) !== words.length - 4) {
-    throw new CommandError('ERR The `numfields` parameter must match the number of arguments');
-  }
+  const { names } = fieldArgumentsOf(words);
+  const fields = fieldsFor(cell, names);
   const before = fields.size;
-  const values = words.slice(4).map((word) => {
-    const value = fields.get(textOf(word));
-    fields.delete(textOf(word));
+  const values = names.map((name) => {
+    const value = fields.get(name);
+    fields.delete(name);
     return elementReply(value);
   });
   if (fields.size < before) cell.put(fields);
@@ -207,7 +201,7 @@ function addInteger(cell: KeyCell, words: Words): Reply {
   const number = held === undefined ? 0 : integerIn(Buffer.from(held, 'latin1'));
   if (number === undefined) throw new CommandError('ERR hash value is not an integer');
   const sum = addIntegers(number, increment);
-  cell.put(fields.set(field, String(sum)));
+  cell.put(fields.update(field, String(sum)));
   return integerReply(sum);
 }
 
@@ -217,7 +211,7 @@ function addFloat(cell: KeyCell, words: Words): Reply {
   const field = textOf(words[2]);
   const held = Buffer.from(fields.get(field) ?? '0', 'latin1');
   const sum = addFloats(held, words[3] ?? held, 'hash value is not a float');
-  cell.put(fields.set(field, sum));
+  cell.put(fields.update(field, sum));
   return elementReply(sum);
 }
 

@@ -60,7 +60,7 @@ function scanOptionsOf(words: Words): {
   let hasPartners = true;
   for (let index = 3; index < words.length; index++) {
     const option = optionOf(words[index]);
-    if (option === 'novalues' && optionOf(words[0]) === 'hscan') {
+    if (/^(?:hscan novalues|zscan noscores)$/.test(`${optionOf(words[0])} ${option}`)) {
       hasPartners = false;
       continue;
     }

@@ -94,7 +94,7 @@ export const sortedSetCommands: readonly Command[] = [
     randomMembers,
   ),
   defineCommand(
-    'zscan key cursor [MATCH pattern] [COUNT count]',
+    'zscan key cursor [MATCH pattern] [COUNT count] [NOSCORES]',
     'sorted-set readonly 2.8.0 nondeterministic_output',
     'One page of the members that match, with their scores; a short sorted set is one page.',
     (cell, words) => {

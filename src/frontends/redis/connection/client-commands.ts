@@ -25,7 +25,7 @@ const unblocked = errorReply('UNBLOCKED client unblocked via CLIENT UNBLOCK');
 
 const syntax =
   'ID | GETNAME | SETNAME name | SETINFO LIB-NAME name | SETINFO LIB-VER version | LIST [TYPE type | ID id [id ...]] | INFO | ' +
-  'NO-EVICT <ON | OFF> | NO-TOUCH <ON | OFF> | TRACKING <ON | OFF> [REDIRECT id] [PREFIX prefix ...] [BCAST] [OPTIN] [OPTOUT] [NOLOOP] | CACHING <YES | NO> | TRACKINGINFO | GETREDIR | PAUSE milliseconds [WRITE | ALL] | UNPAUSE | REPLY <ON | OFF | SKIP> | UNBLOCK id [TIMEOUT | ERROR] | KILL addr | KILL <ID id | TYPE type | USER username | ADDR addr | LADDR addr | SKIPME <YES | NO>> [filter value ...]';
+  'NO-EVICT <ON | OFF> | NO-TOUCH <ON | OFF> | TRACKING <ON | OFF> [REDIRECT id] [PREFIX prefix ...] [BCAST] [OPTIN] [OPTOUT] [NOLOOP] | CACHING <YES | NO> | TRACKINGINFO | GETREDIR | PAUSE milliseconds [WRITE | ALL] | UNPAUSE | REPLY <ON | OFF | SKIP> | UNBLOCK id [TIMEOUT | ERROR] | KILL addr | KILL <ID id | TYPE type | USER username | ADDR addr | LADDR addr | MAXAGE seconds | SKIPME <YES | NO>> [filter value ...]';
 
 const subcommands = bySubcommand<Session, Reply | Promise<Reply>>(`client ${syntax}`, {
   id: (session) => integerReply(session.id),
@@ -209,6 +209,11 @@ function kill(server: ServerView, words: Words, by: Session | undefined): number
       case 'laddr':
         conditions.push((other) => other.localAddress === text);
         break;
+      case 'maxage': {
+        const latestMs = server.wallNow() - 1_000 * integerOf(value);
+        conditions.push((other) => other.connectedAtMs <= latestMs);
+        break;
+      }
       case 'skipme':
         if (!/^(?:yes|no)$/i.test(text)) throw syntaxError();
         sparesOwn = /^yes$/i.test(text);

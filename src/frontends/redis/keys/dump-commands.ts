@@ -50,6 +50,7 @@ function restoreValue(cell: KeyCell, words: Words): Reply {
   const value = valueOfDump(words[3] ?? Buffer.alloc(0), cell.valueBytesMax);
   if (value.kind === 'string' && value.bytes.length > cell.valueBytesMax)
     throw tooLong(value.bytes.length, cell.valueBytesMax);
+  if (value.kind === 'hash' && value.hasExpiries) cell.checkFieldExpiry();
   const about = { time: cell.time, command: 'restore' };
   const expiresAtMs = ttl === 0 ? 0 : instantOf(isInstant ? 'pxat' : 'px', words[2], about);
   cell.put(value);

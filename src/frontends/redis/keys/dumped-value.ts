@@ -4,10 +4,11 @@
  *   u8 type · value · u16 version of the format · u64 CRC-64 of all before, both with the lowest byte first
  *
  * https://github.com/redis/redis/blob/7.0/src/rdb.h has the types. This store writes the types that every
- * version reads, and streams for Redis 7; it reads the types of Redis 2.2 to 8.8 and of Valkey to 9.1, but no
- * modules, no arrays and no fields that expire by themselves.
+ * version reads, streams for Redis 7, and hashes with fields that expire for Redis 7.4; it reads the types of Redis 2.2 to 8.8 and of Valkey to 9.1, but no
+ * modules and no arrays.
  */
 
+import { wallMsMax } from '../../../core/hybrid-logical-clock.ts';
 import { collectionOf } from '../../values/collection-codec.ts';
 import type { Element } from '../../values/collections/collection.ts';
 import { isEmptyValue, type KeyValue } from '../../values/key-value.ts';
@@ -21,9 +22,11 @@ import { DumpReader, intsetIn, listpackIn, zipmapIn, ziplistIn } from './packed-
 
 const footerBytes = 10;
 const types = { string: 0, list: 1, set: 2, hash: 4, zset: 5, stream: 19 } as const;
+const expiringHashType = 24;
 
 export function dumpOf(value: KeyValue): Buffer {
-  const parts: Buffer[] = [Buffer.of(types[value.kind])];
+  const hasExpiries = value.kind === 'hash' && value.hasExpiries;
+  const parts: Buffer[] = [Buffer.of(hasExpiries ? expiringHashType : types[value.kind])];
   const add = (...words: readonly (Uint8Array | BinaryText)[]): void => {
     for (const word of words) parts.push(lengthBytes(word.length), Buffer.from(word as string, 'latin1'));
   };
@@ -39,10 +42,17 @@ export function dumpOf(value: KeyValue): Buffer {
       parts.push(lengthBytes(value.size));
       for (const member of value.keys()) add(member);
       break;
-    case 'hash':
+    case 'hash': {
+      const { expiries, nextExpiryMs: leastMs } = value;
+      if (hasExpiries) parts.push(timeBytes(leastMs));
       parts.push(lengthBytes(value.size));
-      for (const entry of value) add(...entry);
+      for (const [name, content] of value) {
+        const atMs = expiries.get(name);
+        if (hasExpiries) parts.push(lengthBytes(atMs === undefined ? 0 : atMs - leastMs + 1));
+        add(name, content);
+      }
       break;
+    }
     case 'zset':
       parts.push(lengthBytes(value.size));
       for (const [member, score] of value) {
@@ -55,10 +65,16 @@ export function dumpOf(value: KeyValue): Buffer {
     case 'stream':
       parts.push(...streamParts(value));
   }
-  // Redis 7.0 has the tenth version.
-  const formatVersion = value.kind === 'stream' ? 10 : 9;
+  // Redis 7.0 has the tenth version, and Redis 7.4 the twelfth.
+  const formatVersion = hasExpiries ? 12 : value.kind === 'stream' ? 10 : 9;
   const content = Buffer.concat([...parts, Buffer.of(formatVersion, 0)]);
   return Buffer.concat([content, crc64Of(content)]);
+}
+
+function timeBytes(atMs: number): Buffer {
+  const bytes = Buffer.alloc(8);
+  bytes.writeBigUInt64LE(BigInt(atMs));
+  return bytes;
 }
 
 /** Throws `CommandError` for anything but a whole dump of a type that this store has. */
@@ -90,7 +106,7 @@ export function valueIn(reader: DumpReader, type: number, limits: DumpLimits): K
   if (isStreamType(type)) return streamInDump(reader, type, limits);
   const lack = lackIn(reader, type);
   if (lack !== undefined) throw new CommandError(`ERR ${lack}`);
-  const form = formOf(type);
+  const form = formIn(reader, type);
   const elements: Element[] = [];
   for (let left = form.isCounted ? lengthIn(reader) : 1; left > 0; left--)
     for (const element of form.next(reader, limits)) elements.push(element);
@@ -122,12 +138,9 @@ export interface CollectionForm {
 export function lackIn(reader: DumpReader, type: number): string | undefined {
   if (type === 6 || type === 7)
     return `it has the type ${moduleTypeIn(reader)} of a module, which this store lacks`;
-  if (type === 22 || type === 24) return expiringFields;
   if (type === 28) return 'it is an array, a type which this store lacks';
   return undefined;
 }
-
-const expiringFields = 'some of its fields expire by themselves, which this store lacks';
 
 /** Nine characters of six bits, and a version of ten. */
 function moduleTypeIn(reader: DumpReader): string {
@@ -139,11 +152,33 @@ function moduleTypeIn(reader: DumpReader): string {
   ).join('');
 }
 
-/** Throws `RangeError` for a type that is not known, or that is no collection. */
-export function formOf(type: number): CollectionForm {
+/** Reads what precedes the elements of a collection. Throws `RangeError` for a type that is not known, or is no collection. */
+export function formIn(reader: DumpReader, type: number): CollectionForm {
+  if (type === expiringHashType) return expiringHashForm(reader.integer(8));
   const form = forms.get(type);
   if (form === undefined) throw new RangeError(`a value of the unknown type ${type}`);
   return form;
+}
+
+/** Each field begins with its expiry: 0 for none, or 1 plus its distance from the least one. */
+function expiringHashForm(leastMs: bigint): CollectionForm {
+  const next: CollectionForm['next'] = (reader, limits) => {
+    const distance = wideLengthIn(reader);
+    return [
+      [
+        textIn(reader, limits),
+        textIn(reader, limits),
+        distance === 0n ? 0 : expiryIn(leastMs + distance - 1n),
+      ],
+    ];
+  };
+  return { kind: 'hash', isCounted: true, next };
+}
+
+/** A time that lies before all others has passed as they have, and a later one than the store can hold becomes its latest. */
+function expiryIn(atMs: bigint | number): number {
+  if (!Number.isInteger(Number(atMs))) throw new RangeError('an expiry that is no number');
+  return Math.max(1, Math.min(Number(atMs), wallMsMax));
 }
 
 const textIn = (reader: DumpReader, limits: DumpLimits): BinaryText =>
@@ -199,6 +234,18 @@ const forms: ReadonlyMap<number, CollectionForm> = new Map<number, CollectionFor
   ],
   [20, packed('set', (bytes) => singlesIn(listpackIn(bytes)))],
   [
+    22,
+    {
+      kind: 'hash',
+      isCounted: true,
+      // Valkey 9 writes -1 for a field without an expiry.
+      next: (reader, limits) => {
+        const [name, value, atMs] = [textIn(reader, limits), textIn(reader, limits), reader.integer(8)];
+        return [[name, value, atMs === -1n ? 0 : expiryIn(atMs)]];
+      },
+    },
+  ],
+  [
     25,
     {
       kind: 'hash',
@@ -206,7 +253,7 @@ const forms: ReadonlyMap<number, CollectionForm> = new Map<number, CollectionFor
       next: (reader, limits) => {
         // When the first field expires.
         reader.take(8);
-        return lastingIn(listpackIn(stringIn(reader, limits)));
+        return expiringIn(listpackIn(stringIn(reader, limits)));
       },
     },
   ],
@@ -228,11 +275,11 @@ function* pairsIn(entries: Generator<BinaryText>): Generator<[BinaryText, Binary
   }
 }
 
-/** Fields, values and when each field expires: a hash stays in this form after all fields last for ever again. */
-function* lastingIn(entries: Generator<BinaryText>): Generator<[BinaryText, BinaryText]> {
+/** Fields, values and when each field expires; 0 for never. */
+function* expiringIn(entries: Generator<BinaryText>): Generator<Element> {
   for (const pair of pairsIn(entries)) {
-    if (entries.next().value !== '0') throw new CommandError(`ERR ${expiringFields}`);
-    yield pair;
+    const atMs = Number(entries.next().value);
+    yield [...pair, atMs === 0 ? 0 : expiryIn(atMs)];
   }
 }
 

@@ -21,7 +21,7 @@ async function messagesSoFar(reader: RawRedisClient, writer: RawRedisClient): Pr
   }
 }
 
-/** The events of each call, in the order of redis-server 7.0. */
+/** The events of each call, in the order of Redis. */
 const eventsByCall: Readonly<Record<string, string>> = {
   'SET a 1': 'set',
   'SET a 2 EX 100': 'set expire',
@@ -43,6 +43,14 @@ const eventsByCall: Readonly<Record<string, string>> = {
   'HDEL a f': 'hdel del',
   'HSET a g 1': 'hset',
   'HGETDEL a FIELDS 1 g': 'hdel del',
+  'HSETEX a EX 100 FIELDS 2 f 1 g 1': 'hset hexpire',
+  'HPERSIST a FIELDS 1 f': 'hpersist',
+  'HEXPIRE a 100 XX FIELDS 1 f': '',
+  'HEXPIRE a 100 FIELDS 1 f': 'hexpire',
+  'HGETEX a PERSIST FIELDS 1 f': 'hpersist',
+  'HEXPIRE a 0 FIELDS 2 f g': 'hdel del',
+  'MSETEX 1 a 1 EX 100': 'set expire',
+  'DELIFEQ a 1': 'del',
   'SADD a 1': 'sadd',
   'SDIFFSTORE a a a': 'del',
   'RPUSH a 1 2': 'rpush',

@@ -95,7 +95,7 @@ function pcall(...) return caught(call(...)) end
 
 redis.LOG_DEBUG, redis.LOG_VERBOSE, redis.LOG_NOTICE, redis.LOG_WARNING = 0, 1, 2, 3
 redis.REPL_NONE, redis.REPL_AOF, redis.REPL_SLAVE, redis.REPL_REPLICA, redis.REPL_ALL = 0, 1, 2, 2, 3
-redis.REDIS_VERSION, redis.REDIS_VERSION_NUM = '7.0.0', 0x00070000
+redis.REDIS_VERSION, redis.REDIS_VERSION_NUM = '7.4.0', 0x00070400
 
 function redis.status_reply(text)
   if type(text) ~= 'string' then return { err = 'ERR wrong number or type of arguments' } end

@@ -15,7 +15,7 @@ import { memoryStatusOf, type MemoryStatus } from './memory-settings.ts';
  * The version of Redis that this frontend follows, as `HELLO` and `INFO` report it: clients choose
  * their commands by it. `INFO` also shows the version of this package.
  */
-export const redisVersion = '7.0.0';
+export const redisVersion = '7.4.0';
 
 type Section = readonly (readonly [string, string | number])[];
 

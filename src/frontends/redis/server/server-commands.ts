@@ -1,7 +1,7 @@
 /**
  * Commands about the server: `INFO`, `CONFIG GET`, `TIME`, `WAIT`.
  *
- * `WAIT` never waits: a write is answered once it is durable on W replicas, and the others receive it
+ * `WAIT` and `WAITAOF` never wait: a write is answered once it is durable on W replicas, and the others receive it
  * anyway. It returns at once the number of copies, besides the first, that the writes of this
  * connection had when they were answered.
  */
@@ -141,6 +141,12 @@ export const serverCommands: readonly Command[] = [
     'On how many replicas beside the first the writes of this connection were durable when answered.',
     { run: wait },
   ),
+  defineCommand(
+    'waitaof numlocal numreplicas timeout',
+    'generic 7.2.0 noscript @connection request_policy:all_shards response_policy:agg_min needs:user',
+    'The same as two numbers: 1 for the first replica that has synced the writes, and the number of others.',
+    { run: waitForSync },
+  ),
 ];
 
 function timeReply(nowMs: number): Reply {
@@ -162,10 +168,25 @@ function debugSleep({ server }: Session, words: Words): Promise<Reply> {
 
 function wait(session: Session, words: Words): Reply {
   integerOf(words[1]);
-  const timeoutMs = integerOf(words[2], 'timeout');
-  if (timeoutMs < 0) throw new CommandError('ERR timeout is negative');
-  const holders = session.takeFewestHolders() ?? session.node.ring().quorum.n;
-  return integerReply(Math.max(0, holders - 1));
+  return integerReply(Math.max(0, holdersOf(session, words[2]) - 1));
+}
+
+function waitForSync(session: Session, words: Words): Reply {
+  const [local, replicas] = [integerOf(words[1]), integerOf(words[2])];
+  if (local !== 0 && local !== 1)
+    throw new CommandError('ERR value is out of range, value must between 0 and 1');
+  if (replicas < 0) throw new CommandError('ERR value is out of range, must be positive');
+  const holders = holdersOf(session, words[3]);
+  if (session.node.acknowledgesSynced)
+    return arrayReply([Math.min(1, holders), Math.max(0, holders - 1)].map(integerReply));
+  if (local + replicas === 0) return arrayReply([0, 0].map(integerReply));
+  throw new CommandError('ERR WAITAOF cannot be used unless "durability" in nodes.json is "always"');
+}
+
+/** The fewest copies that a write of the connection had since it last asked. Throws for an invalid timeout. */
+function holdersOf(session: Session, timeout: Buffer | undefined): number {
+  if (integerOf(timeout, 'timeout') < 0) throw new CommandError('ERR timeout is negative');
+  return session.takeFewestHolders() ?? session.node.ring().quorum.n;
 }
 
 function rewrite(): never {

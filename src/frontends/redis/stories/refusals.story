@@ -167,5 +167,5 @@ GETBIT cart -1
     -ERR bit offset is not an integer or out of range
 INCRBY cart 1
     -WRONGTYPE Operation against a key holding the wrong kind of value
-HEXPIRE cart 60 FIELDS 1 apples
-    -ERR HEXPIRE is about the expiry of single fields, and a hash of this store has one for the whole key. Send EXPIRE, or put the field into a key of its own
+DIGEST cart
+    -ERR DIGEST is not supported. Send GET and look at the value in the client

@@ -17,7 +17,7 @@ HELLO 3
     $7
     version
     $5
-    7.0.0
+    7.4.0
     $5
     proto
     :3
@@ -145,7 +145,7 @@ HELLO 3 SETNAME reader
     $7
     version
     $5
-    7.0.0
+    7.4.0
     $5
     proto
     :3
@@ -183,7 +183,7 @@ HELLO 2 AUTH default any
     $7
     version
     $5
-    7.0.0
+    7.4.0
     $5
     proto
     :2

@@ -222,7 +222,7 @@ XINFO GROUPS door
     :0
 XINFO CONSUMERS door guards
     *3
-    *6
+    *8
     $4
     name
     $3
@@ -233,7 +233,10 @@ XINFO CONSUMERS door guards
     $4
     idle
     :60000
-    *6
+    $8
+    inactive
+    :60000
+    *8
     $4
     name
     $3
@@ -244,7 +247,10 @@ XINFO CONSUMERS door guards
     $4
     idle
     :0
-    *6
+    $8
+    inactive
+    :0
+    *8
     $4
     name
     $3
@@ -254,6 +260,9 @@ XINFO CONSUMERS door guards
     :1
     $4
     idle
+    :0
+    $8
+    inactive
     :0
 XDEL door 1700000001000-0
     :1
@@ -385,7 +394,7 @@ HELLO 3
     $7
     version
     $5
-    7.0.0
+    7.4.0
     $5
     proto
     :3

@@ -214,7 +214,7 @@ HELLO 3
     $7
     version
     $5
-    7.0.0
+    7.4.0
     $5
     proto
     :3

@@ -137,6 +137,8 @@ function tellOf(cell: KeyCell, words: Words): Reply {
       name: elementReply(name),
       pending: integerReply(group.pendingCount(number)),
       idle: integerReply(Math.max(0, cell.nowMs - seenMs)),
+      // Only requests that get or claim entries are recorded, so the two times of Redis 7.2 are one.
+      inactive: integerReply(Math.max(0, cell.nowMs - seenMs)),
     }),
   );
 }
@@ -198,6 +200,7 @@ function fullReply(stream: Stream, about: Readonly<Record<string, Reply>>, count
         mapReply({
           name: elementReply(name),
           'seen-time': integerReply(seenMs),
+          'active-time': integerReply(seenMs),
           'pel-count': integerReply(group.pendingCount(number)),
           pending: pending(number),
         }),

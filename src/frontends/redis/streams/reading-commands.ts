@@ -18,7 +18,7 @@ export const readingCommands: readonly Command[] = [
   defineCommand(
     'xread [COUNT count] [BLOCK milliseconds] STREAMS key [key ...] id [id ...]',
     'stream readonly 5.0.0 blocking',
-    'The entries of each stream behind an id, or behind all that are there now for `$`. With BLOCK it waits for some.',
+    'The entries of each stream behind an id, behind all that are there now for `$`, or the last one for `+`. With BLOCK it waits for some.',
     { arity: -4, keys: streamKeys, wants: read },
   ),
   defineCommand(
@@ -67,6 +67,8 @@ function startOn(cell: KeyCell, word: Buffer | undefined): StreamId {
   const stream = cell.as('stream');
   const text = word?.toString('latin1');
   if (text === '$') return stream?.marks.lastId ?? leastId;
+  if (text === '+')
+    return stream === undefined ? leastId : stream.size === 0 ? stream.marks.lastId : stream.topId - 1n;
   if (text === '>') {
     throw new CommandError(
       'ERR The > ID can be specified only when calling XREADGROUP using the GROUP <group> <consumer> option.',
@@ -110,13 +112,14 @@ function groupAfterWait(cell: KeyCell, group: Buffer): GroupOnKey {
 
 /** The id behind which a consumer reads. `greatestId` stands for `>`, the entries that no consumer has got yet. */
 function afterOf(word: Buffer | undefined): StreamId {
-  if (textOf(word) === '$') {
+  const text = textOf(word);
+  if (text === '$' || text === '+') {
     throw new CommandError(
-      'ERR The $ ID is meaningless in the context of XREADGROUP: you want to read the history of this consumer by ' +
-        'specifying a proper ID, or use the > ID to get new messages. The $ ID would just return an empty result set.',
+      `ERR The ${text} ID is meaningless in the context of XREADGROUP: you want to read the history of this consumer by ` +
+        `specifying a proper ID, or use the > ID to get new messages. The ${text} ID would just return an empty result set.`,
     );
   }
-  return textOf(word) === '>' ? greatestId : idOfWord(word);
+  return text === '>' ? greatestId : idOfWord(word);
 }
 
 function deliver(cell: KeyCell, on: GroupOnKey & { readonly after: StreamId }, asked: GroupReading): Taken {

@@ -1,11 +1,13 @@
 /**
- * `SET` and its options.
+ * `SET` and its options, and `MSETEX`, which has most of them.
  *
  * `SET` is a plain write unless it depends on the old value. With a condition, `GET` or `KEEPTTL` it is a
  * change that the owners of the key agree on.
  */
 
-import { type Command } from '../command.ts';
+import { hasPassed } from '../../../core/time-bounds.ts';
+import { integerIn } from '../../values/whole-number.ts';
+import { keysOf, type Command } from '../command.ts';
 import {
   expiryOf,
   isExpiryOption,
@@ -16,7 +18,7 @@ import {
 } from '../command-words.ts';
 import { defineCommand } from '../define-command.ts';
 import type { KeyCell } from '../key-cell.ts';
-import { nullReply, okReply, type Reply } from '../reply.ts';
+import { CommandError, integerReply, nullReply, okReply, type Reply } from '../reply.ts';
 import { setString, stringReply } from './string-cell.ts';
 
 interface SetOptions {
@@ -41,6 +43,33 @@ export const setCommand: Command = defineCommand(
     onKey: set,
   },
 );
+
+export const setManyCommand: Command = defineCommand(
+  'msetex numkeys key value [key value ...] [NX | XX] ' +
+    '[EX seconds | PX milliseconds | EXAT unix-seconds | PXAT unix-milliseconds | KEEPTTL]',
+  'string write 8.4.0 denyoom request_policy:multi_shard response_policy:all_succeeded',
+  'Sets several keys with one expiry, atomically: 1, or 0 if one of them fails the condition.',
+  { keys: { first: 2, last: 2, step: 2, countedAt: 1 }, event: '', onKey: setMany },
+);
+
+function setMany(cell: KeyCell, words: Words): Reply {
+  const count = Number(integerIn(words[1]) ?? 0);
+  if (count < 1) throw new CommandError('ERR invalid numkeys value');
+  if (2 + 2 * count > words.length) throw new CommandError('ERR wrong number of key-value pairs');
+  const { condition, expiry, keepsExpiry, wantsOld } = optionsOf(words, 2 + 2 * count);
+  if (wantsOld || condition?.name.startsWith('if') === true) throw syntaxError();
+  const expiresAtMs =
+    expiry && expiryOf(expiry.option, expiry.amount, { time: cell.time, command: 'msetex' });
+  // Throws if the clocks can't judge the expiry, before any key has changed.
+  if (expiresAtMs !== undefined) hasPassed(expiresAtMs, cell.time);
+  const cells = keysOf(setManyCommand, words).map((key) => cell.beside(key));
+  if (condition !== undefined && !cells.every((each) => isMet(condition, each))) return integerReply(0);
+  for (const [at, each] of cells.entries())
+    each.during('set', () =>
+      setString(each, words[3 + 2 * at], keepsExpiry ? each.expiresAtMs : expiresAtMs),
+    );
+  return integerReply(1);
+}
 
 function set(cell: KeyCell, words: Words): Reply {
   const options = optionsOf(words);
@@ -69,9 +98,9 @@ export function holds(cell: KeyCell, value: Buffer): boolean {
   return held !== undefined && value.equals(held.bytes);
 }
 
-function optionsOf(words: Words): SetOptions {
+function optionsOf(words: Words, first = 3): SetOptions {
   const options: SetOptions = { wantsOld: false, keepsExpiry: false };
-  for (let index = 3; index < words.length; index++) {
+  for (let index = first; index < words.length; index++) {
     const name = optionOf(words[index]);
     // An option may come twice, and the last one counts.
     const isTimed = options.keepsExpiry || (options.expiry?.option ?? name) !== name;

@@ -12,7 +12,7 @@ import {
 import { defineCommand, type Version } from '../define-command.ts';
 import type { KeyCell } from '../key-cell.ts';
 import { arrayReply, integerReply, nullReply, okReply, type Reply } from '../reply.ts';
-import { holds, setCommand } from './set-command.ts';
+import { holds, setCommand, setManyCommand } from './set-command.ts';
 import { setString, stringReply } from './string-cell.ts';
 
 const none: Buffer = Buffer.alloc(0);
@@ -74,6 +74,19 @@ export const stringCommands: readonly Command[] = [
     { event: 'del', onKey: deleteIf },
   ),
   defineCommand(
+    'delifeq key value',
+    'string write fast 9.0.0',
+    'The same as DELEX with IFEQ, as Valkey calls it.',
+    {
+      event: 'del',
+      onKey: (cell, [, , value = none]) => {
+        const isMet = holds(cell, value);
+        if (isMet) cell.delete();
+        return integerReply(Number(isMet));
+      },
+    },
+  ),
+  defineCommand(
     'mget key [key ...]',
     'string readonly fast 1.0.0 request_policy:multi_shard',
     'The values of several keys, at one moment if they are of one group.',
@@ -85,6 +98,7 @@ export const stringCommands: readonly Command[] = [
     'Sets several keys, in one step if they are of one group. Otherwise others may see some of them before the rest.',
     { event: 'set', isBlind: () => true, byKey: 'all', onKey: setSeveral },
   ),
+  setManyCommand,
 ];
 
 function expiringSet(name: string, option: 'ex' | 'px', argument: string, since: Version): Command {

@@ -11,6 +11,7 @@ import { keyBytes, keyText } from '../../../core/record/key-bytes.ts';
 import type { KeyNewsListener } from '../../../replica/messages/key-news.ts';
 import type { NodeApi } from '../../../replica/node-api.ts';
 import type { Users } from '../../access/users.ts';
+import { nextFieldExpiryMs } from '../../values/field-expiry.ts';
 import { databases, nameIn } from '../database.ts';
 import type { ExpiredKeys } from '../messages/expired-keys.ts';
 import {
@@ -82,6 +83,8 @@ interface Redirected {
 const channel = Buffer.from('redirected-keys');
 /** Beyond this many keys the oldest is invalidated, as with Redis' `tracking-table-max-keys`. */
 const keysMax = 200_000;
+/** A hash whose next field expires later is invalidated after this time, so that timers don't pile up. */
+const fieldTimerMsMax = 600_000;
 
 export class ClientTracking implements KeyNewsListener {
   readonly #server: Server;
@@ -91,6 +94,8 @@ export class ClientTracking implements KeyNewsListener {
    * comes first.
    */
   readonly #readers = new Map<string, Map<TrackedClient, Buffer>>();
+  /** When keys are invalidated because a field expires. */
+  readonly #fieldTimers = new Map<string, number>();
   /** Set while this node is told of changes. */
   #listening: Promise<void> | undefined;
 
@@ -187,11 +192,12 @@ export class ClientTracking implements KeyNewsListener {
     for (const key of read) this.#note(client, key);
     for (const key of own) this.#readers.get(key)?.delete(client);
     changing.push(...own);
+    const beganMs = this.#server.node.wallNow();
     try {
       return await run();
     } finally {
       for (const key of own) changing.splice(changing.indexOf(key), 1);
-      for (const key of read) void this.#expect(client.storedKeyOf(key));
+      for (const key of read) void this.#expect(client.storedKeyOf(key), beganMs);
     }
   }
 
@@ -204,11 +210,25 @@ export class ClientTracking implements KeyNewsListener {
     if (this.#readers.size > keysMax) this.#invalidate(oldest);
   }
 
-  /** Tells of the key also when it expires. */
-  async #expect(key: Uint8Array): Promise<void> {
+  /** Tells of the key also when it expires, or a field that it had at `readAtMs`. */
+  async #expect(key: Uint8Array, readAtMs: number): Promise<void> {
     const read = await this.#server.node.get({ key });
     const expiresAtMs = read.kind === 'found' ? read.version.expiresAtMs : 0;
     if (expiresAtMs !== 0) this.#server.expiredKeys.expect(key, expiresAtMs);
+    const fieldMs = await nextFieldExpiryMs(this.#server.node, read, readAtMs);
+    if (fieldMs !== 0) this.#invalidateAt(nameOf(key), fieldMs);
+  }
+
+  #invalidateAt(key: string, wantedMs: number): void {
+    const nowMs = this.#server.node.wallNow();
+    const atMs = Math.min(wantedMs, nowMs + fieldTimerMsMax);
+    if ((this.#fieldTimers.get(key) ?? Infinity) <= atMs) return;
+    this.#fieldTimers.set(key, atMs);
+    this.#server.after(Math.max(0, atMs - nowMs), () => {
+      if (this.#fieldTimers.get(key) !== atMs) return;
+      this.#fieldTimers.delete(key);
+      this.#invalidate(key);
+    });
   }
 
   async #listen(): Promise<void> {

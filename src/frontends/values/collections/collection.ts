@@ -23,10 +23,16 @@ export interface OnePiece {
   readonly text: BinaryText;
   /** Numbers that follow the text. */
   readonly scores?: readonly number[];
+  /** The version of the format, if it is not the first. */
+  readonly format?: number;
 }
 
-/** A field and its value, a member and its score, or a member or item alone. */
-export type Element = readonly [BinaryText, (BinaryText | number | undefined)?];
+/** A field with its value and its expiry, a member and its score, or a member or item alone. */
+export type Element = readonly [
+  name: BinaryText,
+  value?: BinaryText | number | undefined,
+  expiresAtMs?: number,
+];
 
 /** Elements that are found by their positions. For a short collection this is an array. */
 export interface Positioned<Value> {

@@ -1,0 +1,21 @@
+/** Builds the commands that set expiries of hash fields. One command has one expiry. */
+
+import type { Word } from './resp.ts';
+
+/** The last words of a command on some fields. */
+export function fieldWords(names: readonly Word[]): readonly Word[] {
+  return ['FIELDS', String(names.length), ...names];
+}
+
+/** Fields by their expiries. */
+export function groupedByExpiry<Field>(
+  fields: Iterable<readonly [Field, expiresAtMs: number]>,
+): ReadonlyMap<number, readonly Field[]> {
+  const groups = new Map<number, Field[]>();
+  for (const [field, expiresAtMs] of fields) {
+    const group = groups.get(expiresAtMs) ?? [];
+    group.push(field);
+    groups.set(expiresAtMs, group);
+  }
+  return groups;
+}

@@ -1,0 +1,61 @@
+/** Parses `FIELDS numfields field [field ...]` and the options around it, with the errors of Redis. */
+
+import type { BinaryText } from '../../values/text-codec.ts';
+import { integerIn } from '../../values/whole-number.ts';
+import { isExpiryOption, optionOf, quotedOf, type Words } from '../command-words.ts';
+import { CommandError } from '../reply.ts';
+import { textOf } from './elements.ts';
+
+export interface FieldSyntax {
+  /** The position of the first option, or of `FIELDS`. */
+  readonly from?: number;
+  /** Sets of options that exclude each other, in lower case. */
+  readonly choices?: readonly (readonly string[])[];
+  /** Each field is followed by its value. */
+  readonly hasValues?: boolean;
+}
+
+export interface FieldArguments {
+  readonly names: readonly BinaryText[];
+  readonly values: readonly BinaryText[];
+  /** The options, with their argument where they have one. */
+  readonly options: ReadonlyMap<string, Buffer | undefined>;
+}
+
+/** Throws `CommandError`. As in Redis 8.4, options may stand before or after the fields. */
+export function fieldArgumentsOf(
+  words: Words,
+  { from = 2, choices = [], hasValues = false }: FieldSyntax = {},
+): FieldArguments {
+  const options = new Map<string, Buffer | undefined>();
+  const step = hasValues ? 2 : 1;
+  let listed: Words | undefined;
+  for (let at = from; at < words.length; at++) {
+    const option = optionOf(words[at]);
+    const choice = choices.find((names) => names.includes(option));
+    if (option === 'fields' && listed === undefined) {
+      const count = Number(integerIn(words[++at]) ?? 0);
+      if (count < 1) throw new CommandError('ERR Number of fields must be a positive integer');
+      listed = words.slice(at + 1, (at += count * step) + 1);
+      if (listed.length < count * step) throw wrongCount();
+    } else if (choice !== undefined) {
+      if (choice.some((name) => options.has(name)))
+        throw new CommandError(`ERR Only one of ${choice.join(', ').toUpperCase()} can be specified`);
+      options.set(option, isExpiryOption(option) ? words[++at] : undefined);
+    } else if (choices.length > 0)
+      throw new CommandError(`ERR unknown argument: ${quotedOf(words[at], 128)}`, 'latin1');
+    else throw listed === undefined ? missingFields() : wrongCount();
+  }
+  if (listed === undefined) throw missingFields();
+  const every = (offset: number): readonly BinaryText[] =>
+    listed.filter((_, at) => at % step === offset).map(textOf);
+  return { names: every(0), values: hasValues ? every(1) : [], options };
+}
+
+function missingFields(): CommandError {
+  return new CommandError('ERR Mandatory argument FIELDS is missing or not at the right position');
+}
+
+function wrongCount(): CommandError {
+  return new CommandError('ERR The `numfields` parameter must match the number of arguments');
+}

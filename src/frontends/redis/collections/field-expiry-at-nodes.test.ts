@@ -1,0 +1,80 @@
+/** Fields that expire, on simulated clusters. */
+
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { pushedTo, SimulatedRedis } from '../../../../test/support/redis/simulated-redis.ts';
+import { playOnStage, second, type Stage } from '../../../../test/support/replica/stage-harness-contract.ts';
+
+function askerOn(stage: Stage): (node: number, request: string) => Promise<unknown> {
+  const redis = new SimulatedRedis(stage.world);
+  return async (node, request) => await redis.connect(stage.machine(node))?.ask(request);
+}
+
+function fields(prefix: string, count: number): string {
+  return `FIELDS ${count} ${Array.from({ length: count }, (_, number) => `${prefix}${number} ${'v'.repeat(20)}`).join(' ')}`;
+}
+
+for (const nodes of [3, 9]) {
+  test(`short and long hashes, also in groups, lose their fields in time and end with the last one, on ${nodes} nodes`, () =>
+    playOnStage({ nodes, groups: ['{}'] }, async (stage) => {
+      const ask = askerOn(stage);
+      const sizes = Object.entries({ short: 2, long: 400, '{g}short': 2, '{g}long': 400 });
+      for (const [key, count] of sizes) {
+        assert.equal(await ask(1, `HSETEX ${key} EX 5 ${fields('early', count)}`), 1);
+        assert.equal(await ask(2, `HSETEX ${key} EX 20 ${fields('late', count)}`), 1);
+        assert.equal(await ask(3, `EXPIRE ${key} 1000`), 1);
+        assert.equal(await ask(nodes, `HLEN ${key}`), 2 * count);
+      }
+      stage.machine(1).crash({ kind: 'killed', unsynced: 'lose' });
+      await stage.world.sleep(6 * second);
+      for (const [key, count] of sizes) {
+        assert.equal(await ask(2, `HLEN ${key}`), count, key);
+        assert.equal(await ask(3, `HGET ${key} early1`), null);
+        assert.equal(
+          await ask(3, `COPY ${key} copy:${key.replace('{g}', '')}${count === 2 ? '{h}' : ''} REPLACE`),
+          1,
+        );
+        assert.equal(await ask(nodes, `HDEL ${key} early0 late0`), 1);
+        assert.ok(Number(await ask(2, `TTL ${key}`)) > 900);
+      }
+      assert.deepEqual(await ask(2, 'HPERSIST copy:long FIELDS 2 early1 late1'), [-2, 1]);
+      await stage.world.sleep(20 * second);
+      assert.deepEqual(await ask(2, 'KEYS *'), ['copy:long']);
+      assert.deepEqual(await ask(3, 'HKEYS copy:long'), ['late1']);
+      assert.ok(Number(await ask(2, 'TTL copy:long')) > 900);
+    }));
+}
+
+test('a field lasts its TTL for atomic updates, also through a node whose clock is ahead', () =>
+  playOnStage(
+    { nodes: 5, clockOffsetMs: (id) => ({ n1: -200, n2: 250 })[String(id)] ?? 0 },
+    async (stage) => {
+      const ask = askerOn(stage);
+      await ask(3, 'HSET locks other x');
+      const heldMs = await stage.timeMs(async () => {
+        assert.equal(await ask(1, 'HSETEX locks FNX PX 1000 FIELDS 1 door first'), 1);
+        while ((await ask(2, 'HSETEX locks FNX PX 1000 FIELDS 1 door second')) !== 1)
+          await stage.world.sleep(second / 50);
+      });
+      assert.ok(heldMs >= 1_000 && heldMs < 1_500, `held for ${heldMs} ms`);
+    },
+  ));
+
+test('a client that caches a hash is told when one of its fields expires', () =>
+  playOnStage({}, async (stage) => {
+    const reader = new SimulatedRedis(stage.world).connect(stage.machine(1));
+    assert.ok(reader !== undefined);
+    reader.session.protocol = 3;
+    const pushed = pushedTo(reader);
+    await reader.ask('CLIENT TRACKING ON');
+    for (const [key, count] of Object.entries({ short: 1, long: 400 })) {
+      await reader.ask(`HSETEX ${key} ${fields('lasting', count)}`);
+      await reader.ask(`HSETEX ${key} EX 2 FIELDS 1 brief x`);
+      await stage.world.sleep(second / 2);
+      assert.equal(await reader.ask(`HGET ${key} brief`), 'x');
+      await stage.world.sleep(second);
+      assert.deepEqual(pushed, []);
+      await stage.world.sleep(second);
+      assert.deepEqual(pushed.splice(0), [['invalidate', [key]]]);
+    }
+  }));

@@ -1,0 +1,195 @@
+/**
+ * The expiry of hash fields: `HEXPIRE` and its relatives of Redis 7.4, `HGETEX` and `HSETEX`. Like that of a key, it is set
+ * and judged by the clocks of a majority (core/time-bounds.ts).
+ */
+
+import { hasPassed, remainingTtlMs, type TimeBounds } from '../../../core/time-bounds.ts';
+import type { Hash } from '../../values/collections/hash.ts';
+import type { BinaryText } from '../../values/text-codec.ts';
+import type { Command } from '../command.ts';
+import { instantOf, isExpiryOption, optionOf, type ExpiryOption, type Words } from '../command-words.ts';
+import { defineCommand } from '../define-command.ts';
+import type { KeyCell } from '../key-cell.ts';
+import { integerOf } from '../numbers.ts';
+import { arrayReply, CommandError, integerReply, type Reply } from '../reply.ts';
+import { arrayOf, elementReply } from './elements.ts';
+import { fieldArgumentsOf, type FieldArguments } from './field-arguments.ts';
+import { fieldsFor } from './hash-commands.ts';
+
+/** The replies for one field. */
+const replies = { missing: -2, noExpiry: -1, unmet: 0, set: 1, deleted: 2 } as const;
+/** The expiry that a command gives: wall milliseconds, or a time that has passed and so deletes the field. */
+type NewExpiry = number | 'passed';
+
+const fieldList = 'FIELDS numfields field [field ...]';
+const expiryOptions = ['ex', 'px', 'exat', 'pxat'];
+const expirySyntax = 'EX seconds | PX milliseconds | EXAT unix-time-seconds | PXAT unix-time-milliseconds';
+
+export const fieldExpiryCommands: readonly Command[] = [
+  expireCommand('hexpire key seconds', 'ex', 'after some seconds'),
+  expireCommand('hpexpire key milliseconds', 'px', 'after some milliseconds'),
+  expireCommand('hexpireat key unix-time-seconds', 'exat', 'at a time'),
+  expireCommand('hpexpireat key unix-time-milliseconds', 'pxat', 'at a time'),
+  defineCommand(`hpersist key ${fieldList}`, 'hash write fast 7.4.0', 'Removes the expiry of fields.', {
+    isRepeatable: () => true,
+    onKey: persist,
+  }),
+  expiryQuery('httl', 'Seconds until fields expire', (atMs, time) =>
+    Math.ceil(remainingTtlMs(atMs, time) / 1_000),
+  ),
+  expiryQuery('hpttl', 'Milliseconds until fields expire', remainingTtlMs),
+  expiryQuery('hexpiretime', 'The Unix time in seconds at which fields expire', (atMs) =>
+    Math.ceil(atMs / 1_000),
+  ),
+  expiryQuery('hpexpiretime', 'The Unix time in milliseconds at which fields expire', (atMs) => atMs),
+  defineCommand(
+    `hgetex key [${expirySyntax} | PERSIST] ${fieldList}`,
+    'hash write fast 8.0.0',
+    'The values of fields, whose expiry is set or removed.',
+    { event: '', isAlone: () => true, onKey: getAndExpire },
+  ),
+  defineCommand(
+    `hsetex key [NX | XX] [FNX | FXX] [${expirySyntax} | KEEPTTL] FIELDS numfields field value [field value ...]`,
+    'hash write fast 8.0.0 denyoom',
+    'Sets fields with an expiry: 1, or 0 if a condition on the key (NX, XX) or on all fields (FNX, FXX) is not met.',
+    { event: '', onKey: setAndExpire },
+  ),
+];
+
+function expireCommand(call: string, option: ExpiryOption, when: string): Command {
+  return defineCommand(
+    `${call} [NX | XX | GT | LT] ${fieldList}`,
+    'hash write fast 7.4.0',
+    `Lets fields expire ${when}. Answers for each 1, 2 if that deletes it, 0 if the condition is not met, or -2 if it is missing.`,
+    { event: '', onKey: (cell, words) => expire(cell, words, option) },
+  );
+}
+
+function expiryQuery(
+  name: string,
+  summary: string,
+  answer: (atMs: number, time: TimeBounds) => number,
+): Command {
+  return defineCommand(
+    `${name} key ${fieldList}`,
+    `hash readonly fast 7.4.0${name.endsWith('ttl') ? (' nondeterministic_output' as const) : ''}`,
+    `${summary}; -1 for never, -2 for no field.`,
+    (cell, words) => {
+      const { names } = fieldArgumentsOf(words);
+      const hash = fieldsFor(cell, names);
+      return arrayOf(names, (field) => {
+        if (!hash.has(field)) return integerReply(replies.missing);
+        const atMs = hash.expiryOf(field);
+        return integerReply(atMs === 0 ? replies.noExpiry : answer(atMs, cell.time));
+      });
+    },
+  );
+}
+
+function expire(cell: KeyCell, words: Words, option: ExpiryOption): Reply {
+  const { names, options } = fieldArgumentsOf(words, { from: 3, choices: [['nx', 'xx', 'gt', 'lt']] });
+  const atMs = instantFor(cell, words, option, words[2]);
+  const expiry = newExpiryOf(cell, atMs);
+  const hash = fieldsFor(cell, names);
+  const results = names.map((name) => {
+    if (!hash.has(name)) return replies.missing;
+    // No expiry counts as later than any time.
+    const current = hash.expiryOf(name) || Infinity;
+    const isMet = {
+      nx: current === Infinity,
+      xx: current !== Infinity,
+      gt: atMs > current,
+      lt: atMs < current,
+    };
+    if (Object.entries(isMet).some(([condition, is]) => options.has(condition) && !is)) return replies.unmet;
+    applyExpiry(hash, name, expiry);
+    return expiry === 'passed' ? replies.deleted : replies.set;
+  });
+  if (results.some((result) => result > 0)) putHash(cell, hash, [eventOf(expiry)]);
+  return arrayReply(results.map(integerReply));
+}
+
+function persist(cell: KeyCell, words: Words): Reply {
+  const { names } = fieldArgumentsOf(words);
+  const hash = fieldsFor(cell, names);
+  const results = names.map((name) => {
+    if (!hash.has(name)) return replies.missing;
+    if (hash.expiryOf(name) === 0) return replies.noExpiry;
+    hash.expireAt(name, 0);
+    return replies.set;
+  });
+  if (results.includes(replies.set)) cell.put(hash);
+  return arrayReply(results.map(integerReply));
+}
+
+function getAndExpire(cell: KeyCell, words: Words): Reply {
+  const { names, options } = fieldArgumentsOf(words, { choices: [[...expiryOptions, 'persist']] });
+  const expiry = options.has('persist') ? 0 : expiryAmong(cell, words, options);
+  const hash = fieldsFor(cell, names);
+  // A reply that is too long is refused before anything changes.
+  const reply = arrayOf(names, (name) => elementReply(hash.get(name)));
+  if (expiry === undefined) return reply;
+  const changed = names.filter((name) => hash.has(name) && hash.expiryOf(name) !== expiry);
+  for (const name of changed) applyExpiry(hash, name, expiry);
+  if (changed.length > 0) putHash(cell, hash, [eventOf(expiry)]);
+  return reply;
+}
+
+function setAndExpire(cell: KeyCell, words: Words): Reply {
+  const choices = [
+    ['nx', 'xx'],
+    ['fnx', 'fxx'],
+    [...expiryOptions, 'keepttl'],
+  ];
+  const { names, values, options } = fieldArgumentsOf(words, { choices, hasValues: true });
+  const expiry = expiryAmong(cell, words, options);
+  const hash = fieldsFor(cell, names);
+  const isRefused =
+    options.has(hash.size > 0 ? 'nx' : 'xx') ||
+    names.some((name) => options.has(hash.has(name) ? 'fnx' : 'fxx'));
+  if (isRefused) return integerReply(0);
+  for (const [at, name] of names.entries()) {
+    if (options.has('keepttl')) hash.update(name, values[at] ?? '');
+    else hash.set(name, values[at] ?? '');
+    if (expiry !== undefined) applyExpiry(hash, name, expiry);
+  }
+  putHash(cell, hash, ['hset', ...(expiry === undefined ? [] : [eventOf(expiry)])]);
+  return integerReply(1);
+}
+
+/** The expiry that one of `EX`, `PX`, `EXAT` and `PXAT` gives; undefined without these. */
+function expiryAmong(cell: KeyCell, words: Words, options: FieldArguments['options']): NewExpiry | undefined {
+  const option = [...options.keys()].find(isExpiryOption);
+  return option && newExpiryOf(cell, instantFor(cell, words, option, options.get(option)));
+}
+
+function instantFor(
+  { time }: KeyCell,
+  [command]: Words,
+  option: ExpiryOption,
+  amount: Buffer | undefined,
+): number {
+  if (integerOf(amount) < 0) throw new CommandError('ERR invalid expire time, must be >= 0');
+  return instantOf(option, amount, { time, command: optionOf(command) });
+}
+
+/** Throws if the expiry can't be judged or stored, so it comes before any change. */
+function newExpiryOf(cell: KeyCell, atMs: number): NewExpiry {
+  if (hasPassed(atMs, cell.time)) return 'passed';
+  cell.checkFieldExpiry();
+  return atMs;
+}
+
+function applyExpiry(hash: Hash, name: BinaryText, expiry: NewExpiry): void {
+  if (expiry === 'passed') hash.delete(name);
+  else hash.expireAt(name, expiry);
+}
+
+function eventOf(expiry: NewExpiry): string {
+  return expiry === 'passed' ? 'hdel' : expiry === 0 ? 'hpersist' : 'hexpire';
+}
+
+function putHash(cell: KeyCell, hash: Hash, events: readonly string[]): void {
+  cell.put(hash);
+  cell.events.push(...events, ...(hash.size === 0 ? ['del'] : []));
+}

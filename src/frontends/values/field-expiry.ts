@@ -1,0 +1,59 @@
+/** Hashes with fields that expire (collections/hash.ts), for code that has their stored form or a read of it. */
+
+import { StoreError } from '../../core/errors.ts';
+import { levelFor } from '../../core/ring/cluster-level.ts';
+import type { NodeApi } from '../../replica/node-api.ts';
+import { withPages } from '../../replica/pages/tree-pages.ts';
+import type { ReadOutcome } from '../../replica/requests/request-outcomes.ts';
+import {
+  decodeCollection,
+  encodeCollection,
+  isExpiringHash,
+  kinds,
+  type StoredValue,
+} from './collection-codec.ts';
+import { Hash } from './collections/hash.ts';
+
+/** Throws `NOT_SUPPORTED` while a member may be of a release that would drop the expiries of fields. */
+export function checkFieldExpiry({ storesFieldExpiries }: Pick<NodeApi, 'storesFieldExpiries'>): void {
+  if (storesFieldExpiries) return;
+  throw new StoreError(
+    'NOT_SUPPORTED',
+    `hash fields that expire need compatibility level ${levelFor.fieldExpiries}, which the cluster reaches once all nodes run this release (mini-dynamo members)`,
+  );
+}
+
+/** The hash of a value in one piece, if some of its fields expire. */
+export function expiringHashOf(stored: StoredValue): Hash | undefined {
+  const hash = isExpiringHash(stored) ? decodeCollection(stored, Infinity) : undefined;
+  return hash?.kind === 'hash' ? hash : undefined;
+}
+
+/**
+ * A value with the expiry of its key, as its record has to be written: a hash ends with its last field. A part of a hash is
+ * given `lastMs` of the whole.
+ */
+export function endingWithFields(
+  key: StoredValue & { readonly expiresAtMs: number },
+  lastMs?: number,
+): StoredValue & { readonly expiresAtMs: number } {
+  const hash = expiringHashOf(key);
+  if (hash === undefined) return key;
+  const expiresAtMs = hash.endWith(key.expiresAtMs, lastMs);
+  return { ...encodeCollection(hash, Infinity), expiresAtMs };
+}
+
+/** When the first field of a hash expires after a time; 0 if none does. If pages can't be read, it may do so at once. */
+export async function nextFieldExpiryMs(
+  node: Pick<NodeApi, 'pagesOf'>,
+  read: ReadOutcome,
+  afterMs: number,
+): Promise<number> {
+  if (read.kind !== 'found' || kinds.get(read.version.contentType) !== 'hash') return 0;
+  const pages = node.pagesOf(read);
+  const next = await withPages(pages, () => {
+    const hash = pages === undefined ? expiringHashOf(read.version) : new Hash(pages.trees);
+    return hash?.hideExpired(afterMs).nextExpiryMs ?? 0;
+  });
+  return next?.result ?? afterMs;
+}
