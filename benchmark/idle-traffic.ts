@@ -1,5 +1,6 @@
 /**
- * Idle messages per node, and the time until all nodes know of a dead one, in the simulator. The figures repeat exactly.
+ * Idle messages per node, and the time until all nodes know of a dead one, in the simulator. The cluster has a cache and a client
+ * that tracks keys. The figures repeat exactly.
  *
  *   npx node benchmark/idle-traffic.ts 3 9 30 100
  */
@@ -7,16 +8,16 @@
 import { playCounted } from '../test/support/sim/counted-cluster.ts';
 
 const sizes = process.argv.slice(2).map(Number);
-/** Longer than a probe rotation among 100 nodes. */
-const countedMicros = 10e6;
+/** Includes one raise of the tombstone floors. */
+const countedMicros = 60e6;
 
 console.log(
   '| nodes | idle messages per node and second | seconds until all know of a dead node |\n|---|---|---|',
 );
 for (const nodes of sizes.length > 0 ? sizes : [3, 9, 30, 100]) {
-  await playCounted({ nodes }, async (counted) => {
+  await playCounted({ nodes, isWatched: true }, async (counted) => {
     const perSecond = await counted.countIdleMessages(countedMicros);
-    const victim = counted.cluster.nodes.at(-1);
+    const victim = counted.cluster.nodes[1];
     const detectedMs = victim === undefined ? 0 : await counted.timeUntilAllMiss(victim);
     console.log(`| ${nodes} | ${perSecond.toFixed(1)} | ${(detectedMs / 1_000).toFixed(2)} |`);
   });

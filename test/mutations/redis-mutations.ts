@@ -12,6 +12,22 @@ const messages = 'src/frontends/redis/messages/message-commands.test.ts';
 
 export const redisMutations: readonly Mutation[] = [
   {
+    name: 'publish-filter-before-confirmation',
+    promise: 'a subscription is confirmed only once publishers have a filter that includes it',
+    file: 'src/replica/messages/message-exchange.ts',
+    find: 'this.#updating.add(updating);',
+    replace: '',
+    tests: ['test/simulation/publish-routing.test.ts'],
+  },
+  {
+    name: 'publish-filter-after-stall',
+    promise: 'a publisher that has stalled trusts no filter',
+    file: 'src/replica/messages/message-exchange.ts',
+    find: ' || this.#wasStalled() ?',
+    replace: ' ?',
+    tests: ['test/simulation/publish-routing.test.ts'],
+  },
+  {
     name: 'redis-unknown-is-no-failure',
     promise: 'a Redis client is told that a write which missed its quorum may be there',
     file: 'src/frontends/redis/store-replies.ts',

@@ -7,10 +7,10 @@ import { apiOf, second } from '../support/replica/stage-harness-contract.ts';
 import { playCounted } from '../support/sim/counted-cluster.ts';
 
 for (const nodes of [3, 9, 30]) {
-  test(`${nodes} idle nodes send few messages, and all know of a silent one within two seconds`, () =>
-    playCounted({ nodes }, async (counted) => {
+  test(`${nodes} idle nodes with a cache and a tracking client send few messages, and all know of a silent one within two seconds`, () =>
+    playCounted({ nodes, isWatched: true }, async (counted) => {
       const perSecond = await counted.countIdleMessages(5 * second);
-      assert.ok(perSecond <= (nodes === 3 ? 9 : 30), `${perSecond} messages per node and second`);
+      assert.ok(perSecond <= (nodes === 3 ? 14 : 33), `${perSecond} messages per node and second`);
       const detectedMs = await counted.timeUntilAllMiss(counted.cluster.nodes[1] ?? assert.fail());
       assert.ok(detectedMs <= (nodes === 3 ? defaultTiming.peerDownAfterMs : 2_200), `${detectedMs} ms`);
     }));

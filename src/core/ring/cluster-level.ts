@@ -43,6 +43,8 @@ export const levelFor = {
   mixedReads: 5,
   /** Probes carry rumours, so a node need not probe all its peers at each heartbeat. */
   rumours: 5,
+  /** Nodes report the size of caches to one member, which sends the totals to all. */
+  cacheTotals: 5,
   /** Hashes hold expiries of their fields. */
   fieldExpiries: 5,
 } as const;

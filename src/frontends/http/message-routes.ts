@@ -106,6 +106,10 @@ export class MessageStreams {
         unsubscribe();
         throw error;
       }
+      // The head of the answer confirms the subscriptions.
+      const subscribed = messages.whenSubscribed();
+      if (subscribed !== undefined) reply.req.socket.cork();
+      void subscribed?.then(() => reply.req.socket.uncork());
       return unsubscribe;
     });
   }

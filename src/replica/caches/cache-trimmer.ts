@@ -2,10 +2,10 @@
  * Keeps caches within their size. The members agree on a time, the cut, and all of them drop the keys that were last
  * used before it (docs/decisions/0044-a-cache-forgets-by-one-time.md).
  *
- * Every second, each node tells all others the bytes that the caches take in its partitions, by age, and its cuts. A
- * partition is counted by the first of its owners that is up. The first member that is up adds these up, and raises the
- * cuts of caches that are too large. All others follow, and so does a node that was away. The greatest cut that any
- * node has told counts, so any number of nodes may trim.
+ * Every second, each node reports to the first member that is up: the bytes that the caches take in its partitions, by age, and its
+ * cuts. A partition is counted by the first of its owners that is up. That member adds the reports up, raises the cuts of caches that
+ * are too large, and sends cuts and totals to all. A node that is cut off from it gets them from the one that it reports to. The
+ * greatest cut that any node has told counts, so any number of nodes may trim.
  *
  * Ages and cuts are on the scale of timestamps, which continues from the latest one after all clocks were set back.
  */
@@ -20,6 +20,7 @@ import {
 import type { Timing } from '../../core/config.ts';
 import { badRequest, errorMessageOf, StoreError } from '../../core/errors.ts';
 import { keyBytes, type KeyBytes } from '../../core/record/key-bytes.ts';
+import { levelFor } from '../../core/ring/cluster-level.ts';
 import type { ClusterRecord } from '../../core/ring/cluster-record.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { Observer } from '../../ports/observer.ts';
@@ -40,9 +41,20 @@ export interface CacheTrimmerOptions {
   readonly observer: Observer;
 }
 
-/** The report of a node to all others. */
+/** The caches of the whole cluster, in the order of the settings. Null stands for a figure that is unknown. */
+interface Totals {
+  readonly usedBytes: readonly (number | null)[];
+  /** The age at which the older half of each cache begins; null if it is less than half full. */
+  readonly halfAgeMs: readonly (number | null)[];
+  readonly goneKeys: number;
+  readonly goneBytes: number;
+}
+
 interface Report {
   readonly node: string;
+  /** The member that this node takes for the first one that is up. */
+  readonly reportsTo?: string | undefined;
+  readonly totals?: Totals | undefined;
   readonly settings: CacheSettings;
   readonly cuts: readonly CacheCut[];
   readonly measured?: Omit<CacheMeasure, 'atMs' | 'ages'> & {
@@ -143,16 +155,16 @@ export class CacheTrimmer implements CachesApi {
   status(): CachesStatus {
     const { node, caches } = this.#options;
     const limits = caches.settings.caches;
-    const reports = this.#reportsOf(node.members.record, Number.NEGATIVE_INFINITY);
-    const gone = [...this.#reports.values()].flatMap(({ measured }) => measured ?? []);
+    const totals = this.#totals(node.members.record);
+    const { goneKeys, goneBytes } = totals ?? this.#gone();
     return {
       caches: limits.map((limit, index) => ({
         ...limit,
-        usedBytes: reports && this.#usedBytes(reports, index),
+        usedBytes: totals?.usedBytes[index] ?? undefined,
         cutMs: caches.cutFor(keyBytes(new TextEncoder().encode(limit.prefix))) ?? 0,
       })),
-      goneKeys: gone.reduce((sum, { goneKeys }) => sum + goneKeys, 0),
-      goneBytes: gone.reduce((sum, { goneBytes }) => sum + goneBytes, 0),
+      goneKeys,
+      goneBytes,
       ownGoneKeys: this.#reports.get(node.id)?.measured?.goneKeys ?? 0,
     };
   }
@@ -169,13 +181,40 @@ export class CacheTrimmer implements CachesApi {
     return this.#oldMs.size > 0;
   }
 
+  /** From the reports of all members if they come here, or else from the member that this node reports to. */
+  #totals(record: ClusterRecord): Totals | undefined {
+    const [first = ''] = this.#up(record);
+    const isCollecting = first === this.#options.node.id || record.level < levelFor.cacheTotals;
+    if (!isCollecting) {
+      const report = this.#reports.get(first);
+      return this.#isCurrent(record, Number.NEGATIVE_INFINITY)(report) ? report.totals : undefined;
+    }
+    const reports = this.#reportsOf(record, Number.NEGATIVE_INFINITY);
+    if (reports === undefined) return undefined;
+    const limits = this.#options.caches.settings.caches;
+    const ages = limits.map((_, index) => this.#agesOf(reports, index));
+    return {
+      usedBytes: ages.map((pieces) => (pieces === undefined ? null : bytesOfPieces(pieces))),
+      halfAgeMs: limits.map(({ bytes }, index) => ageToKeep(ages[index] ?? [], bytes / 2) ?? null),
+      ...this.#gone(),
+    };
+  }
+
+  #gone(): Pick<Totals, 'goneKeys' | 'goneBytes'> {
+    const gone = [...this.#reports.values()].flatMap(({ measured }) => measured ?? []);
+    return {
+      goneKeys: gone.reduce((sum, { goneKeys }) => sum + goneKeys, 0),
+      goneBytes: gone.reduce((sum, { goneBytes }) => sum + goneBytes, 0),
+    };
+  }
+
   #noteOld(record: ClusterRecord): void {
     const { node, caches } = this.#options;
-    const reports = this.#reportsOf(record, Number.NEGATIVE_INFINITY);
-    if (reports === undefined) return;
+    const totals = this.#totals(record);
+    if (totals === undefined) return;
     this.#oldMs = new Map(
-      caches.settings.caches.flatMap(({ prefix, bytes }, index) => {
-        const ageMs = ageToKeep(this.#agesOf(reports, index) ?? [], bytes / 2);
+      caches.settings.caches.flatMap(({ prefix }, index) => {
+        const ageMs = totals.halfAgeMs[index] ?? undefined;
         if (ageMs === undefined) return [];
         return caches.cuts
           .namesIn(prefix)
@@ -203,7 +242,7 @@ export class CacheTrimmer implements CachesApi {
       agoMs: Math.max(0, node.timestampNow() - atMs),
       ages: ages.map((each) => each ?? null),
     };
-    await this.#publish({ measured });
+    await this.#report(record, measured);
     this.#noteOld(record);
     const isAlone = record.regions === undefined;
     if (isAlone && this.#up(record)[0] === node.id && (await this.#trim(record))) return 0;
@@ -238,12 +277,28 @@ export class CacheTrimmer implements CachesApi {
       });
   }
 
-  async #publish(news: Partial<Pick<Report, 'measured' | 'cuts'>>): Promise<void> {
+  /** The first member that is up reports to all. Any other reports to that one, and to those that report to it. */
+  async #report(record: ClusterRecord, measured: NonNullable<Report['measured']>): Promise<void> {
+    const { node, caches, clock } = this.#options;
+    const [reportsTo = node.id] = this.#up(record);
+    // The totals include this measurement.
+    this.#hear({ node: node.id, settings: caches.settings, cuts: [], measured });
+    const sinceMs = clock.monotonicNow() - reportMsMax;
+    const reporters = [...this.#reports.values()].filter(
+      (each) => each.reportsTo === node.id && each.atMs > sinceMs,
+    );
+    // compat(level 4): each node adds up all reports.
+    const isToAll = reportsTo === node.id || record.level < levelFor.cacheTotals;
+    const to = isToAll ? undefined : new Set([reportsTo, ...reporters.map((each) => each.node)]);
+    await this.#publish({ measured, reportsTo, totals: this.#totals(record) }, to);
+  }
+
+  async #publish(news: Partial<Report>, to?: ReadonlySet<string>): Promise<void> {
     const { node, caches } = this.#options;
     const report: Report = { node: node.id, settings: caches.settings, cuts: caches.cuts.all, ...news };
     const content = new TextEncoder().encode(JSON.stringify(report));
     // This node hears it like all others.
-    await node.messages.publish({ channel, content, isSharded: false, isForNodes: true });
+    await node.messages.publish({ channel, content, isSharded: false, isForNodes: true }, to);
   }
 
   #hear(report: Report): void {
@@ -280,18 +335,20 @@ export class CacheTrimmer implements CachesApi {
 
   /** The reports of all members that are up, heard after a time; undefined if one is missing. */
   #reportsOf(record: ClusterRecord, afterMs: number): readonly Heard[] | undefined {
+    const reports = this.#up(record).map((id) => this.#reports.get(id));
+    return reports.every(this.#isCurrent(record, afterMs)) ? reports : undefined;
+  }
+
+  /** Returns a test for reports that were heard after a time, and have the present members and settings. */
+  #isCurrent(record: ClusterRecord, afterMs: number): (report: Heard | undefined) => report is Heard {
     const { caches, clock } = this.#options;
     const settings = JSON.stringify(caches.settings);
     const sinceMs = Math.max(afterMs, clock.monotonicNow() - reportMsMax);
-    const reports = this.#up(record).map((id) => this.#reports.get(id));
-    const present = reports.filter(
-      (report) =>
-        report !== undefined &&
-        report.atMs > sinceMs &&
-        report.measured?.version === record.version &&
-        JSON.stringify(report.settings) === settings,
-    );
-    return present.length === reports.length ? (present as readonly Heard[]) : undefined;
+    return (report): report is Heard =>
+      report !== undefined &&
+      report.atMs > sinceMs &&
+      report.measured?.version === record.version &&
+      JSON.stringify(report.settings) === settings;
   }
 
   /** The bytes of a cache in the cluster, by age; undefined until all nodes know its keys. */
@@ -305,11 +362,6 @@ export class CacheTrimmer implements CachesApi {
       return [pieces.map(([ageMs, bytes]): AgePiece => [ageMs + agoMs, bytes])];
     });
     return told.length === reports.length ? joinedPieces(told) : undefined;
-  }
-
-  #usedBytes(reports: readonly Heard[], index: number): number | undefined {
-    const pieces = this.#agesOf(reports, index);
-    return pieces && bytesOfPieces(pieces);
   }
 
   /** Raises the cuts of caches that are too large. Returns whether there were any. */

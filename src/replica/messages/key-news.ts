@@ -2,7 +2,7 @@
  * Key news: tells nodes which keys clients change, at any node. It serves clients' caches, and clients that wait until a
  * key expires.
  *
- * An interested node says so every second. The other nodes then tell it of each change that has, or may have,
+ * An interested node says so to all every second. The other nodes then tell it, and no other node, of each change that has, or may have,
  * taken effect. Without an interested node no message is sent. Messages may get lost with a connection, so
  * they are numbered, and one comes every second even without news. A missing number, or a silence, shows a
  * node that it may have missed changes.
@@ -33,7 +33,7 @@ import type { Subscriber } from './subscriptions.ts';
 
 /** Carries messages between nodes. */
 interface Messages {
-  publish(message: ChannelMessage): Promise<number>;
+  publish(message: ChannelMessage, to?: ReadonlySet<string>): Promise<number>;
   subscribe(kind: 'nodes', name: Uint8Array, subscriber: Subscriber): void;
 }
 
@@ -91,6 +91,8 @@ export class KeyNews {
   readonly #heard = new Map<string, Heard>();
   /** In monotonic time. */
   #wantedUntilMs = -Infinity;
+  /** Until when each interested peer wants news. */
+  readonly #wantedBy = new Map<string, number>();
   #listensSinceMs = 0;
   #number = 0;
   #waiting: Changed[] = [];
@@ -113,7 +115,10 @@ export class KeyNews {
 
   /** Resolves once every node that answers in time has begun to tell this one of changes. */
   async listen(listener: KeyNewsListener): Promise<void> {
-    if (this.#listeners.size === 0) this.#listensSinceMs = this.#clock.monotonicNow();
+    if (this.#listeners.size === 0) {
+      this.#listensSinceMs = this.#clock.monotonicNow();
+      this.#heard.clear();
+    }
     this.#listeners.add(listener);
     await this.#beat();
   }
@@ -237,7 +242,8 @@ export class KeyNews {
     }
   }
 
-  #send(): Promise<number> {
+  /** Only a beat of an interested node goes to all. */
+  #send(isBeat = false): Promise<number> {
     const changed = this.#waiting;
     this.#waiting = [];
     if (changed.length > 0) this.#number++;
@@ -249,7 +255,10 @@ export class KeyNews {
       changed,
     };
     const content = new TextEncoder().encode(JSON.stringify(news));
-    return this.#messages.publish({ channel, content, isSharded: false, isForNodes: true });
+    const nowMs = this.#clock.monotonicNow();
+    for (const [node, untilMs] of this.#wantedBy) if (untilMs <= nowMs) this.#wantedBy.delete(node);
+    const to = isBeat && news.wants ? undefined : new Set(this.#wantedBy.keys());
+    return this.#messages.publish({ channel, content, isSharded: false, isForNodes: true }, to);
   }
 
   async #beat(): Promise<void> {
@@ -260,7 +269,7 @@ export class KeyNews {
       this.#lookForSilence();
       void this.#beat();
     });
-    await this.#send();
+    await this.#send(true);
   }
 
   #lookForSilence(): void {
@@ -284,6 +293,7 @@ export class KeyNews {
       // This node was silent for a while. The skipped number shows that to nodes that listened before.
       if (nowMs >= this.#wantedUntilMs) this.#number++;
       this.#wantedUntilMs = nowMs + wantedMs;
+      this.#wantedBy.set(node, this.#wantedUntilMs);
       if (!wasWanted) void this.#beat();
     }
     const last = this.#heard.get(node);

@@ -1,8 +1,8 @@
 /**
  * Messages between clients: from a publisher at any node to the subscribers at all nodes.
  *
- * A message goes to every peer at once, and each delivers it to its own subscribers. So a subscription holds
- * for all nodes from its first moment on, and no node has to know the subscriptions at other nodes. Messages
+ * A message goes to every peer that may have subscribers, and each delivers it to its own. A peer is left out only if it has sent a
+ * filter that excludes the channel, and it replaces that before it confirms a subscription (filter-updates.ts). Messages
  * are never stored or repeated: a subscriber gets each at most once, and the messages of one node in the
  * order in which that node took them. While a peer is cut off, its subscribers miss the messages of other
  * nodes.
@@ -10,11 +10,12 @@
  * Messages involve no keys, so they go on while owners change: their calls belong to no epoch.
  */
 
+import { equalBytes } from '../../core/bytes.ts';
 import type { NodeId } from '../../core/config.ts';
 import { StoreError } from '../../core/errors.ts';
 import type { HlcTime } from '../../core/hybrid-logical-clock.ts';
 import { limits } from '../../core/limits.ts';
-import type { CancelTimer, Clock } from '../../ports/clock.ts';
+import { sleep, type CancelTimer, type Clock } from '../../ports/clock.ts';
 import type { Observer } from '../../ports/observer.ts';
 import type { PeerIdentity, Transport } from '../../ports/transport.ts';
 import {
@@ -29,6 +30,8 @@ import type { MessageHeader } from '../../protocol/message-frame.ts';
 import type { Reply } from '../../protocol/messages.ts';
 import { replicaLimits } from '../replica-limits.ts';
 import { RemoteCalls } from '../peers/remote-calls.ts';
+import { bitOf, hasBit } from './channel-filter.ts';
+import { FilterUpdates } from './filter-updates.ts';
 import { KeyNews } from './key-news.ts';
 import { MessageOrder } from './message-order.ts';
 import { SubscriberCensus } from './subscriber-census.ts';
@@ -38,13 +41,15 @@ import { Subscriptions, type ListenerKind, type Subscriber } from './subscriptio
 export interface MessagesApi {
   /**
    * Sends a message to all subscribers, and resolves to the number of deliveries that nodes report in time. Throws
-   * `KEY_TOO_LARGE` or `VALUE_TOO_LARGE` before it sends anything.
+   * `KEY_TOO_LARGE` or `VALUE_TOO_LARGE` before it sends anything. With `to`, only these peers and this node get the message.
    */
-  publish(message: ChannelMessage): Promise<number>;
+  publish(message: ChannelMessage, to?: ReadonlySet<string>): Promise<number>;
   /** How many subscriptions at this node a message would reach now. Throws the errors of `publish`. */
   reachHere(message: ChannelMessage): number;
   /** Throws `KEY_TOO_LARGE`. */
   subscribe(kind: ListenerKind, name: Uint8Array, subscriber: Subscriber): void;
+  /** Resolves once the subscriptions so far hold at all nodes that are up, and may be confirmed. Undefined if they do already. */
+  whenSubscribed(): Promise<void> | undefined;
   unsubscribe(kind: ListenerKind, name: Uint8Array, subscriber: Subscriber): void;
   /** How many channels or patterns have subscribers at this node. */
   count(kind: SubscriptionKind): number;
@@ -59,16 +64,24 @@ export interface MessagePeer {
   readonly id: NodeId;
   /** True if publishers wait for the peer's answer. */
   readonly isPrompt: boolean;
+  readonly isUp: boolean;
 }
 
-/** Messages that went to a peer. */
+/** The state of one connection to a peer. */
 interface Sent {
+  readonly incarnation: number;
   /** The stream and number of the latest message. */
   stream: number;
   number: number;
   /** True if the peer's latest answer is overdue: publishers then don't wait for the peer. */
   isSilent: boolean;
+  /** The channels for which the peer may have subscribers; undefined until it has told them on this connection. */
+  filter: Uint8Array | undefined;
+  readonly updates: FilterUpdates;
 }
+
+/** The channel on which a node sends its filter. Earlier releases have no subscriber for it, and send none. */
+const filterChannel = new TextEncoder().encode('channel-filter');
 
 /** Messages from one life of a peer. */
 interface Arrivals {
@@ -85,6 +98,10 @@ export class MessageExchange implements MessagesApi {
   readonly #clock: Clock;
   readonly #observer: Observer;
   readonly #peers: () => readonly MessagePeer[];
+  readonly #wasStalled: () => boolean;
+  readonly #confirmMsMax: number;
+  /** The filter updates that subscriptions wait for. */
+  readonly #updating = new Set<Promise<void>>();
   readonly #calls: RemoteCalls;
   readonly #subscriptions = new Subscriptions();
   readonly #sent = new Map<NodeId, Sent>();
@@ -100,7 +117,13 @@ export class MessageExchange implements MessagesApi {
     readonly observer: Observer;
     readonly peerIncarnation: (peer: NodeId) => number | undefined;
     readonly peers: () => readonly MessagePeer[];
+    /** Whether this node has stalled just now. Peers may have confirmed subscriptions without it meanwhile. */
+    readonly wasStalled: () => boolean;
+    /** How long a subscription waits for a silent peer: as long as that counts as up. */
+    readonly confirmMsMax: number;
   }) {
+    this.#wasStalled = options.wasStalled;
+    this.#confirmMsMax = options.confirmMsMax;
     this.#valueBytesMax = options.valueBytesMax;
     this.#clock = options.clock;
     this.#observer = options.observer;
@@ -114,7 +137,7 @@ export class MessageExchange implements MessagesApi {
     this.keyNews = new KeyNews({ ...options, messages: this });
   }
 
-  publish(message: ChannelMessage): Promise<number> {
+  publish(message: ChannelMessage, to?: ReadonlySet<string>): Promise<number> {
     this.#check(message);
     if (message.isForNodes !== true) this.#observer.count('messages.published');
     return new Promise((resolve) => {
@@ -123,12 +146,15 @@ export class MessageExchange implements MessagesApi {
       const onAnswer = (): void => {
         if (--awaited === 0) resolve(deliveries);
       };
-      for (const { id, isPrompt } of this.#peers()) {
+      const bit = message.isForNodes === true || this.#wasStalled() ? undefined : bitOf(message.channel);
+      for (const { id, isPrompt, isUp } of this.#peers()) {
         const sent = this.#sent.get(id);
-        if (sent === undefined) continue;
+        if (sent === undefined || to?.has(id) === false) continue;
+        // The filter of a peer that is down may be out of date.
+        if (bit !== undefined && isUp && sent.filter !== undefined && !hasBit(sent.filter, bit)) continue;
         const isAwaited = isPrompt && !sent.isSilent;
         if (isAwaited) awaited++;
-        this.#send(id, sent, message, (count) => {
+        this.#send(id, sent, message, (count = 0) => {
           deliveries += count;
           if (isAwaited) onAnswer();
         });
@@ -152,6 +178,23 @@ export class MessageExchange implements MessagesApi {
   subscribe(kind: ListenerKind, name: Uint8Array, subscriber: Subscriber): void {
     checkName(name);
     this.#subscriptions.add(kind, name, subscriber);
+    if (kind === 'nodes') return;
+    const bit = kind === 'patterns' ? 'all' : bitOf(name);
+    const up = new Set(this.#peers().flatMap(({ id, isUp }) => (isUp ? [id] : [])));
+    const awaited = [...this.#sent].flatMap(([id, { updates }]) => {
+      const included = updates.include(bit);
+      return included !== undefined && up.has(id) ? [included] : [];
+    });
+    if (awaited.length === 0) return;
+    const updating = new Promise<void>((resolve) => {
+      const cancel = this.#clock.startTimer(this.#confirmMsMax, resolve);
+      void Promise.all(awaited).then(() => resolve(cancel()));
+    }).then(() => void this.#updating.delete(updating));
+    this.#updating.add(updating);
+  }
+
+  whenSubscribed(): Promise<void> | undefined {
+    return this.#updating.size === 0 ? undefined : Promise.all(this.#updating).then(() => undefined);
   }
 
   unsubscribe(kind: ListenerKind, name: Uint8Array, subscriber: Subscriber): void {
@@ -173,22 +216,46 @@ export class MessageExchange implements MessagesApi {
   }
 
   onConnected(peer: PeerIdentity): void {
-    const stream = (this.#sent.get(peer.id)?.stream ?? 0) + 1;
-    this.#sent.set(peer.id, { stream, number: 0, isSilent: false });
+    const before = this.#sent.get(peer.id);
+    before?.updates.end();
+    const send = async (content: Uint8Array): Promise<boolean> => {
+      const message = { channel: filterChannel, content, isSharded: false, isForNodes: true };
+      const answer = await new Promise((resolve) => this.#send(peer.id, sent, message, resolve));
+      if (answer === undefined) await sleep(this.#clock, replicaLimits.messageAnswerMs);
+      return answer !== undefined;
+    };
+    const updates = new FilterUpdates({ filter: () => this.#subscriptions.toFilter(), send });
+    const stream = (before?.stream ?? 0) + 1;
+    const sent: Sent = {
+      incarnation: peer.incarnation,
+      stream,
+      number: 0,
+      isSilent: false,
+      filter: undefined,
+      updates,
+    };
+    this.#sent.set(peer.id, sent);
   }
 
   onDisconnected(peer: PeerIdentity): void {
+    const sent = this.#sent.get(peer.id);
+    if (sent?.incarnation === peer.incarnation) sent.updates.end();
     this.#calls.onDisconnected(peer);
   }
 
-  /** Sends a message to one peer, and calls `onEnd` once with the number of deliveries there. */
-  #send(peer: NodeId, sent: Sent, message: ChannelMessage, onEnd: (deliveries: number) => void): void {
+  /** Sends a message to one peer, and calls `onEnd` once with the number of deliveries there, if it answers. */
+  #send(
+    peer: NodeId,
+    sent: Sent,
+    message: ChannelMessage,
+    onEnd: (deliveries: number | undefined) => void,
+  ): void {
     const request = { kind: 'publish', stream: sent.stream, number: sent.number + 1, message } as const;
     let hasLeft = true;
     this.#calls.ask([peer], request, replicaLimits.messageAnswerMs, (_, result) => {
       if (result.kind === 'unreachable') hasLeft = false;
       else sent.isSilent = result.kind === 'timeout';
-      onEnd(result.kind === 'published' ? result.deliveries : 0);
+      onEnd(result.kind === 'published' ? result.deliveries : undefined);
     });
     // Only a message that has left takes a number, or the peer would wait for an unsent one.
     if (hasLeft) sent.number++;
@@ -200,7 +267,11 @@ export class MessageExchange implements MessagesApi {
     onEnd: (reply: ChannelReply) => void,
   ): void {
     const arrivals = this.#arrivalsFrom(from);
-    const deliver = (): void => onEnd({ kind: 'published', deliveries: this.#deliver(message) });
+    const sent = this.#sent.get(from.id);
+    const deliver = (): void => {
+      if (sent !== undefined) this.#noteFilter(sent, message);
+      onEnd({ kind: 'published', deliveries: this.#deliver(message) });
+    };
     for (const next of arrivals.order.take(place, deliver)) next();
     if (arrivals.order.waiting > replicaLimits.messagesHeldMax) this.#giveUp(arrivals);
     else if (arrivals.order.waiting === 0) this.#stopTimer(arrivals);
@@ -209,6 +280,16 @@ export class MessageExchange implements MessagesApi {
         this.#giveUp(arrivals),
       );
     }
+  }
+
+  /** Takes a peer's filter, or sends this node's if the peer's message shows that it needs one. */
+  #noteFilter(sent: Sent, { channel, content, isForNodes }: ChannelMessage): void {
+    if (isForNodes === true) {
+      if (equalBytes(channel, filterChannel)) sent.filter = Uint8Array.from(content);
+      return;
+    }
+    const bit = bitOf(channel);
+    if (!this.#subscriptions.mayHave(bit)) sent.updates.onUnwanted(bit);
   }
 
   #arrivalsFrom({ id, incarnation }: PeerIdentity): Arrivals {

@@ -9,7 +9,7 @@ import type { NodeClock } from '../peers/node-clock.ts';
 import type { PeerHealth } from '../peers/peer-health.ts';
 import type { PeerSuspicion } from '../peers/peer-suspicion.ts';
 import { KeyWatch } from './key-watch.ts';
-import { MessageExchange } from './message-exchange.ts';
+import { MessageExchange, type MessagePeer } from './message-exchange.ts';
 
 interface MessagingParts {
   readonly clock: Clock;
@@ -36,8 +36,10 @@ export function createMessaging(
   };
   // Nodes of earlier releases take no messages, and their heartbeats lack the field.
   const takesMessages = (peer: NodeId): boolean | undefined => health.conditionOf(peer)?.takesMessages;
-  const isPrompt = (peer: NodeId): boolean =>
-    health.isUp(peer, clock.monotonicNow()) && !suspicion.isSuspect(peer);
+  const stateOf = (id: NodeId): MessagePeer => {
+    const isUp = health.isUp(id, clock.monotonicNow());
+    return { id, isUp, isPrompt: isUp && !suspicion.isSuspect(id) };
+  };
   const messages = new MessageExchange({
     ...shared,
     valueBytesMax: config.valueBytesMax,
@@ -45,7 +47,9 @@ export function createMessaging(
     peers: () =>
       peers()
         .filter((id) => takesMessages(id) === true)
-        .map((id) => ({ id, isPrompt: isPrompt(id) })),
+        .map(stateOf),
+    wasStalled: () => health.wasStalled(clock.monotonicNow()),
+    confirmMsMax: config.timing.peerDownAfterMs,
   });
   const keyWatch = new KeyWatch({
     ...shared,

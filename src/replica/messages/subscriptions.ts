@@ -3,6 +3,7 @@
 import { matchesGlob } from '../../core/glob.ts';
 import { keyBytes, keyText } from '../../core/record/key-bytes.ts';
 import type { ChannelMessage, SubscriptionKind } from '../../protocol/channel-messages.ts';
+import { allChannels, ChannelCounts } from './channel-filter.ts';
 
 export interface Subscriber {
   /** Takes a message, with the pattern if it came by one. Must not throw. A result of false does not count as a delivery. */
@@ -26,6 +27,18 @@ export class Subscriptions {
     nodes: new Map(),
   };
 
+  readonly #channels = new ChannelCounts();
+
+  /** The channels for which clients may have subscribed. */
+  toFilter(): Uint8Array {
+    return this.#byKind.patterns.size > 0 ? allChannels : this.#channels.toFilter();
+  }
+
+  /** Whether `toFilter` has a bit. */
+  mayHave(bit: number): boolean {
+    return this.#byKind.patterns.size > 0 || this.#channels.has(bit);
+  }
+
   /** How many channels or patterns have subscribers. */
   count(kind: SubscriptionKind): number {
     return this.#byKind[kind].size;
@@ -48,13 +61,16 @@ export class Subscriptions {
     const known = this.#byKind[kind].get(text);
     if (known === undefined) {
       this.#byKind[kind].set(text, { name: Uint8Array.from(name), subscribers: new Set([subscriber]) });
+      if (kind === 'channels' || kind === 'shards') this.#channels.add(name, 1);
     } else known.subscribers.add(subscriber);
   }
 
   remove(kind: ListenerKind, name: Uint8Array, subscriber: Subscriber): void {
     const text = keyText(keyBytes(name));
     const subscribers = this.#byKind[kind].get(text)?.subscribers;
-    if (subscribers?.delete(subscriber) === true && subscribers.size === 0) this.#byKind[kind].delete(text);
+    if (subscribers?.delete(subscriber) !== true || subscribers.size > 0) return;
+    this.#byKind[kind].delete(text);
+    if (kind === 'channels' || kind === 'shards') this.#channels.add(name, -1);
   }
 
   /** Delivers a message once for each subscription that it matches; returns the number of deliveries. */

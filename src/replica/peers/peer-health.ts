@@ -26,6 +26,7 @@ export class PeerHealth {
   readonly #peerDownAfterMs: number;
   readonly #heartbeatMs: number;
   #lastTickMs: number | undefined;
+  #stalledUntilMs = -Infinity;
 
   constructor(options: {
     readonly peers: readonly NodeId[];
@@ -106,10 +107,16 @@ export class PeerHealth {
     const lateMs = this.#lastTickMs === undefined ? 0 : nowMs - this.#lastTickMs - this.#heartbeatMs;
     this.#lastTickMs = nowMs;
     if (lateMs <= this.#heartbeatMs) return;
+    this.#stalledUntilMs = nowMs;
     for (const state of this.#peers.values()) {
       if (state.lastHeardMs !== undefined) state.lastHeardMs = Math.min(nowMs, state.lastHeardMs + lateMs);
       if (state.probedAtMs !== undefined) state.probedAtMs = Math.min(nowMs, state.probedAtMs + lateMs);
     }
+  }
+
+  /** Whether this node has stalled since the last heartbeat but one. Messages from that time may still be unread. */
+  wasStalled(nowMs: number): boolean {
+    return this.#silenceUntil(nowMs) < nowMs || nowMs - this.#stalledUntilMs < this.#heartbeatMs;
   }
 
   isUp(peer: NodeId, nowMs: number): boolean {

@@ -123,6 +123,7 @@ async function missedAtRest(world: World, cluster: SimCluster): Promise<BrokenPr
     return brokenBy('messages-arrive', ['some node does not start', ...cluster.failedStarts]);
   await world.sleep(restMicros);
   const heard = cluster.nodes.map(listen);
+  await Promise.all(cluster.nodes.flatMap(({ api }) => api?.messages.whenSubscribed() ?? []));
   const texts = cluster.nodes.flatMap(({ id }) => [`${id} 1`, `${id} 2`, `${id} 3`]);
   for (const text of texts) {
     const node = cluster.nodes.find(({ id }) => text.startsWith(`${id} `));

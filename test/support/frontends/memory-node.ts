@@ -101,6 +101,8 @@ export class MemoryNode implements NodeApi {
     observer: { log: () => {}, count: () => {} },
     peerIncarnation: () => undefined,
     peers: () => [],
+    wasStalled: () => false,
+    confirmMsMax: 0,
   });
   caches: CachesApi | undefined;
   readonly records = new Map<string, StoredRecord>();

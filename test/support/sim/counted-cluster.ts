@@ -14,11 +14,13 @@ export interface CountedOptions {
   /** Between two nodes; by default that of a healthy local network, which varies. */
   readonly roundTripMs?: number;
   readonly syncMs?: number;
+  /** Whether the cluster has a cache, and a client that tracks keys. */
+  readonly isWatched?: boolean;
 }
 
 /** The messages that requests of clients cause. */
 const ofClients: ReadonlySet<string> = new Set(
-  'put stored claim claimed get got get-fingerprints fingerprints get-mixed got-mixed take-turn end-turn turn'.split(
+  'put stored claim claimed get got get-fingerprints fingerprints get-mixed got-mixed take-turn end-turn turn publish published'.split(
     ' ',
   ),
 );
@@ -95,11 +97,14 @@ export class CountedCluster {
 }
 
 export async function playCounted(
-  { nodes, roundTripMs, syncMs }: CountedOptions,
+  { nodes, roundTripMs, syncMs, isWatched = false }: CountedOptions,
   story: (counted: CountedCluster) => Promise<void>,
 ): Promise<void> {
   const body = async (world: World): Promise<void> => {
-    const cluster = ordinaryCluster(world, { nodes });
+    const cluster = ordinaryCluster(world, {
+      nodes,
+      config: isWatched ? { caches: [{ prefix: 'cache:', bytes: 1e6 }] } : {},
+    });
     assert.ok(await cluster.startAll(60e6));
     await world.sleep(6e6);
     if (roundTripMs !== undefined) {
@@ -109,7 +114,13 @@ export async function playCounted(
       for (const node of cluster.nodes)
         node.latency = { operationMicrosMax: 1, syncMicrosMin: syncMicros, syncMicrosMax: syncMicros };
     }
-    await story(new CountedCluster(world, cluster, roundTripMs));
+    const counted = new CountedCluster(world, cluster, roundTripMs);
+    if (isWatched) {
+      const tracking = counted.connect(cluster.nodes.at(-1));
+      await tracking.ask('HELLO 3');
+      assert.equal(await tracking.ask('CLIENT TRACKING ON BCAST'), 'OK');
+    }
+    await story(counted);
   };
   await inMacrotask(() => runWorld({ seed: 1 }, body));
 }

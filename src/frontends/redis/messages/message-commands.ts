@@ -99,7 +99,8 @@ function subscribing(name: string, kind: SubscriptionKind, summary: string, sinc
           }
           return confirmation(name, channel, countBeside(subscriptions, kind));
         });
-        return { kind: 'several', replies };
+        const confirmed = { kind: 'several', replies } as const;
+        return session.node.messages.whenSubscribed()?.then(() => confirmed) ?? confirmed;
       },
     },
   );

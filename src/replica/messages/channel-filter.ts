@@ -1,0 +1,42 @@
+/**
+ * The channels for which a node may have subscribers, as a bit set over hashes of their names: a Bloom filter with one hash. A pattern
+ * may match any channel, so it sets all bits.
+ */
+
+import { tokenOf } from '../../core/ring/token.ts';
+
+const bits = 1_024;
+
+/** The bit of a channel, sharded or not. */
+export function bitOf(channel: Uint8Array): number {
+  return tokenOf(channel).low % bits;
+}
+
+/** A filter of another length lets everything pass. */
+export function hasBit(filter: Uint8Array, bit: number): boolean {
+  return filter.length !== bits / 8 || ((filter[bit >> 3] ?? 0) & (1 << (bit & 7))) !== 0;
+}
+
+/** The filter of a node that has a pattern subscription. */
+export const allChannels = new Uint8Array(0);
+
+/** Counts the subscribed channels of each bit. */
+export class ChannelCounts {
+  readonly #counts = new Uint32Array(bits);
+
+  add(channel: Uint8Array, change: 1 | -1): void {
+    const bit = bitOf(channel);
+    this.#counts[bit] = (this.#counts[bit] ?? 0) + change;
+  }
+
+  has(bit: number): boolean {
+    return this.#counts[bit] !== 0;
+  }
+
+  toFilter(): Uint8Array {
+    const filter = new Uint8Array(bits / 8);
+    for (let bit = 0; bit < bits; bit++)
+      if (this.has(bit)) filter[bit >> 3] = (filter[bit >> 3] ?? 0) | (1 << (bit & 7));
+    return filter;
+  }
+}

@@ -1,0 +1,63 @@
+/**
+ * Keeps one publishing peer's copy of this node's channel filter up to date, for the life of one connection.
+ *
+ * A peer without a filter sends all its messages. It gets one when it sends a message that the present filter excludes. From then on
+ * it must acknowledge a new filter before a subscription that the old one excludes is confirmed.
+ */
+
+import { hasBit } from './channel-filter.ts';
+
+export interface FilterUpdatesOptions {
+  readonly filter: () => Uint8Array;
+  /** Resolves to whether the peer has acknowledged the filter. A failure takes some time. */
+  readonly send: (filter: Uint8Array) => Promise<boolean>;
+}
+
+export class FilterUpdates {
+  readonly #options: FilterUpdatesOptions;
+  /** The filter that was sent last; undefined while the peer has none. */
+  #sent: Uint8Array | undefined;
+  /** The callbacks of subscriptions that wait for the next filter; undefined while nothing is being sent. */
+  #waiting: (() => void)[] | undefined;
+  #isOver = false;
+
+  constructor(options: FilterUpdatesOptions) {
+    this.#options = options;
+  }
+
+  /** The peer has sent a message that this node's filter excludes. */
+  onUnwanted(bit: number): void {
+    if (this.#waiting === undefined && (this.#sent === undefined || hasBit(this.#sent, bit)))
+      void this.#sendAll([]);
+  }
+
+  /** Resolves once the peer sends messages of a bit, or of all bits. Undefined if it does already. */
+  include(bit: number | 'all'): Promise<void> | undefined {
+    const sent = this.#sent;
+    if (sent === undefined || this.#isOver) return undefined;
+    const isIncluded = bit === 'all' ? sent.length === 0 : hasBit(sent, bit);
+    if (isIncluded && this.#waiting === undefined) return undefined;
+    return new Promise((resolve) => {
+      if (this.#waiting?.push(resolve) === undefined) void this.#sendAll([resolve]);
+    });
+  }
+
+  /** The connection has closed, and the peer has forgotten the filter. */
+  end(): void {
+    this.#isOver = true;
+  }
+
+  /** One filter is in flight at a time. Subscriptions that come meanwhile share the next one. */
+  async #sendAll(first: (() => void)[]): Promise<void> {
+    const waiting = (this.#waiting = first);
+    let isAcknowledged: boolean;
+    do {
+      const covered = waiting.length;
+      this.#sent = this.#options.filter();
+      isAcknowledged = await this.#options.send(this.#sent);
+      if (isAcknowledged) for (const resolve of waiting.splice(0, covered)) resolve();
+    } while (!this.#isOver && (!isAcknowledged || waiting.length > 0));
+    this.#waiting = undefined;
+    for (const resolve of waiting) resolve();
+  }
+}
