@@ -76,7 +76,7 @@ interface Sent {
   /** True if the peer's latest answer is overdue: publishers then don't wait for the peer. */
   isSilent: boolean;
   /** The channels for which the peer may have subscribers; undefined until it has told them on this connection. */
-  filter: Uint8Array | undefined;
+  filter: { readonly bits: Uint8Array; readonly number: number } | undefined;
   readonly updates: FilterUpdates;
 }
 
@@ -151,7 +151,8 @@ export class MessageExchange implements MessagesApi {
         const sent = this.#sent.get(id);
         if (sent === undefined || to?.has(id) === false) continue;
         // The filter of a peer that is down may be out of date.
-        if (bit !== undefined && isUp && sent.filter !== undefined && !hasBit(sent.filter, bit)) continue;
+        if (bit !== undefined && isUp && sent.filter !== undefined && !hasBit(sent.filter.bits, bit))
+          continue;
         const isAwaited = isPrompt && !sent.isSilent;
         if (isAwaited) awaited++;
         this.#send(id, sent, message, (count = 0) => {
@@ -267,12 +268,11 @@ export class MessageExchange implements MessagesApi {
     onEnd: (reply: ChannelReply) => void,
   ): void {
     const arrivals = this.#arrivalsFrom(from);
-    const sent = this.#sent.get(from.id);
-    const deliver = (): void => {
-      if (sent !== undefined) this.#noteFilter(sent, message);
-      onEnd({ kind: 'published', deliveries: this.#deliver(message) });
-    };
-    for (const next of arrivals.order.take(place, deliver)) next();
+    const isFilter = this.#noteFilter(from.id, message, place.number);
+    const deliver = (): void => onEnd({ kind: 'published', deliveries: this.#deliver(message) });
+    // A subscription waits for the answer to a filter, so that does not wait for earlier messages.
+    if (isFilter) deliver();
+    for (const next of arrivals.order.take(place, isFilter ? () => undefined : deliver)) next();
     if (arrivals.order.waiting > replicaLimits.messagesHeldMax) this.#giveUp(arrivals);
     else if (arrivals.order.waiting === 0) this.#stopTimer(arrivals);
     else {
@@ -282,14 +282,18 @@ export class MessageExchange implements MessagesApi {
     }
   }
 
-  /** Takes a peer's filter, or sends this node's if the peer's message shows that it needs one. */
-  #noteFilter(sent: Sent, { channel, content, isForNodes }: ChannelMessage): void {
-    if (isForNodes === true) {
-      if (equalBytes(channel, filterChannel)) sent.filter = Uint8Array.from(content);
-      return;
+  /** Takes a peer's filter and returns true, or sends this node's if the peer's message shows that it needs one. */
+  #noteFilter(peer: NodeId, { channel, content, isForNodes }: ChannelMessage, number: number): boolean {
+    const sent = this.#sent.get(peer);
+    if (sent === undefined) return false;
+    if (isForNodes !== true) {
+      const bit = bitOf(channel);
+      if (!this.#subscriptions.mayHave(bit)) sent.updates.onUnwanted(bit);
+      return false;
     }
-    const bit = bitOf(channel);
-    if (!this.#subscriptions.mayHave(bit)) sent.updates.onUnwanted(bit);
+    if (!equalBytes(channel, filterChannel)) return false;
+    if (number > (sent.filter?.number ?? 0)) sent.filter = { bits: Uint8Array.from(content), number };
+    return true;
   }
 
   #arrivalsFrom({ id, incarnation }: PeerIdentity): Arrivals {
