@@ -455,7 +455,10 @@ class Mover {
   async #replaceOrRemove(at: SimNode, id: NodeId): Promise<void> {
     const { nodes } = this.#cluster;
     const { n, r, w } = this.#plan.quorum;
-    const mayLoseOne = n - Math.min(r, w, Math.floor(n / 2) + 1) + 1 < n && this.#dead.size === 0;
+    // A removed member counts as lost until it has handed over its records, for which all their owners must be up.
+    const isWhole =
+      this.#dead.size === 0 && nodes.every(({ api }) => api?.members.record.removed === undefined);
+    const mayLoseOne = n - Math.min(r, w, Math.floor(n / 2) + 1) + 1 < n && isWhole;
     const replacedBy = this.#random.below(2) === 0 ? await this.#join(at) : undefined;
     const node = nodes.find((each) => each.id === id);
     // The other members must be able to decide on the node's removal.
