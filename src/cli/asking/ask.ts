@@ -3,7 +3,7 @@
 import { formatAddress, type Address } from '../address.ts';
 import { CommandFailure } from '../command-failure.ts';
 import type { InspectedNode } from './node-answer.ts';
-import { requestNode } from './node-client.ts';
+import { requestNode, type NodeRequest } from './node-client.ts';
 import { checkLogin, describeRefusal, foreignReply, parseReply } from './reply-fields.ts';
 import { routes, type AnswerTo, type RouteName } from './routes.ts';
 
@@ -17,17 +17,19 @@ export interface Input {
   /** Sent as JSON. */
   readonly body?: unknown;
   readonly headers?: Readonly<Record<string, string>>;
+  readonly agent?: NodeRequest['agent'];
 }
 
 export type Said<Answer> =
   | { readonly kind: 'told'; readonly answer: Answer }
-  | { readonly kind: 'refused' | 'unreachable' | 'unanswered'; readonly message: string };
+  | { readonly kind: 'refused'; readonly status: number; readonly message: string }
+  | { readonly kind: 'unreachable' | 'unanswered'; readonly message: string };
 
 /** Asks a node for an answer, and returns the outcome, also a refusal or silence. Throws `LoginFailure`. */
 export async function tryToAsk<Name extends RouteName>(
   address: Address,
   route: Name,
-  { query = {}, body = {}, headers }: Input = {},
+  { query = {}, body = {}, headers, agent }: Input = {},
 ): Promise<Said<AnswerTo<Name>>> {
   const [method = '', path = ''] = route.split(' ');
   const isChange = method === 'POST';
@@ -37,13 +39,15 @@ export async function tryToAsk<Name extends RouteName>(
     path: fields.length === 0 ? path : `${path}?${fields.join('&')}`,
     headers: { accept: 'application/json', ...headers },
     ...(isChange && { body: Buffer.from(JSON.stringify(body)) }),
+    agent,
     timeoutMs: isChange ? changeTimeoutMs : pageTimeoutMs,
   });
   checkLogin(address, reply);
   if (reply.kind !== 'answered') return reply;
-  if (reply.status >= 300) return { kind: 'refused', message: describeRefusal(reply.status, reply.body) };
+  const { status } = reply;
+  if (status >= 300) return { kind: 'refused', status, message: describeRefusal(status, reply.body) };
   const answer = parseReply(reply.body, routes[route]);
-  return answer === undefined ? { kind: 'refused', message: foreignReply } : { kind: 'told', answer };
+  return answer === undefined ? { kind: 'refused', status, message: foreignReply } : { kind: 'told', answer };
 }
 
 /** Asks for a page that the caller can do without: undefined if the node refuses or is silent. Throws `LoginFailure`. */

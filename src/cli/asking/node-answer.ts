@@ -1,7 +1,7 @@
 /** Asks a node whether it is well or ready. It loads little, since health checks are frequent. */
 
 import type { Address } from '../address.ts';
-import { requestNode } from './node-client.ts';
+import { requestNode, type NodeRequest } from './node-client.ts';
 import { replyMessage } from './reply-fields.ts';
 
 /** Half the time limit of a container's health check. A node on a busy machine is slow, not ill. */
@@ -9,33 +9,43 @@ const answerTimeoutMs = 5_000;
 
 export type NodeAnswer =
   | { readonly kind: 'yes' }
-  | { readonly kind: 'no'; readonly message: string }
+  | { readonly kind: 'no'; readonly code?: string; readonly message: string }
   | { readonly kind: 'silent'; readonly message: string };
 
+type Bounds = Pick<NodeRequest, 'timeoutMs' | 'signal'>;
+
 /** Whether the node at an address is well. */
-export function healthOf(address: Address, timeoutMs = answerTimeoutMs): Promise<NodeAnswer> {
-  return ask(address, '/health', timeoutMs);
+export function healthOf(
+  address: Address,
+  bounds: Bounds = { timeoutMs: answerTimeoutMs },
+): Promise<NodeAnswer> {
+  return ask(address, '/health', bounds);
 }
 
 /** Whether the node at an address can meet the read and the write quorum. */
 export function readinessOf(address: Address): Promise<NodeAnswer> {
-  return ask(address, '/ready', answerTimeoutMs);
+  return ask(address, '/ready', { timeoutMs: answerTimeoutMs });
 }
 
-async function ask(address: Address, path: string, timeoutMs: number): Promise<NodeAnswer> {
+async function ask(address: Address, path: string, bounds: Bounds): Promise<NodeAnswer> {
   const reply = await requestNode(address, {
     method: 'GET',
     path,
     headers: { accept: 'text/plain' },
-    timeoutMs,
+    ...bounds,
   });
   if (reply.kind !== 'answered') return { kind: 'silent', message: reply.message };
   if (reply.status === 200) return { kind: 'yes' };
-  return { kind: 'no', message: replyMessage(reply.body) || `status ${reply.status}` };
+  const message = replyMessage(reply.body) || `status ${reply.status}`;
+  // As text, `/health` has the form `<code>: <message>`.
+  const [, code] = /^([A-Z_]+): /.exec(message) ?? [];
+  return { kind: 'no', message, ...(code && { code }) };
 }
 
 /** A node that is asked about itself, and its name for messages. */
 export interface InspectedNode {
   readonly name: string;
   readonly address: Address;
+  /** The node of which this is a worker. */
+  readonly node?: string | undefined;
 }

@@ -56,7 +56,15 @@ export interface NodeRequest {
   /** Bound for the whole exchange. */
   readonly timeoutMs: number;
   /** Keeps connections open over several requests; by default each request has its own. */
-  readonly agent?: Agent;
+  readonly agent?: Agent | undefined;
+  /** Gives the request up. */
+  readonly signal?: AbortSignal | undefined;
+}
+
+/** Keeps connections to a node open. The caller destroys it. */
+export function keepAliveAgent({ tls }: Address, connectionsMax = Number.POSITIVE_INFINITY): Agent {
+  const http = process.getBuiltinModule(tls === undefined ? 'node:http' : 'node:https');
+  return new http.Agent({ keepAlive: true, maxSockets: connectionsMax });
 }
 
 export type NodeReply =
@@ -94,6 +102,7 @@ export function requestNode(address: Address, options: NodeRequest): Promise<Nod
       method: options.method,
       path: options.path,
       agent: options.agent ?? false,
+      signal: options.signal,
       headers: {
         ...headers,
         ...(authorization === '' ? {} : { authorization }),

@@ -24,7 +24,8 @@ import { remark, say } from '../terminal.ts';
 
 /** A clean stop drains requests and writes a checkpoint: seconds, even with millions of keys. */
 const defaultStopWaitMs = 20_000;
-const answerTimeoutMs = 1_000;
+/** A node on a busy machine is slow, not down. */
+const answerTimeoutMs = 5_000;
 
 interface DownOptions extends ClusterLocation {
   readonly wait: number;

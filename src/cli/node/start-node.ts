@@ -27,7 +27,7 @@ import { publishFile } from '../../storage/node-files/publish-file.ts';
 import { formatAddress, localAddressOf, parseAddress, parseListenAddress, urlOf } from '../address.ts';
 import type { Address, ParsedAddress } from '../address.ts';
 import { loginVariable } from '../asking/login.ts';
-import { healthOf } from '../asking/node-answer.ts';
+import { firstAnswering } from '../asking/first-answering.ts';
 import { quorumFor, type ClusterSettings } from '../cluster/cluster-settings.ts';
 import { parseNodesFile, readNodesFile } from '../cluster/nodes-file.ts';
 import { runningProcess } from '../cluster/pid-file.ts';
@@ -65,7 +65,6 @@ const nodesFileName = 'nodes.json';
 /** Longest wait for the node of the application's previous run to end. A node takes at most 15 s to stop. */
 const formerWaitMs = 17_000;
 const stopBoundMs = 17_000;
-const memberAnswerMs = 2_000;
 
 /**
  * Starts the node of this instance. Resolves once it answers; it is ready as soon as enough other nodes are
@@ -149,8 +148,8 @@ async function placeInCluster(
         `${formatAddress(own)}: put that address in its place, for all instances`,
     );
   }
-  const answers = await Promise.all(founders.map((founder) => healthOf(founder, memberAnswerMs)));
-  const through = founders.find((_, index) => answers[index]?.kind !== 'silent') ?? founders[0] ?? own;
+  const probed = await firstAnswering(founders);
+  const through = probed.kind === 'found' ? probed.address : (founders[0] ?? own);
   const id =
     state?.nodeId ??
     formatAddress(own)

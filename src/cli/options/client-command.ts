@@ -10,9 +10,10 @@ import { Command } from 'commander';
 import { clientLimits } from '../../frontends/client-limits.ts';
 import { formatAddress, urlOf, type Address } from '../address.ts';
 import { clientAddressOf, nodeOf, startedNodes } from '../cluster/cluster-settings.ts';
+import type { ClusterNode } from '../cluster/cluster-node.ts';
 import { CommandFailure } from '../command-failure.ts';
 import { parseInteger, parseNodeAddress } from './command-options.ts';
-import { healthOf, type NodeAnswer } from '../asking/node-answer.ts';
+import { firstAnswering } from '../asking/first-answering.ts';
 import { withLogin } from '../asking/login.ts';
 import { requestNode, type NodeRequest } from '../asking/node-client.ts';
 import { defaultConfigPath, readNodesFileOrDefault } from '../cluster/nodes-file-choice.ts';
@@ -50,30 +51,19 @@ export function clientCommand(name: string): Command {
   );
 }
 
-/** A node that is silent for longer is passed over. */
-const probeTimeoutMs = 1_000;
-
 /** The node to ask; throws `CommandFailure` when none answers. */
 export async function chooseNode(options: ClientOptions): Promise<Address> {
   if (options.addr !== undefined) return options.addr;
   const settings = await readNodesFileOrDefault(options.config);
   const candidates = options.node === undefined ? startedNodes(settings) : [nodeOf(settings, options.node)];
-  const probes = candidates.map((node) => {
-    // `--node` may name a single worker; without it clients use the shared address.
-    const address = options.node === undefined ? clientAddressOf(node) : node.address;
-    return { node, address, answer: healthOf(address, probeTimeoutMs) };
-  });
-  const silent: string[] = [];
-  const unwell: Address[] = [];
-  for (const { node, address, answer } of probes) {
-    const said: NodeAnswer = await answer;
-    if (said.kind === 'yes') return address;
-    if (said.kind === 'no') unwell.push(address);
-    else silent.push(`  ${node.id} at ${formatAddress(address)}: ${said.message}`);
-  }
-  // A node with a full disk still serves reads.
-  const [first] = unwell;
-  if (first !== undefined) return first;
+  // `--node` may name a single worker; without it clients use the shared address.
+  const addressOf = (node: ClusterNode): Address =>
+    options.node === undefined ? clientAddressOf(node) : node.address;
+  const probed = await firstAnswering(candidates.map(addressOf));
+  if (probed.kind === 'found') return probed.address;
+  const silent = candidates.map(
+    (node, at) => `  ${node.id} at ${formatAddress(addressOf(node))}: ${probed.messages[at]}`,
+  );
   throw new CommandFailure(
     [`No node of ${settings.path ?? options.config} answers. Is the cluster up?`, ...silent].join('\n'),
   );

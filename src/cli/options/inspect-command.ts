@@ -40,8 +40,12 @@ export async function findMember({ config, dataDir, addr }: InspectOptions): Pro
 /** The modules take a while to load, and a health check does not need them. */
 async function memberOf(settings: ClusterSettings): Promise<AnyMember> {
   const { AnyMember } = await import('../cluster/any-member.ts');
+  const { firstAnswering } = await import('../asking/first-answering.ts');
   const addresses = settings.nodes.map(({ address }) => address);
-  return new AnyMember(addresses, settings);
+  // A dead machine is silent, and each question to it would take its whole timeout.
+  const probed = addresses.length > 1 ? await firstAnswering(addresses) : undefined;
+  const first = probed?.kind === 'found' ? [probed.address] : [];
+  return new AnyMember([...new Set([...first, ...addresses])], settings);
 }
 
 /** The nodes with these ids, or all; throws `CONFIG_INVALID`. */
@@ -53,7 +57,7 @@ export async function chooseNodes(
   const settings = await readNodesFileOrDefault(options.config, options.dataDir);
   const present = { ...settings, nodes: await membersNow(settings) };
   const nodes = ids.length === 0 ? present.nodes : ids.map((id) => nodeOf(present, id));
-  return nodes.map((node) => ({ name: node.id, address: node.address }));
+  return nodes.map(({ id, address, worker }) => ({ name: id, address, node: worker?.node }));
 }
 
 /** The members as one of these nodes knows them, or these nodes if none answers. */

@@ -6,7 +6,7 @@
 import type { Agent } from 'node:http';
 import { setTimeout as sleep } from 'node:timers/promises';
 
-import { requestNode, type NodeReply, type NodeRequest } from '../asking/node-client.ts';
+import { keepAliveAgent, requestNode, type NodeReply, type NodeRequest } from '../asking/node-client.ts';
 import { formatAddress, type Address } from '../address.ts';
 import { CommandFailure } from '../command-failure.ts';
 import { checkLogin, describeRefusal } from '../asking/reply-fields.ts';
@@ -37,10 +37,7 @@ export class PatientClient implements Disposable {
   constructor(address: Address, patienceMs = patienceMsDefault) {
     this.#address = address;
     this.#patienceMs = patienceMs;
-    const isPlain = address.tls === undefined;
-    // An `import` would load too much, see `node-client.ts`.
-    const http = process.getBuiltinModule(isPlain ? 'node:http' : 'node:https');
-    this.#agent = new http.Agent({ keepAlive: true, maxSockets: connectionsMax });
+    this.#agent = keepAliveAgent(address, connectionsMax);
   }
 
   /**
