@@ -1,6 +1,7 @@
 /** Backups of a cluster under load, brought back to its own nodes and into a cluster of others; export and import. */
 
 import assert from 'node:assert/strict';
+import { once } from 'node:events';
 import { appendFile, readdir, readFile, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
@@ -9,6 +10,7 @@ import { gzipSync } from 'node:zlib';
 
 import { Hash } from '../../src/frontends/values/collections/hash.ts';
 import { formatAddress } from '../../src/cli/address.ts';
+import { ask, nodeAt } from '../../src/cli/asking/ask.ts';
 import { hasStatus, statusText } from '../../src/cli/asking/key-client.ts';
 import { requestNode } from '../../src/cli/asking/node-client.ts';
 import { freePorts } from '../../src/cli/cluster/free-ports.ts';
@@ -16,7 +18,7 @@ import { ThrowawayCluster } from '../../src/cli/cluster/throwaway-cluster.ts';
 import { encodeValue } from '../../src/frontends/values/key-value.ts';
 import { connect } from '../../src/client/client.ts';
 import { eachInParallel } from './load.ts';
-import { runCommand, type CommandResult } from './run-command.ts';
+import { runCommand, startCommand, type CommandResult } from './run-command.ts';
 
 /** Between the writes of a client. */
 const pauseMs = 20;
@@ -210,4 +212,33 @@ test('a backup that is damaged or incomplete is refused with the reason', async 
   }
   await rm(join(folder, 'backup.json'));
   assert.match((await command(other, 'restore', folder)).stderr, /was not finished: it has no backup.json/);
+});
+
+test('a backup is repeated while a node is busy with another one, and --keep removes old ones only after a success', async () => {
+  const folder = join(other.folder, 'series');
+  const backups = async (): Promise<readonly string[]> =>
+    (await readdir(folder)).filter((name) => name !== 'latest');
+  await succeed(other, 'backup', folder, '--keep', '1');
+  const [old = ''] = await backups();
+  const busy = nodeAt(other.node('other1').address);
+  await ask(busy, 'POST /debug/backup', { query: { moment: 'common' } });
+  assert.equal((await command(other, 'backup', folder, '--keep', '1', '--retries', '0')).code, 1);
+  assert.deepEqual(await backups(), [old]);
+  const { child, result } = startCommand([
+    'backup',
+    folder,
+    '--keep',
+    '1',
+    '--config',
+    other.local.configPath,
+  ]);
+  // Its first line tells of the failed attempt.
+  await once(child.stderr ?? child, 'readable');
+  await ask(busy, 'POST /debug/backup/moment', { body: { to: 'finish' } });
+  const { code, stdout, stderr } = await result;
+  assert.equal(code, 0, stderr);
+  assert.match(stderr, /Trying again in 1 s \(retry 1 of 4\)/);
+  assert.ok(stdout.includes(`${old} was removed.`), stdout);
+  assert.equal((await backups()).length, 1);
+  assert.ok((await stat(join(folder, 'latest', 'backup.json'))).isFile());
 });

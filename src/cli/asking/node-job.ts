@@ -23,7 +23,16 @@ export async function runJob<Name extends JobName>(
   input: Input = {},
   onProgress: (report: Report<Name>) => void = () => undefined,
 ): Promise<Report<Name>> {
-  const begun = await ask(node, `POST /debug/${job}`, input);
+  return await followJob(node, job, await ask(node, `POST /debug/${job}`, input), onProgress);
+}
+
+/** Resolves to the report of a job that was started; throws `CommandFailure` when it fails. */
+export async function followJob<Name extends JobName>(
+  node: InspectedNode,
+  job: Name,
+  begun: { readonly number: number },
+  onProgress: (report: Report<Name>) => void = () => undefined,
+): Promise<Report<Name>> {
   for (let heardMs = performance.now(); ;) {
     const said = await tryToAsk(node.address, `GET /debug/${job}`);
     // The job goes on while its node is too busy to answer.

@@ -1,43 +1,108 @@
 /** `mini-dynamo backup <folder>`: copies the whole cluster while it runs, or with `--node` one node of it. */
 
-import { resolve } from 'node:path';
+import { rmdir } from 'node:fs/promises';
+import { basename, resolve } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 
 import { formatAddress, type Address } from '../address.ts';
 import { AnyMember } from '../cluster/any-member.ts';
 import { readNodesFileOrDefault } from '../cluster/nodes-file-choice.ts';
 import { ask } from '../asking/ask.ts';
-import type { InspectedNode } from '../asking/node-answer.ts';
+import { healthOf, type InspectedNode } from '../asking/node-answer.ts';
+import { requestNode } from '../asking/node-client.ts';
+import { LoginFailure } from '../asking/reply-fields.ts';
 import type { AnswerTo } from '../asking/routes.ts';
 import { CommandFailure } from '../command-failure.ts';
 import { formatBytes, remark, say } from '../terminal.ts';
-import { takeBackup } from '../transfer/take-backup.ts';
+import { BackupSeries } from '../transfer/backup-series.ts';
+import { LastingFailure, takeBackup } from '../transfer/take-backup.ts';
 import { chooseNode, askingCommand, type ClientOptions } from '../options/client-command.ts';
-import { parseNodeAddress, withExamples, withPrivateFiles } from '../options/command-options.ts';
+import {
+  parseInteger,
+  parseNodeAddress,
+  withExamples,
+  withPrivateFiles,
+} from '../options/command-options.ts';
 
 interface BackupOptions extends ClientOptions {
   readonly all?: boolean;
+  readonly keep?: number;
+  readonly retries: number;
 }
+
+/** The pauses between attempts double from the first to the longest. Four retries outlast the restart of a node. */
+const pauseMsMin = 1_000;
+const pauseMsMax = 60_000;
+const retriesDefault = 4;
+const noteTimeoutMs = 30_000;
 
 export const backupCommand = withExamples(
   withPrivateFiles(askingCommand('backup'))
     .description('copy the whole cluster, or one node, while it runs')
-    .argument('<folder>', 'a new folder for the backup')
+    .argument('<folder>', 'a new folder for the backup; with --keep the folder of all backups')
     .option('--all', 'every node of the cluster, as without --node')
+    .option(
+      '--keep <count>',
+      'make a subfolder named after the time, and keep this many',
+      parseInteger(1, 100_000),
+    )
+    .option(
+      '--retries <count>',
+      'how often to try again after a failure',
+      parseInteger(0, 1_000),
+      retriesDefault,
+    )
     .action(backup),
   [
     ['backup /backups/monday', 'the whole cluster'],
+    ['backup /backups --keep 7', 'for cron: the last seven, the newest as /backups/latest'],
     ['backup /backups/n2 --node n2', 'n2 alone'],
   ],
 );
 
-async function backup(folder: string, options: BackupOptions): Promise<void> {
+async function backup(given: string, options: BackupOptions): Promise<void> {
+  const { keep } = options;
+  const series = new BackupSeries(resolve(given), options.all === true ? undefined : options.node);
+  const folder = keep === undefined ? resolve(given) : series.nextFolder(Date.now());
+  try {
+    await withRetries(() => attempt(folder, options), options);
+  } catch (error) {
+    // A folder that another backup has taken is not empty, and stays.
+    if (keep !== undefined) await rmdir(folder).catch(() => undefined);
+    throw error;
+  }
+  if (keep === undefined) return;
+  for (const removed of await series.advance(basename(folder), keep)) say(`${removed} was removed.`);
+}
+
+async function withRetries(
+  work: () => Promise<void>,
+  options: Pick<BackupOptions, 'retries'>,
+): Promise<void> {
+  for (let retry = 0; ; retry++) {
+    try {
+      return await work();
+    } catch (error) {
+      const isLasting = error instanceof LastingFailure || error instanceof LoginFailure;
+      if (!(error instanceof CommandFailure) || isLasting || retry === options.retries) throw error;
+      const pauseMs = Math.min(pauseMsMin * 2 ** retry, pauseMsMax);
+      remark(
+        `${error.message}\nTrying again in ${pauseMs / 1_000} s (retry ${retry + 1} of ${options.retries}).`,
+      );
+      await sleep(pauseMs);
+    }
+  }
+}
+
+async function attempt(folder: string, options: BackupOptions): Promise<void> {
   const address = await chooseNode(options);
   const asked = { name: options.node ?? formatAddress(address), address };
   const cluster = await ask(asked, 'GET /debug/cluster');
   const isOne = options.node !== undefined && options.all !== true;
+  const nodes = isOne ? [asked] : await membersUp(asked, cluster, options);
   const { nodes: taken, missing } = await takeBackup({
-    folder: resolve(folder),
-    nodes: isOne ? [asked] : await membersUp(asked, cluster, options),
+    folder,
+    nodes,
     writeQuorum: cluster.quorum.w,
     onNode: ({ id, files }, linked) => {
       const bytes = files.reduce((sum, file) => sum + file.bytes, 0);
@@ -46,14 +111,24 @@ async function backup(folder: string, options: BackupOptions): Promise<void> {
       say(`${id}: ${formatBytes(bytes)} (${space})`);
     },
   }).catch((error: unknown) => {
-    if (!(error instanceof CommandFailure) || isOne || options.addr === undefined) throw error;
-    // Its peers may have addresses that lead nowhere from here, such as those of containers.
-    const hint = `To copy the node at ${asked.name} alone, add --node ${cluster.id}.`;
-    throw new CommandFailure(`${error.message}\n${hint}`, { cause: error });
+    if (error instanceof CommandFailure && !isOne && options.addr !== undefined) {
+      // Its peers may have addresses that lead nowhere from here, such as those of containers.
+      error.message += `\nTo copy the node at ${asked.name} alone, add --node ${cluster.id}.`;
+    }
+    throw error;
   });
   const only = taken.length === 1 ? `${taken[0]?.id} alone` : `${taken.length} nodes`;
   const others = missing.length === 0 ? 'the whole cluster' : `${only}, without ${missing.join(', ')}`;
-  say(`${resolve(folder)} is a backup of ${others}.`);
+  say(`${folder} is a backup of ${others}.`);
+  if (missing.length > 0 && isOne) return;
+  // The alert takes the newest time of all nodes, so one that is silent or of an earlier release does no harm.
+  const done = {
+    method: 'POST',
+    path: '/debug/backup/done',
+    body: Buffer.from('{}'),
+    timeoutMs: noteTimeoutMs,
+  };
+  await Promise.all(nodes.map((node) => requestNode(node.address, done)));
 }
 
 /**
@@ -66,14 +141,6 @@ async function membersUp(
   options: BackupOptions,
 ): Promise<readonly InspectedNode[]> {
   if (members.length === 1) return [asked];
-  const down = members.filter(({ state }) => state === 'down').map(({ id }) => id);
-  if (down.length >= quorum.w) {
-    throw new CommandFailure(
-      `${down.join(' and ')} are down, and may have acknowledged writes that no other node has. Start them first.`,
-    );
-  }
-  if (down.length > 0)
-    remark(`${down.join(', ')}: down, and left out. The others have every acknowledged write.`);
   const known = new Map<string, Address>();
   if (options.addr === undefined) {
     // The file also has the certificates for members that joined later.
@@ -81,13 +148,28 @@ async function membersUp(
     const { nodes } = await new AnyMember([asked.address], file).cluster();
     for (const { id, address } of nodes) known.set(id, address);
   }
-  const addressOf = (id: string, url: string | null): Address => {
-    const told = url === null ? undefined : parseNodeAddress(url);
-    const address = known.get(id) ?? told ?? (id === askedId ? asked.address : undefined);
-    if (address !== undefined) return address;
-    throw new CommandFailure(`The address of ${id} is unknown. Name a nodes file that has it (--config).`);
-  };
-  return members
-    .filter(({ state }) => state !== 'down')
-    .map(({ id, url }) => ({ name: id, address: addressOf(id, url) }));
+  const located = await Promise.all(
+    members.map(async ({ id, url, state }) => {
+      const told = url === null ? undefined : parseNodeAddress(url);
+      const address = known.get(id) ?? told ?? (id === askedId ? asked.address : undefined);
+      // A busy node may miss its heartbeats for a moment, and still answer.
+      const isDown =
+        state === 'down' && (address === undefined || (await healthOf(address)).kind === 'silent');
+      return { id, address, isDown };
+    }),
+  );
+  const down = located.filter(({ isDown }) => isDown).map(({ id }) => id);
+  if (down.length >= quorum.w) {
+    throw new CommandFailure(
+      `${down.join(' and ')} are down, and may have acknowledged writes that no other node has. Start them first.`,
+    );
+  }
+  if (down.length > 0)
+    remark(`${down.join(', ')}: down, and left out. The others have every acknowledged write.`);
+  return located
+    .filter(({ isDown }) => !isDown)
+    .map(({ id, address }) => {
+      if (address !== undefined) return { name: id, address };
+      throw new LastingFailure(`The address of ${id} is unknown. Name a nodes file that has it (--config).`);
+    });
 }

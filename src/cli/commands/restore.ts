@@ -23,6 +23,7 @@ import { parseInteger, withExamples, withPrivateFiles } from '../options/command
 interface RestoreOptions extends ClientOptions {
   readonly dataDir: string;
   readonly to?: string;
+  readonly wholeCluster?: boolean;
   readonly replace?: boolean;
   readonly merge?: boolean;
   readonly overwrite?: boolean;
@@ -41,6 +42,7 @@ export const restoreCommand = withExamples(
       defaultDataRoot,
     )
     .option('--to <folder>', 'the data directory of the one node to restore')
+    .option('--whole-cluster', 'with --to: every other node is restored from this backup too')
     .option('--replace', 'set data aside that the stopped nodes have')
     .option('--merge', 'write the keys into a running cluster, of any nodes; newer ones there stay')
     .option('--overwrite', 'with --merge: replace newer values too, and bring back what was deleted')
@@ -50,6 +52,7 @@ export const restoreCommand = withExamples(
   [
     ['restore /backups/monday', 'the stopped cluster of nodes.json'],
     ['restore /backups/monday n2 --replace', 'one stopped node'],
+    ['restore /backups/monday n2 --to /var/lib/mini-dynamo --whole-cluster', 'on each machine'],
     ['restore /backups/monday --merge --addr 10.0.0.7:9001', 'a running cluster'],
   ],
 );
@@ -66,6 +69,8 @@ async function restore(backup: string, ids: readonly string[], options: RestoreO
   if (!isMerge && (options.overwrite === true || options.from > 0)) {
     throw new UsageFailure('--overwrite and --from go with --merge.');
   }
+  if (options.wholeCluster === true && options.to === undefined)
+    throw new UsageFailure('--whole-cluster goes with --to.');
   if (isMerge) await runLongTask((task) => merge(task, { folder, manifest, options }));
   else await runLongTask((task) => fill(task, { folder, manifest, ids, options }));
 }
@@ -101,7 +106,8 @@ async function fill(
   const { folder, manifest } = options;
   const targets = await foldersOf(manifest, options.ids, options.options);
   const replaces = options.options.replace === true;
-  const setAside = await restoreFolders({ folder, manifest, targets, replaces, task });
+  const { wholeCluster: isWholeCluster = false, to } = options.options;
+  const setAside = await restoreFolders({ folder, manifest, targets, replaces, isWholeCluster, task });
   for (const { node, startsEmpty, dataDirectory } of targets) {
     const what = startsEmpty
       ? 'is not in the backup: it starts empty, and the others fill it'
@@ -110,6 +116,11 @@ async function fill(
   }
   for (const former of setAside)
     remark(`The former data is in ${former}; delete it when you no longer need it.`);
+  if (to !== undefined && !isWholeCluster && manifest.record.members.length > 1) {
+    remark(
+      'This node learns the members from the others. If you restore all of them, repeat this with --whole-cluster.',
+    );
+  }
 }
 
 async function foldersOf(
@@ -130,6 +141,13 @@ async function foldersOf(
     if (others.length > 0 || (ids.length === 0 && manifest.nodes.length > 1)) {
       throw new UsageFailure(`Name one of ${manifest.nodes.map((node) => node.id).join(', ')} beside --to.`);
     }
+    if (options.wholeCluster === true) {
+      refuseIncomplete(manifest, options);
+      const missing = missingIn(manifest).find((one) => one === id);
+      const dataDirectory = resolve(options.to);
+      if (missing !== undefined)
+        return [{ node: { id: missing, files: [] }, dataDirectory, startsEmpty: true }];
+    }
     return [targetFor(id, resolve(options.to))];
   }
   const cluster = await openLocalCluster(options);
@@ -147,15 +165,18 @@ async function foldersOf(
       throw new UsageFailure(`There is no node ${id}.`);
   }
   const missing = new Set(missingIn(manifest));
-  if (ids.length === 0 && missing.size > 0 && manifest.isComplete !== true && options.partial !== true) {
-    const lack = lackOf(manifest);
-    throw new CommandFailure(`${lack} With --partial those start empty, and the cluster gets what it has.`);
-  }
+  if (ids.length === 0) refuseIncomplete(manifest, options);
   return chosen.map((node) => {
     const dataDirectory = dataDirectoryOf(cluster, node);
     if (ids.length > 0 || !missing.has(node.id)) return targetFor(node.id, dataDirectory);
     return { node: { id: node.id, files: [] }, dataDirectory, startsEmpty: true };
   });
+}
+
+function refuseIncomplete(manifest: BackupManifest, { partial }: RestoreOptions): void {
+  const lack = lackOf(manifest);
+  if (lack === undefined || manifest.isComplete === true || partial === true) return;
+  throw new CommandFailure(`${lack} With --partial those start empty, and the cluster gets what it has.`);
 }
 
 /** Why the stores of a backup don't fit a nodes file; undefined if they do. */

@@ -22,7 +22,7 @@ import { CommandFailure } from '../command-failure.ts';
 import { packageVersion } from '../version.ts';
 import type { LongTask } from './long-task.ts';
 
-const manifestName = 'backup.json';
+export const manifestName = 'backup.json';
 /** There while a backup is made, which keeps others out of its folder. */
 const unfinishedName = `${manifestName}.tmp`;
 const format = 1;
@@ -110,6 +110,13 @@ export async function readManifest(folder: string): Promise<BackupManifest> {
   try {
     text = await readFile(path, 'utf8');
   } catch (error) {
+    if (errnoOf(error) === 'EACCES') {
+      throw new CommandFailure(
+        `${folder} can only be read by the system user who made the backup. Restore it as that user or as root, ` +
+          'who gives the restored files to the owner of the data directory.',
+        { cause: error },
+      );
+    }
     if (errnoOf(error) !== 'ENOENT') throw error;
     throw new CommandFailure(
       `${folder} is no backup, or one that was not finished: it has no ${manifestName}.`,

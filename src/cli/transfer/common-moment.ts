@@ -1,41 +1,86 @@
 /**
- * Has the copies of several nodes end at one moment, at which no step over several keys takes effect
+ * Makes the copies of several nodes end at one moment, at which no multi-key transaction commits
  * (frontends/http/common-moment.ts).
+ *
+ * Transactions wait from `hold` to `release`, which is two round trips on connections that are open already. A node ends
+ * the hold on its own after the time that it was told, so that time follows the round trip and doubles after each miss.
  */
 
 import { setTimeout as sleep } from 'node:timers/promises';
 
+import { clientLimits } from '../../frontends/client-limits.ts';
 import type { MomentRequest } from '../../frontends/http/common-moment.ts';
-import { tryToAsk } from '../asking/ask.ts';
+import { toldBy, tryToAsk } from '../asking/ask.ts';
 import type { InspectedNode } from '../asking/node-answer.ts';
+import { keepAliveAgent } from '../asking/node-client.ts';
 import { CommandFailure } from '../command-failure.ts';
 
 const pollMs = 50;
-/** Nodes hold steps up for a short time only, which a busy machine may miss. */
-const triesMax = 20;
+const triesMax = 8;
 
-/** `isOver` tells that some copy has ended already: it failed, or its node is of a release without such steps. */
-export async function meetAtEnd(nodes: readonly InspectedNode[], isOver: () => boolean): Promise<void> {
-  const ask = async (to: MomentRequest): Promise<boolean> => {
-    const answers = await Promise.all(
-      nodes.map(({ address }) => tryToAsk(address, 'POST /debug/backup/moment', { body: { to } })),
-    );
-    return answers.every((said) => said.kind === 'told' && said.answer.is);
-  };
-  try {
-    while (!(await ask('meet'))) {
-      if (isOver()) return;
-      await sleep(pollMs);
+export class CommonMoment implements Disposable {
+  readonly #nodes: readonly (InspectedNode & { readonly agent: ReturnType<typeof keepAliveAgent> })[];
+
+  /** `nodes` have begun a copy for this command. Others may be making one for another command, and are never asked. */
+  constructor(nodes: readonly InspectedNode[]) {
+    this.#nodes = nodes.map((node) => ({ ...node, agent: keepAliveAgent(node.address) }));
+  }
+
+  /**
+   * Marks the end of all copies. `isOver` tells that a copy has ended already, and then the result is false. Throws
+   * `CommandFailure` if a node is silent, or the nodes miss every moment.
+   */
+  async mark(isOver: () => boolean): Promise<boolean> {
+    for (let isMet = false; !isMet;) {
+      const replies = await this.#send('meet');
+      // compat(0.1.0): a node without this route is in a cluster without multi-key transactions.
+      if (replies.some(({ said }) => said.kind === 'refused' && said.status === 404)) return true;
+      isMet = replies.map(({ node, said }) => toldBy(node, said).is).every(Boolean);
+      if (!isMet && isOver()) return false;
+      if (!isMet) await sleep(pollMs);
     }
-    for (let tries = 0; tries < triesMax; tries++) {
-      const areMarked = (await ask('hold')) && (await ask('mark'));
-      if ((await ask('release')) && areMarked) return;
-      if (isOver()) return;
+    // The first requests may have opened connections.
+    const startMs = performance.now();
+    await this.#ask('meet');
+    let holdMs = clientLimits.ledgersHeldMsDefault + 3 * Math.ceil(performance.now() - startMs);
+    for (let tries = 0; tries < triesMax; tries++, holdMs *= 2) {
+      const areMarked = (await this.#ask('hold', holdMs)) && (await this.#ask('mark'));
+      if ((await this.#ask('release')) && areMarked) return true;
+      if (isOver()) return false;
+      // The transactions that have waited commit meanwhile.
+      await sleep(clientLimits.ledgersHeldMsDefault);
     }
     throw new CommandFailure(
-      'The nodes were too busy to end their copies at one moment, and some could have half of a change. Begin the backup again.',
+      'The nodes were too busy to end their copies at one moment, so the backup could have half of a transaction.',
     );
-  } finally {
-    await ask('finish');
+  }
+
+  /** Lets the copies end, at the last mark if there is one. */
+  async finish(): Promise<void> {
+    await Promise.all([this.#send('release'), this.#send('finish')]);
+  }
+
+  [Symbol.dispose](): void {
+    for (const { agent } of this.#nodes) agent.destroy();
+  }
+
+  /** Throws for a silent node: its request could still arrive, and move its mark after the release. */
+  async #ask(to: MomentRequest, holdMs?: number): Promise<boolean> {
+    const replies = await this.#send(to, holdMs);
+    return replies.map(({ node, said }) => toldBy(node, said).is).every(Boolean);
+  }
+
+  #send(to: MomentRequest, holdMs?: number) {
+    const query = holdMs === undefined ? {} : { hold_ms: String(holdMs) };
+    return Promise.all(
+      this.#nodes.map(async (node) => ({
+        node,
+        said: await tryToAsk(node.address, 'POST /debug/backup/moment', {
+          body: { to },
+          query,
+          agent: node.agent,
+        }),
+      })),
+    );
   }
 }

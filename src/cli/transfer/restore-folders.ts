@@ -33,6 +33,8 @@ export interface RestoreOptions {
   readonly targets: readonly FolderToFill[];
   /** Sets data that is there aside instead of refusing. */
   readonly replaces: boolean;
+  /** True if the members that are not among `targets` are restored from this backup too, on their own machines. */
+  readonly isWholeCluster?: boolean;
   readonly task: LongTask;
 }
 
@@ -82,7 +84,7 @@ async function storeNames(dataDirectory: string): Promise<readonly string[]> {
 }
 
 async function copyIn(
-  { folder, manifest, targets, task }: RestoreOptions,
+  { folder, manifest, targets, isWholeCluster = false, task }: RestoreOptions,
   target: FolderToFill,
 ): Promise<void> {
   const { node, dataDirectory } = target;
@@ -107,7 +109,7 @@ async function copyIn(
   }
   // The copies are checked, so damage on the way is noticed too.
   await checkFiles(folder, [node], task, incoming);
-  const areAll = targets.length === manifest.record.members.length;
+  const areAll = isWholeCluster || targets.length === manifest.record.members.length;
   const record = areAll ? agreedRecordOf(manifest) : undefined;
   await writeClusterFile(incoming, target, { record, replicas: manifest.replicas });
   await giveToOwnerOf(dataDirectory, incoming);

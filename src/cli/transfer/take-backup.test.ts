@@ -75,7 +75,7 @@ test('where keys get other owners while the nodes are copied there is no backup 
   const late = await startStoredNode(t, { id: 'n2', folder, members: ['n1', 'n2', 'n4'] });
   const backup = join(folder, 'backup');
   const taken = takeBackup({ folder: backup, nodes: [early, late], writeQuorum: 2, onNode: () => undefined });
-  await assert.rejects(taken, /got other owners while the nodes were copied.* Begin the backup again/);
+  await assert.rejects(taken, /got other owners while the nodes were copied, and some could be missing/);
   assert.deepEqual(await readdir(backup), []);
   for (const { store } of [early, late]) await store.close();
 });
@@ -164,13 +164,18 @@ test('members that come back together know what they had agreed on, and have a v
     members: [{ ...member, disk: 'former' }],
     owners: founded.owners.map(() => [member.id]),
   };
-  const restored = async (name: string, members: ClusterRecord['members']): Promise<ClusterFile> => {
+  const restored = async (
+    name: string,
+    members: ClusterRecord['members'],
+    isWholeCluster = false,
+  ): Promise<ClusterFile> => {
     const dataDirectory = join(folder, name);
     await restoreFolders({
       folder: backup,
       manifest: { ...manifest, record: { ...record, members } },
       targets: [{ node, dataDirectory, startsEmpty: false }],
       replaces: false,
+      isWholeCluster,
       task: new LongTask(),
     });
     return await ClusterFile.open(new FileDisk({ root: dataDirectory }));
@@ -181,6 +186,8 @@ test('members that come back together know what they had agreed on, and have a v
   assert.equal(state.vote, undefined);
   // One of several learns it from the others.
   assert.equal((await restored('one', founded.members)).state, undefined);
+  // Unless all are restored, each on its machine.
+  assert.equal((await restored('each', founded.members, true)).state?.record?.version, 7);
 });
 
 test('a member that is not in a backup starts empty and is believed nothing; files that were kept read-only can be written', async (t) => {

@@ -11,7 +11,8 @@ import type { NodeId } from '../../core/config.ts';
 import { errnoOf } from '../../platform/disk/disk-error.ts';
 import { syncFolder } from '../../platform/disk/sync-folder.ts';
 import { requestNode } from '../asking/node-client.ts';
-import { runJob } from '../asking/node-job.ts';
+import { ask } from '../asking/ask.ts';
+import { failIfAny, followJob } from '../asking/node-job.ts';
 import { CommandFailure } from '../command-failure.ts';
 import { reasonOf } from '../system-error.ts';
 import { describeRefusal } from '../asking/reply-fields.ts';
@@ -26,10 +27,13 @@ import {
   type BackupFile,
   type NodeBackup,
 } from './backup-manifest.ts';
-import { meetAtEnd } from './common-moment.ts';
+import { CommonMoment } from './common-moment.ts';
 import { PatientClient } from './patient-client.ts';
 
 const removalTimeoutMs = 60_000;
+
+/** A failure that another attempt would meet too. */
+export class LastingFailure extends CommandFailure {}
 
 export interface TakenBackup {
   readonly nodes: readonly NodeBackup[];
@@ -51,28 +55,13 @@ export async function takeBackup({ folder, nodes, writeQuorum, onNode }: BackupT
   const made = new Date().toISOString();
   await takeFolder(folder);
   try {
-    let isOver = false;
-    const copying = nodes.map(async (node) => {
-      try {
-        return await copyNode(node, { backupFolder: folder, areSeveral: nodes.length > 1, onNode });
-      } finally {
-        isOver = true;
-      }
-    });
-    const meeting = nodes.length > 1 ? meetAtEnd(nodes, () => isOver) : undefined;
-    const [results, [met]] = await Promise.all([Promise.allSettled(copying), Promise.allSettled([meeting])]);
-    const failures = results.flatMap((result) =>
-      result.status === 'rejected' ? [result.reason as Error] : [],
-    );
-    if (met.status === 'rejected') failures.push(met.reason as Error);
-    if (failures.length > 0) throw new CommandFailure(failures.map(({ message }) => message).join('\n'));
-    const copies = results.flatMap((result) => (result.status === 'fulfilled' ? [result.value] : []));
+    const copies = await copyNodes(nodes, { backupFolder: folder, onNode });
     const [newest] = copies.toSorted((left, right) => right.copy.record.version - left.copy.record.version);
     if (newest === undefined) throw new CommandFailure('There is no node to copy.');
     const clusterIds = new Set(copies.flatMap(({ copy }) => copy.record.id ?? []));
     if (clusterIds.size > 1) {
       const ids = copies.map(({ copy }) => `${copy.id} to ${copy.record.id ?? 'none'}`).join(', ');
-      throw new CommandFailure(`The nodes belong to different clusters (${ids}). Check their addresses.`);
+      throw new LastingFailure(`The nodes belong to different clusters (${ids}). Check their addresses.`);
     }
     const { replicas, level = newest.copy.record.level } = newest.copy;
     const record = { ...newest.copy.record, level };
@@ -80,7 +69,7 @@ export async function takeBackup({ folder, nodes, writeQuorum, onNode }: BackupT
     if (copies.some(({ copy }) => JSON.stringify(copy.record.owners) !== owners)) {
       // Keys may have gone from a node that was copied late to others that had been copied before.
       throw new CommandFailure(
-        'Keys got other owners while the nodes were copied, and some could be missing. Begin the backup again.',
+        'Keys got other owners while the nodes were copied, and some could be missing.',
       );
     }
     const taken = copies.map(({ backup }) => backup);
@@ -100,50 +89,100 @@ async function takeFolder(folder: string): Promise<void> {
   const isFirst = await beginManifest(folder);
   if (isFirst && (await readdir(folder)).length === 1) return;
   if (isFirst) await dropManifest(folder);
-  throw new CommandFailure(`${folder} is not empty. Name a new folder for the backup.`);
+  throw new LastingFailure(`${folder} is not empty. Name a new folder for the backup.`);
 }
 
-async function copyNode(
-  node: InspectedNode,
-  {
-    backupFolder,
-    areSeveral,
-    onNode,
-  }: Pick<BackupTask, 'onNode'> & { readonly backupFolder: string; readonly areSeveral: boolean },
-): Promise<{ readonly copy: Report<'backup'>; readonly backup: NodeBackup }> {
-  const copy = await runJob(node, 'backup', areSeveral ? { query: { moment: 'common' } } : {});
+interface CopiedNode {
+  readonly copy: Report<'backup'>;
+  readonly backup: NodeBackup;
+}
+
+type Destination = Pick<BackupTask, 'onNode'> & { readonly backupFolder: string };
+
+/** Has all nodes make copies that end at one moment, and takes them over. */
+async function copyNodes(
+  nodes: readonly InspectedNode[],
+  destination: Destination,
+): Promise<readonly CopiedNode[]> {
+  const input = nodes.length > 1 ? { query: { moment: 'common' } } : {};
+  const starts = await Promise.allSettled(
+    nodes.map(async (node) => ({ node, job: await ask(node, 'POST /debug/backup', input) })),
+  );
+  const begun = valuesOf(starts);
+  let isOver = false;
+  const following = Promise.allSettled(
+    begun.map(async ({ node, job }) => {
+      const copy = await followJob(node, 'backup', job).finally(() => (isOver = true));
+      return { node, copy };
+    }),
+  );
+  using moment = new CommonMoment(nodes.length > 1 ? begun.map(({ node }) => node) : []);
+  const marking = begun.length < nodes.length ? Promise.resolve(false) : moment.mark(() => isOver);
+  const [marked] = await Promise.allSettled([marking]);
+  await Promise.allSettled([moment.finish()]);
+  const made = await following;
   try {
-    const folder = join(backupFolder, copy.id);
-    await makeFolderOf(node, copy.id, folder);
-    const linked = new Set<string>();
-    // All files are linked before the first checksum: checksums take long, and the node removes a copy that is not
-    // read.
-    for (const { path } of copy.files) {
-      await mkdir(dirname(join(folder, path)), { recursive: true });
-      if (await hasLinked(join(copy.folder, path), join(folder, path))) linked.add(path);
+    failIfAny([...starts, ...made, marked]);
+    if (marked.status === 'fulfilled' && !marked.value) {
+      throw new CommandFailure(
+        'A node ended its copy before the others, so the backup could have half of a transaction.',
+      );
     }
-    using client = new PatientClient(node.address);
-    const files: BackupFile[] = [];
-    for (const file of copy.files) {
-      const to = join(folder, file.path);
-      if (!linked.has(file.path)) {
-        await fetchFile(client, { copy: copy.copy, ...file }, to).catch((error: unknown) => {
-          throw new CommandFailure(`${node.name}: ${reasonOf(error)}`, { cause: error });
-        });
-      }
-      files.push({ ...file, sha256: await checksumOf(to) });
-    }
-    for (const name of new Set([...copy.files.map(({ path }) => dirname(path)), '.'])) {
-      await syncFolder(join(folder, name));
-    }
-    const backup = { id: copy.id, files };
-    onNode(backup, linked.size);
-    return { copy, backup };
+    const copied = await Promise.allSettled(
+      valuesOf(made).map(({ node, copy }) => takeOver(node, copy, destination)),
+    );
+    failIfAny(copied);
+    return valuesOf(copied);
   } finally {
-    const removed = `/debug/backup?copy=${copy.copy}`;
-    // If this fails, the node removes the copy by itself after a while.
-    await requestNode(node.address, { method: 'DELETE', path: removed, timeoutMs: removalTimeoutMs });
+    await Promise.all(
+      // If this fails, the node removes the copy automatically after a while.
+      valuesOf(made).map(({ node, copy }) =>
+        requestNode(node.address, {
+          method: 'DELETE',
+          path: `/debug/backup?copy=${copy.copy}`,
+          timeoutMs: removalTimeoutMs,
+        }),
+      ),
+    );
   }
+}
+
+function valuesOf<Value>(results: readonly PromiseSettledResult<Value>[]): readonly Value[] {
+  return results.flatMap((result) => (result.status === 'fulfilled' ? [result.value] : []));
+}
+
+/** Links or fetches the files of a node's copy. */
+async function takeOver(
+  node: InspectedNode,
+  copy: Report<'backup'>,
+  { backupFolder, onNode }: Destination,
+): Promise<CopiedNode> {
+  const folder = join(backupFolder, copy.id);
+  await makeFolderOf(node, copy.id, folder);
+  const linked = new Set<string>();
+  // All files are linked before the first checksum: checksums take long, and the node removes a copy that is not
+  // read.
+  for (const { path } of copy.files) {
+    await mkdir(dirname(join(folder, path)), { recursive: true });
+    if (await hasLinked(join(copy.folder, path), join(folder, path))) linked.add(path);
+  }
+  using client = new PatientClient(node.address);
+  const files: BackupFile[] = [];
+  for (const file of copy.files) {
+    const to = join(folder, file.path);
+    if (!linked.has(file.path)) {
+      await fetchFile(client, { copy: copy.copy, ...file }, to).catch((error: unknown) => {
+        throw new CommandFailure(`${node.name}: ${reasonOf(error)}`, { cause: error });
+      });
+    }
+    files.push({ ...file, sha256: await checksumOf(to) });
+  }
+  for (const name of new Set([...copy.files.map(({ path }) => dirname(path)), '.'])) {
+    await syncFolder(join(folder, name));
+  }
+  const backup = { id: copy.id, files };
+  onNode(backup, linked.size);
+  return { copy, backup };
 }
 
 /** Refuses an existing folder, since its files may be links to a running node's files. */

@@ -10,9 +10,11 @@ import { readManifest, type BackupManifest } from '../../../src/cli/transfer/bac
 import { takeBackup } from '../../../src/cli/transfer/take-backup.ts';
 import { FileDisk } from '../../../src/platform/disk/file-disk.ts';
 import { StoreCopies } from '../../../src/platform/disk/store-copies.ts';
+import type { CopiesWithOthers } from '../../../src/replica/steps/ledger-hold.ts';
 import type { Store } from '../../../src/storage/store.ts';
 import { openTestStore } from '../storage/log-store-harness-contract.ts';
 import { memoryMembers } from './memory-members.ts';
+import { MemoryNode } from './memory-node.ts';
 import { startHarness } from './test-harness.ts';
 
 export interface StoredNode extends InspectedNode {
@@ -48,6 +50,8 @@ export async function startStoredNode(
     readonly segmentBytesMax?: number;
     /** The members that it knows; n1, n2 and n3 by default. */
     readonly members?: readonly string[];
+    /** Replaces the node's part in a backup. */
+    readonly operator?: Partial<CopiesWithOthers>;
   },
 ): Promise<StoredNode> {
   const { id, folder, isRemote = false, segmentBytesMax = 4_000 } = options;
@@ -63,11 +67,13 @@ export async function startStoredNode(
     remove: kept.remove.bind(kept),
     noteBackup: kept.noteBackup.bind(kept),
   };
-  const { node, port } = await startHarness(test, { copies });
+  const node = new MemoryNode();
   Object.assign(node, { id }, options.members && { members: memoryMembers(options.members) });
   Object.assign(node.operator, {
     backup: store.backup.bind(store),
     holdLedgers: () => Promise.resolve(() => true),
+    ...options.operator,
   });
+  const { port } = await startHarness(test, { copies, node });
   return { name: id, address: { host: '127.0.0.1', port }, store, dataDirectory };
 }
