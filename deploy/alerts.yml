@@ -97,6 +97,14 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} has {{ $value | humanize1024 }}B of disk left'
           help: docs/operations.md#alerts
+      - alert: MiniDynamoBackupOld
+        # One alert for the cluster, also if it never had a backup. A nightly one may take two hours longer than usual.
+        expr: time() - max by (job, namespace) (mini_dynamo_last_backup_timestamp_seconds) > 26 * 3600
+        for: 1h
+        labels: { severity: warning }
+        annotations:
+          summary: 'No backup of the whole cluster has succeeded for more than a day'
+          help: docs/operations.md#alerts
       - alert: MiniDynamoCertificateExpires
         expr: mini_dynamo_peer_certificate_expires_timestamp_seconds - time() < 14 * 86400
         for: 5m

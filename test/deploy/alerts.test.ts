@@ -37,6 +37,7 @@ const healthy = {
   unreadable_keys: always(0),
   floor_lag_seconds: always(600),
   'region_behind_seconds{region="us"}': always(2),
+  last_backup_timestamp_seconds: always(-22 * 3_600),
   disk_free_bytes: always(20),
   disk_size_bytes: always(100),
   peer_certificate_expires_timestamp_seconds: always(20 * day),
@@ -114,6 +115,12 @@ const faults: readonly Fault[] = [
     summary: 'Region us lacks what was written in the other one in the last 10m 0s',
   },
   { alert: 'DiskNearlyFull', told: { disk_free_bytes: always(9) }, summary: 'n1 has 9B of disk left' },
+  {
+    alert: 'BackupOld',
+    told: { last_backup_timestamp_seconds: always(-27 * 3_600) },
+    labels: {},
+    summary: 'No backup of the whole cluster has succeeded for more than a day',
+  },
   {
     alert: 'CertificateExpires',
     told: { peer_certificate_expires_timestamp_seconds: always(10 * day) },

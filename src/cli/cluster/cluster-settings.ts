@@ -4,11 +4,13 @@
  * Everything here is valid; `nodes-file.ts` reads the file and refuses mistakes.
  */
 
+import { existsSync } from 'node:fs';
+
 import type { Durability, NodeConfig, NodeId } from '../../core/config.ts';
 import { StoreError } from '../../core/errors.ts';
 import type { UserEntry } from '../../frontends/access/users.ts';
 import type { PeerTlsMode } from '../../platform/tls/peer-tls.ts';
-import { formatAddress, type Address } from '../address.ts';
+import { formatAddress, type Address, type AddressTls } from '../address.ts';
 import { UsageFailure } from '../command-failure.ts';
 import type { ClusterNode } from './cluster-node.ts';
 
@@ -41,6 +43,8 @@ export interface ClientTlsSettings {
   readonly mode: PeerTlsMode;
   /** Whether clients have to show a certificate. */
   readonly clientCertificates: boolean;
+  /** The node whose files this machine has. It uses them to connect to nodes whose own files it lacks. */
+  readonly localNode?: NodeId | undefined;
 }
 
 /** The users of the cluster, and the files that name them. */
@@ -133,14 +137,29 @@ export function ofNode<
 /** Marks the addresses of a node at which clients have to speak TLS. */
 export function reachedBy(node: ClusterNode, tls: ClientTlsSettings | undefined): ClusterNode {
   if (tls?.mode !== 'required') return node;
-  const { ca, cert, key, clientCertificates } = ofNode(tls, node);
-  const how = { tls: { ca, ...(clientCertificates && { shown: { cert, key } }) } };
+  const how = { tls: connectingWith(tls, node) };
   const { address, worker } = node;
   return {
     ...node,
     address: { ...address, ...how },
     worker: worker && { ...worker, sharedAddress: { ...worker.sharedAddress, ...how } },
   };
+}
+
+/** How this machine connects to a node by TLS. */
+export function connectingWith(tls: ClientTlsSettings, node: Pick<ClusterNode, 'id' | 'worker'>): AddressTls {
+  const { localNode, clientCertificates } = tls;
+  const ofTarget = ofNode(tls, node);
+  const { ca, cert, key } =
+    localNode === undefined || canConnectWith(ofTarget)
+      ? ofTarget
+      : ofNode(tls, { id: localNode, worker: undefined });
+  return { ca, ...(clientCertificates && { shown: { cert, key } }) };
+}
+
+/** Whether the files that a client needs of these are on this machine. */
+export function canConnectWith({ ca, key, clientCertificates }: ClientTlsSettings): boolean {
+  return (ca === undefined || existsSync(ca)) && (!clientCertificates || existsSync(key));
 }
 
 /** The address of a node for clients; its workers share it. */

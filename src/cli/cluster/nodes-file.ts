@@ -9,12 +9,21 @@
 
 import { dirname, resolve } from 'node:path';
 
-import { defaultClusterName, defaultScrubMs, defaultVnodes, partitionsFor } from '../../core/config.ts';
+import {
+  defaultClusterName,
+  defaultScrubMs,
+  defaultVnodes,
+  isNodeId,
+  partitionsFor,
+} from '../../core/config.ts';
 import { StoreError } from '../../core/errors.ts';
 import { sizeWarnings } from '../../frontends/caches-schema.ts';
 import { storageLimits } from '../../storage/storage-limits.ts';
 import {
+  canConnectWith,
+  ofNode,
   reachedBy,
+  startedNodes,
   type ClientTlsSettings,
   type ClusterSettings,
   type PeerTlsSettings,
@@ -27,9 +36,20 @@ import { checkUsers } from './users-schema.ts';
 import { membersOf, workersOf, type NodeEntry } from './worker-members.ts';
 import { parseJson, readJsonText } from '../json-file.ts';
 
-/** Reads and checks a file; throws `CONFIG_INVALID` with every problem found. */
-export async function readNodesFile(path: string): Promise<ClusterSettings> {
-  return await withUsersRead(parseNodesFile(await readJsonText(path, fileHint), path), path);
+/** Reads and checks a file, for the node `self` or for a command; throws `CONFIG_INVALID` with every problem found. */
+export async function readNodesFile(path: string, self?: string): Promise<ClusterSettings> {
+  const settings = await withUsersRead(parseNodesFile(await readJsonText(path, fileHint), path), path);
+  return withLocalCertificate(settings, self);
+}
+
+/** Notes whose TLS files this machine has: those of `self`, or else those of the first node that are here. */
+function withLocalCertificate(settings: ClusterSettings, self: string | undefined): ClusterSettings {
+  const { tls, nodes } = settings;
+  if (tls === undefined) return settings;
+  const own = self !== undefined && isNodeId(self) ? self : undefined;
+  const localNode = own ?? startedNodes(settings).find((node) => canConnectWith(ofNode(tls, node)))?.id;
+  const local = { ...tls, localNode };
+  return { ...settings, tls: local, nodes: nodes.map((node) => reachedBy(node, local)) };
 }
 
 async function withUsersRead(settings: ClusterSettings, path: string): Promise<ClusterSettings> {

@@ -4,7 +4,7 @@
  *
  * SIGINT and SIGTERM end it cleanly within a bound: it stops accepting requests, answers open ones and closes
  * its store with a checkpoint. A second signal ends it at once. A failed sync of the log ends it with exit
- * code 1, because only a restart can find out the real content of the disk.
+ * code 1, because only a restart can find out the real content of the disk. SIGHUP reloads files (`hangup.ts`).
  */
 
 import { availableParallelism } from 'node:os';
@@ -31,7 +31,10 @@ import { saveCompileCache } from '../cluster/compile-cache.ts';
 import type { RunningNode } from '../node/compose-node.ts';
 import { differenceOf, settingsDifferenceOf } from '../cluster/record-nodes.ts';
 import { firstFreePort, firstOfFreePorts } from '../cluster/free-ports.ts';
-import { createLogObserver, lineWriter, logFormats, logLevels } from '../node/log-observer.ts';
+import { logPathOf } from '../cluster/node-log.ts';
+import { Hangup } from '../node/hangup.ts';
+import { LogFile } from '../node/log-file.ts';
+import { createLogObserver, logFormats, logLevels } from '../node/log-observer.ts';
 import { tuneHeap } from '../cluster/program-process.ts';
 import {
   serveSettings,
@@ -123,42 +126,53 @@ async function serve(options: ServeOptions): Promise<void> {
 
 async function serveHere(options: ServeOptions): Promise<void> {
   tuneHeap();
-  const settings = await serveSettings(options, freeAddresses);
   const isWorker = options.worker !== undefined;
+  const log = new LogFile(logPathOf(options.dataDir ?? ''));
+  const fields: Record<string, string> = {};
   const observer = createLogObserver({
     format: options.logFormat,
     level: options.logLevel,
-    write: lineWriter(process.stderr),
+    write: log.write,
     nowMs: Date.now,
-    // Workers share one log, so each line names its writer.
-    ...(isWorker && { fields: { node: settings.config.id } }),
+    fields,
   });
+  const hangup = new Hangup(log, observer);
+  const own = { observer, hangup };
+  const settings = await serveSettings(options, freeAddresses);
+  // Workers share one log, so each line names its writer.
+  if (isWorker) fields['node'] = settings.config.id;
   dieOfSurprises(observer);
-  if (isWorker && settings.workers > 1) return await serveAsWorker(settings, observer);
+  if (isWorker && settings.workers > 1) return await serveAsWorker(settings, own);
   for (const warning of settings.warnings) observer.log('warn', 'config.suspicious', warning);
   if (settings.workers > 1) {
     const { serveWorkers } = await import('../node/serve-workers.ts');
-    process.exit(await serveWorkers(settings, observer, (address) => whatToTry(settings, address)));
+    process.exit(await serveWorkers(settings, own, (address) => whatToTry(settings, address)));
   }
   const { dataDirectory, config } = settings;
   await checkWorkerFolders({ dataDirectory, workers: 1, hasCopies: config.quorum.n > 1 });
   // The only worker of a node is one inside an application.
-  if (isWorker) return await serveAsWorker(settings, observer);
-  await untilStopped(settings, observer, askedBySignal());
+  if (isWorker) return await serveAsWorker(settings, own);
+  await untilStopped(settings, own, askedBySignal());
   // Keep-alive timers and the like must not delay the end.
   process.exit(exitCodes.ok);
 }
 
+/** The log of this process, and its handling of SIGHUP. */
+interface OwnProcess {
+  readonly observer: Observer;
+  readonly hangup: Hangup;
+}
+
 /** A removed worker exits with a code that prevents its restart; the other workers may still hand over. */
-async function serveAsWorker(settings: ServeSettings, observer: Observer): Promise<void> {
+async function serveAsWorker(settings: ServeSettings, own: OwnProcess): Promise<void> {
   try {
-    if ((await untilStopped(settings, observer, askedAsWorker(settings, observer))) === 'gone') {
+    if ((await untilStopped(settings, own, askedAsWorker(settings, own))) === 'gone') {
       process.exit(exitCodes.workerGone);
     }
   } catch (error) {
     const { FormerMember } = await import('../../replica/node-process.ts');
     if (!(error instanceof FormerMember)) throw error;
-    observer.log('error', 'node.refused', error.message);
+    own.observer.log('error', 'node.refused', error.message);
     await tellFailure(error.message);
     process.exit(exitCodes.workerGone);
   }
@@ -189,7 +203,7 @@ function askedBySignal(): Asking {
  * A worker may be asked to stop by signals, by the process that started it, or by both. A node inside an application
  * goes on until that asks it or is gone: a service manager signals both, and the application may have work to finish.
  */
-function askedAsWorker({ workers }: ServeSettings, observer: Observer): Asking {
+function askedAsWorker({ workers }: ServeSettings, { observer, hangup }: OwnProcess): Asking {
   const isInside = workers === 1;
   const asked = openPromise<string>();
   let isServing = false;
@@ -199,6 +213,7 @@ function askedAsWorker({ workers }: ServeSettings, observer: Observer): Asking {
   };
   const channel = openWorkerChannel({
     onStop: () => ask('asked to stop'),
+    onReload: () => hangup.handle(),
     onOrphaned: () => {
       if (isInside) return ask('the application has ended');
       observer.log('error', 'worker.orphaned', 'the process that started this worker is gone; ending');
@@ -218,7 +233,7 @@ function askedAsWorker({ workers }: ServeSettings, observer: Observer): Asking {
 /** Runs the node; resolves once it has stopped cleanly, as it was asked to or because it is gone. */
 async function untilStopped(
   settings: ServeSettings,
-  observer: Observer,
+  { observer, hangup }: OwnProcess,
   asking: Asking,
 ): Promise<'asked' | 'gone'> {
   const life: { running?: RunningNode } = {};
@@ -235,6 +250,7 @@ async function untilStopped(
     },
   });
   life.running = running;
+  hangup.onReload(() => running.reload());
   announce(settings, running, observer);
   asking.serving();
   saveCompileCache();

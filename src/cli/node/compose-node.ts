@@ -39,6 +39,8 @@ export interface RunningNode {
   stop(): Promise<void>;
   /** Answers open requests; the process must end afterwards. */
   answerLast(): Promise<void>;
+  /** Reads certificates and users again. */
+  reload(): void;
 }
 
 export interface ComposeOptions {
@@ -125,6 +127,7 @@ export async function composeNode(settings: ServeSettings, options: ComposeOptio
       await tracing?.stop();
     },
     answerLast: () => ports.answerLast(),
+    reload: () => ports.reload(),
   };
 }
 

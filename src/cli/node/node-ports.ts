@@ -35,7 +35,7 @@ import { describeSiblings } from '../../platform/network/siblings-setting.ts';
 import { peerAddressOf } from '../../platform/network/peer-channel.ts';
 import { TcpTransport } from '../../platform/network/tcp-transport.ts';
 import { ClientTls } from '../../platform/tls/client-tls.ts';
-import { TlsCredentials } from '../../platform/tls/tls-credentials.ts';
+import { TlsCredentials, type TlsCredentialsOptions } from '../../platform/tls/tls-credentials.ts';
 import type { StoreCopies } from '../../platform/disk/store-copies.ts';
 import { PeerTls } from '../../platform/tls/peer-tls.ts';
 import { ProcessMeter } from '../../platform/process-meter.ts';
@@ -73,10 +73,14 @@ interface NodePortsOptions {
   readonly caches: StoreCaches;
 }
 
+type ReadCredentials = (options: TlsCredentialsOptions) => TlsCredentials;
+
 export class NodePorts {
   readonly #options: NodePortsOptions;
   readonly #peerTls: PeerTls | undefined;
   readonly #clientTls: ClientTls | undefined;
+  readonly #credentials: TlsCredentials[] = [];
+  #usersWatch: UsersWatch | undefined;
   /** Counters of the parts outside the node. */
   readonly #counters: Counters;
   readonly #access: Access;
@@ -93,10 +97,15 @@ export class NodePorts {
     const { settings, clock, observer } = options;
     this.#options = options;
     this.#nodes = () => settings.nodes;
-    this.#peerTls = openPeerTls(options, () => this.#record());
+    const read: ReadCredentials = (files) => {
+      const credentials = new TlsCredentials(files);
+      this.#credentials.push(credentials);
+      return credentials;
+    };
+    this.#peerTls = openPeerTls(options, () => this.#record(), read);
     this.#listen = settings.listen;
     this.#counters = new Counters(observer);
-    this.#clientTls = openClientTls(settings, clock, this.#counters);
+    this.#clientTls = openClientTls({ settings, clock, observer: this.#counters }, read);
     const { users } = settings;
     this.#access = new Access({
       users: users === undefined ? undefined : new Users(users.entries),
@@ -111,6 +120,12 @@ export class NodePorts {
   /** Answers open requests; the process must end afterwards. */
   async answerLast(): Promise<void> {
     await this.#answerLast();
+  }
+
+  /** Reads certificates and users again; invalid files are logged, and change nothing. */
+  reload(): void {
+    for (const credentials of this.#credentials) credentials.reload();
+    void this.#usersWatch?.reload();
   }
 
   /** Creates the ports of one life. */
@@ -194,8 +209,8 @@ export class NodePorts {
         peerTls: peerTlsStatus(this.#peerTls, transport),
         clientTls: this.#clientTls,
         partsCounters: () => counters.readAll(),
-        processFigures: () => figuresOf(meter, version, openPorts),
         allowedOrigins: settings.allowedOrigins,
+        processFigures: () => figuresOf({ meter, copies: this.#options.copies }, version, openPorts),
         loopbackNames: loopbackNamesOf(settings),
         access,
         others: otherMembers(nodes, dataDirectory),
@@ -272,17 +287,18 @@ export class NodePorts {
     const { nodesFile } = settings;
     if (nodesFile === undefined) return;
     const watch = new UsersWatch({ nodesFile, access: this.#access, clock, observer });
+    this.#usersWatch = watch;
     opened.add(() => watch.stop());
   }
 }
 
 async function figuresOf(
-  meter: ProcessMeter,
+  { meter, copies }: { readonly meter: ProcessMeter; readonly copies: StoreCopies },
   version: string,
   ports: readonly SharedPort[],
 ): Promise<ProcessFigures> {
   const connections = ports.reduce((sum, port) => sum + port.connections, 0);
-  return { ...(await meter.read()), version, connections };
+  return { ...(await meter.read()), version, connections, lastBackupWallMs: await copies.lastBackupWallMs() };
 }
 
 /** Some systems cannot share a port. There the first worker gets it, and each other worker only has its own port. */
@@ -358,23 +374,23 @@ function pathsOf({ dataDirectory }: ServeSettings): {
 function openPeerTls(
   { settings, clock, observer }: NodePortsOptions,
   record: () => ClusterRecord | undefined,
+  read: ReadCredentials,
 ): PeerTls | undefined {
   const { peerTls, node } = settings;
   if (peerTls === undefined) return undefined;
   const names = (id: NodeId): readonly string[] => peerNames(record(), settings)(id);
-  const credentials = new TlsCredentials({ files: peerTls, names: names(node.id), clock, observer });
+  const credentials = read({ files: peerTls, names: names(node.id), clock, observer });
   return new PeerTls({ self: node.id, mode: peerTls.mode, credentials, names, clock });
 }
 
 /** Reads the certificate for clients; undefined if they speak without TLS. Throws `CONFIG_INVALID`. */
 function openClientTls(
-  { tls, node }: ServeSettings,
-  clock: Clock,
-  observer: Observer,
+  { settings: { tls, node }, clock, observer }: Pick<NodePortsOptions, 'settings' | 'clock' | 'observer'>,
+  read: ReadCredentials,
 ): ClientTls | undefined {
   if (tls === undefined) return undefined;
   const { host: clientHost } = clientAddressOf(node);
-  const credentials = new TlsCredentials({ files: tls, names: undefined, clientHost, clock, observer });
+  const credentials = read({ files: tls, names: undefined, clientHost, clock, observer });
   return new ClientTls({ credentials, asksForCertificates: tls.clientCertificates, clock, observer });
 }
 

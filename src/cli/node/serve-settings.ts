@@ -11,9 +11,11 @@ import { isNodeId, type Durability, type NodeConfig, type NodeId } from '../../c
 import type { ClusterRecord } from '../../core/ring/cluster-record.ts';
 import { programLimits } from '../program-limits.ts';
 import { isLoopbackName } from '../../frontends/http/page-guard.ts';
+import { firstAnswering } from '../asking/first-answering.ts';
 import { formatAddress, localAddressOf, parseAddress, type Address } from '../address.ts';
 import {
   clientAddressOf,
+  connectingWith,
   engineRemarks,
   nodeConfigOf,
   nodeOf,
@@ -111,11 +113,12 @@ export async function serveSettings(options: ServeOptions, free: FreeAddresses):
   if (options.id === undefined && options.config === undefined && options.join === undefined) {
     return standalone(options, asked ?? 1, free);
   }
-  const file = options.config === undefined ? undefined : await readNodesFile(nodesFilePath(options.config));
+  const file =
+    options.config === undefined ? undefined : await readNodesFile(nodesFilePath(options.config), options.id);
   const joined = await joinedNode(options, asked ?? 1, file);
   const settings =
     joined === undefined
-      ? (file ?? (await readNodesFile(nodesFilePath(defaultConfigPath))))
+      ? (file ?? (await readNodesFile(nodesFilePath(defaultConfigPath), options.id)))
       : await settingsOfJoined(joined, checkedId(options.id ?? ''), file);
   const id = options.id ?? onlyId(settings);
   const node = nodeOf(settings, id);
@@ -155,7 +158,9 @@ async function joinedNode(
   }
   const dataDirectory = dataDir ?? join(defaultDataRoot, id);
   const listed = file?.nodes.find((node) => node.id === id);
-  const isElsewhere = file !== undefined && listed === undefined;
+  // A node that once joined keeps `--join`. After a restore it must start without it, since no member may be up.
+  const isRestored = through !== undefined && !(await hasData(dataDirectory));
+  const isElsewhere = file !== undefined && (listed === undefined || isRestored);
   const known =
     (await readJoined(dataDirectory)) ?? (isElsewhere ? await joinedOnDisk(dataDirectory, id) : undefined);
   const hasMoved =
@@ -170,12 +175,26 @@ async function joinedNode(
   const zone = options.zone ?? (listed?.zone === '' ? undefined : listed?.zone);
   const certificate = peerTlsFor({ id: checkedId(id), worker: undefined }, file?.peerTls, options);
   return await joinCluster(joining, {
-    through,
+    through: await memberToAsk(through, id, file),
     zone,
     dataDirectory,
     certificate,
     hasNodesFile: file !== undefined,
   });
+}
+
+/** The address after `--join` with the TLS settings of the nodes file; if it is silent, another node of that file. */
+async function memberToAsk(given: Address, id: string, file: ClusterSettings | undefined): Promise<Address> {
+  if (file === undefined) return given;
+  const { tls } = file;
+  const isEncrypted = tls !== undefined && (tls.mode === 'required' || given.tls !== undefined);
+  const through = isEncrypted
+    ? { ...given, tls: connectingWith(tls, { id: checkedId(id), worker: undefined }) }
+    : given;
+  if ((await firstAnswering([through])).kind === 'found') return through;
+  const others = startedNodes(file).filter((node) => node.id !== id);
+  const probed = await firstAnswering(others.map(clientAddressOf));
+  return probed.kind === 'found' ? probed.address : through;
 }
 
 /** The addresses at which others reach a node; undefined where no option or file gives one. */

@@ -16,6 +16,7 @@ import { refuseTaken } from '../cluster/bind-error.ts';
 import { CommandFailure, exitCodes, UsageFailure } from '../command-failure.ts';
 import { foreignDataProblem } from '../cluster/foreign-data.ts';
 import { removePidFile, runningProcess, workersPidFileName, writePidFile } from '../cluster/pid-file.ts';
+import type { Hangup } from './hangup.ts';
 import type { ServeSettings } from './serve-settings.ts';
 import {
   checkWorkerFolders,
@@ -36,7 +37,7 @@ const stopBoundMs = 17_000;
  */
 export async function serveWorkers(
   settings: ServeSettings,
-  observer: Observer,
+  { observer, hangup }: { readonly observer: Observer; readonly hangup: Hangup },
   announce: (sharedAddress: Address) => void,
 ): Promise<number> {
   const { dataDirectory, workers, sharedListen } = settings;
@@ -55,10 +56,13 @@ export async function serveWorkers(
   const supervisor = new WorkerSupervisor({
     workers,
     launch: (worker, events) =>
-      launchWorker([...commandLineOf(settings), '--worker', String(worker)], events),
+      launchWorker([...commandLineOf(settings), '--worker', String(worker)], events, {
+        log: hangup.logDescriptor,
+      }),
     clock: new SystemClock(),
     observer,
   });
+  hangup.onReload(() => supervisor.reload());
   const asked = stopWhenAsked(supervisor, observer);
   const started = await supervisor.start();
   if (started.kind === 'serving') {

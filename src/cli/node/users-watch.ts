@@ -51,6 +51,13 @@ export class UsersWatch {
     return this.#task.stop();
   }
 
+  /** Reads the users now, changed or not, and reports a problem again. Never rejects. */
+  async reload(): Promise<void> {
+    this.#stamp = '';
+    this.#problem = '';
+    await this.look();
+  }
+
   /** Reads the users if a file has changed. Never rejects. */
   async look(): Promise<void> {
     const { nodesFile } = this.#options;

@@ -17,6 +17,8 @@ import type { WorkerEvents, WorkerProcess } from './worker-supervisor.ts';
 
 /** Asks a worker to end cleanly. */
 const stopRequest = { kind: 'stop' } as const;
+/** A message, since the signal would kill a worker that is still loading. */
+const reloadRequest = { kind: 'reload' } as const;
 const servingMessage = { kind: 'serving' } as const;
 const failedKind = 'failed';
 
@@ -30,18 +32,20 @@ export interface LaunchOptions {
    * process.
    */
   readonly onLine?: ((line: string) => void) | undefined;
+  /** The file descriptor for the worker's standard error, if there is no `onLine`. */
+  readonly log?: number;
 }
 
 /** Starts a worker as a process with this command line. */
 export function launchWorker(
   commandLine: readonly string[],
   events: WorkerEvents,
-  { env = {}, detached = false, onLine }: LaunchOptions = {},
+  { env = {}, detached = false, onLine, log }: LaunchOptions = {},
 ): WorkerProcess {
   const child = fork(mainPath(), commandLine, {
     execArgv: [...heapFlags],
     env: { ...childEnvironment(), ...env },
-    stdio: ['ignore', 'inherit', onLine === undefined ? 'inherit' : 'pipe', 'ipc'],
+    stdio: ['ignore', 'inherit', onLine === undefined ? (log ?? 'inherit') : 'pipe', 'ipc'],
     serialization: 'json',
     detached,
   });
@@ -68,6 +72,7 @@ export function launchWorker(
   return {
     pid: child.pid ?? 0,
     stop: () => void (child.connected && child.send(stopRequest)),
+    reload: () => void (child.connected && child.send(reloadRequest)),
     kill: () => void child.kill('SIGKILL'),
   };
 }
@@ -80,6 +85,7 @@ export interface WorkerChannel {
 /** Opens the worker's end. Throws `UsageFailure` if no main process has started this one. */
 export function openWorkerChannel(events: {
   readonly onStop: () => void;
+  readonly onReload: () => void;
   /** The main process is gone. */
   readonly onOrphaned: () => void;
 }): WorkerChannel {
@@ -89,6 +95,7 @@ export function openWorkerChannel(events: {
   }
   process.on('message', (message) => {
     if (kindOf(message) === stopRequest.kind) events.onStop();
+    if (kindOf(message) === reloadRequest.kind) events.onReload();
   });
   process.on('disconnect', events.onOrphaned);
   if (!process.connected) events.onOrphaned();

@@ -41,6 +41,10 @@ class ScriptedProcess implements WorkerProcess {
     this.asked.push('stop');
   }
 
+  reload(): void {
+    this.asked.push('reload');
+  }
+
   kill(): void {
     this.asked.push('kill');
   }

@@ -19,6 +19,8 @@ export interface WorkerProcess {
   readonly pid: number;
   /** Asks the worker to end cleanly. */
   stop(): void;
+  /** Asks the worker to do what SIGHUP does. */
+  reload(): void;
   /** Ends the worker at once. */
   kill(): void;
 }
@@ -114,6 +116,11 @@ export class WorkerSupervisor {
       this.#endWhenAllHave();
     }
     return this.#allEnded.promise;
+  }
+
+  /** Passes SIGHUP on to the running workers. */
+  reload(): void {
+    for (const { process } of this.#slots) process?.reload();
   }
 
   /** Ends all workers at once and restarts none. */

@@ -24,6 +24,8 @@ export interface ProcessFigures {
   readonly disk: { readonly sizeBytes: number; readonly freeBytes: number } | undefined;
   /** Open connections, those of peers included. */
   readonly connections: number;
+  /** When the last backup of the whole cluster was finished, if this node was in one. */
+  readonly lastBackupWallMs?: number | undefined;
 }
 
 export interface MetricsSources {
@@ -273,6 +275,12 @@ const machine: readonly Metric[] = [
     type: 'gauge',
     help: 'Disk space that log and snapshot of this node use.',
     read: ({ node }) => node.storage().logBytes + node.storage().snapshotBytes,
+  },
+  {
+    name: 'mini_dynamo_last_backup_timestamp_seconds',
+    type: 'gauge',
+    help: 'When the last backup of the whole cluster was finished; 0 if this node was in none.',
+    read: ({ process }) => process && seconds(process.lastBackupWallMs ?? 0),
   },
   {
     name: 'mini_dynamo_cache_limit_bytes',

@@ -70,16 +70,24 @@ export class TlsCredentials {
 
   /** The credentials for a new connection. */
   current(): Credentials {
-    const { clock, observer, names } = this.#options;
-    const event = names === undefined ? 'tls' : 'peer-tls';
-    const now = clock.monotonicNow();
+    const now = this.#options.clock.monotonicNow();
     if (now - this.#lookedMs < networkLimits.peerCertificateCheckMs) return this.#current;
     this.#lookedMs = now;
     const stamp = stampOf(pathsOf(this.#options.files));
-    if (stamp === this.#stamp) {
-      this.#problem = '';
-      return this.#current;
-    }
+    if (stamp === this.#stamp) this.#problem = '';
+    else this.#read(stamp);
+    return this.#current;
+  }
+
+  /** Reads the files now, changed or not, and logs the outcome. */
+  reload(): void {
+    this.#problem = '';
+    this.#read(stampOf(pathsOf(this.#options.files)));
+  }
+
+  #read(stamp: string): void {
+    const { observer, names } = this.#options;
+    const event = names === undefined ? 'tls' : 'peer-tls';
     try {
       this.#current = readCredentials(this.#options);
       this.#stamp = stamp;
@@ -93,12 +101,11 @@ export class TlsCredentials {
       this.#warnOfOtherName();
     } catch (error) {
       const reasons = errorMessageOf(error).replaceAll('\n', '; ');
-      if (reasons === this.#problem) return this.#current;
+      if (reasons === this.#problem) return;
       this.#problem = reasons;
       observer.count(`${event}.not-reloaded`);
       observer.log('error', `${event}.not-reloaded`, `the files have changed and are not used: ${reasons}`);
     }
-    return this.#current;
   }
 
   /**

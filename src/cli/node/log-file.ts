@@ -1,0 +1,58 @@
+/**
+ * Where a node writes its log: to its standard error, until that is a file and gets rotated.
+ *
+ * A process can't reopen its standard error. So it finds out at its start which file that is, and after `reopen` writes to
+ * a new file of that name.
+ */
+
+import { closeSync, fstatSync, openSync, statSync, readlinkSync, writeSync } from 'node:fs';
+
+import { lineWriter, type WriteLine } from './log-observer.ts';
+
+const standardError = 2;
+
+export class LogFile {
+  readonly #path: string | undefined;
+  readonly #toStandardError = lineWriter(process.stderr);
+  #descriptor = standardError;
+
+  /** `usualPath` is the file that `up` gives to a node, for systems without `/proc`. */
+  constructor(usualPath: string) {
+    this.#path = pathOfStandardError(usualPath);
+  }
+
+  /** The file descriptor that lines go to now. */
+  get descriptor(): number {
+    return this.#descriptor;
+  }
+
+  readonly write: WriteLine = (line, onLost) => {
+    if (this.#descriptor === standardError) return this.#toStandardError(line, onLost);
+    try {
+      writeSync(this.#descriptor, line);
+    } catch {
+      onLost();
+    }
+  };
+
+  /** Does nothing for a terminal, a pipe or the journal. Throws, and keeps the former file, if the name can't be opened. */
+  reopen(): void {
+    if (this.#path === undefined) return;
+    const former = this.#descriptor;
+    this.#descriptor = openSync(this.#path, 'a');
+    if (former !== standardError) closeSync(former);
+  }
+}
+
+function pathOfStandardError(usualPath: string): string | undefined {
+  try {
+    const open = fstatSync(standardError);
+    if (!open.isFile()) return undefined;
+    const path = process.platform === 'linux' ? readlinkSync(`/proc/self/fd/${standardError}`) : usualPath;
+    const named = statSync(path, { throwIfNoEntry: false });
+    // The user of a service may have no access to the folder in which its manager has opened the file.
+    return named?.ino === open.ino && named.dev === open.dev ? path : undefined;
+  } catch {
+    return undefined;
+  }
+}
