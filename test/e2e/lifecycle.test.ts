@@ -111,7 +111,9 @@ test('a killed node is told by ps and health, and the others serve on', async ()
   const health = await onCluster('health');
   assert.equal(health.code, 1);
   assert.match(health.stdout, /^n1 +ok\nn2 +does not answer/m);
-  assert.match(await succeeds('status'), /^no node should be restarted yet: (?:.*; )?n2 is down(?:; .*)?$/m);
+  const status = await succeeds('status');
+  assert.match(status, /^no node should be restarted yet: (?:.*; )?n2 is down(?:; .*)?$/m);
+  assert.match(status, /^What to do:$/m);
   await succeeds('put', 'greeting', 'without n2');
   assert.equal(await succeeds('get', 'greeting'), 'without n2');
   assert.equal(await succeeds('kill', 'n2'), 'n2 was not running\n');

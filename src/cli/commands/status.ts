@@ -15,6 +15,8 @@ import {
   loadRemarks,
 } from '../../frontends/http/status-figures.ts';
 import { requestRemarks } from '../../frontends/http/recent-json.ts';
+import { statusAdvice, type MemberState } from '../asking/status-advice.ts';
+import { sameCluster } from '../options/client-command.ts';
 import { chooseNodes, inspectCommand, type InspectOptions } from '../options/inspect-command.ts';
 import { pageOf } from '../asking/ask.ts';
 import { healthOf, readinessOf, type InspectedNode, type NodeAnswer } from '../asking/node-answer.ts';
@@ -23,7 +25,9 @@ import { formatBytes, formatTable, say } from '../terminal.ts';
 
 export const statusCommand = withExamples(
   inspectCommand('status')
-    .description('one line for each node: its figures, whether it is equal to the others, and its problems')
+    .description(
+      'one line for each node: its figures, whether it is equal to the others, its problems, and what to do',
+    )
     .action(status),
   [
     ['status', ''],
@@ -60,6 +64,13 @@ async function status(options: InspectOptions): Promise<void> {
   }
   const reasons = new Set(rows.flatMap(({ awaited }) => awaited));
   if (reasons.size > 0) say(`no node should be restarted yet: ${[...reasons].join('; ')}`);
+  const command = (...words: readonly string[]): string => sameCluster(options, ...words);
+  const advice = statusAdvice(
+    rows.map(({ state }) => state),
+    command,
+    Date.now(),
+  );
+  if (advice.length > 0) say(['What to do:', ...advice.map((sentence) => `  - ${sentence}`)].join('\n'));
   if (rows.every(({ up }) => !up)) throw new CommandFailure('No node answers.');
 }
 
@@ -70,10 +81,11 @@ interface Row {
   readonly remarks: readonly string[];
   /** Conditions for the cluster to spare the node. */
   readonly awaited: readonly string[];
+  readonly state: MemberState;
 }
 
 async function rowOf(node: InspectedNode): Promise<Row> {
-  const [health, readiness, persist, hints, ring, peers, ae, floor, load, requests, spare] =
+  const [health, readiness, persist, hints, ring, peers, ae, floor, load, requests, regions, spare] =
     await Promise.all([
       healthOf(node.address),
       readinessOf(node.address),
@@ -85,6 +97,7 @@ async function rowOf(node: InspectedNode): Promise<Row> {
       pageOf(node.address, 'GET /debug/floor'),
       pageOf(node.address, 'GET /debug/load'),
       pageOf(node.address, 'GET /debug/requests', { query: { of: 'node' } }),
+      pageOf(node.address, 'GET /cluster/regions'),
       spareAnswer(node.address),
     ]);
   const up = health.kind !== 'silent';
@@ -117,6 +130,14 @@ async function rowOf(node: InspectedNode): Promise<Row> {
       ...requestRemarks(peers?.id ?? node.name, requests),
     ],
     awaited: spare === undefined || spare === 'unknown' ? [] : spare.waiting_for,
+    state: {
+      id: peers?.id ?? node.name,
+      node: node.node ?? peers?.id ?? node.name,
+      isUp: up,
+      healthCode: health.kind === 'no' ? health.code : undefined,
+      spare: spare === 'unknown' ? undefined : spare,
+      ...{ ring, peers, ae, floor, hints, load, regions },
+    },
   };
 }
 

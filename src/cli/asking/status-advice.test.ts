@@ -1,0 +1,66 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+
+import { statusAdvice, type MemberState } from './status-advice.ts';
+
+const ids = ['n1', 'n2', 'n3'];
+const inSync = {
+  enabled: true,
+  level: true,
+  evidence: { complete: true, cause: null, incomplete_partitions: 0 },
+  owners: [],
+};
+
+/** A member that hears all others but `unheard`. */
+function member(id: string, changes: Partial<MemberState> = {}, unheard = ''): MemberState {
+  const peers = ids
+    .filter((other) => other !== id)
+    .map((other) => ({ id: other, up: other !== unheard, encrypted: false }));
+  return { id, node: id, isUp: true, peers: { id, tls: null, peers }, ae: inSync, ...changes };
+}
+
+function adviceFor(...members: readonly MemberState[]): string {
+  return statusAdvice(members, (...words) => `mini-dynamo ${words.join(' ')}`, 0).join('\n');
+}
+
+const silent = { id: 'n3', node: 'n3', isUp: false };
+const rebuilding = { ...inSync, evidence: { complete: false, cause: 'lost', incomplete_partitions: 3 } };
+
+test('a healthy cluster gets no advice', () => {
+  assert.equal(adviceFor(...ids.map((id) => member(id))), '');
+});
+
+test('a member that is down is to be started or removed, once, and before any repair', () => {
+  const advice = adviceFor(member('n1', { ae: rebuilding }, 'n3'), member('n2', {}, 'n3'), silent);
+  assert.match(advice, /^Start n3\. .*: mini-dynamo remove n3$/);
+  assert.match(adviceFor(member('n1', {}, 'n3')), /^Start n3\./);
+});
+
+test('a member that runs is never advised to be removed', () => {
+  assert.match(
+    adviceFor(member('n1', {}, 'n3'), member('n2'), member('n3')),
+    /^n3 runs, but is not heard by n1: [^\n]*$/,
+  );
+  assert.match(adviceFor(member('n1'), member('n2'), silent), /^The other nodes hear n3: [^\n]*$/);
+  assert.match(adviceFor(silent), /^Start the nodes, or check the network/);
+});
+
+test('each cause that blocks a floor, a restart or writes has its action', () => {
+  const tls = { mode: 'required', certificate_expires_ms: 1_000 };
+  const cases: readonly (readonly [Partial<MemberState>, RegExp])[] = [
+    [{ ring: { removed: ['n4', 'n4-2'] } }, /^n4 was removed.*: mini-dynamo remove n4$/],
+    [{ healthCode: 'DISK_FULL' }, /disk of n1 more space/],
+    [{ healthCode: 'DISK_SLOW' }, /replace the disk/],
+    [{ healthCode: 'CLOCK_BEHIND' }, /clock of n1/],
+    [{ ae: rebuilding }, /mini-dynamo repair$/],
+    [{ ae: { ...rebuilding, enabled: false } }, /^Anti-entropy is off at n1.*mini-dynamo repair$/],
+    [{ ae: { ...inSync, foreign: { records: 2, hints: 0, last_error: '' } } }, /mini-dynamo members$/],
+    [{ hints: { count: 1, last_error: 'refused' } }, /mini-dynamo health$/],
+    [{ regions: { others: [{ name: 'us', problem: 'silent' }] } }, /region us.*mini-dynamo regions$/],
+    [{ spare: { spare: false, possible: false, waiting_for: [] } }, /lower r or w/],
+    [{ peers: { id: 'n1', tls, peers: [] } }, /Renew the certificates/],
+    [{ load: { queued: 4 } }, /add nodes or workers/],
+    [{ floor: { partitions: [{ partition: 1, floor_ms: 0, reason: 'other' }] } }, /run status again/],
+  ];
+  for (const [changes, expected] of cases) assert.match(adviceFor(member('n1', changes)), expected);
+});
