@@ -19,7 +19,7 @@ test('help names every command, and each command has a description and examples'
   const program = await createProgram();
   const help = helpOf(program);
   assert.match(help, /Exit codes: 0 done, 1 failed, 2 wrong arguments/);
-  assert.equal(program.commands.length, 38);
+  assert.equal(program.commands.length, 39);
   assert.equal((await createProgram('no such')).commands.length, 38);
   for (const command of program.commands) {
     const name = command.name();

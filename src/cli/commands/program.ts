@@ -62,7 +62,8 @@ const groups: Readonly<Record<string, Readonly<Record<string, Load>>>> = {
     upgrade: async () => (await import('./members.ts')).upgradeCommand,
     regions: async () => (await import('./regions.ts')).regionsCommand,
   },
-  'One node:': {
+  'In production:': {
+    init: async () => (await import('./init.ts')).initCommand,
     serve: async () => (await import('./serve.ts')).serveCommand,
   },
   'The store under simulated failure:': {

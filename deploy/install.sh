@@ -1,0 +1,64 @@
+#!/bin/sh
+# Installs the node of this folder as a service, and starts it. `mini-dynamo init` puts this script into each machine's folder.
+#
+#   sh install.sh [mini-dynamo.tgz]     as root; the package is not needed where it is installed already
+#
+# On a machine that has the node already, it replaces the certificate and its key, and keeps all other files.
+set -eu
+umask 022
+PATH=$PATH:/usr/sbin:/sbin
+config=/etc/mini-dynamo
+
+fail() {
+  echo "$*" >&2
+  exit 1
+}
+
+# keep FILE FOLDER GROUP MODE
+keep() {
+  if [ ! -e "$2/$1" ]; then
+    install -g "$3" -m "$4" "$1" "$2/$1"
+  elif ! cmp -s "$1" "$2/$1"; then
+    echo "$2/$1 differs from $PWD/$1, and is kept."
+  fi
+}
+
+[ "$(id -u)" = 0 ] || fail 'Run this as root.'
+package=${1:+$(realpath "$1")}
+cd "$(dirname "$0")"
+name=$(basename ./*.key .key)
+[ -f "$name.crt" ] || fail "$PWD is not the folder of a machine."
+if [ -e "$config/ca.crt" ]; then
+  [ -e "$config/$name.key" ] || fail "$config belongs to another node than $name."
+  grep -qF -e "$(sed -n 2p ca.crt)" "$config/ca.crt" || fail "$config belongs to a cluster with another authority."
+fi
+
+[ -z "$package" ] || npm install --global --no-audit --no-fund "$package"
+command -v mini-dynamo > /dev/null || fail "mini-dynamo is not installed: run sh $0 mini-dynamo.tgz"
+id mini-dynamo > /dev/null 2>&1 || useradd --system --user-group --no-create-home --shell /usr/sbin/nologin mini-dynamo
+
+mkdir -p "$config"
+install -g mini-dynamo -m 640 "$name.key" "$name.crt" "$config"
+keep nodes.json "$config" mini-dynamo 640
+keep users.json "$config" mini-dynamo 640
+keep admin.env "$config" root 600
+keep ca.crt "$config" root 644
+keep mini-dynamo.service /etc/systemd/system root 644
+
+systemctl daemon-reload
+if systemctl is-active --quiet mini-dynamo; then
+  systemctl reload mini-dynamo
+else
+  systemctl enable --now mini-dynamo
+fi
+
+tries=0
+until mini-dynamo health --in /var/lib/mini-dynamo > /dev/null 2>&1; do
+  tries=$((tries + 1))
+  if [ "$tries" -ge 120 ] || systemctl is-failed --quiet mini-dynamo; then
+    mini-dynamo health --in /var/lib/mini-dynamo >&2 || true
+    fail "$name is not healthy. The reason is in: journalctl --unit mini-dynamo"
+  fi
+  sleep 1
+done
+echo "$name is running."

@@ -1,0 +1,118 @@
+/** `mini-dynamo init`: writes a folder for each machine of a production cluster, and prints what to copy and run. */
+
+import { basename, join, resolve } from 'node:path';
+
+import { Command, Option } from 'commander';
+
+import { loginVariable } from '../asking/login.ts';
+import { UsageFailure } from '../command-failure.ts';
+import { addMachines, createCluster, renewCertificates } from '../init/cluster-folder.ts';
+import { parseHost, parseMachines, type Machine } from '../init/machines.ts';
+import { withExamples } from '../options/command-options.ts';
+import { printedCommand, quoted } from '../printed-command.ts';
+import { formatTable, remark, say } from '../terminal.ts';
+
+interface InitOptions {
+  readonly add?: boolean;
+  readonly renew?: boolean;
+  readonly name?: string;
+  readonly san: readonly string[];
+}
+
+/** The package, as the manual calls its file. */
+const packageFile = 'mini-dynamo.tgz';
+
+export const initCommand = withExamples(
+  new Command('init')
+    .description('write a folder for each machine: nodes file, certificates, users and systemd unit')
+    .argument('<folder>', 'the folder of the cluster; nothing in it is overwritten')
+    .argument('[machines...]', 'name=address of each, with port 9001 unless given')
+    .option('--name <name>', 'the name of the cluster (default: that of the folder)')
+    .addOption(
+      new Option('--add', 'write the folders of machines that join the running cluster').conflicts([
+        'renew',
+        'name',
+      ]),
+    )
+    .addOption(
+      new Option('--renew', 'make new certificates, for all machines or the named ones').conflicts('name'),
+    )
+    .option(
+      '--san <host>',
+      'a further name for the certificates, such as that of a load balancer; can be repeated',
+      (host: string, before: readonly string[]) => [...before, host],
+      [],
+    )
+    .action(init),
+  [
+    ['init shop store-1=10.0.0.1 store-2=10.0.0.2 store-3=10.0.0.3', 'a new cluster'],
+    ['init shop --add store-4=10.0.0.4', 'a further machine'],
+    ['init shop --renew', 'certificates for another year'],
+  ],
+);
+
+async function init(folder: string, words: readonly string[], options: InitOptions): Promise<void> {
+  const hosts = options.san.map(parseHost);
+  if (options.renew === true) {
+    const renewed = await renewCertificates(folder, words, hosts);
+    say('The new certificates are valid for a year. Install them; no node restarts:\n');
+    for (const machine of renewed) sayInstall(folder, machine, []);
+    return;
+  }
+  if (folder.includes('=') || words.length === 0) {
+    const example = `${printedCommand('init')} shop store-1=10.0.0.1 store-2=10.0.0.2 store-3=10.0.0.3`;
+    throw new UsageFailure(`Name a folder, and then the machines: ${example}`);
+  }
+  const machines = parseMachines(words);
+  if (options.add === true) await add(folder, machines, hosts);
+  else await found(folder, machines, { hosts, name: options.name });
+}
+
+async function found(
+  folder: string,
+  machines: readonly Machine[],
+  { hosts, name }: { readonly hosts: readonly string[]; readonly name: string | undefined },
+): Promise<void> {
+  const clusterName = name ?? basename(resolve(folder));
+  if (!/^[A-Za-z0-9._-]{1,64}$/.test(clusterName)) {
+    throw new UsageFailure(
+      `${JSON.stringify(clusterName)} can't name a cluster: give --name with 1 to 64 letters, digits, ".", "_" or "-".`,
+    );
+  }
+  await createCluster(folder, { clusterName, machines, hosts });
+  say(`${folder} has a folder for each machine of the cluster ${clusterName}, and these secrets:\n`);
+  const secrets = [
+    ['ca.key', 'signs certificates: keep it safe, and off the machines'],
+    ['admin.env', 'the login of the user admin, for commands'],
+    ['app.token', 'the password of the user app, who may read, write, publish and subscribe'],
+    ['monitor.token', 'the token for Prometheus'],
+  ];
+  say(formatTable(secrets.map(([file = '', purpose = '']) => [`  ${file}`, purpose])));
+  sayInstallations(folder, machines);
+  const put = printedCommand('put', 'greeting', 'hello', '--config', join(folder, 'nodes.json'));
+  say(
+    `\nThen write the first key:\n\n  ${loginVariable}="app:$(cat ${quoted(join(folder, 'app.token'))})" ${put}`,
+  );
+  if (machines.length < 3) remark('With fewer than three machines, requests fail while one is down.');
+}
+
+async function add(folder: string, machines: readonly Machine[], hosts: readonly string[]): Promise<void> {
+  await addMachines(folder, machines, hosts);
+  say(`${folder} has a folder for ${machines.map(({ name }) => name).join(', ')}.`);
+  sayInstallations(folder, machines);
+  const config = ['--config', join(folder, 'nodes.json')];
+  say('\nA new machine joins, and owns nothing yet. Plan its share, or let it replace another one:\n');
+  say(`  export "$(cat ${quoted(join(folder, 'admin.env'))})"`);
+  say(`  ${printedCommand('plan', ...config)}`);
+}
+
+function sayInstallations(folder: string, machines: readonly Machine[]): void {
+  say(`\nEach machine needs Node 20.16 or newer. With the package in ${packageFile}, run:\n`);
+  for (const machine of machines) sayInstall(folder, machine, [packageFile]);
+}
+
+function sayInstall(folder: string, { name, address: { host } }: Machine, packages: readonly string[]): void {
+  const target = `root@${host.includes(':') ? `[${host}]` : host}:`;
+  say(`  ${['scp', '-r', join(folder, name), ...packages, target].map((word) => quoted(word)).join(' ')}`);
+  say(`  ${['ssh', `root@${host}`, 'sh', `${name}/install.sh`, ...packages].join(' ')}`);
+}

@@ -1,0 +1,106 @@
+/**
+ * A certificate authority for one cluster. The program `openssl` (1.1.1 or later, or LibreSSL) signs; its configuration is
+ * given in full, so the defaults of the machine don't matter.
+ */
+
+import { execFile } from 'node:child_process';
+import { generateKeyPairSync, randomBytes, X509Certificate } from 'node:crypto';
+import { mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { isIP } from 'node:net';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { promisify } from 'node:util';
+
+import { errorMessageOf } from '../../core/errors.ts';
+import { errnoOf } from '../../platform/disk/disk-error.ts';
+import { CommandFailure } from '../command-failure.ts';
+
+const authorityDays = 3_650;
+const certificateDays = 365;
+
+/** A certificate and its private key, as PEM. */
+export interface KeyPair {
+  readonly cert: string;
+  readonly key: string;
+}
+
+export async function createAuthority(clusterName: string): Promise<KeyPair> {
+  const key = newKey();
+  // The organization keeps the subject apart from that of a node with the cluster's name.
+  const config = configOf(`O = mini-dynamo\nCN = ${clusterName}`, [
+    'basicConstraints = critical, CA:TRUE',
+    'keyUsage = critical, keyCertSign, cRLSign',
+  ]);
+  const cert = await openssl({ key, config }, [
+    `req -new -x509 -config config -key key ${signing(authorityDays)}`,
+  ]);
+  return { cert, key };
+}
+
+/** A certificate with a new key, valid for a node as server and as client. `names` are host names and IP addresses. */
+export async function issueCertificate(
+  authority: KeyPair,
+  id: string,
+  names: readonly string[],
+): Promise<KeyPair> {
+  const key = newKey();
+  const alternatives = [...new Set(names)].map((name) => `${isIP(name) === 0 ? 'DNS' : 'IP'}:${name}`);
+  const config = configOf(`CN = ${id}`, [
+    'basicConstraints = critical, CA:FALSE',
+    'keyUsage = critical, digitalSignature',
+    'extendedKeyUsage = serverAuth, clientAuth',
+    'authorityKeyIdentifier = keyid',
+    `subjectAltName = ${alternatives.join(', ')}`,
+  ]);
+  const cert = await openssl({ key, config, 'ca.crt': authority.cert, 'ca.key': authority.key }, [
+    'req -new -config config -key key -out request',
+    `x509 -req -in request -CA ca.crt -CAkey ca.key -extfile config ${signing(certificateDays)}`,
+  ]);
+  return { cert, key };
+}
+
+/** The host names and IP addresses of a certificate. */
+export function namesIn(cert: string): readonly string[] {
+  const names = new X509Certificate(cert).subjectAltName ?? '';
+  return Array.from(names.matchAll(/(?:DNS|IP Address):([\w.:*-]+)/g), ([, name = '']) =>
+    isIP(name) === 6 ? new URL(`http://[${name}]`).hostname.slice(1, -1) : name,
+  );
+}
+
+function newKey(): string {
+  const { privateKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' });
+  return privateKey.export({ type: 'pkcs8', format: 'pem' });
+}
+
+function configOf(subject: string, extensions: readonly string[]): string {
+  const request = ['[req]', 'prompt = no', 'distinguished_name = subject', '[subject]', subject];
+  return [...request, '[added]', 'subjectKeyIdentifier = hash', ...extensions, ''].join('\n');
+}
+
+function signing(days: number): string {
+  return `-extensions added -sha256 -days ${days} -set_serial 0x${randomBytes(16).toString('hex')}`;
+}
+
+/** Runs commands in a private folder with these files, and resolves to the output of the last one. */
+async function openssl(
+  files: Readonly<Record<string, string>>,
+  commands: readonly string[],
+): Promise<string> {
+  const folder = await mkdtemp(join(tmpdir(), 'mini-dynamo-init-'));
+  try {
+    for (const [name, text] of Object.entries(files))
+      await writeFile(join(folder, name), text, { mode: 0o600 });
+    let output = '';
+    for (const command of commands) {
+      const running = promisify(execFile)('openssl', command.split(' '), { cwd: folder });
+      ({ stdout: output } = await running.catch((error: unknown) => {
+        const isMissing = errnoOf(error) === 'ENOENT';
+        const reason = isMissing ? 'install the program openssl.' : errorMessageOf(error).trim();
+        throw new CommandFailure(`No certificate can be made: ${reason}`, { cause: error });
+      }));
+    }
+    return output;
+  } finally {
+    await rm(folder, { recursive: true, force: true });
+  }
+}

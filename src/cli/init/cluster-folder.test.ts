@@ -1,0 +1,118 @@
+import assert from 'node:assert/strict';
+import { X509Certificate } from 'node:crypto';
+import { readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
+import { join } from 'node:path';
+import { test, type TestContext } from 'node:test';
+
+import { temporaryFolder } from '../../../test/support/frontends/stored-node.ts';
+import { withoutPosix, withoutProgram } from '../../../test/support/skips.ts';
+import { tokenHashOf } from '../../frontends/access/password-hash.ts';
+import { credentialProblems } from '../../platform/tls/peer-certificate.ts';
+import { readNodesFile } from '../cluster/nodes-file.ts';
+import { namesIn } from './authority.ts';
+import { addMachines, createCluster, renewCertificates } from './cluster-folder.ts';
+import { parseMachines } from './machines.ts';
+
+const skip = withoutPosix || withoutProgram('openssl');
+const three = parseMachines(['a=10.0.0.1', 'b=fd00::2', 'c=db.example.org:7000']);
+
+async function shop(
+  context: TestContext,
+): Promise<{ readonly folder: string; readonly read: (path: string) => string }> {
+  const folder = join(await temporaryFolder(context), 'shop');
+  await createCluster(folder, { clusterName: 'shop', machines: three, hosts: ['lb.example.org'] });
+  return { folder, read: (path) => readFileSync(join(folder, path), 'utf8') };
+}
+
+function filesIn(folder: string): Readonly<Record<string, string>> {
+  const paths = readdirSync(folder, { recursive: true, encoding: 'utf8' });
+  const files = paths.filter((path) => statSync(join(folder, path)).isFile());
+  return Object.fromEntries(files.map((path) => [path, readFileSync(join(folder, path), 'utf8')]));
+}
+
+test('each machine gets files that its node accepts, and no key but its own', { skip }, async (context) => {
+  const { folder, read } = await shop(context);
+  for (const { name, address } of three) {
+    const { config, warnings } = await readNodesFile(join(folder, name, 'nodes.json'), name);
+    assert.deepEqual([config.clusterName, config.quorum, warnings], ['shop', { n: 3, r: 2, w: 2 }, []]);
+    const texts = {
+      ca: read(`${name}/ca.crt`),
+      cert: read(`${name}/${name}.crt`),
+      key: read(`${name}/${name}.key`),
+    };
+    assert.deepEqual(credentialProblems(texts, { names: [name], nowMs: Date.now() }), []);
+    assert.deepEqual(namesIn(texts.cert), [name, address.host, 'lb.example.org']);
+    const secret = Object.entries(filesIn(join(folder, name))).filter(([, text]) =>
+      text.includes('PRIVATE KEY'),
+    );
+    assert.deepEqual(
+      secret.map(([path]) => path),
+      [`${name}.key`],
+    );
+  }
+  assert.match(
+    read('c/mini-dynamo.service'),
+    /^ExecStart=mini-dynamo serve --id c --listen :7000 --config /m,
+  );
+  for (const path of ['', ...Object.keys(filesIn(folder))])
+    assert.equal(statSync(join(folder, path)).mode & 0o077, 0, path);
+  assert.deepEqual(JSON.parse(read('a/users.json')), {
+    admin: {
+      token: tokenHashOf(read('admin.env').trim().replace('MINI_DYNAMO_USER=admin:', '')),
+      admin: true,
+    },
+    app: { token: tokenHashOf(read('app.token').trim()), write: [''], channels: [''] },
+    monitor: { token: tokenHashOf(read('monitor.token').trim()), monitor: true },
+  });
+});
+
+test('init never overwrites, and a refused call writes nothing', { skip }, async (context) => {
+  const { folder } = await shop(context);
+  const before = filesIn(folder);
+  const add = (...words: readonly string[]): Promise<void> => addMachines(folder, parseMachines(words), []);
+  await assert.rejects(
+    createCluster(folder, { clusterName: 'shop', machines: parseMachines(['x=10.0.0.9']), hosts: [] }),
+    /never overwrites/,
+  );
+  await assert.rejects(add('d=10.0.0.4', 'a=10.0.0.1'), /a exists, and init never overwrites/);
+  await assert.rejects(add('a=10.0.0.9'), /a is at 10\.0\.0\.1:9001 for the other machines/);
+  await assert.rejects(add('d=10.0.0.1'), /10\.0\.0\.1:9001/);
+  await assert.rejects(renewCertificates(folder, ['a', 'x'], []), /no folder of x; it has a, b, c/);
+  await assert.rejects(addMachines(join(folder, 'a'), three, []), /has no ca\.key/);
+  assert.deepEqual(filesIn(folder), before);
+});
+
+test(
+  'a further machine joins through another one, with the same authority and common names',
+  { skip },
+  async (context) => {
+    const { folder, read } = await shop(context);
+    rmSync(join(folder, 'a'), { recursive: true });
+    const before = filesIn(folder);
+    await addMachines(folder, parseMachines(['d=10.0.0.4', 'a=10.0.0.1']), []);
+    assert.partialDeepStrictEqual(filesIn(folder), before);
+    assert.match(read('d/mini-dynamo.service'), / --id d --join 10\.0\.0\.1:9001 /);
+    assert.match(read('a/mini-dynamo.service'), / --id a --join \[fd00::2\]:9001 /);
+    assert.deepEqual(
+      (await readNodesFile(join(folder, 'd/nodes.json'))).nodes.map(({ id }) => id),
+      ['a', 'b', 'c', 'd'],
+    );
+    assert.deepEqual(namesIn(read('d/d.crt')), ['d', '10.0.0.4', 'lb.example.org']);
+    assert.ok(new X509Certificate(read('d/d.crt')).verify(new X509Certificate(read('ca.crt')).publicKey));
+  },
+);
+
+test('a renewal makes new keys for the same names, and keeps the former ones', { skip }, async (context) => {
+  const { folder, read } = await shop(context);
+  const before = filesIn(folder);
+  assert.partialDeepStrictEqual(await renewCertificates(folder, ['b'], ['new.example.org']), [three[1]]);
+  assert.deepEqual(namesIn(read('b/b.crt')), ['b', 'fd00::2', 'lb.example.org', 'new.example.org']);
+  const after = filesIn(folder);
+  assert.deepEqual(
+    Object.keys(before)
+      .filter((path) => before[path] !== after[path])
+      .toSorted(),
+    ['b/b.crt', 'b/b.key'],
+  );
+  assert.ok(Object.values(before).every((text) => Object.values(after).includes(text)));
+});

@@ -1,0 +1,58 @@
+/** Machines as they are typed after `init`: `store-1=10.0.0.1`, `store-1=db.example.org:7000`, or a host name alone. */
+
+import { isIP } from 'node:net';
+
+import { parseAddress, type Address } from '../address.ts';
+import { UsageFailure } from '../command-failure.ts';
+
+const defaultPort = 9001;
+/** Names become folders, file names and arguments of the unit, so they have nothing that needs quoting. */
+const namePattern = /^[A-Za-z0-9][A-Za-z0-9_-]{0,62}$/;
+const hostPattern = /^[a-z0-9_:][a-z0-9._:-]*$/;
+
+export interface Machine {
+  /** The id of its node. */
+  readonly name: string;
+  readonly address: Address;
+}
+
+/** Throws `UsageFailure`. Commas between machines are allowed. */
+export function parseMachines(words: readonly string[]): readonly Machine[] {
+  const machines = words
+    .flatMap((word) => word.split(/[\s,]+/))
+    .filter((word) => word !== '')
+    .map(parseMachine);
+  const names = machines.map(({ name }) => name.toLowerCase());
+  const repeated = machines.find((_, index) => names.indexOf(names[index] ?? '') !== index);
+  if (repeated !== undefined)
+    throw new UsageFailure(`${repeated.name} is named twice: each machine needs a name of its own.`);
+  return machines;
+}
+
+/** Parses a further name for certificates: a host name or an IP address. Throws `UsageFailure`. */
+export function parseHost(text: string): string {
+  const parsed = parseAddress(`${isIP(text) === 6 ? `[${text}]` : text}:${defaultPort}`);
+  if (parsed.ok && hostPattern.test(parsed.address.host)) return parsed.address.host;
+  throw new UsageFailure(`${JSON.stringify(text)} is no host name or IP address.`);
+}
+
+function parseMachine(word: string): Machine {
+  const at = word.indexOf('=');
+  const where = word.slice(at + 1);
+  const bracketed = isIP(where) === 6 ? `[${where}]` : where;
+  const parsed = parseAddress(/:\d*$/.test(bracketed) ? bracketed : `${bracketed}:${defaultPort}`);
+  if (!parsed.ok || !hostPattern.test(parsed.address.host)) {
+    const allowed = parsed.ok ? 'a host name or an IP address' : parsed.allowed;
+    throw new UsageFailure(`${word}: the address must be ${allowed}. Write a machine as store-1=10.0.0.1.`);
+  }
+  const { address } = parsed;
+  if (at < 0 && isIP(address.host) !== 0)
+    throw new UsageFailure(`${word} has no name: write store-1=${word}.`);
+  const name = at < 0 ? (address.host.split('.')[0] ?? '') : word.slice(0, at);
+  if (!namePattern.test(name)) {
+    throw new UsageFailure(
+      `${word}: a name has 1 to 63 letters, digits, "_" or "-", and begins with a letter or digit.`,
+    );
+  }
+  return { name, address };
+}
