@@ -1,44 +1,5 @@
-# Three nodes of mini-dynamo; docs/deployment.md tells how to use it.
-
-apiVersion: v1
-kind: ConfigMap
-metadata:
-  name: mini-dynamo
-data:
-  # The ids are the names of the pods.
-  nodes.json: |
-    {
-      "nodes": [
-        { "id": "mini-dynamo-0", "addr": "mini-dynamo-0.mini-dynamo:9001" },
-        { "id": "mini-dynamo-1", "addr": "mini-dynamo-1.mini-dynamo:9001" },
-        { "id": "mini-dynamo-2", "addr": "mini-dynamo-2.mini-dynamo:9001" }
-      ],
-      "partitions": 256, "n": 3, "r": 2, "w": 2,
-      "groups": ["{}", "bull:"]
-    }
 ---
-# Gives each pod its name in the network. Nodes have to find each other before any of them is ready.
-apiVersion: v1
-kind: Service
-metadata:
-  name: mini-dynamo
-  labels: { app.kubernetes.io/name: mini-dynamo }
-spec:
-  clusterIP: None
-  publishNotReadyAddresses: true
-  selector: { app.kubernetes.io/name: mini-dynamo }
-  ports: [{ name: node, port: 9001 }]
----
-# For clients: any node that is ready.
-apiVersion: v1
-kind: Service
-metadata:
-  name: mini-dynamo-clients
-  labels: { app.kubernetes.io/name: mini-dynamo }
-spec:
-  selector: { app.kubernetes.io/name: mini-dynamo }
-  ports: [{ name: clients, port: 9001 }]
----
+# Source: mini-dynamo/templates/disruption-budget.yaml
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
@@ -47,7 +8,102 @@ spec:
   maxUnavailable: 1
   selector:
     matchLabels: { app.kubernetes.io/name: mini-dynamo }
+
 ---
+# Source: mini-dynamo/templates/configmap.yaml
+# Part of the chart in deploy/helm; docs/kubernetes.md tells how to use it.
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: mini-dynamo
+data:
+  # The ids are the names of the pods.
+  nodes.json: |
+    {
+      "groups": [
+        "{}",
+        "bull:"
+      ],
+      "n": 3,
+      "nodes": [
+        {
+          "addr": "mini-dynamo-0.mini-dynamo:9001",
+          "id": "mini-dynamo-0"
+        },
+        {
+          "addr": "mini-dynamo-1.mini-dynamo:9001",
+          "id": "mini-dynamo-1"
+        },
+        {
+          "addr": "mini-dynamo-2.mini-dynamo:9001",
+          "id": "mini-dynamo-2"
+        }
+      ],
+      "partitions": 256,
+      "r": 2,
+      "w": 2
+    }
+
+---
+# Source: mini-dynamo/templates/backup.yaml
+apiVersion: v1
+kind: PersistentVolumeClaim
+metadata:
+  name: mini-dynamo-backup
+  annotations: { helm.sh/resource-policy: keep }
+spec:
+  accessModes: [ReadWriteOnce]
+  resources: { requests: { storage: 50Gi } }
+
+---
+# Source: mini-dynamo/templates/services.yaml
+# Gives each pod its name in the network. Nodes have to find each other before any of them is ready.
+apiVersion: v1
+kind: Service
+metadata:
+  name: mini-dynamo
+  labels: { app.kubernetes.io/name: mini-dynamo, app.kubernetes.io/component: peers }
+spec:
+  clusterIP: None
+  publishNotReadyAddresses: true
+  selector: { app.kubernetes.io/name: mini-dynamo }
+  ports: [{ name: node, port: 9001 }]
+---
+# Source: mini-dynamo/templates/services.yaml
+# For HTTP clients: any node that is ready. A node speaks all protocols on its one port.
+apiVersion: v1
+kind: Service
+metadata:
+  name: mini-dynamo-clients
+  labels: { app.kubernetes.io/name: mini-dynamo }
+spec:
+  selector: { app.kubernetes.io/name: mini-dynamo }
+  ports: [{ name: clients, port: 9001, targetPort: node }]
+---
+# Source: mini-dynamo/templates/services.yaml
+# For Redis clients: any node that is ready. A node speaks all protocols on its one port.
+apiVersion: v1
+kind: Service
+metadata:
+  name: mini-dynamo-redis
+  labels: { app.kubernetes.io/name: mini-dynamo }
+spec:
+  selector: { app.kubernetes.io/name: mini-dynamo }
+  ports: [{ name: redis, port: 6379, targetPort: node }]
+---
+# Source: mini-dynamo/templates/services.yaml
+# For Sentinel clients: any node that is ready. A node speaks all protocols on its one port.
+apiVersion: v1
+kind: Service
+metadata:
+  name: mini-dynamo-sentinel
+  labels: { app.kubernetes.io/name: mini-dynamo }
+spec:
+  selector: { app.kubernetes.io/name: mini-dynamo }
+  ports: [{ name: sentinel, port: 26379, targetPort: node }]
+
+---
+# Source: mini-dynamo/templates/statefulset.yaml
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -65,6 +121,9 @@ spec:
   template:
     metadata:
       labels: { app.kubernetes.io/name: mini-dynamo }
+      annotations:
+        # Changed settings restart the pods.
+        checksum/nodes-file: "a2fad4f7e927b05f"
     spec:
       # How long `preStop` may wait for the others.
       terminationGracePeriodSeconds: 300
@@ -79,14 +138,37 @@ spec:
         seccompProfile: { type: RuntimeDefault }
       affinity:
         podAntiAffinity:
-          # With two nodes on one machine, its end would take two copies of a key.
+          # A machine with two nodes would take two copies of a key with it.
           requiredDuringSchedulingIgnoredDuringExecution:
             - topologyKey: kubernetes.io/hostname
               labelSelector:
                 matchLabels: { app.kubernetes.io/name: mini-dynamo }
+      topologySpreadConstraints:
+        - topologyKey: topology.kubernetes.io/zone
+          maxSkew: 1
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels: { app.kubernetes.io/name: mini-dynamo }
       containers:
         - name: mini-dynamo
           image: mini-dynamo
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: { drop: [ALL] }
+          env:
+            - name: POD_NAME
+              valueFrom: { fieldRef: { fieldPath: metadata.name } }
+          # Pods beyond the founders join the cluster.
+          command:
+            - sh
+            - -c
+            - |
+              if [ "${POD_NAME##*-}" -ge 3 ]; then
+                set -- "$@" --addr="$POD_NAME.mini-dynamo:9001" --join=mini-dynamo-0.mini-dynamo:9001
+              fi
+              exec node bin/mini-dynamo.mjs "$@"
+            - sh
           args:
             - serve
             - --id=$(POD_NAME)
@@ -94,14 +176,7 @@ spec:
             - --listen=0.0.0.0:9001
             - --data-dir=/data/node
             - --log-format=json
-          env:
-            - name: POD_NAME
-              valueFrom: { fieldRef: { fieldPath: metadata.name } }
           ports: [{ name: node, containerPort: 9001 }]
-          securityContext:
-            allowPrivilegeEscalation: false
-            readOnlyRootFilesystem: true
-            capabilities: { drop: [ALL] }
           # `/health` is 503 for a full disk, which no restart heals.
           livenessProbe:
             tcpSocket: { port: node }
@@ -120,15 +195,24 @@ spec:
           lifecycle:
             preStop:
               exec:
-                # Waits until the others can do without this node.
+                # Waits until the others can do without this node, unless it has exited. It asks its own pod, so the name in
+                # a certificate is not checked.
                 command:
                   - sh
                   - -c
                   - |
-                    until node -e 'fetch("http://127.0.0.1:9001/spare").then((reply) => process.exit(reply.ok ? 0 : 1))'; do sleep 1; done
+                    until node -e '
+                      require("http")
+                        .get({ host: "127.0.0.1", port: 9001, path: "/spare", rejectUnauthorized: false })
+                        .on("response", (reply) => process.exit(reply.statusCode === 200 ? 0 : 1))
+                        .on("error", (error) => process.exit(error.code === "ECONNREFUSED" ? 0 : 1))
+                    '; do sleep 1; done
           resources:
-            requests: { cpu: 500m, memory: 512Mi }
-            limits: { memory: 2Gi }
+            limits:
+              memory: 2Gi
+            requests:
+              cpu: 500m
+              memory: 512Mi
           volumeMounts:
             - { name: data, mountPath: /data }
             - { name: config, mountPath: /etc/mini-dynamo, readOnly: true }
@@ -140,3 +224,60 @@ spec:
       spec:
         accessModes: [ReadWriteOnce]
         resources: { requests: { storage: 10Gi } }
+
+---
+# Source: mini-dynamo/templates/backup.yaml
+apiVersion: batch/v1
+kind: CronJob
+metadata:
+  name: mini-dynamo-backup
+spec:
+  schedule: "0 3 * * *"
+  concurrencyPolicy: Forbid
+  jobTemplate:
+    spec:
+      backoffLimit: 2
+      template:
+        metadata:
+          labels: { app.kubernetes.io/name: mini-dynamo-backup }
+        spec:
+          restartPolicy: Never
+          automountServiceAccountToken: false
+          enableServiceLinks: false
+          securityContext:
+            runAsNonRoot: true
+            runAsUser: 1000
+            runAsGroup: 1000
+            fsGroup: 1000
+            fsGroupChangePolicy: OnRootMismatch
+            seccompProfile: { type: RuntimeDefault }
+          containers:
+            - name: backup
+              image: mini-dynamo
+              securityContext:
+                allowPrivilegeEscalation: false
+                readOnlyRootFilesystem: true
+                capabilities: { drop: [ALL] }
+              env:
+                - name: POD_NAME
+                  valueFrom: { fieldRef: { fieldPath: metadata.name } }
+              args:
+                - backup
+                - /backups
+                - --keep=7
+                - --retries=10
+                - --config=/etc/mini-dynamo/nodes.json
+              resources:
+                limits:
+                  memory: 1Gi
+                requests:
+                  cpu: 100m
+                  memory: 256Mi
+              volumeMounts:
+                - { name: backups, mountPath: /backups }
+                - { name: config, mountPath: /etc/mini-dynamo, readOnly: true }
+          volumes:
+            - name: backups
+              persistentVolumeClaim: { claimName: mini-dynamo-backup }
+            - name: config
+              configMap: { name: mini-dynamo }

@@ -3,8 +3,10 @@
  * with them, use unmodified Redis clients and a real browser, and the benchmark suite compares the store with
  * other servers.
  *
- * Missing ones are installed as Debian packages if apt-get exists and the user is root. Otherwise the tests
- * that need them are skipped, each with its reason, or fail in continuous integration.
+ * If the user is root, missing ones are installed as Debian packages with apt-get, or from conda-forge with micromamba.
+ * Otherwise the tests that need them are skipped, each with its reason, or fail in continuous integration.
+ *
+ * `--nightly` adds those that only the nightly workflow needs.
  */
 
 import { spawnSync } from 'node:child_process';
@@ -30,7 +32,8 @@ const packages = [
   { name: 'nats-server', isInstalled: () => isProgram('nats-server') },
   { name: 'openssl', isInstalled: () => isProgram('openssl') },
   { name: 'curl', isInstalled: () => isProgram('curl') },
-  { name: 'util-linux', isInstalled: () => ['nsenter', 'prlimit', 'unshare'].every(isProgram) },
+  { name: 'util-linux', isInstalled: () => ['nsenter', 'prlimit', 'setpriv', 'unshare'].every(isProgram) },
+  { name: 'passwd', isInstalled: () => isProgram('useradd') },
   { name: 'mount', isInstalled: () => isProgram('mount') },
   { name: 'bsdutils', isInstalled: () => isProgram('script') },
   { name: 'systemd', isInstalled: () => isProgram('systemd-analyze') },
@@ -41,11 +44,40 @@ const packages = [
     only: ['prometheus', 'promtool'],
   },
 ];
+/** Programs that Debian lacks, by the conda-forge package that has each. They need no libraries of conda. */
+const condaPrograms = {
+  helm: 'kubernetes-helm',
+  actionlint: 'actionlint',
+  ...(process.argv.includes('--nightly') && { 'kube-apiserver': 'kubernetes-server' }),
+};
 const boundMs = 300_000;
 const copiesGoTo = '/usr/local/bin';
 
 const missing = packages.filter(({ isInstalled }) => !isInstalled());
 if (process.platform === 'linux' && missing.length > 0) install();
+const missingOfConda = Object.entries(condaPrograms).filter(([program]) => !isProgram(program));
+if (process.platform === 'linux' && missingOfConda.length > 0) installFromConda();
+
+function installFromConda() {
+  const names = missingOfConda.map(([, name]) => name);
+  if (process.getuid?.() !== 0 || !isProgram('micromamba')) {
+    console.log(`without ${names.join(', ')} some tests cannot run; conda-forge has them`);
+    return;
+  }
+  console.log(`installing ${names.join(', ')} from conda-forge, for the tests`);
+  const folder = mkdtempSync(path.join(tmpdir(), 'mini-dynamo-tools-'));
+  try {
+    const prefix = path.join(folder, 'programs');
+    const channel = ['--override-channels', '--channel', 'conda-forge'];
+    const programs = missingOfConda.map(([program]) => path.join(prefix, 'bin', program));
+    const problem =
+      run('micromamba', ['create', '--yes', '--quiet', '--prefix', prefix, ...channel, ...names]) ??
+      run('cp', [...programs, copiesGoTo]);
+    if (problem !== undefined) console.log(`not all can be installed, so some tests cannot run: ${problem}`);
+  } finally {
+    rmSync(folder, { recursive: true });
+  }
+}
 
 function install() {
   const list = missing.map(({ name }) => name).join(', ');

@@ -1,0 +1,9 @@
+# Part of the chart in deploy/helm; docs/kubernetes.md tells how to use it.
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: {{ .Release.Name }}
+data:
+  # The ids are the names of the pods.
+  nodes.json: |
+    {{- include "mini-dynamo.nodesFile" . | nindent 4 }}

@@ -1,0 +1,23 @@
+# Gives each pod its name in the network. Nodes have to find each other before any of them is ready.
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ .Release.Name }}
+  labels: { app.kubernetes.io/name: {{ .Release.Name }}, app.kubernetes.io/component: peers }
+spec:
+  clusterIP: None
+  publishNotReadyAddresses: true
+  selector: {{ include "mini-dynamo.selector" . }}
+  ports: [{ name: node, port: 9001 }]
+{{- range list (list "clients" "HTTP" 9001) (list "redis" "Redis" 6379) (list "sentinel" "Sentinel" 26379) }}
+---
+# For {{ index . 1 }} clients: any node that is ready. A node speaks all protocols on its one port.
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ $.Release.Name }}-{{ first . }}
+  labels: {{ include "mini-dynamo.selector" $ }}
+spec:
+  selector: {{ include "mini-dynamo.selector" $ }}
+  ports: [{ name: {{ first . }}, port: {{ last . }}, targetPort: node }]
+{{- end }}

@@ -1,0 +1,109 @@
+{{- $selector := include "mini-dynamo.selector" . }}
+{{- $domain := include "mini-dynamo.domain" . -}}
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: {{ .Release.Name }}
+  labels: {{ $selector }}
+spec:
+  serviceName: {{ .Release.Name }}
+  replicas: {{ .Values.replicas }}
+  # A node is ready once it has a quorum, so one after the other none would ever be.
+  podManagementPolicy: Parallel
+  # One pod after the other, each once the one before is ready, and the others can do without it (`preStop`).
+  updateStrategy: { type: RollingUpdate }
+  selector:
+    matchLabels: {{ $selector }}
+  template:
+    metadata:
+      labels: {{ $selector }}
+      annotations:
+        # Changed settings restart the pods.
+        checksum/nodes-file: {{ include "mini-dynamo.nodesFile" . | sha256sum | trunc 16 | quote }}
+    spec:
+      # How long `preStop` may wait for the others.
+      terminationGracePeriodSeconds: 300
+      {{- include "mini-dynamo.pod" . | nindent 6 }}
+      affinity:
+        podAntiAffinity:
+          # A machine with two nodes would take two copies of a key with it.
+          requiredDuringSchedulingIgnoredDuringExecution:
+            - topologyKey: kubernetes.io/hostname
+              labelSelector:
+                matchLabels: {{ $selector }}
+      topologySpreadConstraints:
+        - topologyKey: topology.kubernetes.io/zone
+          maxSkew: 1
+          whenUnsatisfiable: {{ .Values.zoneSpread }}
+          labelSelector:
+            matchLabels: {{ $selector }}
+      containers:
+        - name: mini-dynamo
+          {{- include "mini-dynamo.container" . | nindent 10 }}
+          # Pods beyond the founders join the cluster.
+          command:
+            - sh
+            - -c
+            - |
+              if [ "${POD_NAME##*-}" -ge {{ .Values.founders }} ]; then
+                set -- "$@" --addr="$POD_NAME.{{ $domain }}:9001" --join={{ .Release.Name }}-0.{{ $domain }}:9001
+              fi
+              exec node bin/mini-dynamo.mjs "$@"
+            - sh
+          args:
+            - serve
+            - --id=$(POD_NAME)
+            - --config=/etc/mini-dynamo/nodes.json
+            - --listen=0.0.0.0:9001
+            - --data-dir=/data/node
+            - --log-format=json
+          ports: [{ name: node, containerPort: 9001 }]
+          # `/health` is 503 for a full disk, which no restart heals.
+          livenessProbe:
+            tcpSocket: { port: node }
+            periodSeconds: 10
+            timeoutSeconds: 5
+            failureThreshold: 6
+          # After a crash a node first reads its log, for minutes if that is long.
+          startupProbe:
+            tcpSocket: { port: node }
+            periodSeconds: 5
+            failureThreshold: 240
+          readinessProbe:
+            httpGet: { path: /ready, port: node{{ if .Values.tls.secretName }}, scheme: HTTPS{{ end }} }
+            periodSeconds: 5
+            timeoutSeconds: 5
+          lifecycle:
+            preStop:
+              exec:
+                # Waits until the others can do without this node, unless it has exited. It asks its own pod, so the name in
+                # a certificate is not checked.
+                command:
+                  - sh
+                  - -c
+                  - |
+                    until node -e '
+                      require("{{ if .Values.tls.secretName }}https{{ else }}http{{ end }}")
+                        .get({ host: "127.0.0.1", port: 9001, path: "/spare", rejectUnauthorized: false })
+                        .on("response", (reply) => process.exit(reply.statusCode === 200 ? 0 : 1))
+                        .on("error", (error) => process.exit(error.code === "ECONNREFUSED" ? 0 : 1))
+                    '; do sleep 1; done
+          resources:
+            {{- toYaml .Values.resources | nindent 12 }}
+          volumeMounts:
+            - { name: data, mountPath: /data }
+            {{- include "mini-dynamo.mounts" . | nindent 12 }}
+      volumes:
+        {{- include "mini-dynamo.volumes" . | nindent 8 }}
+        {{- with .Values.tls.secretName }}
+        - name: tls
+          secret: { secretName: {{ quote . }}, defaultMode: 288 }
+        {{- end }}
+  volumeClaimTemplates:
+    - metadata: { name: data }
+      spec:
+        accessModes: [ReadWriteOnce]
+        {{- with .Values.storage.className }}
+        storageClassName: {{ quote . }}
+        {{- end }}
+        resources: { requests: { storage: {{ .Values.storage.size }} } }

@@ -1,0 +1,71 @@
+# docs/kubernetes.md explains how to install, secure and scale the cluster.
+
+image: mini-dynamo
+imagePullSecrets: []
+
+# The number of pods. Those beyond `founders` join the running cluster, and own nothing until a plan is applied.
+replicas: 3
+# The pods that found the cluster. Never change this after the installation.
+founders: 3
+
+# Fields of nodes.json (docs/nodes-file.md). The chart adds `nodes`, `tls`, `peerTls` and `users`.
+settings:
+  partitions: 256
+  'n': 3
+  r: 2
+  w: 2
+  groups: ['{}', 'bull:']
+
+# Nodes tell Sentinel and Cluster clients their addresses. With true these have the namespace in them
+# (mini-dynamo-0.mini-dynamo.shop.svc), which clients in other namespaces need. Set it at the installation.
+qualifiedAddresses: false
+
+tls:
+  # A secret with ca.crt, and the certificates and keys of the pods. Empty for no TLS.
+  secretName: ''
+  # Their keys in the secret; {id} stands for the name of the pod. One certificate that names all pods works too.
+  cert: '{id}.crt'
+  key: '{id}.key'
+
+users:
+  # A secret with users.json, MINI_DYNAMO_USER (name:token of an admin) and, for the ServiceMonitor, monitor.token.
+  # Empty for no users: everybody who reaches a pod may do everything.
+  secretName: ''
+
+storage:
+  size: 10Gi
+  # Empty for the default class.
+  className: ''
+
+resources:
+  requests: { cpu: 500m, memory: 512Mi }
+  limits: { memory: 2Gi }
+
+# Pods are spread evenly over zones. DoNotSchedule insists on it, and needs the zone label on the machines.
+zoneSpread: ScheduleAnyway
+nodeSelector: {}
+tolerations: []
+
+backup:
+  enabled: true
+  schedule: '0 3 * * *'
+  keep: 7
+  # A claim of your own for the backups. Otherwise the chart makes one, which outlives the release.
+  existingClaim: ''
+  # Each backup has the data of all pods.
+  size: 50Gi
+  className: ''
+  resources:
+    requests: { cpu: 100m, memory: 256Mi }
+    limits: { memory: 1Gi }
+
+# For the Prometheus Operator.
+serviceMonitor:
+  enabled: false
+  labels: {}
+
+# Lets in only the pods of this release and `clients`.
+networkPolicy:
+  enabled: false
+  # Peers of a NetworkPolicy: your applications and Prometheus, such as [{ podSelector: { matchLabels: { app: shop } } }].
+  clients: []

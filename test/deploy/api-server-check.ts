@@ -1,0 +1,164 @@
+/**
+ * Gives the chart to a real `kube-apiserver`, with etcd, both on loopback only. The nightly workflow runs this.
+ *
+ *   node test/deploy/api-server-check.ts
+ *
+ * The server validates strictly, and holds the pods to the "restricted" security standard. There is no kubelet, so nothing
+ * is started. The ServiceMonitor's definition here has no schema.
+ */
+
+import assert from 'node:assert/strict';
+import { execFile, execFileSync, spawn, type ChildProcess } from 'node:child_process';
+import { generateKeyPairSync, randomUUID } from 'node:crypto';
+import { once } from 'node:events';
+import { mkdtempSync, openSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { promisify } from 'node:util';
+
+import { requestNode } from '../../src/cli/asking/node-client.ts';
+import { freePorts } from '../../src/cli/cluster/free-ports.ts';
+import { createAuthority, issueCertificate } from '../../src/cli/init/authority.ts';
+import { eventually } from '../e2e/runbooks/manual.ts';
+import { chartFolder, everything, manifestOf, manifestsIn, render } from './chart.ts';
+
+const host = '127.0.0.1';
+const folder = mkdtempSync(join(tmpdir(), 'mini-dynamo-api-server-'));
+const [etcdPort = 0, etcdPeerPort = 0, port = 0] = await freePorts(3);
+const token = randomUUID();
+const servers: ChildProcess[] = [];
+
+try {
+  await startServers();
+  await checkPlainManifests();
+  await checkRelease();
+  console.log(
+    `${execFileSync('kube-apiserver', ['--version'], { encoding: 'utf8' }).trim()} accepts the chart.`,
+  );
+} catch (error) {
+  console.error(readFileSync(join(folder, 'log'), 'utf8').slice(-2_000));
+  throw error;
+} finally {
+  for (const server of servers) if (server.kill('SIGKILL')) await once(server, 'close');
+  rmSync(folder, { recursive: true });
+}
+
+async function startServers(): Promise<void> {
+  const log = openSync(join(folder, 'log'), 'a');
+  const authority = await createAuthority('kubernetes');
+  const { cert, key } = await issueCertificate(authority, 'api-server', [host]);
+  const { privateKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' });
+  const config = {
+    apiVersion: 'v1',
+    kind: 'Config',
+    'current-context': 'check',
+    clusters: [
+      { name: 'check', cluster: { server: `https://${host}:${port}`, 'certificate-authority': 'ca.crt' } },
+    ],
+    users: [{ name: 'check', user: { token } }],
+    contexts: [{ name: 'check', context: { cluster: 'check', user: 'check' } }],
+  };
+  const files = {
+    'ca.crt': authority.cert,
+    cert,
+    key,
+    accounts: privateKey.export({ type: 'sec1', format: 'pem' }),
+    tokens: `${token},check,check,system:masters\n`,
+    config: JSON.stringify(config),
+  };
+  for (const [name, text] of Object.entries(files)) writeFileSync(join(folder, name), text, { mode: 0o600 });
+  const [etcd, peer] = [`http://${host}:${etcdPort}`, `http://${host}:${etcdPeerPort}`];
+  const commands = [
+    `etcd --data-dir=etcd --listen-client-urls=${etcd} --advertise-client-urls=${etcd} --listen-peer-urls=${peer}`,
+    `kube-apiserver --bind-address=${host} --advertise-address=${host} --secure-port=${port} --etcd-servers=${etcd}` +
+      ' --endpoint-reconciler-type=none --tls-cert-file=cert --tls-private-key-file=key --token-auth-file=tokens' +
+      ' --authorization-mode=RBAC --service-cluster-ip-range=10.96.0.0/24 --service-account-issuer=check' +
+      ' --service-account-key-file=accounts --service-account-signing-key-file=accounts' +
+      // No controller makes the default account of a namespace.
+      ' --disable-admission-plugins=ServiceAccount',
+  ];
+  for (const [program = '', ...words] of commands.map((command) => command.split(' '))) {
+    const server = spawn(program, words, { cwd: folder, stdio: ['ignore', log, log] });
+    await once(server, 'spawn');
+    servers.push(server);
+  }
+  await eventually(() => send('GET', '/readyz'));
+}
+
+/** `kubernetes.yaml`, as `kubectl create` sends it; and a misspelt field, to see that the server is strict. */
+async function checkPlainManifests(): Promise<void> {
+  const yaml = readFileSync(join(chartFolder, '../../kubernetes.yaml'), 'utf8');
+  await createNamespace('plain');
+  await assert.rejects(createAll('plain', yaml.replace('maxUnavailable', 'maxUnavailible')), /unknown field/);
+  await createAll('plain', yaml);
+}
+
+/** Every optional part, and the life of a release. */
+async function checkRelease(): Promise<void> {
+  const group = 'monitoring.coreos.com';
+  const schema = { openAPIV3Schema: { type: 'object', 'x-kubernetes-preserve-unknown-fields': true } };
+  await send('POST', '/apis/apiextensions.k8s.io/v1/customresourcedefinitions', {
+    metadata: { name: `servicemonitors.${group}` },
+    spec: {
+      group,
+      scope: 'Namespaced',
+      names: { kind: 'ServiceMonitor', plural: 'servicemonitors' },
+      versions: [{ name: 'v1', served: true, storage: true, schema }],
+    },
+  });
+  await eventually(() => send('GET', `/apis/${group}/v1/servicemonitors`));
+  await createNamespace('everything');
+  await createAll('everything', render(everything));
+
+  await createNamespace('release');
+  const helm = (...words: readonly string[]): Promise<unknown> =>
+    promisify(execFile)(
+      'helm',
+      [...words, '--kubeconfig', join(folder, 'config'), '--namespace', 'release'],
+      {
+        env: { ...process.env, HOME: folder },
+      },
+    );
+  await helm('install', 'shop', chartFolder, ...everything);
+  for (const replicas of [3, 5, 3]) {
+    await helm('upgrade', 'shop', chartFolder, '--reuse-values', '--set', `replicas=${replicas}`);
+    const set = await send('GET', '/apis/apps/v1/namespaces/release/statefulsets/shop');
+    assert.equal(manifestOf(set, 'StatefulSet').spec.replicas, replicas);
+  }
+  await helm('uninstall', 'shop');
+  const claim = await send('GET', '/api/v1/namespaces/release/persistentvolumeclaims/shop-backup');
+  assert.doesNotMatch(claim, /deletionTimestamp/, 'the backups outlive the release');
+}
+
+async function createNamespace(name: string): Promise<void> {
+  await send('POST', '/api/v1/namespaces', {
+    metadata: { name, labels: { 'pod-security.kubernetes.io/warn': 'restricted' } },
+  });
+}
+
+async function createAll(namespace: string, yaml: string): Promise<void> {
+  for (const manifest of manifestsIn(yaml)) {
+    const { apiVersion, kind } = manifest;
+    const plural = `${kind.toLowerCase().replace(/y$/, 'ie')}s`;
+    const path = `/${apiVersion === 'v1' ? 'api' : 'apis'}/${apiVersion}/namespaces/${namespace}/${plural}`;
+    await send('POST', `${path}?fieldValidation=Strict`, manifest);
+  }
+}
+
+/** Resolves to the answer. Rejects for a refusal, and for a warning. */
+async function send(method: string, path: string, body?: unknown): Promise<string> {
+  const reply = await requestNode(
+    { host, port, tls: { ca: join(folder, 'ca.crt') } },
+    {
+      method,
+      path,
+      headers: { authorization: `Bearer ${token}`, 'content-type': 'application/json' },
+      ...(body !== undefined && { body: Buffer.from(JSON.stringify(body)) }),
+      timeoutMs: 60_000,
+    },
+  );
+  if (reply.kind !== 'answered') throw new Error(`${path}: ${reply.message}`);
+  assert.ok(reply.status < 300, `${path}: ${String(reply.body)}`);
+  assert.equal(reply.headers.warning, undefined, `${path}: ${reply.headers.warning}`);
+  return String(reply.body);
+}

@@ -1,0 +1,149 @@
+/** The Helm chart. `test/e2e/runbooks.test.ts` starts what it renders, and `api-server-check.ts` gives that to an API server. */
+
+import assert from 'node:assert/strict';
+import { spawnSync } from 'node:child_process';
+import { readFileSync } from 'node:fs';
+import path from 'node:path';
+import { test } from 'node:test';
+
+import { parseNodesFile } from '../../src/cli/cluster/nodes-file.ts';
+import { withoutPosix, withoutProgram } from '../support/skips.ts';
+import { chartFolder, everything, manifestOf, manifestsIn, render } from './chart.ts';
+
+const repository = path.join(import.meta.dirname, '../..');
+const read = (name: string): string => readFileSync(path.join(repository, name), 'utf8');
+const plain = read('deploy/kubernetes.yaml');
+const skip = withoutProgram('helm');
+
+test('helm lint finds nothing, with the defaults and with every optional part', { skip }, () => {
+  for (const options of [[], everything]) {
+    const { status, stdout, stderr } = spawnSync('helm', ['lint', '--strict', chartFolder, ...options], {
+      encoding: 'utf8',
+    });
+    assert.equal(status, 0, stdout + stderr);
+  }
+});
+
+test('kubernetes.yaml is the rendered chart', { skip }, () => {
+  // Versions of Helm differ in empty lines.
+  const linesOf = (yaml: string): readonly string[] => yaml.split('\n').filter((line) => line.trim() !== '');
+  assert.deepEqual(linesOf(plain), linesOf(render()), 'CONTRIBUTING.md has the command that renders it');
+});
+
+test('the founding pods are the nodes of their file, and find each other before they are ready', () => {
+  const { nodes, warnings } = parseNodesFile(
+    manifestOf(plain, 'ConfigMap').data['nodes.json'] ?? '',
+    'nodes.json',
+  );
+  assert.deepEqual(warnings, []);
+  assert.deepEqual(
+    nodes.map(({ id, address }) => `${id} ${address.host}:${address.port}`),
+    [0, 1, 2].map((ordinal) => `mini-dynamo-${ordinal} mini-dynamo-${ordinal}.mini-dynamo:9001`),
+  );
+  const specOf = (kind: string, name: string): unknown =>
+    manifestsIn(plain).find((each) => each.kind === kind && each.metadata.name === name)?.['spec'];
+  const selector = { 'app.kubernetes.io/name': 'mini-dynamo' };
+  assert.partialDeepStrictEqual(specOf('Service', 'mini-dynamo'), {
+    clusterIP: 'None',
+    publishNotReadyAddresses: true,
+    selector,
+  });
+  for (const [name, port] of Object.entries({ clients: 9001, redis: 6379, sentinel: 26_379 })) {
+    assert.deepEqual(specOf('Service', `mini-dynamo-${name}`), {
+      selector,
+      ports: [{ name, port, targetPort: 'node' }],
+    });
+  }
+  assert.deepEqual(specOf('PodDisruptionBudget', 'mini-dynamo'), {
+    maxUnavailable: 1,
+    selector: { matchLabels: selector },
+  });
+  // Kubernetes refuses to change the first four fields, so they stay as in earlier releases.
+  assert.partialDeepStrictEqual(specOf('StatefulSet', 'mini-dynamo'), {
+    serviceName: 'mini-dynamo',
+    podManagementPolicy: 'Parallel',
+    selector: { matchLabels: selector },
+    volumeClaimTemplates: [
+      { metadata: { name: 'data' }, spec: { resources: { requests: { storage: '10Gi' } } } },
+    ],
+    replicas: 3,
+    template: {
+      spec: {
+        affinity: {
+          podAntiAffinity: {
+            requiredDuringSchedulingIgnoredDuringExecution: [{ topologyKey: 'kubernetes.io/hostname' }],
+          },
+        },
+        topologySpreadConstraints: [{ topologyKey: 'topology.kubernetes.io/zone', maxSkew: 1 }],
+        securityContext: { runAsNonRoot: true },
+        // `/health` would restart a node with a full disk again and again.
+        containers: [{ livenessProbe: { tcpSocket: {} }, securityContext: { readOnlyRootFilesystem: true } }],
+      },
+    },
+  });
+});
+
+test(
+  'more pods change neither the nodes file nor the running pods, and other settings restart them',
+  { skip },
+  () => {
+    const five = render(['--set', 'replicas=5']);
+    assert.equal(five.replace('replicas: 5', 'replicas: 3'), render());
+    const changed = render(['--set', 'settings.valueBytesMax=20000000']);
+    assert.equal(
+      parseNodesFile(manifestOf(changed, 'ConfigMap').data['nodes.json'] ?? '', '').config.valueBytesMax,
+      20_000_000,
+    );
+    const metadataIn = (yaml: string): unknown => manifestOf(yaml, 'StatefulSet').spec.template.metadata;
+    assert.notDeepEqual(metadataIn(changed), metadataIn(five));
+  },
+);
+
+test('optional parts use the secrets, and another release shares no name', { skip }, () => {
+  const yaml = render([...everything, '--namespace', 'prod'], 'shop');
+  const manifests = manifestsIn(yaml);
+  assert.ok(manifests.every(({ metadata }) => metadata.name.startsWith('shop')));
+  assert.doesNotMatch(yaml, /name: mini-dynamo[ ,]/);
+  const { nodes, tls, peerTls, users } = parseNodesFile(
+    manifestOf(yaml, 'ConfigMap').data['nodes.json'] ?? '',
+    '',
+  );
+  assert.deepEqual(
+    [nodes[0]?.address.host, tls?.mode, peerTls?.mode],
+    ['shop-0.shop.prod.svc', 'required', 'required'],
+  );
+  assert.ok(users !== undefined);
+  const specOf = (kind: string): unknown => manifests.find((each) => each.kind === kind)?.['spec'];
+  const from = [
+    { 'app.kubernetes.io/name': 'shop' },
+    { 'app.kubernetes.io/name': 'shop-backup' },
+    { app: 'shop' },
+  ];
+  assert.partialDeepStrictEqual(specOf('NetworkPolicy'), {
+    ingress: [{ from: from.map((matchLabels) => ({ podSelector: { matchLabels } })) }],
+  });
+  assert.partialDeepStrictEqual(specOf('ServiceMonitor'), {
+    endpoints: [
+      { scheme: 'https', authorization: { credentials: { name: 'logins', key: 'monitor.token' } } },
+    ],
+  });
+});
+
+test('values that are misspelt, or would lose founders, are refused', { skip }, () => {
+  assert.throws(() => render(['--set', 'replicas=2']), /replicas must not be less than founders/);
+  assert.throws(() => render(['--set', 'founders=1']), /founders must not be less than settings\.n/);
+  assert.throws(() => render(['--set', 'tls.secretname=certificates']), /secretname/);
+});
+
+test(
+  'the first rollout has the right image from the start, as a change of it would wait for one node alone',
+  { skip: withoutPosix },
+  () => {
+    const [command = '', create] = /^sed .*$/m.exec(read('docs/kubernetes.md'))?.[0].split(' | ') ?? [];
+    assert.equal(create, 'kubectl create --filename -');
+    const { stdout } = spawnSync('sh', ['-c', command], { cwd: repository, encoding: 'utf8' });
+    const images = [...stdout.matchAll(/^ *image: (.*)$/gm)].map(([, image]) => image);
+    assert.deepEqual(images, ['registry.example.org/mini-dynamo', 'registry.example.org/mini-dynamo']);
+    assert.equal(stdout.replaceAll('registry.example.org/', ''), plain);
+  },
+);

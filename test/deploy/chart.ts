@@ -1,0 +1,75 @@
+/** The Helm chart, rendered by the real Helm, and the parts of its manifests that tests look at. */
+
+import { execFileSync } from 'node:child_process';
+import { join } from 'node:path';
+
+import { parseAllDocuments } from 'yaml';
+import * as z from 'zod';
+
+export const chartFolder = join(import.meta.dirname, '../../deploy/helm/mini-dynamo');
+
+/** Options of Helm that switch on every optional part. */
+export const everything = [
+  'tls.secretName=certificates,users.secretName=logins,replicas=5,qualifiedAddresses=true,zoneSpread=DoNotSchedule',
+  'serviceMonitor.enabled=true,serviceMonitor.labels.release=prometheus,storage.className=fast,backup.className=cheap',
+  'networkPolicy.enabled=true,networkPolicy.clients[0].podSelector.matchLabels.app=shop',
+  'imagePullSecrets[0].name=registry,nodeSelector.disk=ssd,tolerations[0].operator=Exists',
+].flatMap((values) => ['--set', values]);
+
+const named = z.object({ name: z.string() });
+const command = z.array(z.string());
+const podSchema = z.object({
+  securityContext: z.object({ runAsUser: z.int(), runAsGroup: z.int(), fsGroup: z.int() }),
+  containers: z.tuple([
+    z.looseObject({
+      command: command.optional(),
+      args: command,
+      env: z.array(
+        named.extend({ valueFrom: z.object({ secretKeyRef: named.extend({ key: z.string() }).optional() }) }),
+      ),
+      volumeMounts: z.array(named.extend({ mountPath: z.string() })),
+      readinessProbe: z
+        .object({ httpGet: z.object({ path: z.string(), scheme: z.string().default('HTTP') }) })
+        .optional(),
+      lifecycle: z.object({ preStop: z.object({ exec: z.object({ command }) }) }).optional(),
+    }),
+  ]),
+  volumes: z.array(
+    named.extend({
+      configMap: named.optional(),
+      secret: z
+        .object({
+          secretName: z.string(),
+          defaultMode: z.int().default(0o644),
+          items: z.array(z.object({ key: z.string(), path: z.string() })).optional(),
+        })
+        .optional(),
+    }),
+  ),
+});
+export type Pod = z.infer<typeof podSchema>;
+
+const template = z.object({ template: z.object({ metadata: z.unknown(), spec: podSchema }) });
+const schemas = {
+  ConfigMap: z.object({ data: z.record(z.string(), z.string()) }),
+  StatefulSet: z.object({ spec: template.extend({ replicas: z.int() }) }),
+  CronJob: z.object({ spec: z.object({ jobTemplate: z.object({ spec: template }) }) }),
+};
+type Manifest<Kind extends keyof typeof schemas> = z.infer<(typeof schemas)[Kind]>;
+const manifestSchema = z.looseObject({ apiVersion: z.string(), kind: z.string(), metadata: named.loose() });
+
+/** The output of `helm template`. Throws with Helm's message. */
+export function render(options: readonly string[] = [], release = 'mini-dynamo'): string {
+  return execFileSync('helm', ['template', release, chartFolder, ...options], {
+    encoding: 'utf8',
+    stdio: 'pipe',
+  });
+}
+
+export function manifestsIn(yaml: string): readonly z.infer<typeof manifestSchema>[] {
+  return parseAllDocuments(yaml).map((document) => manifestSchema.parse(document.toJS()));
+}
+
+export function manifestOf<Kind extends keyof typeof schemas>(yaml: string, kind: Kind): Manifest<Kind> {
+  return schemas[kind].parse(manifestsIn(yaml).find((manifest) => manifest.kind === kind)) as Manifest<Kind>;
+}

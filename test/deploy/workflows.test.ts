@@ -1,0 +1,23 @@
+/** The workflows in `.github`, which run only at GitHub. */
+
+import assert from 'node:assert/strict';
+import { spawnSync } from 'node:child_process';
+import { globSync } from 'node:fs';
+import path from 'node:path';
+import { test } from 'node:test';
+
+import { withoutProgram } from '../support/skips.ts';
+
+const repository = path.join(import.meta.dirname, '../..');
+
+test('actionlint finds nothing in the workflows', { skip: withoutProgram('actionlint') }, () => {
+  const workflows = globSync('.github/workflows/*.yml', { cwd: repository });
+  assert.ok(workflows.some((file) => file.endsWith('release.yml')));
+  // Without these two it gives the same verdict on every machine.
+  const options = ['-shellcheck=', '-pyflakes='];
+  const { status, stdout, stderr } = spawnSync('actionlint', [...options, ...workflows], {
+    cwd: repository,
+    encoding: 'utf8',
+  });
+  assert.equal(status, 0, stdout + stderr);
+});

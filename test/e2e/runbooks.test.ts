@@ -1,0 +1,45 @@
+/** The runbooks of the manual work as they are written (`runbooks.ts`), with the package that a release would have. */
+
+import assert from 'node:assert/strict';
+import { execFileSync } from 'node:child_process';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { after, describe, test, type TestContext } from 'node:test';
+
+import { unsupported, withoutLinux, withoutProgram } from '../support/skips.ts';
+import { ownNetworkProblem } from './faults/own-network.ts';
+import { boundMs } from './patience.ts';
+import { repositoryRoot, startCommand } from './run-command.ts';
+
+const skip =
+  withoutLinux ||
+  (process.getuid?.() !== 0 && unsupported('only root can run a node as another user')) ||
+  withoutProgram('curl', 'ip', 'nft', 'nsenter', 'openssl', 'setpriv', 'unshare');
+const folder = mkdtempSync(join(tmpdir(), 'mini-dynamo-runbooks-'));
+let packageName: string | undefined;
+after(() => rmSync(folder, { recursive: true }));
+
+// Both mostly wait.
+describe('the manual', { skip, concurrency: true }, () => {
+  test('go live, add, replace and reinstall a machine, restore, rotate certificates, add a user, upgrade', (context) =>
+    play(context, 'machines'));
+
+  test(
+    'the rendered chart installs, grows to five pods, makes a backup, restores it, and shrinks to three',
+    { skip: skip || withoutProgram('helm') },
+    (context) => play(context, 'pods'),
+  );
+});
+
+async function play(context: TestContext, where: string): Promise<void> {
+  const problem = ownNetworkProblem();
+  if (problem !== undefined) return context.skip(unsupported(problem));
+  const build = ['scripts/package.mjs', folder, '--noCheck'];
+  packageName ??= execFileSync(process.execPath, build, { cwd: repositoryRoot, encoding: 'utf8' }).trim();
+  const main = join(import.meta.dirname, 'runbooks.ts');
+  const { result } = startCommand([where, join(folder, packageName)], { main, boundMs: 8 * boundMs });
+  const { code, stdout, stderr } = await result;
+  assert.equal(code, 0, stdout + stderr);
+  for (const line of stdout.trim().split('\n')) context.diagnostic(line);
+}

@@ -1,0 +1,31 @@
+/**
+ * Runs the commands of the manual as they are written, in a network of its own. It needs root.
+ *
+ *   node test/e2e/runbooks.ts machines|pods PACKAGE.tgz
+ */
+
+import { errorMessageOf } from '../../src/core/errors.ts';
+import { endWithOutside, isInsideOwnNetwork, runInOwnNetwork } from './faults/own-network.ts';
+
+if (!isInsideOwnNetwork()) process.exit(await runInOwnNetwork(process.argv.slice(1)));
+
+endWithOutside();
+process.umask(0o022);
+const [where, packageFile = ''] = process.argv.slice(2);
+const { machines, stages } =
+  where === 'pods'
+    ? new (await import('./runbooks/in-pods.ts')).InPods(packageFile)
+    : new (await import('./runbooks/on-machines.ts')).OnMachines(packageFile);
+for (const [name, run] of Object.entries(stages)) {
+  const startMs = performance.now();
+  try {
+    await run();
+  } catch (error) {
+    console.log(
+      `${name}: ${error instanceof Error ? error.stack : errorMessageOf(error)}\n${machines.logs()}`,
+    );
+    process.exit(1);
+  }
+  console.log(`${name}: done in ${Math.round((performance.now() - startMs) / 1_000)} s`);
+}
+process.exit(0);

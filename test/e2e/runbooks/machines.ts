@@ -1,0 +1,123 @@
+/**
+ * Machines for the commands of the manual. Each is a network namespace and a root directory with its own `/etc`, `/var`,
+ * `/root` and `/usr/local`, and this machine's `/usr` read-only. The scripts in `stand-ins` replace the programs that need
+ * more than that.
+ *
+ * To be used by root inside a network of its own (`own-network.ts`), whose end removes all of it.
+ */
+
+import { execFile, execFileSync } from 'node:child_process';
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { promisify } from 'node:util';
+
+import manifest from '../../../package.json' with { type: 'json' };
+import { quoted } from '../../../src/cli/printed-command.ts';
+import { FaultNetwork } from '../faults/fault-network.ts';
+import { boundMs } from '../patience.ts';
+
+/** The machine from which an operator reaches the others. */
+export const admin = 'admin';
+
+const repository = join(import.meta.dirname, '../../..');
+const environment = { HOME: '/root', PATH: '/usr/local/bin:/usr/bin:/bin:/usr/sbin:/sbin' };
+
+export class Machines {
+  readonly #ids: readonly string[];
+  readonly #network: FaultNetwork;
+
+  /** Machines know each other by their ids, and by these with `domain` after them. */
+  constructor(ids: readonly string[], domain = 'example.org') {
+    this.#ids = ids;
+    this.#network = new FaultNetwork(ids);
+    const hosts = ['127.0.0.1 localhost', ...ids.map((id) => `${this.hostOf(id)} ${id}.${domain} ${id}`)];
+    const script = [
+      'umask 022',
+      ...[...ids, admin].flatMap((id) => rootCommands(this.pathOn(id, ''), hosts)),
+      ...ids.map((id) => `ln -s ${id} /run/machines/${this.hostOf(id)}`),
+      ...['/run/machines', '/run/netns'].flatMap((path) => [
+        `mkdir ${this.pathOn(admin, path)}`,
+        `mount --rbind ${path} ${this.pathOn(admin, path)}`,
+      ]),
+    ];
+    execFileSync('sh', ['-ec', script.join('\n')], { env: environment });
+  }
+
+  hostOf(id: string): string {
+    return this.#network.hostOf(id);
+  }
+
+  /** Where this process finds a file of a machine. */
+  pathOn(id: string, path: string): string {
+    return `${id === admin ? '/run/admin' : `/run/machines/${id}`}${path}`;
+  }
+
+  read(id: string, path: string): string {
+    return readFileSync(this.pathOn(id, path), 'utf8');
+  }
+
+  /** Runs commands as root in the home folder, and resolves to their output. Rejects at the first one that fails. */
+  async run(id: string, commands: string): Promise<string> {
+    const enter = id === admin ? [] : this.#network.commandOf(id);
+    const [program = '', ...words] = [
+      ...enter,
+      'chroot',
+      this.pathOn(id, ''),
+      'sh',
+      '-ec',
+      `cd\n${commands}`,
+    ];
+    try {
+      return (await promisify(execFile)(program, words, { env: environment, timeout: 2 * boundMs })).stdout;
+    } catch (error) {
+      const { stdout = '', stderr = '' } = error as { readonly stdout?: string; readonly stderr?: string };
+      throw new Error(`failed on ${id}:\n${commands}\n${stdout}${stderr}`, { cause: error });
+    }
+  }
+
+  /** The machine answers no packet any more. */
+  disconnect(id: string): void {
+    execFileSync('ip', ['link', 'set', id, 'down'], { env: environment });
+  }
+
+  /** The last lines that each machine has logged. */
+  logs(): string {
+    return this.#ids
+      .map((id) => `--- ${id}\n${this.read(id, '/var/log/journal').split('\n').slice(-25).join('\n')}`)
+      .join('\n');
+  }
+}
+
+/** Commands that build the root directory of a machine. */
+function rootCommands(root: string, hosts: readonly string[]): readonly string[] {
+  const own =
+    'dev etc/cron.d etc/systemd/system opt/dependencies proc root run tmp usr var/backups var/lib var/log';
+  const dependencies = Object.keys(manifest.dependencies).map((name) =>
+    quoted(join(repository, 'node_modules', name)),
+  );
+  return [
+    `mkdir -p ${root}`,
+    `cd ${root}`,
+    `mkdir -p ${own}`,
+    'chmod 700 root',
+    'chmod 1777 tmp',
+    'for name in usr bin sbin lib lib64; do',
+    '  if [ -L /$name ]; then cp -P /$name .',
+    '  elif [ -d /$name ]; then mkdir -p $name; mount --bind /$name $name; mount -o remount,bind,ro $name; fi',
+    'done',
+    'mount --rbind /dev dev',
+    'mount --rbind /proc proc',
+    'mount -t tmpfs -o mode=755 tmpfs usr/local',
+    'mkdir usr/local/bin',
+    `install -m 755 ${quoted(join(import.meta.dirname, 'stand-ins'))}/* usr/local/bin`,
+    'touch usr/local/bin/node var/log/journal',
+    `mount --bind ${quoted(process.execPath)} usr/local/bin/node`,
+    'mount -o remount,bind,ro usr/local/bin/node',
+    `cp -rL ${dependencies.join(' ')} opt/dependencies`,
+    'chmod -R a+rX opt',
+    'echo root:x:0:0::/root:/bin/sh > etc/passwd',
+    'echo root:x:0: > etc/group',
+    `printf '%s\\n' ${hosts.map((line) => quoted(line)).join(' ')} > etc/hosts`,
+    "echo 'hosts: files' > etc/nsswitch.conf",
+  ];
+}

@@ -1,0 +1,53 @@
+/** The shell commands of a page of the manual, typed on the admin machine as they are written. */
+
+import assert from 'node:assert/strict';
+import { readFileSync } from 'node:fs';
+
+import { errorMessageOf } from '../../../src/core/errors.ts';
+import { waitUntil } from '../../../src/cli/cluster/wait-until.ts';
+import { boundMs } from '../patience.ts';
+
+/** The blocks of shell commands below a heading, which must be `count`, so that a new one is not left untested. */
+export function blocksOf(page: string, heading: string, count: number): readonly string[] {
+  const text = readFileSync(new URL(`../../../docs/${page}`, import.meta.url), 'utf8');
+  const section = text.split(/^(?=#+ )/m).find((part) => part.replace(/^#+ /, '').startsWith(`${heading}\n`));
+  const blocks = Array.from(section?.matchAll(/^```sh\n([^]*?)^```/gm) ?? [], ([, block = '']) => block);
+  assert.equal(blocks.length, count, `blocks below "${heading}" in ${page}`);
+  return blocks;
+}
+
+/** Repeats an attempt until it succeeds, as an operator repeats a command that timed out on a slow machine. */
+export async function eventually<Result>(attempt: () => Promise<Result>): Promise<Result> {
+  const results: Result[] = [];
+  let failure: unknown;
+  const succeeds = async (): Promise<boolean> => {
+    try {
+      return results.push(await attempt()) > 0;
+    } catch (error) {
+      failure = error;
+      return false;
+    }
+  };
+  await waitUntil(succeeds, { boundMs, everyMs: 300 });
+  if (results.length === 0)
+    throw new Error(`never succeeded: ${errorMessageOf(failure)}`, { cause: failure });
+  return results[0] as Result;
+}
+
+/** Types a block that prints a plan, and the block that applies it with that plan's number, until `isDone`. */
+export async function planAndApply(
+  type: (block: string) => Promise<string>,
+  {
+    plan,
+    apply,
+    isDone,
+  }: { readonly plan: string; readonly apply: string; readonly isDone: () => Promise<boolean> },
+): Promise<void> {
+  await eventually(async () => {
+    if (await isDone()) return;
+    const [, number] = /^To do it: .* apply (\d+)/m.exec(await type(plan)) ?? [];
+    assert.ok(number !== undefined, 'no plan was printed');
+    assert.match(await type(apply.replace(/ apply \d+/, ` apply ${number}`)), /^Done after/m);
+    assert.ok(await isDone());
+  });
+}

@@ -1,0 +1,212 @@
+/** docs/going-live.md and docs/runbooks.md, one after the other on one cluster, while an application writes. */
+
+import assert from 'node:assert/strict';
+import { X509Certificate } from 'node:crypto';
+import { once } from 'node:events';
+import { copyFileSync, readdirSync, statSync } from 'node:fs';
+import { connect } from 'node:tls';
+
+import { Application } from './application.ts';
+import { admin, Machines } from './machines.ts';
+import { blocksOf, eventually, planAndApply } from './manual.ts';
+
+const ids = ['store-1', 'store-2', 'store-3', 'store-4', 'store-5'];
+
+export class OnMachines {
+  readonly machines = new Machines(ids);
+  readonly #app = new Application(this.machines);
+  #members = ids.slice(0, 3);
+
+  constructor(packageFile: string) {
+    copyFileSync(packageFile, this.machines.pathOn(admin, '/root/mini-dynamo.tgz'));
+  }
+
+  /** The runbooks by their names, in their order. */
+  readonly stages: Readonly<Record<string, () => Promise<void>>> = {
+    'go live': () => this.#goLive(),
+    'add a machine': () => this.#add(),
+    'replace a dead machine': () => this.#replace(),
+    'reinstall a machine': () => this.#reinstall(),
+    'restore the whole cluster': () => this.#restore(),
+    'rotate certificates': () => this.#rotate(),
+    'add a user': () => this.#addUser(),
+    upgrade: () => this.#upgrade(),
+  };
+
+  async #goLive(): Promise<void> {
+    const { machines } = this;
+    const [init = '', install = '', put = ''] = blocksOf('going-live.md', 'Install', 3);
+    const lines = (block: string): readonly string[] => block.trim().split('\n');
+    assert.ok(lines(init + install + put).length <= 10);
+    const printed = await machines.run(admin, init);
+    for (const line of lines(install + put))
+      assert.ok(printed.includes(`  ${line}\n`), `init prints ${line}`);
+    await machines.run(admin, install);
+    await eventually(() => machines.run(admin, put));
+    assert.equal(await this.#app.read('store-3', 'greeting'), 'hello');
+    const [user] =
+      /^Uid:\s+(\d+)/m.exec(machines.read('store-1', `/proc/${this.#pidOn('store-1')}/status`))?.slice(1) ??
+      [];
+    assert.ok(Number(user) > 0, 'the node runs as an unprivileged user');
+    const [status = '', backups = ''] = blocksOf('going-live.md', 'Backups and alerts', 2);
+    await eventually(async () => {
+      const table = await machines.run(admin, status);
+      assert.equal(
+        table.match(/^store-\d +\S+ +yes +yes .* TLS +yes +\w[\w ]*? +yes +\w+$/gm)?.length,
+        3,
+        table,
+      );
+    });
+    assert.equal(await this.#lastBackupSeconds(), 0);
+    await eventually(() => this.#type(backups));
+    assert.ok((await this.#lastBackupSeconds()) > Date.now() / 1_000 - 3_600);
+  }
+
+  async #add(): Promise<void> {
+    const [install = '', plan = '', apply = ''] = blocksOf('runbooks.md', 'Add a machine', 3);
+    await this.#app.writingDuring(this.#members, async () => {
+      await this.#type(install);
+      await this.#change({ plan, apply }, [...this.#members, 'store-4']);
+    });
+    await this.#app.check(this.#members);
+  }
+
+  async #replace(): Promise<void> {
+    const [install = '', plan = '', apply = '', forget = ''] = blocksOf(
+      'runbooks.md',
+      'Replace a dead machine',
+      4,
+    );
+    const staying = this.#members.filter((id) => id !== 'store-3');
+    await this.machines.run('store-3', 'systemctl kill --signal KILL mini-dynamo');
+    this.machines.disconnect('store-3');
+    await this.#app.writingDuring(staying, async () => {
+      await this.#type(install);
+      await this.#change({ plan, apply }, [...staying, 'store-5']);
+      await eventually(async () => {
+        assert.match(
+          await this.#type('mini-dynamo status'),
+          /^ {2}- store-3 was removed.*: mini-dynamo remove store-3$/m,
+        );
+      });
+      await eventually(() => this.#type(forget));
+    });
+    await eventually(async () => assert.deepEqual((await this.#app.cluster('store-1')).removed, []));
+    await this.#app.check(this.#members);
+  }
+
+  async #reinstall(): Promise<void> {
+    const [install = ''] = blocksOf('runbooks.md', 'Reinstall a machine', 1);
+    const all = '/etc/mini-dynamo /etc/systemd/system/* /var/lib/mini-dynamo /usr/local/lib /root/*';
+    await this.machines.run('store-2', `systemctl kill --signal KILL mini-dynamo; rm -r ${all}`);
+    const others = this.#members.filter((id) => id !== 'store-2');
+    await this.#app.writingDuring(others, () => this.#type(install));
+    await this.#app.check([...others, 'store-2']);
+  }
+
+  async #restore(): Promise<void> {
+    const [restore = '', start = ''] = blocksOf('runbooks.md', 'Restore the whole cluster', 2);
+    const [variables = '', job = ''] = this.machines.read(admin, '/etc/cron.d/mini-dynamo').split('\n');
+    const [, nightly] = /^(?:\S+ ){5}root (.*)$/.exec(job) ?? [];
+    const saved = this.#app.acknowledged;
+    await this.#app.writingDuring(this.#members, () =>
+      this.machines.run(admin, `export ${variables}\n${nightly}`),
+    );
+    const later = await eventually(() => this.#app.write('store-1'));
+    await this.#type(restore);
+    await this.#type(start);
+    this.#app.acknowledged = saved;
+    await this.#app.check(this.#members);
+    assert.equal(await this.#app.read('store-1', later), undefined);
+    const data = this.machines.pathOn('store-4', '/var/lib/mini-dynamo');
+    const ofRoot = readdirSync(data).filter(
+      (name) => statSync(`${data}/${name}`, { throwIfNoEntry: false })?.uid === 0,
+    );
+    assert.deepEqual(ofRoot, []);
+  }
+
+  async #rotate(): Promise<void> {
+    const [rotate = ''] = blocksOf('runbooks.md', 'Rotate certificates', 1);
+    const pids = this.#members.map((id) => this.#pidOn(id));
+    const issued = (id: string): string =>
+      new X509Certificate(this.machines.read(admin, `/root/shop/${id}/${id}.crt`)).serialNumber;
+    const before = this.#members.map(issued);
+    await this.#app.writingDuring(this.#members, () => this.#type(rotate));
+    for (const id of this.#members) {
+      assert.ok(!before.includes(issued(id)));
+      await eventually(async () => assert.equal(await this.#servedSerial(id), issued(id)));
+      await eventually(() =>
+        Promise.resolve(assert.match(this.machines.read(id, '/var/log/journal'), /peer-tls\.reloaded/)),
+      );
+    }
+    assert.deepEqual(
+      this.#members.map((id) => this.#pidOn(id)),
+      pids,
+    );
+  }
+
+  async #addUser(): Promise<void> {
+    const [add = ''] = blocksOf('runbooks.md', 'Add a user', 1);
+    const token = (await this.#type(add)).trim();
+    const get = `mini-dynamo get greeting --addr https://store-5:9001 --user reports:${token}`;
+    assert.equal(await eventually(() => this.#type(`NODE_EXTRA_CA_CERTS=ca.crt ${get}`)), 'hello');
+  }
+
+  /** The next version is this one with another number; `upgrade.test.ts` has the former releases. */
+  async #upgrade(): Promise<void> {
+    const [backup = '', upgrade = ''] = blocksOf('runbooks.md', 'Upgrade', 2);
+    const renumber = `sed -i 's/^  "version": ".*"/  "version": "99.0.0"/' package/package.json`;
+    await this.machines.run(admin, `tar -xf mini-dynamo.tgz\n${renumber}\ntar -cf mini-dynamo.tgz package`);
+    await this.#app.writingDuring(this.#members, async () => {
+      await eventually(() => this.#type(backup));
+      await this.#type(upgrade);
+    });
+    await eventually(async () => {
+      const { members } = await this.#app.cluster('store-1');
+      assert.deepEqual(new Set(members.map(({ program }) => program)), new Set(['99.0.0']));
+    });
+    await this.#app.check(this.#members);
+    assert.ok((await this.#lastBackupSeconds()) > 0, 'the time of the last backup survives a restart');
+  }
+
+  /** Types a block in the shell that "Before each runbook" has prepared. */
+  readonly #type = (block: string): Promise<string> => {
+    const [before = ''] = blocksOf('runbooks.md', 'Before each runbook', 1);
+    return this.machines.run(
+      admin,
+      before.replace(/^machines=.*/m, `machines='${this.#members.join(' ')}'`) + block,
+    );
+  };
+
+  async #change(blocks: { readonly plan: string; readonly apply: string }, members: string[]): Promise<void> {
+    await planAndApply(this.#type, { ...blocks, isDone: () => this.#app.hasOwners(members) });
+    this.#members = members;
+  }
+
+  #pidOn(id: string): string {
+    return this.machines.read(id, '/run/service/main').trim();
+  }
+
+  /** As the alert has it: the newest time of all nodes. */
+  async #lastBackupSeconds(): Promise<number> {
+    const times = this.#members.map(async (id) => {
+      const { text } = await eventually(() => this.#app.ask(id, '/metrics', { user: 'monitor' }));
+      return Number(/^mini_dynamo_last_backup_timestamp_seconds (\S+)$/m.exec(text)?.[1]);
+    });
+    return Math.max(...(await Promise.all(times)));
+  }
+
+  async #servedSerial(id: string): Promise<string | undefined> {
+    const socket = connect({
+      host: this.machines.hostOf(id),
+      port: 9001,
+      ca: this.machines.read(admin, '/root/shop/ca.crt'),
+    });
+    try {
+      await once(socket, 'secureConnect');
+      return socket.getPeerX509Certificate()?.serialNumber;
+    } finally {
+      socket.destroy();
+    }
+  }
+}
