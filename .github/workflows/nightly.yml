@@ -1,4 +1,4 @@
-# What takes too long for every change: all mutants, and seeds that no earlier run has played.
+# What takes too long for every change: all mutants, seeds that no earlier run has played, and a Kubernetes API server.
 name: nightly
 
 on:
@@ -43,3 +43,16 @@ jobs:
       - name: Upgrades from the former releases
         if: ${{ !cancelled() && steps.draw.outcome == 'success' }}
         run: SEEDS=25 npx node --test test/simulation/former-release.test.ts
+
+  deployment:
+    runs-on: ubuntu-latest
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v5
+      - uses: ./.github/actions/prepare
+      - name: The chart at a real API server
+        run: |
+          sudo env "PATH=$PATH" node scripts/fault-tools.mjs --nightly
+          npx node test/deploy/api-server-check.ts
+      - name: The runbooks, which only root can run with a service user
+        run: sudo env "PATH=$PWD/node_modules/.bin:$PATH" CI=true node --test test/e2e/runbooks.test.ts

@@ -15,8 +15,12 @@ runs:
         cache: npm
     - run: make install
       shell: bash
+    # Some programs come from conda-forge.
+    - uses: mamba-org/setup-micromamba@v2
+      with:
+        init-shell: none
     # In CI a test fails if its program is missing.
-    - run: sudo "$(command -v node)" scripts/fault-tools.mjs
+    - run: sudo env "PATH=$PATH" node scripts/fault-tools.mjs
       shell: bash
     # Fault tests create network namespaces and attach strace to nodes. Ubuntu allows neither by default, except to root.
     - run: sudo sysctl --ignore kernel.apparmor_restrict_unprivileged_userns=0 kernel.yama.ptrace_scope=0
