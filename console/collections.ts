@@ -10,7 +10,7 @@ import {
   type Element,
   type Planner,
 } from './element-changes.ts';
-import { escapedGlob } from './text.ts';
+import { durationOf, escapedGlob } from './text.ts';
 import { checked, listOf, run, runAll, textOf, wordOf, type Reply, type Word } from './node.ts';
 
 export const pageLength = 200;
@@ -37,10 +37,13 @@ export const collections: Readonly<Record<string, CollectionKind>> = {
   hash: {
     title: 'Hash',
     element: 'field',
-    columns: ['Field', 'Value'],
+    columns: ['Field', 'Value', 'Expires'],
     hasPlaces: false,
-    read: (name, from) => scanned('HSCAN', name, from, pairsOf),
-    find: (name, text) => searched('HSCAN', name, text, pairsOf),
+    read: async (name, from) => {
+      const { elements, next } = await scanned('HSCAN', name, from, pairsOf);
+      return { elements: await withExpiries(name, elements), next };
+    },
+    find: async (name, text) => await withExpiries(name, await searched('HSCAN', name, text, pairsOf)),
     planner: hashPlanner,
   },
   set: {
@@ -95,6 +98,20 @@ function pageOf(elements: readonly Element[], start: number): Page {
 function pairsOf(reply: Reply): readonly Element[] {
   const items = listOf(reply).map(textOf);
   return items.flatMap((id, at) => (at % 2 === 0 ? [{ id, cells: [id, items[at + 1] ?? ''] }] : []));
+}
+
+/** Adds the third cell to the fields of a hash. */
+async function withExpiries(name: string, fields: readonly Element[]): Promise<readonly Element[]> {
+  if (fields.length === 0) return fields;
+  const times = listOf(
+    await run('HPEXPIRETIME', wordOf(name), 'FIELDS', fields.length, ...fields.map(({ id }) => wordOf(id))),
+  );
+  return fields.map(({ id, cells }, at) => {
+    const expiresAtMs = Number(times[at]);
+    return expiresAtMs > 0
+      ? { id, cells: [...cells, `in ${durationOf(expiresAtMs - Date.now())}`], expiresAtMs }
+      : { id, cells: [...cells, ''] };
+  });
 }
 
 function membersOf(reply: Reply): readonly Element[] {

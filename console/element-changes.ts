@@ -6,12 +6,15 @@
  */
 
 import { wordOf, type Word } from './node.ts';
+import { msOfDuration } from './text.ts';
 
 /** An element as the table shows it; `cells` are those that can be edited. */
 export interface Element {
   /** The name by which the store finds it: a field, a position or a member. */
   readonly id: string;
   readonly cells: readonly string[];
+  /** When a field of a hash expires, in wall milliseconds. Its third cell shows that, and is empty for never. */
+  readonly expiresAtMs?: number;
 }
 
 /** `before` is undefined for a new element, and `after` for one that is removed. */
@@ -50,7 +53,7 @@ interface NamedElements {
   /** The command that reads an element, and its reply for these cells, or for no element. */
   readonly read: string;
   readonly reply: (cells: readonly string[] | undefined) => string | undefined;
-  readonly write: (cells: readonly string[]) => Call;
+  readonly write: (cells: readonly string[], before: Element | undefined) => Call;
   readonly remove: string;
 }
 
@@ -58,9 +61,27 @@ export const hashPlanner: Planner = namedPlanner({
   nameAt: 0,
   read: 'HGET',
   reply: (cells) => cells?.[1],
-  write: (cells) => ['HSET', ...cells.map(wordOf)],
+  write: writeField,
   remove: 'HDEL',
 });
+
+/** A field keeps its expiry, also under a new name, unless that cell was edited. */
+function writeField(
+  [name = '', value = '', expires = '']: readonly string[],
+  before: Element | undefined,
+): Call {
+  const field = [wordOf(name), wordOf(value)];
+  if (before?.expiresAtMs !== undefined && expires === before.cells[2])
+    return [
+      'HSETEX',
+      ...(name === before.id ? ['KEEPTTL'] : ['PXAT', before.expiresAtMs]),
+      'FIELDS',
+      1,
+      ...field,
+    ];
+  const ttlMs = msOfDuration(expires) ?? Infinity;
+  return ttlMs === Infinity ? ['HSET', ...field] : ['HSETEX', 'PX', ttlMs, 'FIELDS', 1, ...field];
+}
 
 export const setPlanner: Planner = namedPlanner({
   nameAt: 0,
@@ -117,7 +138,8 @@ function namedPlanner({ nameAt, read, reply, write, remove }: NamedElements): Pl
         checks.push({ edit, call: [read, wordOf(freeName)], is: reply(undefined), freeName });
     }
     const removed = [...formerNames].filter((name) => !newNames.has(name));
-    return { checks, calls: [...written.map(write), ...removed.map((name) => [remove, wordOf(name)])] };
+    const writes = edits.flatMap(({ before, after }) => (after === undefined ? [] : [write(after, before)]));
+    return { checks, calls: [...writes, ...removed.map((name) => [remove, wordOf(name)])] };
   };
   return { plan, nameOf };
 }

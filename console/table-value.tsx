@@ -15,7 +15,7 @@ import type { EditorProps } from './editor.ts';
 import { duplicateName, type Edit, type Element } from './element-changes.ts';
 import { useReading, type Reading } from './reading.ts';
 import { Outcome, SaveBar, type Change } from './save-bar.tsx';
-import { several, sizeOf } from './text.ts';
+import { msOfDuration, several, sizeOf } from './text.ts';
 
 const linesShownMax = 6;
 
@@ -112,16 +112,16 @@ function Table(props: TableProps): JSX.Element {
   );
 }
 
-/** A page of elements, or the elements with a text in them. They are read again after each change of the key. */
+/** A page of elements, or the elements with a text in them. They are read again after each change of the key, and when a field has expired. */
 function usePage(
-  { kind, name, version, about: { type } }: TableProps,
+  { kind, name, version, about: { type, elements } }: TableProps,
   { from, sought }: { readonly from: string; readonly sought: string },
 ): Reading<ShownPage> {
   return useReading<ShownPage>(async () => {
     if (type === null) return { elements: [], next: undefined };
     if (sought !== '') return { elements: await kind.find(name, sought), next: undefined };
     return { ...(await kind.read(name, from)), start: Number(from) };
-  }, [version, from, sought]);
+  }, [version, elements, from, sought]);
 }
 
 interface Editing {
@@ -239,7 +239,7 @@ function Heads({
           </th>
         )}
         {kind.columns.map((column) => (
-          <th key={column} scope="col" class={column === 'Score' ? 'score' : ''}>
+          <th key={column} scope="col" class={classOf(column)}>
             {column}
           </th>
         ))}
@@ -304,7 +304,11 @@ function Rows({
 
 /** The cells of an element after another client has changed its value or score. */
 function withFound(kind: CollectionKind, { cells }: Element, found: string): readonly string[] {
-  return kind.columns[0] === 'Score' ? [found, cells[1] ?? ''] : [cells[0] ?? '', found];
+  return kind.columns[0] === 'Score' ? cells.with(0, found) : cells.with(1, found);
+}
+
+function classOf(column: string | undefined): string {
+  return column === 'Score' || column === 'Expires' ? 'score' : '';
 }
 
 function placeOf(kind: CollectionKind, { id }: Element, at: number | undefined): string {
@@ -326,7 +330,12 @@ function changeOf(name: string, kind: CollectionKind, { before, after }: Edit): 
         ? `Item ${before.id}`
         : (before?.id ?? `New ${kind.element}`),
     from: before?.cells[Math.max(0, at)] ?? '',
-    to: after === undefined ? '' : before === undefined ? after.join(' ') || '…' : after[at] || '(empty)',
+    to:
+      after === undefined
+        ? ''
+        : before === undefined
+          ? after.join(' ').trimEnd() || '…'
+          : after[at] || '(empty)',
     command: call === undefined ? '' : commandText(name, call),
   };
 }
@@ -338,6 +347,10 @@ function problemOf(kind: CollectionKind, edits: ReadonlyMap<string, Edit>): stri
     changed.some(([score = '']) => !/^[+-]?(?:inf|\d*\.?\d+(?:e[+-]?\d+)?)$/i.test(score))
   )
     return 'A score is a number.';
+  const isWrongExpiry = ({ before, after }: Edit): boolean =>
+    after?.[2] !== undefined && after[2] !== before?.cells[2] && msOfDuration(after[2]) === undefined;
+  if ([...edits.values()].some(isWrongExpiry))
+    return 'A field expires after a time such as 10 min or 4 d, or never.';
   const duplicate = duplicateName(kind.planner, [...edits.values()]);
   return duplicate === undefined ? '' : `The ${kind.element} “${duplicate}” is there twice.`;
 }
@@ -357,7 +370,7 @@ function ElementRow({
   readonly onEdit: ((cells: readonly string[]) => void) | undefined;
   readonly onRemove: () => void;
 }): JSX.Element {
-  const label = cells[kind.columns.length - 1] ?? '';
+  const label = cells[1] ?? cells[0] ?? '';
   return (
     <tr class={state}>
       {kind.hasPlaces && (
@@ -366,10 +379,11 @@ function ElementRow({
         </th>
       )}
       {cells.map((cell, at) => (
-        <td key={at} class={kind.columns[at] === 'Score' ? 'score' : ''}>
+        <td key={at} class={classOf(kind.columns[at])}>
           <Cell
             label={`${kind.columns[at]} of ${kind.hasPlaces ? `place ${place}` : (cells[0] ?? '')}`}
             text={cell}
+            placeholder={kind.columns[at] === 'Expires' ? 'never' : ''}
             onEdit={
               onEdit === undefined || state === 'removed' ? undefined : (text) => onEdit(cells.with(at, text))
             }
@@ -395,20 +409,24 @@ function ElementRow({
 function Cell({
   label,
   text,
+  placeholder,
   onEdit,
 }: {
   readonly label: string;
   readonly text: string;
+  /** Stands for an empty text. */
+  readonly placeholder: string;
   readonly onEdit: ((text: string) => void) | undefined;
 }): JSX.Element {
   // A field keeps its kind when its last line end is deleted, and so keeps the focus.
   const [hadLines] = useState(text.includes('\n'));
   // No field keeps a carriage return.
-  if (onEdit === undefined || text.includes('\r')) return <span class="cell">{text}</span>;
+  if (onEdit === undefined || text.includes('\r')) return <span class="cell">{text || placeholder}</span>;
   const field = {
     'aria-label': label,
     spellcheck: false,
     value: text,
+    placeholder,
     onInput: ({ currentTarget }: { readonly currentTarget: { readonly value: string } }) =>
       onEdit(currentTarget.value),
   };

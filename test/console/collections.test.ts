@@ -21,10 +21,10 @@ async function save(
   const { elements } = await kind.read('k', '0');
   const edits = rows
     .map((row, at): Edit => ({ before: elements[at], after: row?.split(' ') }))
-    .filter(({ before, after }) => before?.cells.join() !== after?.join());
+    .filter(({ before, after }) => before?.cells.join(' ').trimEnd() !== after?.join(' '));
   await meanwhile?.();
   await applyEdits('k', kind, edits);
-  return (await kind.read('k', '0')).elements.map(({ cells }) => cells.join(' '));
+  return (await kind.read('k', '0')).elements.map(({ cells }) => cells.join(' ').trimEnd());
 }
 
 test('a save gives exactly the rows that were shown, and keeps the expiry', async (t) => {
@@ -74,4 +74,33 @@ test('a member that somebody has removed meanwhile is reported as gone', async (
   await run('SADD', 'k', 'a');
   const saving = save('set', ['b'], () => run('SREM', 'k', 'a'));
   await assert.rejects(saving, new Overtaken(0, undefined));
+});
+
+test('a field keeps its expiry when its value or name is edited, and gets the one that is typed', async (t) => {
+  await startConsoleHarness(t);
+  const kind = collections['hash'];
+  assert.ok(kind !== undefined);
+  await run(...'HSETEX k EX 100 FIELDS 4 a 1 b 2 c 3 d 4'.split(' '));
+  await run('HSET', 'k', 'e', 5);
+  const { elements } = await kind.read('k', '0');
+  assert.deepEqual(
+    elements.map(({ cells }) => cells[2]?.slice(0, 3)),
+    ['in ', 'in ', 'in ', 'in ', ''],
+  );
+  const changes = [
+    [1, 'new'],
+    [0, 'renamed'],
+    [2, 'never'],
+    [2, '1 h'],
+    [2, '10 min'],
+  ] as const;
+  const edits = elements.map((before, at): Edit => {
+    const [column = 0, text = ''] = changes[at] ?? [];
+    return { before, after: before.cells.with(column, text) };
+  });
+  await applyEdits('k', kind, edits);
+  assert.deepEqual(
+    await run(...'HTTL k FIELDS 6 a b renamed c d e'.split(' ')),
+    [100, -2, 100, -1, 3_600, 600],
+  );
 });

@@ -185,7 +185,7 @@ describe('the console', { skip: withoutBrowser() }, () => {
     await choose('user:1');
     await page.getByRole('button', { name: 'Add field' }).click();
     await page.locator('tr.added input').first().fill('mail');
-    await page.locator('tr.added input').last().fill('ada@example.org');
+    await page.locator('tr.added input').nth(1).fill('ada@example.org');
     await page.getByRole('button', { name: 'Remove Ada', exact: true }).click();
     await save();
     await outcome('Saved.');
@@ -201,6 +201,30 @@ describe('the console', { skip: withoutBrowser() }, () => {
     await save();
     await outcome('Saved.');
     assert.deepEqual(await run(['LRANGE', 'steps', 0, -1]), [['b', 'D', 'e']]);
+  });
+
+  test('a field of a hash shows its expiry, keeps it with a new value, and takes a typed one', async () => {
+    await run(['HSETEX', 'logins', 'EX', 90_000, 'FIELDS', 1, 'phone', 'a'], ['HSET', 'logins', 'desk', 'b']);
+    await choose('logins');
+    assert.match(await page.getByLabel('Expires of phone').inputValue(), /^in 1 d/);
+    await page.getByLabel('Value of phone').fill('new');
+    await page.getByLabel('Expires of desk').fill('soon');
+    await says('main', 'A field expires after a time such as');
+    await page.getByLabel('Expires of desk').fill('2 h');
+    await save();
+    await outcome('Saved.');
+    const [ttls] = (await run([
+      'HTTL',
+      'logins',
+      'FIELDS',
+      2,
+      'phone',
+      'desk',
+    ])) as readonly (readonly number[])[];
+    assert.deepEqual(
+      ttls?.map((seconds) => Math.round(seconds / 3_600)),
+      [25, 2],
+    );
   });
 
   test('a text of several lines is readable in a hash and as the beginning of a long value', async () => {
