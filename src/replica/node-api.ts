@@ -10,7 +10,7 @@ import type { StoredRecord, VersionDigest } from '../core/record/record.ts';
 import type { ClusterMember, ClusterRecord, MemberWish, Plan } from '../core/ring/cluster-record.ts';
 import type { TimeBounds } from '../core/time-bounds.ts';
 import type { HintSummary, OldestHint, ScanCursor, ScrubReport, StoreStatus } from '../storage/store.ts';
-import type { AdmissionStatus } from './requests/admission-gate.ts';
+import type { AdmissionStatus, WaitingClient } from './requests/admission-gate.ts';
 import type { AntiEntropyStatus, RepairReport } from './healing/anti-entropy-status.ts';
 import type { ScrubStatus } from './healing/scrub-loop.ts';
 import type { MessagesApi } from './messages/message-exchange.ts';
@@ -338,6 +338,8 @@ export interface NodeApi {
   readonly isCrowded: boolean;
   /** Calls `listener` with the number of stalls of this process so far: now, and after each further one. */
   followStalls(listener: (stalls: number) => void): void;
+  /** True if the client has gone, and its request may be older than the end of a recent stall. Such a request must not run. */
+  isLeftBehind(client: WaitingClient): boolean;
   /** How long client requests took since the start. */
   readonly durations: Pick<RequestDurations, 'read' | 'write' | 'change'>;
   /** Counters since the start, by name. */

@@ -356,6 +356,14 @@ export const redisMutations: readonly Mutation[] = [
     tests: ['src/frontends/redis/collections/field-expiry-commands.test.ts'],
   },
   {
+    name: 'redis-batch-drops-stalled-requests',
+    promise: 'a request whose client gave up during a stall replaces no newer write, also in a batch',
+    file: 'src/frontends/redis/step-lines.ts',
+    find: 'node.isLeftBehind(part.session)',
+    replace: 'node === undefined',
+    tests: ['src/frontends/redis/transactions/stalled-batch.test.ts'],
+  },
+  {
     name: 'redis-scripts-have-random-numbers',
     promise: 'scripts get other random numbers with each request',
     file: 'src/frontends/redis/scripts/script-machine.ts',

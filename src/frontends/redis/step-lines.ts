@@ -9,7 +9,7 @@ import type { Span } from '../../ports/tracing.ts';
 import { currentSpan } from './command-span.ts';
 import type { KeyCell } from './key-cell.ts';
 import { joinMsMax, turnMsMax } from './redis-limits.ts';
-import type { Reply } from './reply.ts';
+import { errorReply, type Reply } from './reply.ts';
 import type { ServerView, Session } from './session.ts';
 import { runInOrder, runStep, type WantedStep } from './step.ts';
 import { isTemporary, replyOfThrown } from './store-replies.ts';
@@ -20,6 +20,10 @@ interface Part extends Pick<WantedStep, 'keys' | 'work'> {
   readonly span: Span | undefined;
   readonly settle: (reply: Reply) => void;
 }
+
+const leftBehind = errorReply(
+  'BUSY the client closed its connection while this node was stalled; nothing was changed',
+);
 
 /** The lines of each database of a frontend, by their names. */
 const linesOf = new WeakMap<ServerView, RenewedMap<string, Line>>();
@@ -91,7 +95,13 @@ class Line {
   #join(): void {
     const sessions = this.#sessions;
     if (sessions.length > 0 && this.#server.wallNow() > this.#joinUntilMs) return;
-    for (const { session } of this.waiting.slice(sessions.length)) sessions.push(session);
+    const isBegun = sessions.length > 0;
+    for (const { session } of this.waiting.slice(sessions.length)) {
+      // After a stall a batch waits until closed connections show. A request that joins later would skip that wait.
+      const { sentAfterStalls } = session;
+      if (isBegun && this.#server.node.isLeftBehind({ isGone: true, sentAfterStalls })) return;
+      sessions.push(session);
+    }
   }
 
   /** Runs as many of the parts as there is time for. */
@@ -100,11 +110,12 @@ class Line {
     const first = parts[0];
     // The error of a lone part ends its step, so that it leaves nothing behind.
     if (first !== undefined && parts.length === 1) return afterParts(first.work(cell), (reply) => [reply]);
-    const { wallNow } = this.#server;
+    const { wallNow, node } = this.#server;
     const endMs = wallNow() + turnMsMax;
     return runInOrder(
       parts,
-      (part) => part.work(cell),
+      // The node itself drops a batch only if all its clients have gone.
+      (part) => (node.isLeftBehind(part.session) ? leftBehind : part.work(cell)),
       () => (wallNow() > endMs ? 'end' : 'go on'),
     );
   }

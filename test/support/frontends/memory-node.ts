@@ -381,6 +381,8 @@ export class MemoryNode implements NodeApi {
   /** Reports a number of stalls to the frontend. */
   onStall: (stalls: number) => void = () => {};
 
+  isLeftBehind: NodeApi['isLeftBehind'] = () => false;
+
   followStalls(listener: (stalls: number) => void): void {
     this.onStall = listener;
   }

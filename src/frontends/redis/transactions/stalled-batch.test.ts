@@ -1,0 +1,27 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { SimulatedRedis } from '../../../../test/support/redis/simulated-redis.ts';
+import { playOnStage, second } from '../../../../test/support/replica/stage-harness-contract.ts';
+
+test('a request whose client gave up during a stall is dropped, also in a batch with a client that waits', () =>
+  playOnStage({ groups: ['{}'] }, async (stage) => {
+    const redis = new SimulatedRedis(stage.world);
+    const [gone, waiting, other] = [1, 1, 2].map((node) => redis.connect(stage.machine(node)));
+    assert.ok(gone !== undefined && waiting !== undefined && other !== undefined);
+    const set = (key: string, value: string): string =>
+      `EVAL "return redis.call('SET', KEYS[1], '${value}')" 1 ${key}`;
+    stage.machine(1).scope?.pause();
+    await stage.world.sleep(second);
+    const replies = [
+      waiting.ask(set('{g}b', 'first')),
+      gone.ask(set('{g}a', 'stale')),
+      waiting.ask(set('{g}b', 'second')),
+    ];
+    gone.close();
+    assert.equal(await other.ask('SET {g}a new'), 'OK');
+    stage.machine(1).scope?.resume();
+    const [first, stale, last] = await Promise.all(replies);
+    assert.deepEqual([first, last], ['OK', 'OK']);
+    assert.match(String(stale), /^-BUSY /);
+    assert.deepEqual(await other.ask('MGET {g}a {g}b'), ['new', 'second']);
+  }));
