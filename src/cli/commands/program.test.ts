@@ -20,7 +20,7 @@ test('help names every command, and each command has a description and examples'
   const help = helpOf(program);
   assert.match(help, /Exit codes: 0 done, 1 failed, 2 wrong arguments/);
   assert.equal(program.commands.length, 39);
-  assert.equal((await createProgram('no such')).commands.length, 38);
+  assert.equal((await createProgram('no such')).commands.length, 39);
   for (const command of program.commands) {
     const name = command.name();
     assert.deepEqual((await createProgram(name)).commands, [command]);
