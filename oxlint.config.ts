@@ -25,7 +25,7 @@ const layers = [
 /** The same code in production, in the simulator and in a browser. */
 const portable = ['core', 'protocol', 'ports', 'storage', 'replica', 'sim', 'playground'];
 
-/** Files that touch the real machine although their layer is portable, each with its reason. */
+/** Files to which the rules of their layer don't apply, each with its reason. */
 const exceptions = [
   // Catches code that reaches for the real clock or randomness, so it has to name them.
   'src/sim/kernel/alarm.ts',
@@ -33,6 +33,8 @@ const exceptions = [
   'src/sim/kernel/drain.ts',
   // The Redis frontend takes its words as Buffers. No browser loads this file.
   'src/sim/clients/sim-redis.ts',
+  // The client must hash keys as the nodes do. The one file that it imports has no imports itself.
+  'src/client/ring.ts',
 ];
 
 /** Tests and what they share (test/support) may import anything. */

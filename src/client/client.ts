@@ -409,7 +409,7 @@ export class Client {
         if (transaction.isSettled) return result;
         const { text: body, isRepeatable } = transaction;
         const headers = { 'Content-Type': 'application/json' };
-        const request = { method: 'POST', path: '/keys', headers, body, isRepeatable };
+        const request = { method: 'POST', path: '/keys', key: names[0], headers, body, isRepeatable };
         const { status } = await this.#failover.send({ ...request, ...inTime() });
         if (status !== 204) throw redirected(status);
         return result;

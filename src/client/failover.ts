@@ -1,5 +1,6 @@
 /**
- * Sends a request to one node after the other until one answers.
+ * Sends a request to one node after the other until one answers: first to the replicas of its key (`replica-routing.ts`), then to the
+ * given nodes.
  *
  * - A read changes nothing, so it goes on to the next node whatever went wrong.
  * - A write goes on when it certainly took effect nowhere: the connection was refused, or the node said `not-applied`.
@@ -11,7 +12,8 @@
  */
 
 import { NodeLiveness } from './node-liveness.ts';
-import { isolatesRequests } from './runtime.ts';
+import { ReplicaRouting, type RoutedNode as Node } from './replica-routing.ts';
+import { isolatesRequests, reportsRefusals } from './runtime.ts';
 import { StoreError, unknownAfter, withOutcome } from './store-error.ts';
 import { UpdateTurns } from './update-turns.ts';
 
@@ -30,6 +32,8 @@ export interface ClientEnvironment {
 export interface Sending {
   readonly method: string;
   readonly path: string;
+  /** The key whose replicas are asked first. */
+  readonly key?: string | Uint8Array | undefined;
   readonly headers?: Readonly<Record<string, string>>;
   readonly body?: string | Uint8Array | undefined;
   readonly signal?: AbortSignal | undefined;
@@ -76,6 +80,8 @@ const attemptMsMax = 3_000;
 const slowBytesPerMs = 100;
 /** The patience for an answer that only saves time. */
 const firstAnswerMsMax = 500;
+/** The patience for the ring. A program can't exit while it waits for a member whose address drops packets. */
+const ringMsMax = 1_000;
 /** Rests between rounds over all nodes: short at first, for a node that restarts, and then longer. */
 const restMsMin = 50;
 const restMsMax = 1_000;
@@ -93,12 +99,6 @@ const platform: ClientEnvironment = {
   random: () => Math.random(),
 };
 
-interface Node {
-  /** Without a slash at its end. */
-  readonly base: string;
-  readonly headers: Readonly<Record<string, string>>;
-}
-
 interface Attempt {
   readonly remainingMs: number;
   /** The number of times that all nodes have failed. */
@@ -107,12 +107,15 @@ interface Attempt {
   readonly context?: string | undefined;
 }
 
+const noNode: Node = { base: '', headers: {} };
+
 /** The turns of all clients with one environment: those of this process. */
 const turnsByEnvironment = new WeakMap<ClientEnvironment, UpdateTurns>();
 
 export class Failover {
   readonly #liveness: NodeLiveness;
   readonly #nodes: readonly Node[];
+  readonly #routing: ReplicaRouting | undefined;
   readonly #environment: ClientEnvironment;
   readonly #timeoutMs: number;
   readonly #headers: Readonly<Record<string, string>>;
@@ -135,6 +138,7 @@ export class Failover {
       readonly user?: string;
       readonly password?: string;
       readonly headers?: Readonly<Record<string, string>>;
+      readonly routeToReplicas?: boolean;
       readonly environment?: ClientEnvironment;
     },
   ) {
@@ -150,6 +154,21 @@ export class Failover {
     this.#nodesAheadMs = wallNow === undefined ? undefined : wallNow() - now();
     // Many clients with one list spread over its nodes.
     this.#present = Math.floor(this.#environment.random() * nodes.length);
+    // Where `fetch` hides why it failed, a probe comes before most writes, and one more for each replica would cost more than it saves.
+    const { routeToReplicas = usesPlatformFetch && reportsRefusals } = options;
+    if (!routeToReplicas || isolatesRequests) return;
+    this.#routing = new ReplicaRouting({
+      now,
+      present: () => this.#nodes[this.#present] ?? noNode,
+      askRing: async (node) => {
+        const answer = await this.#attempt(
+          node,
+          { method: 'GET', path: '/ring' },
+          { remainingMs: ringMsMax, round: 0 },
+        );
+        return 'error' in answer ? undefined : answer.body;
+      },
+    });
   }
 
   /** The queues in which the updates of this process wait for each other. */
@@ -170,22 +189,23 @@ export class Failover {
     let context: string | undefined;
     /** The latest refusal by a node: one that is down can't say why the others refuse. */
     let telling: StoreError | undefined;
-    for (let failures = 1; ; failures++) {
+    const replicas = request.key === undefined ? [] : (this.#routing?.nodesFor(request.key) ?? []);
+    // Only the failures of given nodes count toward a round.
+    for (let failures = 1 - replicas.length; ; failures++) {
       request.signal?.throwIfAborted();
-      const place = this.#present;
-      const node = this.#nodes[place] ?? { base: '', headers: {} };
+      const node = replicas[failures - 1 + replicas.length] ?? this.#nodes[this.#present] ?? noNode;
       const answersBefore = this.#answers;
-      const round = Math.floor((failures - 1) / this.#nodes.length);
+      const round = Math.floor(Math.max(0, failures - 1) / this.#nodes.length);
       const remainingMs = deadline - now();
       const attempt = this.#probedAttempt(node, request, { remainingMs, round, retryOf, context });
       const answer = await attempt.catch((reason: unknown) => {
         // The caller has ended the call, perhaps because this node hangs.
-        if (this.#answers === answersBefore) this.#leave(place);
+        if (this.#answers === answersBefore) this.#leave(node);
         throw reason;
       });
       if (!('error' in answer)) return answer;
       // A call that ends here leaves the node too: the next one would meet the same.
-      if (answer.isWorthAnother || answer.error.outcome === 'unknown') this.#leave(place);
+      if (answer.isWorthAnother || answer.error.outcome === 'unknown') this.#leave(node);
       const isOpen =
         answer.error.outcome === 'unknown' ||
         isAnyLost ||
@@ -197,7 +217,7 @@ export class Failover {
       retryOf = answer.retryOf ?? retryOf;
       context = answer.context ?? context;
       isAnyLost ||= answer.error.outcome === 'unknown' && answer.retryOf === undefined;
-      if (failures % this.#nodes.length > 0) continue;
+      if (failures <= 0 || failures % this.#nodes.length > 0) continue;
       if (now() + restMs >= deadline) throw error;
       await this.rest(restMs, request.signal);
       restMs = Math.min(2 * restMs, restMsMax);
@@ -211,17 +231,17 @@ export class Failover {
   async sendToFirst(
     request: Pick<Sending, 'method' | 'path' | 'headers' | 'body' | 'signal'>,
   ): Promise<Sent | undefined> {
-    const [first = { base: '', headers: {} }] = this.#nodes.toSorted((left, right) =>
-      left.base < right.base ? -1 : 1,
-    );
+    const [first = noNode] = this.#nodes.toSorted((left, right) => (left.base < right.base ? -1 : 1));
     const attempt = { remainingMs: firstAnswerMsMax, round: 0 };
     const answer = await this.#attempt(first, { ...request, isStream: true }, attempt);
     return 'error' in answer ? undefined : answer;
   }
 
   /** Goes on to the next node, unless another call has done so. */
-  #leave(place: number): void {
-    if (this.#present === place) this.#present = (place + 1) % this.#nodes.length;
+  #leave(node: Node): void {
+    this.#routing?.leave(node);
+    if (this.#nodes[this.#present]?.base === node.base)
+      this.#present = (this.#present + 1) % this.#nodes.length;
   }
 
   /** The time at which a call that begins now has to end. */

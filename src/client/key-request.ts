@@ -30,7 +30,7 @@ export async function sendForKey(failover: Failover, request: KeyRequest): Promi
   // A version that was replaced never comes back, and a sibling replaces only what its writer has read.
   const isRepeatable =
     request.isRepeatable ?? (headers['If-Match'] !== undefined || options.context !== undefined);
-  return await failover.send({ method, path, headers, body, signal, timeoutMs, isRepeatable });
+  return await failover.send({ method, path, key, headers, body, signal, timeoutMs, isRepeatable });
 }
 
 /** The headers for the conditions of a write. Throws a `TypeError` for options that contradict each other. */

@@ -16,6 +16,8 @@ export interface ConnectOptions {
   readonly password?: string;
   /** Sent with every request, such as `Authorization` for a proxy in front. */
   readonly headers?: Readonly<Record<string, string>>;
+  /** False keeps the client to the given addresses, instead of sending each request to a replica of its key. */
+  readonly routeToReplicas?: boolean;
   /** For tests: another `fetch`, clock and randomness than those of the platform. */
   readonly environment?: ClientEnvironment;
 }
@@ -136,6 +138,7 @@ const ofConnect: Names<ConnectOptions> = {
   user: true,
   password: true,
   headers: true,
+  routeToReplicas: true,
   environment: true,
 };
 const ofLock: Names<LockOptions> = { ttlMs: true, waitMs: true, signal: true };

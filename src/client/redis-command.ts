@@ -70,7 +70,10 @@ export async function runCommand(
   };
   const body = JSON.stringify({ commands: [words.map(jsonOfArgument)] });
   const headers = { 'Content-Type': 'application/json' };
-  const request = { method: 'POST', path: '/commands', headers, body, isRead, failureIn };
+  // Most commands begin with their key. A wrong guess only costs a round trip.
+  const word = words[/^(?:eval|evalsha|fcall)(?:_ro)?$/.test(name) ? 3 : 1];
+  const key = typeof word === 'string' || word instanceof Uint8Array ? word : undefined;
+  const request = { method: 'POST', path: '/commands', key, headers, body, isRead, failureIn };
   return decoded(replyIn(await failover.send({ ...request, signal, timeoutMs })) ?? null, as);
 }
 

@@ -90,16 +90,3 @@ test('a transaction stops running commands about the node once their replies are
     assert.ok(Array.isArray(replies) && replies[0] === long);
     assert.match(String(replies.at(-1)).slice(0, 100), /the replies before this one have more than/);
   }));
-
-test('a hot counter whose 18 clients use one replica of nine takes 4,000 updates a second', () =>
-  playCounted({ nodes: 9, roundTripMs: 2, syncMs: 1 }, async (counted) => {
-    const { scheduler } = counted.world;
-    const clients = Array.from({ length: 18 }, () => counted.connect(counted.replicasOf('hot')[0]));
-    const untilMicros = scheduler.nowMicros + 500_000;
-    const count = async (client: (typeof clients)[number]): Promise<void> => {
-      while (scheduler.nowMicros < untilMicros) assert.equal(typeof (await client.ask('INCR hot')), 'number');
-    };
-    await Promise.all(clients.map(count));
-    const perSecond = 2 * Number(await counted.connect().ask('GET hot'));
-    assert.ok(perSecond >= 4_000, `${perSecond} a second`);
-  }));

@@ -61,6 +61,13 @@ export const answerTable = {
   'GET /ready': z.object({ ready: z.boolean(), read: z.boolean(), write: z.boolean(), message: z.string() }),
   'GET /spare': spareSchema,
   'GET /user': userSchema,
+  'GET /ring': z.object({
+    cluster_id: z.string().nullable(),
+    self: z.number(),
+    addresses: z.array(z.string()),
+    replicas: z.array(z.array(z.number())),
+    groups: z.array(z.string()),
+  }),
   'GET /keys': keysSchema,
   'GET /keys/tree': treeSchema,
   'POST /keys/about': aboutSchema,

@@ -171,6 +171,7 @@ export const descriptions: Readonly<Partial<Record<string, Description>>> = {
   },
   'POST /commands': { summary: 'Runs Redis commands.', answer: z.object({ replies: z.array(z.unknown()) }) },
   'GET /commands': { summary: 'The Redis commands that there are.' },
+  'GET /ring': { summary: 'The addresses of the replicas of each partition, for clients.' },
   'GET /user': { summary: 'Who asks, and what that user may do.' },
   'POST /messages': {
     summary: 'Sends a message to all who subscribe to a channel.',

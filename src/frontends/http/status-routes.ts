@@ -18,6 +18,7 @@ import { decodeBase64, keyFieldsOf, checkKeyLength } from '../values/json-key.ts
 import { percentDecode } from './key-path.ts';
 import type { ProcessFigures } from './metric-table.ts';
 import { metricsContentType, metricsText } from './metrics-text.ts';
+import { ringRoute } from './ring-route.ts';
 import { json, route, type Answer, type Route } from './route.ts';
 import { shapeOf } from '../values/value-shape.ts';
 import { whyJson } from './why-json.ts';
@@ -64,6 +65,7 @@ export function statusRoutes(options: StatusOptions): readonly Route[] {
       const readiness = node.readiness();
       return json(readiness, readiness.ready ? 200 : 503);
     }),
+    ringRoute(node),
     route('GET /spare', 'none', async () => {
       const { spare, possible, waitingFor } = await node.operator.spare();
       return json({ spare, possible, waiting_for: waitingFor }, spare ? 200 : 503);

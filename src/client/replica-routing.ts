@@ -1,0 +1,107 @@
+/**
+ * Chooses a key's replicas for a request. An atomic update takes one round trip at a replica and two elsewhere, and a hot key is fast
+ * only if all its clients use the same node.
+ *
+ * The ring is learned in the background, so no call waits for it. It is used only if the client was given the address of a member:
+ * any other address is a proxy, which the client must not bypass. A member gets requests once it has answered as that member of the
+ * same cluster, and until one of them fails.
+ */
+
+import { parseRing, replicasOf, type Ring } from './ring.ts';
+
+export interface RoutedNode {
+  /** Without a slash at its end. */
+  readonly base: string;
+  readonly headers: Readonly<Record<string, string>>;
+}
+
+export interface ReplicaRoutingOptions {
+  readonly now: () => number;
+  /** The given node that the client uses at present. */
+  readonly present: () => RoutedNode;
+  /** Resolves to the body of `GET /ring`, or to undefined. Never rejects. */
+  readonly askRing: (node: RoutedNode) => Promise<Uint8Array | undefined>;
+}
+
+/** A program that makes only a few calls gains nothing from the ring. */
+const callsBeforeRing = 2;
+/** How often a client that is in use asks for the ring, and tries the members that it does not use. */
+const refreshMs = 30_000;
+/** After a failure it does so sooner at first, since a node may only have restarted. */
+const retryMsMin = 1_000;
+
+export class ReplicaRouting {
+  readonly #options: ReplicaRoutingOptions;
+  #ring: Ring | undefined;
+  /** The members that have answered, by their addresses. */
+  readonly #reachable = new Map<string, RoutedNode>();
+  #calls = 0;
+  #refreshAtMs = -Infinity;
+  #pauseMs = refreshMs;
+
+  constructor(options: ReplicaRoutingOptions) {
+    this.#options = options;
+  }
+
+  /** The reachable replicas of a key, the preferred one first; none while the ring is unknown. */
+  nodesFor(key: string | Uint8Array): readonly RoutedNode[] {
+    const nowMs = this.#options.now();
+    if (++this.#calls > callsBeforeRing && nowMs >= this.#refreshAtMs) {
+      this.#pauseMs = Math.min(2 * this.#pauseMs, refreshMs);
+      this.#refreshAtMs = nowMs + this.#pauseMs;
+      void this.#refresh();
+    }
+    if (this.#ring === undefined) return [];
+    const bytes = typeof key === 'string' ? new TextEncoder().encode(key) : key;
+    return replicasOf(this.#ring, bytes).flatMap((address) => this.#reachable.get(address) ?? []);
+  }
+
+  /** Leaves a node out until it answers again. */
+  leave({ base }: RoutedNode): void {
+    for (const [address, node] of this.#reachable) {
+      if (node.base !== base) continue;
+      this.#reachable.delete(address);
+      this.#pauseMs = retryMsMin;
+      this.#refreshAtMs = Math.min(this.#refreshAtMs, this.#options.now() + retryMsMin);
+    }
+  }
+
+  async #refresh(): Promise<void> {
+    const given = this.#options.present();
+    // The given node may be down while the replicas serve all calls.
+    const [member] = this.#reachable.values();
+    const ofGiven = await this.#ask(given);
+    const source = ofGiven === undefined && member !== undefined ? member : given;
+    const ring = source === given ? ofGiven : await this.#ask(source);
+    if (ring === undefined) return;
+    if (ring.cluster_id !== this.#ring?.cluster_id) this.#reachable.clear();
+    this.#ring = ring.addresses.some((address) => isAt(source, address)) ? ring : undefined;
+    for (const address of this.#reachable.keys()) {
+      if (this.#ring?.addresses.includes(address) !== true) this.#reachable.delete(address);
+    }
+    const untried = this.#ring?.addresses.filter((address) => !this.#reachable.has(address)) ?? [];
+    await Promise.all(untried.map((address) => this.#try(address, source, ring)));
+  }
+
+  async #try(address: string, source: RoutedNode, ring: Ring): Promise<void> {
+    const base = `${new URL(source.base).protocol}//${address}`;
+    const node = isAt(source, address) ? source : { base, headers: source.headers };
+    const own = node === source ? ring : await this.#ask(node);
+    const isMember = own?.cluster_id === ring.cluster_id && own.addresses[own.self] === address;
+    if (isMember && this.#ring?.cluster_id === ring.cluster_id) this.#reachable.set(address, node);
+  }
+
+  async #ask(node: RoutedNode): Promise<Ring | undefined> {
+    const body = await this.#options.askRing(node);
+    return body && parseRing(body);
+  }
+}
+
+/** Whether a node's URL is a member's own address. `localhost` stands for a loopback address. */
+function isAt({ base }: RoutedNode, address: string): boolean {
+  const given = new URL(base);
+  const text = `${given.protocol}//${address}`;
+  const member = URL.canParse(text) ? new URL(text) : undefined;
+  const hostOf = ({ hostname }: URL): string => hostname.replace(/^(?:127\.0\.0\.1|\[::1\])$/, 'localhost');
+  return given.pathname === '/' && given.port === member?.port && hostOf(given) === hostOf(member);
+}

@@ -1,0 +1,46 @@
+/** The answer to `GET /ring`: which nodes hold a key. A stale or wrong ring only costs round trips, since any node serves any key. */
+
+import { partitionOf, tokenOf } from '../core/ring/token.ts';
+
+export interface Ring {
+  readonly cluster_id: string | null;
+  /** The address of the node that has answered, as a position in `addresses`. */
+  readonly self: number;
+  /** `host:port` for clients. */
+  readonly addresses: readonly string[];
+  /** For each partition, its replicas in their order of preference, as positions in `addresses`. */
+  readonly replicas: readonly (readonly number[])[];
+  readonly groups: readonly string[];
+}
+
+/** Undefined for anything else, such as the page of a proxy. */
+export function parseRing(body: Uint8Array): Ring | undefined {
+  try {
+    const ring = JSON.parse(new TextDecoder().decode(body)) as Ring;
+    const areTexts = [...ring.addresses, ...ring.groups].every((text) => typeof text === 'string');
+    const isWhole = ring.replicas.length > 0 && ring.replicas.every((list) => Array.isArray(list));
+    return areTexts && isWhole ? ring : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
+/** The addresses of a key's replicas, the preferred one first. */
+export function replicasOf(ring: Ring, key: Uint8Array): readonly string[] {
+  const partition = partitionOf(tokenOf(recordOf(key, ring.groups)), ring.replicas.length);
+  return ring.replicas[partition]?.flatMap((at) => ring.addresses[at] ?? []) ?? [];
+}
+
+const [open, close] = [0x7b, 0x7d];
+
+/** A key of a group lies in the record of that group (core/groups/named-groups.ts). */
+export function recordOf(key: Uint8Array, groups: readonly string[]): Uint8Array {
+  const start = groups.includes('{}') ? key.indexOf(open) : -1;
+  const end = start < 0 ? -1 : key.indexOf(close, start + 1);
+  if (end > start + 1) return key.subarray(start, end + 1);
+  const encoder = new TextEncoder();
+  const [prefix] = groups
+    .filter((name) => name !== '{}' && encoder.encode(name).every((byte, at) => key[at] === byte))
+    .toSorted((left, right) => right.length - left.length);
+  return prefix === undefined ? key : encoder.encode(prefix === '' ? '{}' : prefix);
+}

@@ -1,0 +1,135 @@
+/** The client library on simulated clusters: it sends requests to replicas, and keeps to its addresses where it must. */
+
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import fc from 'fast-check';
+import { connect, type Client } from '../../src/client/client.ts';
+import type { ClientEnvironment } from '../../src/client/failover.ts';
+import { recordOf } from '../../src/client/ring.ts';
+import { NamedGroups } from '../../src/core/groups/named-groups.ts';
+import { keyBytes } from '../../src/core/record/key-bytes.ts';
+import { ringForClients } from '../../src/frontends/http/ring-route.ts';
+import { apiOf, bytes, kill, second } from '../support/replica/stage-harness-contract.ts';
+import { playCounted, type CountedCluster } from '../support/sim/counted-cluster.ts';
+import { answer, lostConnection } from '../support/sim/simulated-fetch.ts';
+
+/** The network as clients see it. Node `n1` is at `http://n1`, and `http://proxy` passes requests on to it. */
+class Clients {
+  /** The host of each command that was sent. */
+  readonly hosts: string[] = [];
+  isReachable = (_host: string): boolean => true;
+  readonly #counted: CountedCluster;
+
+  constructor(counted: CountedCluster) {
+    this.#counted = counted;
+  }
+
+  connect(host: string): Client {
+    const { world } = this.#counted;
+    const environment: ClientEnvironment = {
+      fetch: (url, { body }) => this.#answer(new URL(url), typeof body === 'string' ? body : ''),
+      now: () => world.scheduler.nowMicros / 1_000,
+      after: (delayMs, callback) => world.scheduler.after(Math.ceil(delayMs * 1_000), callback),
+      random: () => 0,
+    };
+    return connect(host, { environment, routeToReplicas: true });
+  }
+
+  async #answer({ hostname, pathname }: URL, body: string): Promise<Response> {
+    const { nodes } = this.#counted.cluster;
+    const node = nodes.find(({ id }) => id === (hostname === 'proxy' ? 'n1' : hostname));
+    if (pathname === '/commands') this.hosts.push(hostname);
+    if (node?.isServing !== true || !this.isReachable(hostname)) throw lostConnection('not-sent');
+    const json = (value: unknown): Response =>
+      answer(200, { 'Content-Type': 'application/json' }, JSON.stringify(value));
+    if (pathname === '/ring') {
+      const { record, settings } = apiOf(node).members;
+      const members = record.members.map((member) => ({ ...member, clients: `${member.id}:80` }));
+      return json(ringForClients({ id: node.id, members: { record: { ...record, members }, settings } }));
+    }
+    const { commands } = JSON.parse(body) as { commands: string[][] };
+    return json({ replies: [await this.#counted.connect(node).ask(commands.flat().join(' '))] });
+  }
+}
+
+async function warmUp(client: Client, { world }: CountedCluster): Promise<void> {
+  for (let count = 0; count < 3; count++) await client.command('INCR', 'warm');
+  await world.sleep(1_000);
+}
+
+for (const nodes of [9, 30]) {
+  test(`on ${nodes} nodes, at least 95 of 100 INCRs take one round trip`, () =>
+    playCounted({ nodes, roundTripMs: 4 }, async (counted) => {
+      const client = new Clients(counted).connect('n1');
+      let quick = 0;
+      for (let index = 0; index < 100; index++) {
+        const roundTrips = await counted.countRoundTrips(() => client.command('INCR', `counter:${index}`));
+        quick += Number(roundTrips === 1);
+      }
+      assert.ok(quick >= 95, `${quick}`);
+    }));
+}
+
+test('18 clients of nine nodes 2 ms apart update one counter 4,000 times a second', () =>
+  playCounted({ nodes: 9, roundTripMs: 2, syncMs: 1 }, async (counted) => {
+    const network = new Clients(counted);
+    const clients = [...counted.cluster.nodes, ...counted.cluster.nodes].map(({ id }) => network.connect(id));
+    for (const client of clients) await warmUp(client, counted);
+    const { scheduler } = counted.world;
+    const untilMicros = scheduler.nowMicros + second / 2;
+    const count = async (client: Client): Promise<void> => {
+      while (scheduler.nowMicros < untilMicros) await client.command('INCR', 'hot');
+    };
+    await Promise.all(clients.map(count));
+    const perSecond = 2 * Number(await counted.connect().ask('GET hot'));
+    assert.ok(perSecond >= 4_000, `${perSecond} a second`);
+  }));
+
+test('a client fails over to the next replica, and returns to the first once that is back', () =>
+  playCounted({ nodes: 9 }, async (counted) => {
+    const [first, next] = counted.replicasOf('key');
+    assert.ok(first !== undefined && next !== undefined);
+    const network = new Clients(counted);
+    // Its only given address is that of the node that dies.
+    const client = network.connect(first.id);
+    await warmUp(client, counted);
+    const hostsOfIncr = async (expected: number): Promise<readonly string[]> => {
+      network.hosts.length = 0;
+      assert.equal(await client.command('INCR', 'key'), expected);
+      return network.hosts;
+    };
+    assert.deepEqual(await hostsOfIncr(1), [first.id]);
+    kill(first);
+    assert.deepEqual(await hostsOfIncr(2), [first.id, next.id]);
+    await counted.world.sleep(2 * second);
+    assert.deepEqual(await hostsOfIncr(3), [next.id]);
+    counted.cluster.start(first);
+    await counted.world.sleep(5 * second);
+    await warmUp(client, counted);
+    assert.deepEqual(await hostsOfIncr(4), [first.id]);
+  }));
+
+for (const [given, where] of [
+  ['proxy', 'behind a proxy'],
+  ['n1', 'where the other members can not be reached'],
+] as const) {
+  test(`${where}, a client keeps to the address that it was given`, () =>
+    playCounted({ nodes: 5 }, async (counted) => {
+      const network = new Clients(counted);
+      if (given === 'n1') network.isReachable = (host) => host === given;
+      const client = network.connect(given);
+      for (let index = 0; index < 30; index++) assert.equal(await client.command('INCR', `key:${index}`), 1);
+      assert.deepEqual(new Set(network.hosts), new Set([given]));
+    }));
+}
+
+test('the client finds the record of a key as the nodes do', () => {
+  const keys = fc.string({ unit: fc.constantFrom('{', '}', 'a', 'b', ':', 'é'), maxLength: 6 }).map(bytes);
+  const groups = fc.subarray(['{}', '', 'a', 'a:', 'é']);
+  fc.assert(
+    fc.property(keys, groups, (key, names) =>
+      assert.deepEqual(recordOf(key, names), new NamedGroups(names).recordOf(keyBytes(key)) ?? key),
+    ),
+    { numRuns: 2_000 },
+  );
+});
