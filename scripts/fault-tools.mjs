@@ -28,6 +28,11 @@ const packages = [
   { name: 'libfaketime', isInstalled: isFakeTimeInstalled },
   { name: 'chromium-headless-shell', isInstalled: () => browsers.some(isProgram) },
   { name: 'redis-tools', isInstalled: () => isProgram('redis-cli') && isProgram('redis-benchmark') },
+  { name: 'ruby-sidekiq', isInstalled: () => isProgram('sidekiq') },
+  { name: 'python3-redis', isInstalled: () => existsSync('/usr/lib/python3/dist-packages/redis') },
+  { name: 'haproxy', isInstalled: () => isProgram('haproxy') },
+  // The package would start a server on port 80.
+  { name: 'nginx', isInstalled: () => isProgram('nginx'), only: ['nginx'] },
   { name: 'etcd-server', isInstalled: () => isProgram('etcd') },
   { name: 'nats-server', isInstalled: () => isProgram('nats-server') },
   { name: 'openssl', isInstalled: () => isProgram('openssl') },
@@ -103,11 +108,14 @@ function install() {
  */
 function copyPrograms(name, programs) {
   const folder = mkdtempSync(path.join(tmpdir(), 'mini-dynamo-tools-'));
+  /** @param {string} program */
+  const pathOf = (program) =>
+    `usr/${existsSync(path.join(folder, 'usr/sbin', program)) ? 'sbin' : 'bin'}/${program}`;
   try {
     return (
       aptGet(['download', name], folder) ??
       run('dpkg-deb', ['--extract', ...readdirSync(folder), '.'], folder) ??
-      run('cp', [...programs.map((program) => `usr/bin/${program}`), copiesGoTo], folder)
+      run('cp', [...programs.map(pathOf), copiesGoTo], folder)
     );
   } finally {
     rmSync(folder, { recursive: true });

@@ -39,6 +39,8 @@ export const levelFor = {
   clusterIds: 5,
   /** Nodes store their latest confirmed timestamp, and heartbeats carry it while it lies ahead of the clocks. */
   confirmedTimestamps: 5,
+  /** Heartbeats carry the node that is named to Sentinel clients. */
+  naming: 5,
   /** One message asks a peer for the records of some keys and the fingerprints of others. */
   mixedReads: 5,
   /** Probes carry rumours, so a node need not probe all its peers at each heartbeat. */
