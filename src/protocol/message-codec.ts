@@ -18,8 +18,10 @@
  *   condition     u48 wall ms of the sender's machine · u8 flags: 1 vouches, 2 takes records, 4 the sum stands
  *                 for none, 8 takes messages, 16 is new, 32 moves homes, 64 lacks a region, 128 has a slow disk
  *                 (a node ignores flags that it doesn't know) · u32 its epoch · u32 partitions to fetch ·
- *                 u32 records to hand over · optionally u32 ms · u32 partitions of its lag behind another region ·
- *                 optionally, from level 5, u48 ms of its latest confirmed timestamp
+ *                 u32 records to hand over · nothing, or lag, or from level 5 parts (never as long as a lag)
+ *   lag           behind another region: u32 ms · u32 partitions
+ *   parts         u8 flags of those that follow · 1: lag · 2: u48 ms of the latest confirmed timestamp · 4: naming
+ *   naming        u8 flags: 1 sees the named node, 2 is fit, 4 is asked · u48 term · u8 length · node id, or none
  *   refused (134) u8 code length · code · message (UTF-8)
  *
  * The files of the other kinds have their numbers and fields. Requests have numbers below 128.
@@ -53,7 +55,7 @@ import {
   readHeader,
   type MessageHeader,
 } from './message-frame.ts';
-import type { Message, Ping, RegionLag, Reply, Request, Traced } from './messages.ts';
+import type { Naming, NodeCondition, Message, Ping, RegionLag, Reply, Request, Traced } from './messages.ts';
 import { pageReplies, pageRequests } from './page-messages.ts';
 import { recordReply, recordRequest } from './record-messages.ts';
 import { clientReplies, clientRequests } from './request-codec.ts';
@@ -67,6 +69,7 @@ const sumBytes = 12;
 const conditionBytes = 19;
 const regionLagBytes = 8;
 const confirmedBytes = 6;
+const namingFixedBytes = 8;
 /** Stands for a region that is still being filled. Longer times are cut to this value. */
 const unknownLagMs = 0xffff_ffff;
 const kinds = { ping: 1, pong: 129, refused: 134 } as const;
@@ -159,10 +162,7 @@ function decodePing(bytes: Uint8Array): Ping {
 
 function encodePong(header: MessageHeader, { sharedSum, condition }: Pong): Uint8Array {
   if (condition === undefined && sharedSum === undefined) return newFrame(header, kinds.pong, 0);
-  const { regionLag, confirmedMs } = condition ?? {};
-  const optionalBytes =
-    (regionLag === undefined ? 0 : regionLagBytes) + (confirmedMs === undefined ? 0 : confirmedBytes);
-  const bytes = sumBytes + (condition === undefined ? 0 : conditionBytes + optionalBytes);
+  const bytes = sumBytes + (condition === undefined ? 0 : conditionBytes + optionalBytesOf(condition));
   const writer = beginFrame(header, kinds.pong, bytes);
   sum.write(writer, sharedSum ?? emptySum);
   if (condition === undefined) return writer.frame;
@@ -177,11 +177,38 @@ function encodePong(header: MessageHeader, { sharedSum, condition }: Pong): Uint
     (Number(condition.lacksRegion === true) << 6) |
     (Number(condition.hasSlowDisk === true) << 7);
   writer.uint48(wallMs).uint8(flags).uint32(epoch).uint32(toFetch).uint32(toHandOver);
+  const { regionLag, confirmedMs, naming } = condition;
+  if (hasParts(condition)) {
+    writer.uint8(bitsOf(regionLag !== undefined, confirmedMs !== undefined, naming !== undefined));
+  }
   if (regionLag !== undefined) {
     writer.uint32(Math.min(Math.round(regionLag.ms), unknownLagMs)).uint32(regionLag.partitions);
   }
   if (confirmedMs !== undefined) writer.uint48(confirmedMs);
+  if (naming !== undefined) {
+    writer.uint8(bitsOf(naming.seesNamed, naming.isFit, naming.isAsked)).uint48(naming.term);
+    shortText.write(writer, naming.named ?? '');
+  }
   return writer.frame;
+}
+
+function hasParts({ confirmedMs, naming }: NodeCondition): boolean {
+  return confirmedMs !== undefined || naming !== undefined;
+}
+
+function optionalBytesOf(condition: NodeCondition): number {
+  const { regionLag, confirmedMs, naming } = condition;
+  return (
+    Number(hasParts(condition)) +
+    (regionLag === undefined ? 0 : regionLagBytes) +
+    (confirmedMs === undefined ? 0 : confirmedBytes) +
+    (naming === undefined ? 0 : namingFixedBytes + (naming.named?.length ?? 0))
+  );
+}
+
+/** The first flag is the lowest bit. */
+function bitsOf(...flags: readonly boolean[]): number {
+  return flags.reduce((bits, flag, index) => bits | (Number(flag) << index), 0);
 }
 
 function decodePong(bytes: Uint8Array): Pong {
@@ -202,10 +229,27 @@ function decodePong(bytes: Uint8Array): Pong {
     ...((flags & 32) === 0 ? {} : { isMovingHomes: true }),
     ...((flags & 64) === 0 ? {} : { lacksRegion: true }),
     ...((flags & 128) === 0 ? {} : { hasSlowDisk: true }),
-    ...(reader.restBytes < regionLagBytes ? {} : { regionLag: decodeRegionLag(reader) }),
-    ...(reader.restBytes === 0 ? {} : { confirmedMs: reader.uint48() }),
+    ...decodeOptionalParts(reader),
   };
   return (flags & 4) === 0 ? { kind: 'pong', ...shared, condition } : { kind: 'pong', condition };
+}
+
+function decodeOptionalParts(
+  reader: FieldReader,
+): Pick<NodeCondition, 'regionLag' | 'confirmedMs' | 'naming'> {
+  if (reader.restBytes === 0) return {};
+  const parts = reader.restBytes === regionLagBytes ? 1 : reader.uint8();
+  return {
+    ...((parts & 1) === 0 ? {} : { regionLag: decodeRegionLag(reader) }),
+    ...((parts & 2) === 0 ? {} : { confirmedMs: reader.uint48() }),
+    ...((parts & 4) === 0 ? {} : { naming: decodeNaming(reader) }),
+  };
+}
+
+function decodeNaming(reader: FieldReader): Naming {
+  const [flags, term, id] = [reader.uint8(), reader.uint48(), shortText.read(reader)];
+  const named = id === '' ? undefined : nodeIdIn(id);
+  return { term, named, seesNamed: (flags & 1) !== 0, isFit: (flags & 2) !== 0, isAsked: (flags & 4) !== 0 };
 }
 
 function decodeRegionLag(reader: FieldReader): RegionLag {

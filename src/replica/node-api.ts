@@ -14,6 +14,7 @@ import type { AdmissionStatus, WaitingClient } from './requests/admission-gate.t
 import type { AntiEntropyStatus, RepairReport } from './healing/anti-entropy-status.ts';
 import type { ScrubStatus } from './healing/scrub-loop.ts';
 import type { MessagesApi } from './messages/message-exchange.ts';
+import type { NamingApi } from './naming/node-naming.ts';
 import type { KeyTrace } from './operator/key-trace.ts';
 import type { TreePages } from './pages/tree-pages.ts';
 import type { RegionsApi } from './regions/regions-api.ts';
@@ -268,6 +269,9 @@ export interface NodeApi {
 
   /** Messages of clients to clients, which are not stored. */
   readonly messages: MessagesApi;
+
+  /** The node that all nodes name to clients that want a single address. */
+  readonly naming: NamingApi;
 
   /** Set by `serveCaches`. */
   caches: CachesApi | undefined;

@@ -180,10 +180,11 @@ export class NodeProcess {
     return this.#node;
   }
 
-  /** Answers the requests under way, closes the store with a checkpoint, and releases the disk. */
+  /** Has another node named, answers the requests in flight, closes the store with a checkpoint, and releases the disk. */
   async stop(): Promise<void> {
     this.#isStopping = true;
     await this.#changing;
+    await this.#node?.naming.handOver();
     await this.#processParts.closeAll();
   }
 

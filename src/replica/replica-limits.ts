@@ -25,6 +25,12 @@ export const replicaLimits = {
    * 100 nodes takes 8.5 s.
    */
   probesPerHeartbeat: 6,
+  /** Changes of the named node within this time share one announcement, which costs two round trips with each peer. */
+  namingAnnounceMs: 10,
+  /** A named node that stops waits so long for peers to name another. It takes milliseconds unless a peer is frozen. */
+  handOverMsMax: 3_000,
+  /** An unfit node disconnects Sentinel clients for so many times `timing.peerDownAfterMs`. By then no peer names it. */
+  shedClientsFactor: 3,
   /** A peer that a round waits for is probed after this silence, and has as long to answer. Under load that is rare. */
   quietPeerMs: 50,
   /** Records of one atomic read, all of which stay in memory; and how many of them are read at a time, so that other requests run between. */

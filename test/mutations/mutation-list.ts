@@ -14,6 +14,7 @@ import { lateWriteMutations } from './late-write-mutations.ts';
 import { membersMutations } from './members-mutations.ts';
 import type { Mutation } from './mutation.ts';
 import { logTailMutations } from './log-tail-mutations.ts';
+import { namingMutations } from './naming-mutations.ts';
 import { operatorMutations } from './operator-mutations.ts';
 import { overloadMutations } from './overload-mutations.ts';
 import { pageMutations } from './page-mutations.ts';
@@ -45,6 +46,7 @@ export const mutations: readonly Mutation[] = [
   ...siblingMutations,
   ...healingMutations,
   ...floorMutations,
+  ...namingMutations,
   ...operatorMutations,
   ...storageMutations,
   ...logTailMutations,

@@ -3,6 +3,7 @@
 import { isAllowed } from '../access/access.ts';
 import { keysOf, permissionOf, type Call } from './command.ts';
 import { errorReply, type ErrorReply } from './reply.ts';
+import { isSentinelSubscription } from './sentinel/sentinel-channels.ts';
 import type { Session } from './session.ts';
 
 const loginWanted = errorReply('NOAUTH Authentication required.');
@@ -17,6 +18,8 @@ export function refusalOfCall(session: Session, { command, words }: Call): Error
   if (permission === 'none') return undefined;
   const user = session.userOf(users);
   if (user === undefined) {
+    if (session.user === undefined && isSentinelSubscription({ name, words }, session.subscriptions))
+      return undefined;
     const reason = `${name.toUpperCase()} without a login`;
     access.refused({ user: session.user?.name, address: session.host, reason });
     // A client whose user is gone has to log in anew, as in Redis.

@@ -39,6 +39,7 @@ import { readingCommands } from './streams/reading-commands.ts';
 import { streamCommands } from './streams/stream-commands.ts';
 import { scriptCommands } from './scripts/script-commands.ts';
 import { ScriptRunner } from './scripts/script-runner.ts';
+import { sentinelCommands } from './sentinel/sentinel-commands.ts';
 import { serverCommands } from './server/server-commands.ts';
 import { bitCommands } from './strings/bit-commands.ts';
 import { bitFieldCommands } from './strings/bit-field-commands.ts';
@@ -125,6 +126,7 @@ export const commands: readonly Command[] = [
   ...messageCommands,
   ...serverCommands,
   ...clusterCommands,
+  ...sentinelCommands,
   ...scriptCommands(scripts),
   ...functionCommands(scripts),
   describing,

@@ -28,6 +28,7 @@ import type { LastRead } from './last-read.ts';
 import type { EventShares } from './messages/event-shares.ts';
 import type { ClientPause } from './connection/client-pause.ts';
 import type { KeyFollowers } from './tracking/key-followers.ts';
+import type { Sentinel } from './sentinel/sentinel.ts';
 import type { CommandFigures } from './server/command-figures.ts';
 import type { KeySample } from './server/key-sample.ts';
 import type { Monitors } from './server/monitors.ts';
@@ -55,6 +56,7 @@ export interface ServerView extends Store, KeyFollowers {
   /** All nodes of the cluster, for clients in cluster mode. */
   readonly members: readonly ClusterMember[];
   readonly clusterClients: ClusterClients;
+  readonly sentinel: Sentinel;
   /**
    * The address under which this container sees clients on its own machine; undefined outside a container.
    */

@@ -53,6 +53,13 @@ export class Heartbeat {
     for (const peer of peers) this.probe(peer, rumours);
   }
 
+  /** Makes all peers that are up probe this node now. Needs a level with rumours. */
+  announce(): void {
+    const { self, health, clock } = this.#options;
+    const nowMs = clock.monotonicNow();
+    for (const peer of this.#schedule.peers) if (health.isUp(peer, nowMs)) this.probe(peer, [self]);
+  }
+
   onRumours(from: NodeId, rumours: readonly NodeId[]): void {
     for (const peer of this.#schedule.hear(from, rumours)) this.probe(peer);
   }

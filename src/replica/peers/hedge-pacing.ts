@@ -46,3 +46,11 @@ export class HedgePacing {
     return true;
   }
 }
+
+/** The pacing of a node, which follows the usual latency of its peers. */
+export function hedgingOf(
+  timing: { readonly hedgeAfterMs: number },
+  peers: { readonly usualMsMax: number },
+): HedgePacing {
+  return new HedgePacing({ delayMsMax: timing.hedgeAfterMs, usualMsMax: () => peers.usualMsMax });
+}

@@ -48,6 +48,10 @@ export class ProbeSchedule {
     this.#self = self;
   }
 
+  get peers(): readonly NodeId[] {
+    return this.#rotation;
+  }
+
   get spreadsRumours(): boolean {
     return !this.#probesAll;
   }

@@ -104,6 +104,11 @@ export class MemoryNode implements NodeApi {
     wasStalled: () => false,
     confirmMsMax: 0,
   });
+  readonly naming: NodeApi['naming'] = {
+    clusterName: 'shop',
+    ask: () => this.id,
+    follow: (listener) => listener.onNamed(this.id),
+  };
   caches: CachesApi | undefined;
   readonly records = new Map<string, StoredRecord>();
   readonly hinted: { readonly target: string; readonly record: InspectionRecord }[] = [];

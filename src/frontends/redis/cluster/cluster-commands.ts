@@ -3,7 +3,6 @@
  * replicas that share the slots: so they spread their load, and go to the other nodes when one ends.
  */
 
-import { createHash } from 'node:crypto';
 import { readsAsDeleted } from '../../../core/record/record.ts';
 import { clientLimits } from '../../client-limits.ts';
 import type { Command } from '../command.ts';
@@ -22,6 +21,7 @@ import {
 } from '../reply.ts';
 import type { Session } from '../session.ts';
 import { slotCount, slotOf, slotRanges, type ClusterMember, type SlotRange } from './cluster-slots.ts';
+import { clusterIdOf, idOf, reachable } from './member-address.ts';
 import { bySubcommand } from '../subcommands.ts';
 
 const none = Buffer.alloc(0);
@@ -113,27 +113,6 @@ class ClusterView {
       slots: this.slots.filter((range) => range.node === member),
     }));
   }
-}
-
-/** The node with the host by which this client reaches it. */
-function reachable(member: ClusterMember, { server, address, localAddress }: Session): ClusterMember {
-  // On the machine around a container the names of other containers mean nothing, and their ports are published.
-  if (hostOf(address) === server.machineHost) return { ...member, host: '127.0.0.1' };
-  // A node on all interfaces is reached where the client has reached it.
-  return /^(?:|0\.0\.0\.0|::)$/.test(member.host) ? { ...member, host: hostOf(localAddress) } : member;
-}
-
-function hostOf(address: string): string {
-  return address.replace(/:\d+$/, '').replace(/^::ffff:/, '');
-}
-
-/** 40 hexadecimal digits, as clients expect them. */
-function clusterIdOf(id: string): string {
-  return createHash('sha1').update(id).digest('hex');
-}
-
-function idOf({ ids }: ClusterMember): string {
-  return clusterIdOf(ids[0] ?? '');
 }
 
 function slotsEntry({ from, to, node }: SlotRange<ClusterMember>): Reply {

@@ -6,6 +6,7 @@ import type { MessagesApi } from '../../../replica/messages/message-exchange.ts'
 import type { Subscriber } from '../../../replica/messages/subscriptions.ts';
 import { textReply, type Reply } from '../reply.ts';
 import type { Connection } from '../cluster/cluster-clients.ts';
+import { isSentinelChannel } from '../sentinel/sentinel-channels.ts';
 import type { EventShares } from './event-shares.ts';
 import type { User } from '../../access/users.ts';
 
@@ -43,6 +44,10 @@ export class SessionSubscriptions implements Subscriber {
   }
 
   isAllowed(kind: SubscriptionKind, name: Uint8Array): boolean {
+    return this.#hasRight(kind, name) || isSentinelChannel(kind, name);
+  }
+
+  #hasRight(kind: SubscriptionKind, name: Uint8Array): boolean {
     return this.#session.has((user) =>
       kind === 'patterns' ? user.mayUsePattern(name) : user.mayUseChannel(name),
     );
@@ -75,7 +80,8 @@ export class SessionSubscriptions implements Subscriber {
   receive(message: ChannelMessage, pattern: Uint8Array | undefined): void {
     const { channel, content, isSharded } = message;
     // The user may have lost the right, and a client that only listens sends nothing that could be refused.
-    if (!this.isAllowed(pattern === undefined ? 'channels' : 'patterns', pattern ?? channel)) {
+    if (!this.#hasRight(pattern === undefined ? 'channels' : 'patterns', pattern ?? channel)) {
+      if (isSentinelChannel(isSharded ? 'shards' : 'channels', pattern ?? channel)) return;
       return this.#session.hangUp('not_allowed');
     }
     if (!this.#session.server.eventShares.isFor(this.#session, message, pattern)) return;

@@ -80,7 +80,7 @@ INFO nothing
     $0
     
 COMMAND COUNT
-    :242
+    :243
 
 # A program can be tried with errors, and with answers that come late.
 

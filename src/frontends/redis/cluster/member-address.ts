@@ -1,0 +1,35 @@
+/** The address and the id under which Redis clients know a node. */
+
+import { createHash } from 'node:crypto';
+import type { ClusterMember } from './cluster-slots.ts';
+
+/** The two ends of a client's connection, as `host:port`. */
+export interface ClientRoute {
+  readonly server: { readonly machineHost: string | undefined };
+  readonly address: string;
+  readonly localAddress: string;
+}
+
+/** The node with the host by which this client reaches it. */
+export function reachable(
+  member: ClusterMember,
+  { server, address, localAddress }: ClientRoute,
+): ClusterMember {
+  // On the machine around a container the names of other containers mean nothing, and their ports are published.
+  if (hostOf(address) === server.machineHost) return { ...member, host: '127.0.0.1' };
+  // A node on all interfaces is reached where the client has reached it.
+  return /^(?:|0\.0\.0\.0|::)$/.test(member.host) ? { ...member, host: hostOf(localAddress) } : member;
+}
+
+/** 40 hexadecimal digits, as clients expect them. */
+export function clusterIdOf(id: string): string {
+  return createHash('sha1').update(id).digest('hex');
+}
+
+export function idOf({ ids }: ClusterMember): string {
+  return clusterIdOf(ids[0] ?? '');
+}
+
+function hostOf(address: string): string {
+  return address.replace(/:\d+$/, '').replace(/^::ffff:/, '');
+}

@@ -1,0 +1,30 @@
+/**
+ * The subscriptions of Sentinel clients. They need no login and no right to channels, since many clients send no password to a
+ * sentinel. A subscriber without that right gets only the events of the node, never a message of another client.
+ */
+
+import type { SubscriptionKind } from '../../../protocol/channel-messages.ts';
+
+/** Clients subscribe to several at once, and fail if one is refused. The last three are patterns of node-redis. */
+export const sentinelChannels: readonly string[] = [
+  ...['+switch-master', '+sdown', '-sdown', '+odown', '-odown', '+slave', '+sentinel'],
+  ...['+slave-reconf-done', '+replica-reconf-done', 'switch-master', '[-+]sdown', '[-+]odown'],
+];
+
+const names = sentinelChannels.map((name) => Buffer.from(name));
+
+export function isSentinelChannel(kind: SubscriptionKind, name: Uint8Array): boolean {
+  return kind !== 'shards' && names.some((each) => each.equals(name));
+}
+
+/** Whether a call only begins, checks or ends such subscriptions. */
+export function isSentinelSubscription(
+  call: { readonly name: string; readonly words: readonly Buffer[] },
+  subscriptions: { readonly total: number },
+): boolean {
+  const { name, words } = call;
+  if (name === 'subscribe' || name === 'psubscribe') {
+    return words.slice(1).every((word) => isSentinelChannel('channels', word));
+  }
+  return subscriptions.total > 0 && ['ping', 'unsubscribe', 'punsubscribe'].includes(name);
+}

@@ -1,0 +1,91 @@
+/**
+ * `SENTINEL`: the queries by which clients find a master. To them the named node is a master without replicas, and every node is a
+ * sentinel. Fields are strings in the order of Redis, since Predis reads them by position.
+ */
+
+import type { ClusterMember } from '../cluster/cluster-slots.ts';
+import { idOf, reachable } from '../cluster/member-address.ts';
+import type { Command } from '../command.ts';
+import type { Words } from '../command-words.ts';
+import { arrayReply, CommandError, mapReply, textReply, type Reply } from '../reply.ts';
+import type { Session } from '../session.ts';
+import { defineSubcommands } from '../subcommands.ts';
+
+export const sentinelCommands: readonly Command[] = [
+  defineSubcommands(
+    'sentinel MASTERS | MASTER name | GET-MASTER-ADDR-BY-NAME name | SENTINELS name | REPLICAS name | SLAVES name',
+    'server loading stale 2.8.4 noscript needs:user needs:none=masters,master,get-master-addr-by-name,sentinels,replicas,slaves',
+    'The healthy node that all nodes name, for Sentinel clients. Any node takes writes.',
+    { masters, master, 'get-master-addr-by-name': masterAddress, sentinels, replicas, slaves: replicas },
+  ),
+];
+
+function masters(session: Session): Reply {
+  const { sentinel } = session.server;
+  const named = sentinel.ask(session);
+  if (named === undefined) return arrayReply([]);
+  return arrayReply(sentinel.listedNames.map((name) => masterEntry(session, named, textReply(name))));
+}
+
+function master(session: Session, words: Words): Reply {
+  const named = ask(session, words);
+  // After an error clients ask the next sentinel. After an entry with `s_down` node-redis would ask this one again.
+  if (named === undefined)
+    throw new CommandError('MASTERDOWN this node knows no node with a quorum; ask another');
+  return masterEntry(session, named, { kind: 'bulk', value: words[2] ?? Buffer.alloc(0) });
+}
+
+function masterAddress(session: Session, words: Words): Reply {
+  const named = ask(session, words);
+  if (named === undefined) return { kind: 'null-array' };
+  const { host, port } = reachable(named, session);
+  return arrayReply([textReply(host), textReply(String(port))]);
+}
+
+function sentinels(session: Session, words: Words): Reply {
+  const { node, server } = session;
+  ask(session, words);
+  const up = new Set<string>(node.peers().flatMap((peer) => (peer.up ? [peer.id] : [])));
+  const others = server.members.filter(({ ids }) => !ids.includes(node.id));
+  return arrayReply(
+    others.map((member) => {
+      const flags = member.ids.some((id) => up.has(id)) ? 'sentinel' : 'sentinel,s_down,disconnected';
+      return entry(textReply(idOf(member)), { ...addressFields(session, member), flags });
+    }),
+  );
+}
+
+/** Always empty, so clients that read from replicas use the master. */
+function replicas(session: Session, words: Words): Reply {
+  ask(session, words);
+  return arrayReply([]);
+}
+
+function ask(session: Session, words: Words): ClusterMember | undefined {
+  return session.server.sentinel.ask(session, words[2]?.toString('latin1'));
+}
+
+function masterEntry(session: Session, named: ClusterMember, name: Reply): Reply {
+  const { length } = session.server.members;
+  return entry(name, {
+    ...addressFields(session, named),
+    flags: 'master',
+    'role-reported': 'master',
+    'config-epoch': 0,
+    'num-slaves': 0,
+    'num-other-sentinels': length - 1,
+    quorum: Math.floor(length / 2) + 1,
+  });
+}
+
+type Fields = Readonly<Record<string, string | number>>;
+
+function addressFields(session: Session, member: ClusterMember): Fields {
+  const { host, port } = reachable(member, session);
+  return { ip: host, port, runid: idOf(member) };
+}
+
+function entry(name: Reply, fields: Fields): Reply {
+  const texts = Object.entries(fields).map(([field, value]) => [field, textReply(String(value))] as const);
+  return mapReply({ name, ...Object.fromEntries(texts) });
+}

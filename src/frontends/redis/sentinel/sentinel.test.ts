@@ -1,0 +1,167 @@
+/** What Sentinel clients get on the wire, with and without a login. */
+
+import assert from 'node:assert/strict';
+import { readFileSync } from 'node:fs';
+import { test, type TestContext } from 'node:test';
+import { accessWith } from '../../../../test/support/access/known-users.ts';
+import { MemoryNode } from '../../../../test/support/frontends/memory-node.ts';
+import {
+  ask,
+  multibulk,
+  next,
+  startRedisHarness,
+  type RedisHarness,
+} from '../../../../test/support/redis/test-harness.ts';
+import type { NodeId } from '../../../core/config.ts';
+import type { NamingListener } from '../../../replica/naming/node-naming.ts';
+import { permissionOf } from '../command.ts';
+import { commands } from '../command-table.ts';
+import type { RedisFrontendConfig } from '../redis-server.ts';
+import { sentinelChannels } from './sentinel-channels.ts';
+
+type Stage = RedisHarness & { name(id: string | undefined): void };
+
+/** The frontend of `n1`, which names `n2`. */
+async function start(context: TestContext, config: Partial<RedisFrontendConfig> = {}): Promise<Stage> {
+  const node = new MemoryNode();
+  let named = 'n2' as NodeId | undefined;
+  let listener: NamingListener | undefined;
+  node.naming.ask = () => named;
+  node.naming.follow = (given) => (listener = given).onNamed(named);
+  const harness = await startRedisHarness(context, { node, ...config });
+  return { ...harness, name: (id) => listener?.onNamed((named = id as NodeId | undefined)) };
+}
+
+test('any master name gets the named node, with the fields of Redis in their order', async (context) => {
+  const stage = await start(context);
+  const client = await stage.connect();
+  assert.deepEqual(await ask(client, 'sentinel Get-Master-Addr-By-Name any'), ['127.0.0.1', '9002']);
+  const master = (await ask(client, 'SENTINEL MASTER any')) as string[];
+  assert.match(
+    master.join(' '),
+    /^name any ip 127.0.0.1 port 9002 runid [\da-f]{40} flags master .*num-slaves 0 num-other-sentinels 2 quorum 2$/,
+  );
+  const masters = await ask(client, 'SENTINEL MASTERS');
+  assert.deepEqual(masters, [master.with(1, 'mymaster'), master.with(1, 'shop')]);
+  for (const word of ['REPLICAS', 'SLAVES']) assert.deepEqual(await ask(client, `SENTINEL ${word} any`), []);
+  assert.match(
+    await stage.ask('SENTINEL', 'MASTER'),
+    /^-ERR wrong number of arguments for 'sentinel\|master'/,
+  );
+  assert.match(await stage.ask('SENTINEL', 'FAILOVER', 'any'), /^-ERR unknown subcommand 'FAILOVER'/);
+  await ask(client, 'HELLO 3');
+  client.send(multibulk('SENTINEL', 'MASTER', 'any'));
+  assert.match(await client.reply(), /^%10\r\n/);
+});
+
+test('the other nodes are sentinels, once for all their workers and where the client reaches them', async (context) => {
+  const members = [
+    { ids: ['n1', 'n1-2'], host: 'one', port: 1 },
+    { ids: ['n2', 'n2-2'], host: '0.0.0.0', port: 2 },
+    { ids: ['n4'], host: 'four', port: 4 },
+  ];
+  const client = await (await start(context, { members })).connect();
+  const listed = (await ask(client, 'SENTINEL SENTINELS any')) as string[][];
+  assert.deepEqual(
+    listed.map((entry) => [entry[3], entry[5], entry[9]].join(' ')),
+    ['127.0.0.1 2 sentinel', 'four 4 sentinel,s_down,disconnected'],
+  );
+});
+
+test('a node that names none answers so that clients ask the next sentinel', async (context) => {
+  const stage = await start(context);
+  stage.name(undefined);
+  assert.equal(await stage.ask('SENTINEL', 'GET-MASTER-ADDR-BY-NAME', 'any'), '*-1\r\n');
+  assert.equal(await stage.ask('SENTINEL', 'MASTERS'), '*0\r\n');
+  assert.match(await stage.ask('SENTINEL', 'MASTER', 'any'), /^-MASTERDOWN /);
+});
+
+test('subscribers hear of a change under each name in use, unless the name could forge an address', async (context) => {
+  const stage = await start(context);
+  const [channel, pattern] = [await stage.connect(), await stage.connect()];
+  for (const name of ['mymaster 0 0 evil 1', 'jobs']) await stage.ask('SENTINEL', 'MASTER', name);
+  await ask(channel, 'SUBSCRIBE +switch-master');
+  await ask(pattern, 'PSUBSCRIBE [-+]sdown');
+  for (const id of [undefined, 'n2', 'n3']) stage.name(id);
+  const names = ['mymaster', 'shop', 'jobs'];
+  for (const name of names) {
+    assert.deepEqual(await next(channel), [
+      'message',
+      '+switch-master',
+      `${name} 127.0.0.1 9002 127.0.0.1 9003`,
+    ]);
+  }
+  assert.deepEqual(await ask(channel, 'PING'), ['pong', '']);
+  for (const event of ['+sdown', '-sdown', '+sdown']) {
+    for (const name of names) {
+      assert.deepEqual(await next(pattern), [
+        'pmessage',
+        '[-+]sdown',
+        event,
+        `master ${name} 127.0.0.1 9002`,
+      ]);
+    }
+  }
+});
+
+test('before a login exactly the documented commands are answered', async (context) => {
+  const stage = await start(context, { access: accessWith({ ops: { isAdmin: true } }).access });
+  const open = commands.flatMap((command) => [
+    ...(permissionOf(command) === 'none' ? [command.name] : []),
+    ...[...command.permissions].flatMap(([word, needs]) =>
+      word !== '' && needs === 'none' ? [`${command.name} ${word}`] : [],
+    ),
+  ]);
+  const queries = ['masters', 'master', 'get-master-addr-by-name', 'sentinels', 'replicas', 'slaves'];
+  assert.deepEqual(open, ['hello', 'quit', 'reset', 'auth', ...queries.map((word) => `sentinel ${word}`)]);
+  const page = readFileSync(new URL('../../../../docs/high-availability.md', import.meta.url), 'utf8');
+  for (const word of queries) {
+    assert.match(await stage.ask('SENTINEL', word, ...(word === 'masters' ? [] : ['any'])), /^\*/);
+    assert.ok(page.includes(`\`${word.toUpperCase()}`), word);
+  }
+  for (const name of sentinelChannels) {
+    for (const command of ['SUBSCRIBE', 'PSUBSCRIBE']) assert.match(await stage.ask(command, name), /^\*3/);
+    assert.ok(page.includes(`\`${name}\``), name);
+  }
+  const refused = [
+    ...[
+      'PING',
+      'INFO',
+      'ROLE',
+      'HELLO 3',
+      'CLUSTER SLOTS',
+      'SENTINEL HELP',
+      'GET a',
+      'UNSUBSCRIBE',
+      'PUBSUB CHANNELS',
+    ],
+    ...[
+      'SUBSCRIBE +switch-master news',
+      'PSUBSCRIBE *',
+      'PSUBSCRIBE +*',
+      'SSUBSCRIBE +switch-master',
+      'PUBLISH +switch-master x',
+    ],
+  ];
+  for (const request of refused) assert.match(await stage.ask(...request.split(' ')), /^-NOAUTH /, request);
+});
+
+test('a subscriber without the right to a channel gets the events of the node, and no message of a client', async (context) => {
+  const stage = await start(context, { access: accessWith({ guest: {}, ops: { isAdmin: true } }).access });
+  const [stranger, guest, ops] = [await stage.connect(), await stage.connect(), await stage.connect()];
+  await ask(guest, 'AUTH guest guest-token');
+  await ask(ops, 'AUTH ops ops-token');
+  for (const client of [stranger, guest]) await ask(client, 'SUBSCRIBE +switch-master');
+  await ask(ops, 'PUBLISH +switch-master forged');
+  stage.name('n1');
+  for (const client of [stranger, guest]) {
+    assert.deepEqual(await next(client), [
+      'message',
+      '+switch-master',
+      'mymaster 127.0.0.1 9002 127.0.0.1 9001',
+    ]);
+    await next(client);
+    assert.deepEqual(await ask(client, 'PING'), ['pong', '']);
+    assert.deepEqual(await ask(client, 'UNSUBSCRIBE'), ['unsubscribe', '+switch-master', 0]);
+  }
+});

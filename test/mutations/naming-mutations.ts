@@ -1,0 +1,40 @@
+/** Lines by which all nodes name the same healthy node to Sentinel clients. */
+
+import type { Mutation } from './mutation.ts';
+
+const tests = ['test/simulation/named-node.test.ts'];
+
+export const namingMutations: readonly Mutation[] = [
+  {
+    name: 'named-node-needs-quorum',
+    promise: 'a node that has lost its quorum is not named',
+    file: 'src/replica/naming/node-naming.ts',
+    find: 'const canServe = hasQuorum && lasting',
+    replace: 'const canServe = lasting',
+    tests,
+  },
+  {
+    name: 'named-node-survives-a-broken-link',
+    promise: 'all nodes name the same node while one of them cannot reach it',
+    file: 'src/replica/naming/choose-named.ts',
+    find: 'if (isConfirmed(kept, heard) ||',
+    replace: 'if (kept.seesNamed ||',
+    tests,
+  },
+  {
+    name: 'named-node-hands-over',
+    promise: 'a node that is stopped on purpose hands over first',
+    file: 'src/replica/node-process.ts',
+    find: 'await this.#node?.naming.handOver();',
+    replace: '',
+    tests,
+  },
+  {
+    name: 'sentinel-channels-carry-no-messages',
+    promise: 'a subscriber without a login gets no message of a client',
+    file: 'src/frontends/redis/messages/session-subscriptions.ts',
+    find: 'if (!this.#hasRight(pattern',
+    replace: 'if (!this.isAllowed(pattern',
+    tests: ['src/frontends/redis/sentinel/sentinel.test.ts'],
+  },
+];
