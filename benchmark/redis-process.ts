@@ -51,7 +51,7 @@ async function startServers(count: number, settings: readonly string[]): Promise
   });
 }
 
-function redisProgram(): string {
+export function redisProgram(): string {
   return spawnSync('redis-server', ['--version']).status === 0 ? 'redis-server' : 'redis-check-rdb';
 }
 
