@@ -264,6 +264,19 @@ const conditions = fc
       })),
       ...[0, 4_000, Infinity].map((ms) => ({ ...condition, regionLag: { ms, partitions: 7 } })),
       { ...condition, confirmedMs: 2 ** 47 },
+      ...[undefined, 'a' as NodeId, 'n1-2' as NodeId].flatMap((named, index) => {
+        const naming = {
+          term: 2 ** 40 * index,
+          named,
+          seesNamed: index === 0,
+          isFit: index === 1,
+          isAsked: index === 2,
+        };
+        return [
+          { ...condition, naming },
+          { ...condition, naming, confirmedMs: 1, regionLag: { ms: 5, partitions: 7 } },
+        ];
+      }),
       { ...condition, confirmedMs: 1, regionLag: { ms: 5, partitions: 7 } },
     ),
   );
