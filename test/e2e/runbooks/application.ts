@@ -9,7 +9,7 @@ import { boundMs } from '../patience.ts';
 import { admin, type Machines } from './machines.ts';
 import { eventually } from './manual.ts';
 
-const pauseMs = 100;
+const pauseMs = 300;
 
 export class Application {
   /** The keys whose write was acknowledged. Each is its own value. */
