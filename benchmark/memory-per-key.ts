@@ -20,6 +20,7 @@ import { freePorts } from '../src/cli/cluster/free-ports.ts';
 import { heapFlags, mainPath } from '../src/cli/cluster/program-process.ts';
 import { defaultVnodes, partitionsFor } from '../src/core/config.ts';
 import { encodeRecord } from '../src/core/record/record.ts';
+import { latestLevel } from '../src/core/ring/cluster-level.ts';
 import { FileDisk } from '../src/platform/disk/file-disk.ts';
 import { SystemClock } from '../src/platform/system-clock.ts';
 import { SystemRandom } from '../src/platform/system-random.ts';
@@ -73,6 +74,7 @@ async function fill(dataDir: string, keys: number): Promise<Filled> {
     // Only memory is measured; waiting for the disk would take longer.
     durability: { mode: 'never' },
   });
+  store.followLevel(latestLevel);
   const encoder = new TextEncoder();
   const value = new Uint8Array(valueBytes).fill(0x61);
   const wallMs = Date.now();

@@ -151,6 +151,7 @@ export class Tenure {
     this.config = config;
     this.placement = placement;
     this.removed = removed;
+    store.followLevel(placement.level);
     const vouching = (this.vouching = new Vouching({
       ...lasting,
       config,

@@ -356,7 +356,8 @@ describe('a failing read', () => {
     await store.merge(expiring);
     const readAgain = disk.failNext({ operation: 'read', times: Infinity });
     const older = recordOf({ key: longKey, wallMs: 1_000 });
-    await assert.rejects(async () => await store.merge(older), { code: 'RECORD_CORRUPT' });
+    const result = await store.merge(older);
+    assert.ok(!result.changed && result.isDamaged === true);
     readAgain();
     const partition = partitionOf(expiring.token, 16);
     assert.equal(store.partitionSum(partition).count, 0);

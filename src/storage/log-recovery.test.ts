@@ -525,7 +525,7 @@ describe('a data directory in which a newer version has written', () => {
   const json = (format: number): Uint8Array => new TextEncoder().encode(`{"format":${format},"new":"field"}`);
   for (const [path, content, format] of [
     ['log/00000001-00000001.1.seg', magic('MDSG', 2), 2],
-    ['snapshot/00000001.ckpt', magic('MDCK', 3), 3],
+    ['snapshot/00000001.ckpt', magic('MDCK', 4), 4],
     ['floors', magic('MDSF', 2), 2],
     ['node-state.json', json(2), 2],
     ['known-peers.json', json(3), 3],

@@ -46,7 +46,7 @@ export const storageLimits = {
   /** On a small disk segments are shorter. The reserve of the log and the dead bytes that may gather shrink with them. */
   segmentBytesMin: mebibyte,
   segmentsOfDiskMin: 32,
-  /** Default growth of the log after which a checkpoint is written: a start after a crash replays at most this much. */
+  /** Default for the least growth of the log between checkpoints. A larger index takes more (checkpoint-schedule.ts). */
   checkpointAfterBytesDefault: 64 * mebibyte,
   /**
    * Bytes of index tables copied for a checkpoint between two turns of the event loop: half a millisecond.
@@ -81,6 +81,12 @@ export const storageLimits = {
   sweptSlotsPerTurn: 32_768,
   /** Reading a record from the log takes a sweep as long as reading this many slots. */
   sweptSlotsPerRead: 256,
+  /** Branches of keys whose names the index keeps, and the length of a name. Others are known by a hash (branch-table.ts). */
+  branchesMax: 4_096,
+  branchBytesMax: 255,
+  /** Index slots that a listing by prefix passes between two turns, in a millisecond or two, and for one page. */
+  filteredSlotsPerTurn: 262_144,
+  filteredSlotsMax: 8_388_608,
   /** Segments of one store, since an index slot has 16 bits for them. */
   segmentsMax: 0xffff,
   /** Length of the zeros that are written ahead of a growing segment at a time. Longer batches get none. */

@@ -62,14 +62,6 @@ export const regionMutations: readonly Mutation[] = [
     tests: ['src/replica/members/membership.test.ts'],
   },
   {
-    name: 'region-sweeps-begin-anew',
-    promise: 'a region that was filled forgets what expires there, too',
-    file: 'src/storage/floors/floor-keeper.ts',
-    find: 'this.#sweep.forgetAll();',
-    replace: '',
-    tests: ['src/storage/write/followed-keys.test.ts'],
-  },
-  {
     name: 'region-questions-rest-on-one-record',
     promise: 'no question is answered under other terms than those that its asker knows',
     file: 'src/replica/regions/region-peers.ts',

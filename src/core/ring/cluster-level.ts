@@ -33,6 +33,10 @@ export const levelFor = {
   quickChanges: 4,
   /** Records have tagged optional fields, such as the time at which their value was written. */
   recordFields: 5,
+  /** Checkpoints have format 3, with the expiry and the branch of each key. */
+  wideCheckpoints: 5,
+  /** Replicas filter listings by prefix, and name the branches of their keys. */
+  keyFilters: 5,
   /** Hints of plain writes are replayed to a quorum, and promises tell the eviction cutoff. */
   lateWrites: 5,
   /** The cluster record has a random id, which nodes compare before anything else. */

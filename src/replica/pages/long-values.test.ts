@@ -69,6 +69,7 @@ function pagesWith(pages: PageStore, get: PageStore['get']): PageStore {
     put: (run) => pages.put(run),
     roots: (...place) => pages.roots(...place),
     held: () => pages.held(),
+    keyState: (tree) => pages.keyState(tree),
     forget: (...tree) => pages.forget(...tree),
   };
 }

@@ -195,9 +195,12 @@ describe('a forgotten entry', () => {
     await writeLive(store, 'newer', 9);
     await raise(store, 2_000);
     await writeLive(store, 'newest', 14, 3_000);
+    // The deletes can go only after a checkpoint has named the rewritten older segments.
+    await store.checkpoint();
+    await churn(store, 40);
     await store.checkpoint();
     assert.ok(!isOnDisk(disk, victim) && !isOnDisk(disk, tombstone));
-    assert.equal(store.status().collectedBytes, 0);
+    assert.ok(store.status().collectedBytes < store.status().logBytes / 10);
     await assertForgotten(await replayAll(disk));
   });
 

@@ -8,8 +8,8 @@
  *    from the log, and leave the value that it had superseded.
  * 4. Collectable versions are forgotten.
  *
- * There is one raise at a time. After a crash the next start finishes the work: it forgets tombstones before
- * it serves any request, and expired values in the background.
+ * There is one raise at a time. After a crash the next start finishes the work: it forgets versions before it
+ * serves any request, except those whose expiry it has to read, after a checkpoint of format 2.
  */
 
 import type { Checksum } from '../../core/crc32.ts';
@@ -17,7 +17,6 @@ import type { Clock } from '../../ports/clock.ts';
 import type { Disk } from '../../ports/disk.ts';
 import type { LogIndex } from '../index/log-index.ts';
 import { publishFloors, StabilityFloors, type FloorRaise } from './stability-floors.ts';
-import { errorCodeOf } from '../../core/errors.ts';
 import { isCollectable, noFloorMs } from '../../core/stability.ts';
 import type { PartitionIndex } from '../index/partition-index.ts';
 import { SlotWalk } from '../index/slot-walk.ts';
@@ -56,11 +55,12 @@ export class FloorKeeper {
     return this.#sweep.expiredKeys;
   }
 
-  /** Forgets versions that a replay has brought back; resolves when the tombstones are gone. */
+  /** Forgets versions that a replay has brought back; resolves when all are gone that need no read. */
   async start(): Promise<void> {
-    await this.#sweep.sweepTombstones();
-    const all = this.#settledIn(this.#options.index.own.tables.keys());
-    this.#queue = this.#sweep.sweep(all, this.#stop.signal).catch(() => undefined);
+    const { own, branches } = this.#options.index;
+    await this.#sweep.sweepKnown();
+    if (branches.unknownSlots === 0) return;
+    this.#queue = this.#sweep.sweep(own.tables.keys(), this.#stop.signal).catch(() => undefined);
   }
 
   /** See `Store.raiseFloors`. */
@@ -77,7 +77,6 @@ export class FloorKeeper {
       const none = new StabilityFloors({ partitions: floors.partitions });
       await publishFloors({ ...this.#options, floors: none, raises: [] });
       floors.forgetAll();
-      this.#sweep.forgetAll();
     });
     this.#queue = result.catch(() => undefined);
     return result;
@@ -99,48 +98,33 @@ export class FloorKeeper {
     if (raises.length === 0 || this.#stop.signal.aborted) return nothingDropped;
     await publishFloors({ ...this.#options, raises });
     floors.raise(raises);
-    const partitions = this.#settledIn(raises.map(({ partition }) => partition));
+    const partitions = raises.map(({ partition }) => partition);
     await settled();
     return await this.#sweep.sweep(partitions, this.#stop.signal);
   }
-
-  #settledIn(partitions: Iterable<number>): SettledPartitions {
-    return new Map(
-      Array.from(partitions, (partition) => [partition, this.#options.floors.lateIn(partition)]),
-    );
-  }
 }
-
-/** Partitions to sweep. Each has the count of its late versions (`StabilityFloors.lateIn`) that are in the index already. */
-type SettledPartitions = ReadonlyMap<number, number>;
 
 export interface SweepResult {
   readonly dropped: number;
   readonly droppedBytes: number;
 }
 
-/**
- * The result of the last sweep of a partition: no version up to `sweptToMs` expires before `leastExpiryMs`,
- * unless a late version has come since.
- */
-interface ExpiryFinding {
-  readonly late: number;
-  readonly sweptToMs: number;
-  readonly leastExpiryMs: number;
+interface SweepOptions {
+  /** Whether to read the expiries that slots lack. */
+  readonly readsExpiries: boolean;
+  readonly signal: AbortSignal;
 }
 
 /**
  * Forgets versions below the floor that read as an absent key: tombstones, and values that had expired by then.
  *
  * Forgetting a version removes its slot. Its entry stays in the log until compaction has removed all versions
- * that it superseded. A sweep walks the slots of a partition in memory, and reads only expiries from their
- * records. It notes the least future expiry, and reads no expiry again before that time.
+ * that it superseded. A sweep walks the slots of a partition in memory, which have the exact expiries.
  */
 class FloorSweep {
   readonly #index: LogIndex;
   readonly #floors: StabilityFloors;
   readonly #walk: SlotWalk;
-  readonly #findings = new Map<number, ExpiryFinding>();
   #collectedKeys = 0;
   #expiredKeys = 0;
 
@@ -164,33 +148,24 @@ class FloorSweep {
     return this.#expiredKeys;
   }
 
-  /** Versions that arrive from now on may be older than the swept ones. */
-  forgetAll(): void {
-    this.#findings.clear();
-  }
-
-  /** Forgets only tombstones, which needs no reads from the disk: for a start, before the first request. */
-  async sweepTombstones(): Promise<SweepResult> {
-    const partitions = new Map(Array.from(this.#index.own.tables.keys(), (partition) => [partition, 0]));
-    return await this.#sweep(partitions, false, new AbortController().signal);
+  /** Forgets the versions that need no read from the disk: for a start, before the first request. */
+  async sweepKnown(): Promise<SweepResult> {
+    const signal = new AbortController().signal;
+    return await this.#sweep(this.#index.own.tables.keys(), { readsExpiries: false, signal });
   }
 
   /** Forgets all collectable versions of these partitions; the signal ends it early. */
-  async sweep(partitions: SettledPartitions, signal: AbortSignal): Promise<SweepResult> {
-    return await this.#sweep(partitions, true, signal);
+  async sweep(partitions: Iterable<number>, signal: AbortSignal): Promise<SweepResult> {
+    return await this.#sweep(partitions, { readsExpiries: true, signal });
   }
 
-  async #sweep(
-    partitions: SettledPartitions,
-    readsExpiries: boolean,
-    signal: AbortSignal,
-  ): Promise<SweepResult> {
+  async #sweep(partitions: Iterable<number>, options: SweepOptions): Promise<SweepResult> {
     let dropped = 0;
     let droppedBytes = 0;
-    for (const [partition, late] of partitions) {
+    for (const partition of partitions) {
       const table = this.#index.own.tables[partition];
       if (table === undefined || this.#floors.floorOf(partition) === noFloorMs) continue;
-      const result = await this.#sweepTable({ partition, late, table, readsExpiries, signal });
+      const result = await this.#sweepTable(table, this.#floors.floorOf(partition), options);
       dropped += result.dropped;
       droppedBytes += result.droppedBytes;
     }
@@ -218,75 +193,34 @@ class FloorSweep {
     }
   }
 
-  async #sweepTable({
-    partition,
-    late,
-    table,
-    readsExpiries,
-    signal,
-  }: {
-    readonly partition: number;
-    readonly late: number;
-    readonly table: PartitionIndex;
-    readonly readsExpiries: boolean;
-    readonly signal: AbortSignal;
-  }): Promise<SweepResult> {
-    const floorMs = this.#floors.floorOf(partition);
-    const finding = this.#findings.get(partition);
-    this.#findings.delete(partition);
-    const isStillTrue = finding?.late === late && finding.leastExpiryMs > floorMs;
-    const knownToMs = isStillTrue ? finding.sweptToMs : noFloorMs;
-    let leastExpiryMs = isStillTrue ? finding.leastExpiryMs : Number.POSITIVE_INFINITY;
+  async #sweepTable(
+    table: PartitionIndex,
+    floorMs: number,
+    { readsExpiries, signal }: SweepOptions,
+  ): Promise<SweepResult> {
     let dropped = 0;
     let droppedBytes = 0;
     await this.#walk.visit(table, signal, (slot) => {
-      const expiresAtMs = this.#expiryOf(table, slot, { floorMs, knownToMs, readsExpiries });
-      const version = {
-        dot: { wallMs: table.wallMsAt(slot), counter: 0, actor: '' },
-        tombstone: table.isTombstoneAt(slot),
-        expiresAtMs: expiresAtMs ?? 0,
-      };
-      if (isCollectable(version, floorMs)) {
-        const length = table.lengthAt(slot);
-        this.#index.segments.at(table.segmentAt(slot)).collectedBytes += length;
-        this.#index.removeSlot(this.#index.own, table, slot);
-        dropped++;
-        if (!version.tombstone) this.#expiredKeys++;
-        droppedBytes += length;
-        return true;
+      const wallMs = table.wallMsAt(slot);
+      if (readsExpiries && wallMs <= floorMs && table.lacksExpiryAt(slot)) {
+        this.#walk.countRead();
+        // An unreadable version is healed first.
+        this.#index.expiryOf(this.#index.own, table, slot);
       }
-      // An unreadable version is healed first. A later sweep reads it.
-      if (expiresAtMs === undefined) leastExpiryMs = noFloorMs;
-      else if (expiresAtMs !== 0) leastExpiryMs = Math.min(leastExpiryMs, expiresAtMs);
-      return false;
+      const version = {
+        dot: { wallMs, counter: 0, actor: '' },
+        tombstone: table.isTombstoneAt(slot),
+        expiresAtMs: table.expiryAt(slot),
+      };
+      if (!isCollectable(version, floorMs)) return false;
+      const length = table.lengthAt(slot);
+      this.#index.segments.at(table.segmentAt(slot)).collectedBytes += length;
+      this.#index.removeSlot(this.#index.own, table, slot);
+      dropped++;
+      if (!version.tombstone) this.#expiredKeys++;
+      droppedBytes += length;
+      return true;
     });
-    if (readsExpiries && !signal.aborted) {
-      this.#findings.set(partition, { late, sweptToMs: floorMs, leastExpiryMs });
-    }
     return { dropped, droppedBytes };
-  }
-
-  /** The expiry of a version; undefined if it is unreadable. 0 if it has none, or if this sweep need not read it. */
-  #expiryOf(
-    table: PartitionIndex,
-    slot: number,
-    known: { readonly floorMs: number; readonly knownToMs: number; readonly readsExpiries: boolean },
-  ): number | undefined {
-    const wallMs = table.wallMsAt(slot);
-    if (
-      !known.readsExpiries ||
-      !table.expiresAt(slot) ||
-      wallMs > known.floorMs ||
-      wallMs <= known.knownToMs
-    ) {
-      return 0;
-    }
-    this.#walk.countRead();
-    try {
-      return this.#index.digestOf(this.#index.own, table, slot).expiresAtMs;
-    } catch (error) {
-      if (errorCodeOf(error) === 'RECORD_CORRUPT') return undefined;
-      throw error;
-    }
   }
 }

@@ -40,13 +40,10 @@ export class StabilityFloors {
   readonly #floors: Float64Array;
   /** 1 for each partition that the node does not vouch for. */
   readonly #doubted: Uint8Array;
-  /** Number of versions from below its floor that each partition has accepted. */
-  readonly #late: Uint32Array;
 
   constructor(options: { readonly partitions: number }) {
     this.#floors = new Float64Array(options.partitions);
     this.#doubted = new Uint8Array(options.partitions);
-    this.#late = new Uint32Array(options.partitions);
   }
 
   get partitions(): number {
@@ -72,15 +69,6 @@ export class StabilityFloors {
 
   setVouched(partition: number, isVouched: boolean): void {
     this.#doubted[partition] = isVouched ? 0 : 1;
-  }
-
-  /** Grows with each version from below its floor that a partition accepts. */
-  lateIn(partition: number): number {
-    return this.#late[partition] ?? 0;
-  }
-
-  noteLate(partition: number): void {
-    this.#late[partition] = this.lateIn(partition) + 1;
   }
 
   /** Keeps only the raises that lift a floor. Throws `BAD_REQUEST` for an impossible floor. */
@@ -120,7 +108,6 @@ export class StabilityFloors {
     if (isCollectable(record.version, floorMs)) {
       if (!isHeld) return 'forgotten';
     } else if (path === 'return' || !this.isVouched(partition)) {
-      this.noteLate(partition);
       return 'stored';
     }
     throw staleVersion(record, partition, floorMs);

@@ -1,10 +1,13 @@
 /**
- * One slot of an index table: eight 32-bit words, the same in memory and in a checkpoint. An empty slot is
+ * One slot of an index table: ten 32-bit words, the same in memory and in a checkpoint. An empty slot is
  * all zeros.
  *
  *   0 token high   1 token low   2 wall ms >>> 16   3 (wall ms & 0xffff) << 16 | counter
  *   4 checksum     5 segment ordinal << 16 | actor ordinal          6 offset
  *   7 bit 31 occupied, 30 tombstone, 29 expires, 28 damaged, 27 agreed, 26..0 length
+ *   8 expiry >>> 16                9 (expiry & 0xffff) << 16 | branch ordinal (branch-table.ts)
+ *
+ * Checkpoints of format 2 have the first eight words only. The expiry of such a slot is 0 until its record has been read.
  *
  * An open version (core/record/open-version.ts) is agreed and never expires. It has the bits 30, 29 and 27 together, which no
  * other version has.
@@ -32,8 +35,12 @@ export interface SlotEntry {
   readonly offset: number;
   readonly length: number;
   readonly tombstone: boolean;
-  /** Whether the version has an expiry. Its record holds the time. */
+  /** Whether the version has an expiry. */
   readonly expires: boolean;
+  /** In wall ms; 0 without an expiry, or while it is unknown. */
+  readonly expiresAtMs: number;
+  /** An ordinal of the `BranchTable` in the own space; 0 in others. */
+  readonly branchOrdinal: number;
   /** Whether the owners agreed on the version. */
   readonly agreed: boolean;
   /** Whether the version is open, so that a ledger decides on its value. */
@@ -45,7 +52,13 @@ export interface SlotEntry {
   readonly damaged: boolean;
 }
 
-export const slotWords = 8;
+/** Hears of each slot that a table gains or loses. */
+export interface SlotTally {
+  add(words: Uint32Array, at: number): void;
+  remove(words: Uint32Array, at: number): void;
+}
+
+export const slotWords = 10;
 /** The longest entry that a slot can describe. */
 export const entryBytesMax = 2 ** 27 - 1;
 
@@ -75,6 +88,25 @@ export function writeSlot(words: Uint32Array, at: number, entry: SlotEntry): voi
     (entry.agreed ? agreedFlag : 0) |
     (entry.open ? openFlags : 0) |
     entry.length;
+  writeExpiryAndBranch(words, at, entry.expiresAtMs, entry.branchOrdinal);
+}
+
+export function writeExpiryAndBranch(
+  words: Uint32Array,
+  at: number,
+  expiresAtMs: number,
+  branch: number,
+): void {
+  words[at + 8] = Math.floor(expiresAtMs / 0x1_0000);
+  words[at + 9] = ((expiresAtMs & 0xffff) << 16) | branch;
+}
+
+export function expiryIn(words: Uint32Array, at: number): number {
+  return (words[at + 8] ?? 0) * 0x1_0000 + ((words[at + 9] ?? 0) >>> 16);
+}
+
+export function branchIn(words: Uint32Array, at: number): number {
+  return (words[at + 9] ?? 0) & 0xffff;
 }
 
 /** The flags in word 7 for the entry of an intact plain record. */
@@ -82,9 +114,14 @@ export function slotFlags(record: { readonly tombstone: boolean; readonly expire
   return occupiedFlag | (record.tombstone ? tombstoneFlag : 0) | (record.expiresAtMs === 0 ? 0 : expiresFlag);
 }
 
-/** Whether a slot with this last word holds an open version. */
+/** Whether a slot with these flags holds an open version. */
 export function isOpenSlot(flags: number): boolean {
   return (flags & openFlags) === openFlags;
+}
+
+/** Whether a slot with these flags holds a tombstone. */
+export function isTombstoneSlot(flags: number): boolean {
+  return (flags & tombstoneFlag) !== 0 && !isOpenSlot(flags);
 }
 
 /** Reads the whole slot at `at` into a new object. */
@@ -103,6 +140,8 @@ export function readSlot(words: Uint32Array, at: number): SlotEntry {
     length: word(7) & entryBytesMax,
     tombstone: !open && (word(7) & tombstoneFlag) !== 0,
     expires: !open && (word(7) & expiresFlag) !== 0,
+    expiresAtMs: expiryIn(words, at),
+    branchOrdinal: branchIn(words, at),
     damaged: (word(7) & damagedFlag) !== 0,
     agreed: (word(7) & agreedFlag) !== 0,
     open,
@@ -198,6 +237,35 @@ export function packSlots(source: Uint32Array, count: number): Uint32Array {
     next += slotWords;
   }
   return packed;
+}
+
+/** Copies packed slots to another width. Words that they lack are zero. */
+export function resizeSlots(
+  packed: Uint32Array,
+  width: { readonly from: number; readonly to: number },
+): Uint32Array {
+  const { from, to } = width;
+  const count = packed.length / from;
+  const kept = Math.min(from, to);
+  const resized = new Uint32Array(count * to);
+  for (let slot = 0; slot < count; slot++) {
+    for (let word = 0; word < kept; word++) resized[slot * to + word] = packed[slot * from + word] ?? 0;
+  }
+  return resized;
+}
+
+/** The number of the first occupied slot before `to` whose branch ordinal is selected, or -1. Both bounds count slots. */
+export function findSelected(
+  words: Uint32Array,
+  { from, to }: { readonly from: number; readonly to: number },
+  selected: Uint8Array,
+): number {
+  const end = Math.min(to * slotWords, words.length);
+  for (let at = from * slotWords; at < end; at += slotWords) {
+    // Without a branch on whether the slot is occupied, which no CPU can predict.
+    if (((selected[branchIn(words, at)] ?? 0) & ((words[at + 7] ?? 0) >>> 31)) !== 0) return at / slotWords;
+  }
+  return -1;
 }
 
 /** Whether packed slots are all occupied and in token order. */

@@ -251,7 +251,12 @@ test('every field of a slot keeps its extreme values', () => {
 
 test('each flag is kept by itself, and the accessors read what was written', () => {
   // An open version is always agreed, and its slot has no other flags.
-  const flags = [{ tombstone: true }, { expires: true }, { damaged: true }, { agreed: true }];
+  const flags = [
+    { tombstone: true },
+    { expires: true, expiresAtMs: 2 ** 48 - 2, branchOrdinal: 0xfffd },
+    { damaged: true },
+    { agreed: true },
+  ];
   for (const set of [...flags, { agreed: true, open: true }, { agreed: true, open: true, damaged: true }]) {
     const index = new PartitionIndex({ partitionBits: 0 });
     const entry = entryFor({ high: 0x8000_0001, low: 0x9000_0002 }, set);
@@ -270,6 +275,8 @@ test('each flag is kept by itself, and the accessors read what was written', () 
         length: index.lengthAt(slot),
         tombstone: index.isTombstoneAt(slot),
         expires: index.expiresAt(slot),
+        expiresAtMs: index.expiryAt(slot),
+        branchOrdinal: index.branchAt(slot),
         damaged: index.isDamagedAt(slot),
         agreed: index.isAgreedAt(slot),
         open: index.isOpenAt(slot),
@@ -300,17 +307,17 @@ test('a thousand keys of one token stay apart from their neighbours at either en
   }
 });
 
-test('a table takes at most 60 bytes a key at any size, and under 46 on average', () => {
+test('a table takes at most 64 bytes a key at any size, and under 55 on average', () => {
   const index = new PartitionIndex({ partitionBits: 0 });
   let sum = 0;
   for (let count = 1; count <= 20_000; count++) {
     const { high, low } = tokenOf(new TextEncoder().encode(`key:${count}`));
     index.insert(entryFor({ high, low }));
     const bytesPerKey = index.memoryBytes / count;
-    if (count >= 500) assert.ok(bytesPerKey <= 60, `${bytesPerKey} bytes a key at ${count} keys`);
+    if (count >= 500) assert.ok(bytesPerKey <= 64, `${bytesPerKey} bytes a key at ${count} keys`);
     sum += bytesPerKey;
   }
-  assert.ok(sum / 20_000 < 46, `${sum / 20_000} bytes a key on average`);
+  assert.ok(sum / 20_000 < 55, `${sum / 20_000} bytes a key on average`);
 });
 
 test('an empty table takes no memory, and neither does a drained one', () => {
@@ -338,9 +345,9 @@ test('tokens in order, and the upper end of a drained table, spread out', () => 
     index.insert(entryFor(token));
     if (index.count >= 500) bytesPerKeyMax = Math.max(bytesPerKeyMax, index.memoryBytes / index.count);
   }
-  assert.ok(bytesPerKeyMax > 100 && bytesPerKeyMax <= 290, `${bytesPerKeyMax} bytes a key while one-sided`);
+  assert.ok(bytesPerKeyMax > 100 && bytesPerKeyMax <= 360, `${bytesPerKeyMax} bytes a key while one-sided`);
   const bytesPerKey = index.memoryBytes / index.count;
-  assert.ok(bytesPerKey <= 60, `${bytesPerKey} bytes a key once they are even again`);
+  assert.ok(bytesPerKey <= 75, `${bytesPerKey} bytes a key once they are even again`);
 
   while (index.count > 4_000) index.removeAt(index.firstSlot());
   const reloaded = new PartitionIndex({ partitionBits: 0 });

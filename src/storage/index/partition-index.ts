@@ -21,31 +21,32 @@ import {
   addSlotRange,
   agreedFlag,
   areSortedSlots,
+  branchIn,
   copySlot,
   damagedFlag,
   entryBytesMax,
   expiresFlag,
+  expiryIn,
   homeOf,
   isOpenSlot,
+  isTombstoneSlot,
   lowerBound,
   packSlots,
   placeSlots,
   readSlot,
   slotWords,
-  tombstoneFlag,
   writeSlot,
   type SlotEntry,
   type SlotRange,
+  type SlotTally,
 } from './index-slot.ts';
 
 export type { SlotEntry } from './index-slot.ts';
 
 /** A table grows past this load. In a fuller table clusters, and with them inserts, quickly get long. */
 const loadMax = 0.85;
-/** Small steps cost a few more copies, and keep the worst case at 32 / 0.85 × 1.25 = 47 bytes a key. */
+/** Small steps cost a few more copies, and keep the worst case at 40 / 0.85 × 1.25 = 59 bytes a key. */
 const growthFactor = 1.25;
-/** The load after a bulk load: room to grow without copying at once. */
-const loadAfterLoading = 0.75;
 /**
  * An entry this many slots from its home means that tokens are spread unevenly: an ordered transfer has filled one end, or
  * handoff has drained it. Hashed tokens stay within 64 at any load up to the maximum. The table then spreads over more homes, up
@@ -65,6 +66,8 @@ const newSlot = new Uint32Array(slotWords);
  */
 export class PartitionIndex {
   readonly #partitionBits: number;
+  readonly #tally: SlotTally | undefined;
+  readonly #phase: number;
   #words: Uint32Array = noWords;
   /** Number of homes. The array also has the slack. */
   #capacity = 0;
@@ -75,10 +78,19 @@ export class PartitionIndex {
   #newestMs = 0;
   #damaged = 0;
 
-  /** All tokens of the table share their upper `partitionBits` bits: 0 to 16. */
-  constructor(options: { readonly partitionBits: number }) {
+  /**
+   * All tokens of the table share their upper `partitionBits` bits: 0 to 16. `phase`, from 0 to 1, shifts the sizes at which it
+   * grows. All partitions fill at the same rate, and growing them at the same moment would stall the event loop.
+   */
+  constructor(options: {
+    readonly partitionBits: number;
+    readonly phase?: number;
+    readonly tally?: SlotTally | undefined;
+  }) {
     assert(options.partitionBits >= 0 && options.partitionBits <= 16, 'partition bits are 0 to 16');
     this.#partitionBits = options.partitionBits;
+    this.#phase = options.phase ?? 0;
+    this.#tally = options.tally;
   }
 
   get count(): number {
@@ -103,6 +115,11 @@ export class PartitionIndex {
   /** The words of all slots, `slotWords` each. An insert or a removal may replace the array. */
   get words(): Uint32Array {
     return this.#words;
+  }
+
+  /** Number of slots, empty ones included. */
+  get slotCount(): number {
+    return this.#words.length / slotWords;
   }
 
   get memoryBytes(): number {
@@ -150,7 +167,7 @@ export class PartitionIndex {
     let at = this.#lowerBound(high, low);
     const isCrowded = at - this.#home(high, low) > displacementMax * slotWords && this.#maySpread();
     if (isCrowded || this.#count + 1 > this.#capacity * loadMax) {
-      this.#rebuild(Math.max(capacityMin, Math.ceil(this.#capacity * growthFactor)), this.#words);
+      this.#rebuild(this.#capacityAbove(this.#capacity * Math.sqrt(growthFactor)), this.#words);
       at = this.#lowerBound(high, low);
     }
     while (this.#holdsToken(at, high, low)) at += slotWords;
@@ -160,6 +177,7 @@ export class PartitionIndex {
     if (free > at) this.#words.copyWithin(at + slotWords, at, free);
     copySlot(slots, from, this.#words, at);
     this.#addToSum(at);
+    this.#tally?.add(slots, from);
     this.#count++;
     const slot = at / slotWords;
     if (slot < this.#emptyBelow) this.#emptyBelow = slot;
@@ -177,6 +195,8 @@ export class PartitionIndex {
     const at = this.#occupied(slot);
     const isOfToken = this.#word(at) === slots[from] && this.#word(at + 1) === slots[from + 1];
     assert(isOfToken, 'an entry replaces one of its token');
+    this.#tally?.add(slots, from);
+    this.#tally?.remove(this.#words, at);
     this.#takeFromSum(at);
     copySlot(slots, from, this.#words, at);
     this.#addToSum(at);
@@ -207,6 +227,7 @@ export class PartitionIndex {
   removeAt(slot: number): void {
     const at = this.#occupied(slot);
     this.#takeFromSum(at);
+    this.#tally?.remove(this.#words, at);
     // Entries behind it move up by one, until one that is at home ends the run.
     let end = at + slotWords;
     while (this.#word(end + 7) !== 0 && this.#home(this.#word(end), this.#word(end + 1)) < end) {
@@ -244,8 +265,12 @@ export class PartitionIndex {
     if (packed.length !== count * slotWords || !areSortedSlots(packed)) {
       throw new StoreError('LOG_CORRUPT', `${count} packed index slots are cut short or out of token order`);
     }
+    for (let slot = this.firstSlot(); slot >= 0; slot = this.slotAfter(slot)) {
+      this.#tally?.remove(this.#words, slot * slotWords);
+    }
+    for (let at = 0; at < packed.length; at += slotWords) this.#tally?.add(packed, at);
     this.#count = count;
-    this.#rebuild(Math.ceil(count / loadAfterLoading), packed);
+    this.#rebuild(count === 0 ? 0 : this.#capacityAbove(count / loadMax), packed);
     this.recountSum();
   }
 
@@ -309,14 +334,27 @@ export class PartitionIndex {
   }
 
   isTombstoneAt(slot: number): boolean {
-    const flags = this.#word(slot * slotWords + 7);
-    return (flags & tombstoneFlag) !== 0 && !isOpenSlot(flags);
+    return isTombstoneSlot(this.#word(slot * slotWords + 7));
   }
 
   /** Whether the version expires at some time, not whether it has. */
   expiresAt(slot: number): boolean {
     const flags = this.#word(slot * slotWords + 7);
     return (flags & expiresFlag) !== 0 && !isOpenSlot(flags);
+  }
+
+  /** See `SlotEntry.expiresAtMs`. */
+  expiryAt(slot: number): number {
+    return expiryIn(this.#words, slot * slotWords);
+  }
+
+  /** Whether the version expires at a time that only its record has. */
+  lacksExpiryAt(slot: number): boolean {
+    return this.expiresAt(slot) && this.expiryAt(slot) === 0;
+  }
+
+  branchAt(slot: number): number {
+    return branchIn(this.#words, slot * slotWords);
   }
 
   /** Whether the owners agreed on the version. */
@@ -373,6 +411,13 @@ export class PartitionIndex {
 
   #lowerBound(high: number, low: number): number {
     return lowerBound(this.#words, this.#home(high, low), high, low);
+  }
+
+  /** The next capacity in this table's series. */
+  #capacityAbove(homes: number): number {
+    let capacity = capacityMin * (1 + this.#phase * (growthFactor - 1));
+    while (capacity <= homes) capacity *= growthFactor;
+    return Math.ceil(capacity);
   }
 
   #maySpread(): boolean {

@@ -49,8 +49,8 @@ export class Segment implements SegmentName {
    */
   collectedBytes = 0;
   /**
-   * Entries before this sequence have superseded no entry of this segment. 0 if no compaction has written the
-   * segment, or if the files that it replaced may still come back.
+   * Entries before this sequence have superseded no entry of this segment, nor of the files that it replaced while these may
+   * still come back. 0 if no compaction has written the segment.
    */
   cleanSequence = 0;
   /** Live bytes right after a compaction that wrote live entries only; -1 for all other segments. */

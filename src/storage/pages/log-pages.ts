@@ -4,7 +4,7 @@ import { readUint16, readUint48 } from '../../core/bytes.ts';
 import { StoreError } from '../../core/errors.ts';
 import type { MaybePromise } from '../../core/maybe-promise.ts';
 import type { PageName } from '../../core/pages/page-name.ts';
-import type { TreeName } from '../../core/pages/tree-name.ts';
+import { tokenOfTree, type TreeName } from '../../core/pages/tree-name.ts';
 import { compareDots, type Dot } from '../../core/record/dot.ts';
 import type { EntryRun } from '../../core/record/entry-run.ts';
 import { possibleRecords } from '../../core/record/open-version.ts';
@@ -90,6 +90,16 @@ export class LogPages implements PageStore {
     return [...this.#options.index.trees].flatMap(([tree, { keys, tables }]) =>
       keys === 0 ? [] : [{ tree, pages: keys, damaged: tables[0]?.damaged ?? 0 }],
     );
+  }
+
+  keyState(tree: TreeName): string {
+    const token = tokenOfTree(tree);
+    const table = this.#options.index.own.table(token);
+    let state = '';
+    for (let slot = table.find(token); slot >= 0; slot = table.findNext(slot)) {
+      state += ` ${table.wallMsAt(slot)} ${table.checksumAt(slot)} ${table.isDamagedAt(slot)}`;
+    }
+    return state;
   }
 
   async forget(

@@ -44,6 +44,8 @@ export interface PageStore {
   roots(partition: number, from: Token | undefined): Promise<RootPage>;
   /** All trees with pages in this store. */
   held(): readonly HeldTree[];
+  /** A text that changes with the version under a tree's key, and with its damage. Reads the index only. */
+  keyState(tree: TreeName): string;
   /**
    * Forgets the pages of a tree, except live pages and pages with names later than `until`; returns how many
    * it forgot. A restart may bring them back, which is harmless.

@@ -202,7 +202,12 @@ function behindToken(table: PartitionIndex, first: number): number {
   return table.slotAfter(last);
 }
 
-function versionAt({ actors }: LogIndex, table: PartitionIndex, slot: number, token: Token): ListedVersion {
+export function versionAt(
+  { actors }: LogIndex,
+  table: PartitionIndex,
+  slot: number,
+  token: Token,
+): ListedVersion {
   return {
     token,
     wallMs: table.wallMsAt(slot),

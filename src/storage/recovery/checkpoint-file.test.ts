@@ -17,6 +17,7 @@ import {
   headField,
   tailField,
   partOverheadBytes,
+  slotBytes,
   writePart,
   type CheckpointHead,
   type CheckpointSegment,
@@ -50,6 +51,7 @@ const segment: CheckpointSegment = {
 
 const tail: CheckpointTail = {
   actors: ['n1.k3f9xa', 'n2.q8'],
+  branches: [Uint8Array.of(0xff, 0x2f), new Uint8Array(255)],
   segments: [segment, { ...segment, ordinal: 65_535, sealed: false, mayHoldHints: true, damaged: false }],
   hasLost: true,
 };
@@ -76,6 +78,7 @@ async function written(
   await disk.makeDirectory('snapshot');
   const bytes = await writeCheckpoint(disk, {
     checksum: crc32,
+    format: 3,
     head,
     tables: each(tables),
     finish: () => Promise.resolve(tailOf),
@@ -98,7 +101,7 @@ async function crafted(fill: (writer: SectionWriter) => void): Promise<SimDisk> 
   const disk = new SimDisk();
   await disk.makeDirectory('snapshot');
   const file = await disk.open(checkpointPath(head.number), 'create');
-  const writer = new SectionWriter({ file, checksum: crc32, format: { magic: 0x4d44434b, format: 2 } });
+  const writer = new SectionWriter({ file, checksum: crc32, format: { magic: 0x4d44434b, format: 3 } });
   fill(writer);
   await writer.finish();
   return disk;
@@ -115,7 +118,7 @@ const smallTables = [tableOf('', 0, 3), tableOf('', 255, 1), tableOf('n2', 0, 2)
 test('a checkpoint comes back as it was written, and its length is known', async () => {
   const { disk, bytes } = await written(smallTables);
   const { result, tables } = await load(disk);
-  assert.deepEqual(result, { kind: 'loaded', checkpoint: { ...head, ...tail, bytes } });
+  assert.deepEqual(result, { kind: 'loaded', checkpoint: { ...head, ...tail, bytes, format: 3 } });
   assert.deepEqual(tables, smallTables);
   assert.equal(disk.readDurable(path)?.length, bytes);
 });
@@ -140,7 +143,7 @@ test('tables of any size come back, however they fall into sections', async () =
 });
 
 test('an empty index has a checkpoint too', async () => {
-  const nothing = { actors: [], segments: [], hasLost: false };
+  const nothing = { actors: [], branches: [], segments: [], hasLost: false };
   const { disk } = await written([], nothing);
   const { result, tables } = await load(disk);
   assert.equal(result.kind, 'loaded');
@@ -149,6 +152,7 @@ test('an empty index has a checkpoint too', async () => {
 
 test('more actors and segments than one section holds come back in order', async () => {
   const many = {
+    branches: Array.from({ length: 2_000 }, (_, number) => new Uint8Array(200).fill(number)),
     actors: Array.from({ length: 1_500 }, (_, index) => `n${index}.${'x'.repeat(200)}`),
     segments: Array.from({ length: 5_000 }, (_, index) => ({ ...segment, ordinal: index, batchMark: index })),
     hasLost: false,
@@ -214,7 +218,7 @@ test('a table that claims more slots than the file could hold is not allocated',
   const table = tableOf('', 0, 2);
   const disk = await crafted((writer) => {
     writer.append(1, encoded(headField, head));
-    const record = writer.reserve(2, partOverheadBytes(table) + 64);
+    const record = writer.reserve(2, partOverheadBytes(table) + 2 * slotBytes);
     writePart(record, table, 0, 2);
     record.fill(0xff, 4, 8);
   });
@@ -225,7 +229,7 @@ test('sections in another order, of another kind or in another number are reject
   const table = tableOf('', 0, 2);
   const counts = { slots: 0, actors: 0, segments: 0, hasLost: false };
   const part = (writer: SectionWriter, slot: number): void =>
-    writePart(writer.reserve(2, partOverheadBytes(table) + 32), table, slot, slot + 1);
+    writePart(writer.reserve(2, partOverheadBytes(table) + slotBytes), table, slot, slot + 1);
   const cases: readonly [RegExp, (writer: SectionWriter) => void][] = [
     [/lacks its head/, () => undefined],
     [/lacks its head or its tail/, (writer) => writer.append(1, encoded(headField, head))],
@@ -258,7 +262,7 @@ test('sections in another order, of another kind or in another number are reject
         writer.append(1, encoded(headField, head));
         part(writer, 0);
         const other = tableOf('', 1, 2);
-        writePart(writer.reserve(2, partOverheadBytes(other) + 32), other, 1, 2);
+        writePart(writer.reserve(2, partOverheadBytes(other) + slotBytes), other, 1, 2);
       },
     ],
     [
@@ -290,14 +294,14 @@ test('the tail is asked for after the last table, and tables are drawn one at a 
     for (const number of [0, 1]) {
       await Promise.resolve();
       steps.push(`table ${number} after ${disk.readNow(`${path}.tmp`)?.length ?? 0} bytes`);
-      yield tableOf('', number, 2 * (storageLimits.sectionBytesMax / 32));
+      yield tableOf('', number, 2 * Math.ceil(storageLimits.sectionBytesMax / slotBytes));
     }
   }
   const finish = (): Promise<CheckpointTail> => {
     steps.push('tail');
     return Promise.resolve(tail);
   };
-  await writeCheckpoint(disk, { checksum: crc32, head, tables: tables(), finish });
+  await writeCheckpoint(disk, { checksum: crc32, format: 3, head, tables: tables(), finish });
   assert.equal(steps[0], 'table 0 after 0 bytes');
   assert.match(steps[1] ?? '', /^table 1 after \d{6} bytes$/);
   assert.equal(steps[2], 'tail');
@@ -309,6 +313,7 @@ test('a write that fails leaves the old checkpoint and no leftover', async () =>
     disk.failNext({ operation, code: operation === 'write' ? 'DISK_FULL' : 'DISK_WRITE_FAILED' });
     const again = writeCheckpoint(disk, {
       checksum: crc32,
+      format: 3,
       head: { ...head, sequence: 1 },
       tables: each(smallTables),
       finish: () => Promise.resolve(tail),

@@ -2,14 +2,18 @@
  * A checkpoint is a copy of the index, so that a start replays only the log's tail.
  *
  * `snapshot/<number>.ckpt`: sections as in section-file.ts, with records as in checkpoint-records.ts, of
- * these kinds in this order: 1 head · 2 table parts · 3 actors · 4 segments · 5 tail.
+ * these kinds in this order: 1 head · 2 table parts · 3 actors · 6 branches · 4 segments · 5 tail.
+ *
+ * Format 2 has no branches, and shorter slots. It is written while the cluster's level lets a node go back to a release that reads
+ * no other. Callers see slots of the full width in either case.
  *
  * The checkpoint is fuzzy: tables are dumped one by one while writes go on. They hold everything before the
- * head's position, and some later changes. A replay from the position merges, so it may repeat these. Actors
- * and segments come last, so that every ordinal in a slot is covered. A checkpoint only saves time: if it is
+ * head's position, and some later changes. A replay from the position merges, so it may repeat these. Actors,
+ * branches and segments come last, so that every ordinal in a slot is covered. A checkpoint only saves time: if it is
  * inconsistent, the index is rebuilt from the log.
  */
 
+import { giveBack } from '../../core/byte-pool.ts';
 import type { Checksum } from '../../core/crc32.ts';
 import { StoreError } from '../../core/errors.ts';
 import { storageLimits } from '../storage-limits.ts';
@@ -18,12 +22,12 @@ import { FieldReader } from '../../core/field-bytes.ts';
 import { encoded } from '../../core/fields.ts';
 import {
   actorField,
+  branchField,
   headField,
   decodePart,
   segmentField,
   tailField,
   partOverheadBytes,
-  slotBytes,
   writePart,
   type CheckpointHead,
   type CheckpointSegment,
@@ -32,7 +36,7 @@ import {
   type TablePart,
   type TailCounts,
 } from './checkpoint-records.ts';
-import { slotWords } from '../index/index-slot.ts';
+import { resizeSlots, slotWords } from '../index/index-slot.ts';
 import { publishFile } from '../node-files/publish-file.ts';
 import { readSections, SectionWriter } from './section-file.ts';
 
@@ -41,6 +45,7 @@ export const snapshotDirectory = 'snapshot';
 export interface Checkpoint extends CheckpointHead, CheckpointTail {
   /** Length of the file. */
   readonly bytes: number;
+  readonly format: number;
 }
 
 export type CheckpointLoad =
@@ -49,12 +54,16 @@ export type CheckpointLoad =
 
 type TableVisitor = (table: CheckpointTable) => void | Promise<void>;
 
-export const checkpointFormat = { magic: 0x4d44434b, format: 2 };
+export const checkpointFormat = { magic: 0x4d44434b, format: 3 };
+/** compat(0.2.0) */
+export const formerCheckpointFormat = 2;
+const formerSlotWords = 8;
 const headKind = 1;
 const partKind = 2;
 const actorKind = 3;
 const segmentKind = 4;
 const tailKind = 5;
+const branchKind = 6;
 
 export function checkpointPath(number: number): string {
   return `${snapshotDirectory}/${String(number).padStart(8, '0')}.ckpt`;
@@ -80,22 +89,30 @@ export async function writeCheckpoint(
   disk: Disk,
   options: {
     readonly checksum: Checksum;
+    readonly format: number;
     readonly head: CheckpointHead;
     readonly tables: AsyncIterable<CheckpointTable>;
     readonly finish: () => Promise<CheckpointTail>;
   },
 ): Promise<number> {
+  const { checksum, format } = options;
+  const width = widthIn(format);
   let bytes = 0;
   await publishFile(disk, checkpointPath(options.head.number), async (file) => {
-    const writer = new SectionWriter({ file, checksum: options.checksum, format: checkpointFormat });
+    const writer = new SectionWriter({ file, checksum, format: { ...checkpointFormat, format } });
     writer.append(headKind, encoded(headField, options.head));
     let slots = 0;
     for await (const table of options.tables) {
-      await writeTable(writer, table);
       slots += table.words.length / slotWords;
+      const words =
+        width === slotWords ? table.words : resizeSlots(table.words, { from: slotWords, to: width });
+      await writeTable(writer, { ...table, words }, width);
+      if (words !== table.words) giveBack(words);
     }
-    const { actors, segments, hasLost } = await options.finish();
+    const { actors, branches, segments, hasLost } = await options.finish();
     for (const actor of actors) writer.append(actorKind, encoded(actorField, actor));
+    if (format > formerCheckpointFormat)
+      for (const name of branches) writer.append(branchKind, encoded(branchField, name));
     for (const segment of segments) writer.append(segmentKind, encoded(segmentField, segment));
     const counts = { slots, actors: actors.length, segments: segments.length, hasLost };
     writer.append(tailKind, encoded(tailField, counts));
@@ -118,28 +135,34 @@ export async function loadCheckpoint(
   const sections = await readSections(disk, path, {
     checksum: options.checksum,
     format: checkpointFormat,
-    visit: (kind, payload, bytesLeft) => reader.section(kind, payload, bytesLeft),
+    formatMin: formerCheckpointFormat,
+    visit: (...section) => reader.section(...section),
   });
   if (sections.kind === 'rejected') return sections;
-  const { head, tail } = reader;
+  const { head, tail, format } = reader;
   if (head === undefined || tail === undefined) {
     return { kind: 'rejected', reason: `${path} lacks its head or its tail` };
   }
   if (head.number !== options.number) {
     return { kind: 'rejected', reason: `${path} is checkpoint ${head.number} under another name` };
   }
-  return { kind: 'loaded', checkpoint: { ...head, ...tail, bytes: sections.bytes } };
+  return { kind: 'loaded', checkpoint: { ...head, ...tail, bytes: sections.bytes, format } };
+}
+
+/** Words of a slot in a format. */
+function widthIn(format: number): number {
+  return format === formerCheckpointFormat ? formerSlotWords : slotWords;
 }
 
 /** Splits a table over sections, and writes each complete section before it fills the next. */
-async function writeTable(writer: SectionWriter, table: CheckpointTable): Promise<void> {
+async function writeTable(writer: SectionWriter, table: CheckpointTable, width: number): Promise<void> {
   const overhead = partOverheadBytes(table);
-  const slots = table.words.length / slotWords;
+  const [slots, slotBytes] = [table.words.length / width, 4 * width];
   for (let start = 0; start < slots;) {
     const room = Math.floor((writer.roomFor(partKind) - overhead) / slotBytes);
     const most = room > 0 ? room : Math.floor((storageLimits.sectionBytesMax - overhead) / slotBytes);
     const end = Math.min(slots, start + most);
-    writePart(writer.reserve(partKind, overhead + (end - start) * slotBytes), table, start, end);
+    writePart(writer.reserve(partKind, overhead + (end - start) * slotBytes), table, start, end, width);
     start = end;
     await writer.drain();
   }
@@ -149,8 +172,10 @@ async function writeTable(writer: SectionWriter, table: CheckpointTable): Promis
 class CheckpointReader {
   head: CheckpointHead | undefined;
   tail: CheckpointTail | undefined;
+  format = checkpointFormat.format;
   readonly #visit: TableVisitor;
   readonly #actors: string[] = [];
+  readonly #branches: Uint8Array[] = [];
   readonly #segments: CheckpointSegment[] = [];
   #slots = 0;
   /** The table being read, and the number of its slots so far. */
@@ -161,7 +186,8 @@ class CheckpointReader {
     this.#visit = visit;
   }
 
-  async section(kind: number, payload: Uint8Array, bytesLeft: number): Promise<void> {
+  async section(kind: number, payload: Uint8Array, bytesLeft: number, format: number): Promise<void> {
+    this.format = format;
     if ((this.head === undefined) !== (kind === headKind) || this.tail !== undefined) {
       throw malformed(`section kind ${kind} is out of order`);
     }
@@ -169,8 +195,10 @@ class CheckpointReader {
     if (kind === headKind) this.head = headField.read(reader);
     else if (kind === tailKind) this.#readTail(tailField.read(reader));
     while (reader.restBytes > 0) {
-      if (kind === partKind) await this.#readPart(decodePart(reader), payload.length + bytesLeft);
+      if (kind === partKind)
+        await this.#readPart(decodePart(reader, widthIn(format)), payload.length + bytesLeft);
       else if (kind === actorKind) this.#actors.push(actorField.read(reader));
+      else if (kind === branchKind) this.#branches.push(branchField.read(reader));
       else if (kind === segmentKind) this.#segments.push(segmentField.read(reader));
       else throw malformed(`section kind ${kind} is unknown or too long`);
     }
@@ -178,27 +206,31 @@ class CheckpointReader {
 
   async #readPart(part: TablePart, bytesMax: number): Promise<void> {
     this.#table ??= this.#newTable(part, bytesMax);
-    const table = this.#table;
+    const [table, width] = [this.#table, widthIn(this.format)];
     const filled = this.#filled + part.slotsHere;
     const isNext = table.spaceName === part.spaceName && table.table === part.table && part.slotsHere > 0;
-    if (!isNext || filled * slotWords > table.words.length) {
+    if (!isNext || filled * width > table.words.length) {
       throw malformed(`a part of table ${part.table} does not follow the one before`);
     }
-    new Uint8Array(table.words.buffer, this.#filled * slotBytes).set(part.slots);
+    new Uint8Array(table.words.buffer, 4 * this.#filled * width).set(part.slots);
     this.#filled = filled;
-    if (filled * slotWords < table.words.length) return;
+    if (filled * width < table.words.length) return;
     this.#slots += filled;
     this.#table = undefined;
-    await this.#visit(table);
+    const words =
+      width === slotWords ? table.words : resizeSlots(table.words, { from: width, to: slotWords });
+    if (words !== table.words) giveBack(table.words);
+    await this.#visit({ ...table, words });
   }
 
   #newTable(part: TablePart, bytesMax: number): CheckpointTable {
     const { spaceName, table, slotsInTable } = part;
-    if (slotsInTable * slotBytes > bytesMax) {
+    const width = widthIn(this.format);
+    if (4 * slotsInTable * width > bytesMax) {
       throw malformed(`table ${table} of ${slotsInTable} slots is longer than the file`);
     }
     this.#filled = 0;
-    return { spaceName, table, words: new Uint32Array(slotsInTable * slotWords) };
+    return { spaceName, table, words: new Uint32Array(slotsInTable * width) };
   }
 
   #readTail(counts: TailCounts): void {
@@ -210,7 +242,12 @@ class CheckpointReader {
     ) {
       throw malformed('its tables, actors or segments are not as many as its tail says');
     }
-    this.tail = { actors: this.#actors, segments: this.#segments, hasLost: counts.hasLost };
+    this.tail = {
+      actors: this.#actors,
+      branches: this.#branches,
+      segments: this.#segments,
+      hasLost: counts.hasLost,
+    };
   }
 }
 

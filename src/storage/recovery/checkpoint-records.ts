@@ -8,8 +8,9 @@
  *           24  u32  0x01020304 in the byte order of the slots
  *   part of  0  u32  table number        4  u32  slots in the whole table
  *   a table  8  u32  slots here         12  u8   space name length
- *           13  u24  zero               16       space name, slots (index-slot.ts, 32 bytes each)
+ *           13  u24  zero               16       space name, slots (index-slot.ts, 40 bytes each; 32 in format 2)
  *   actor    0  u8   length              1       name; the first is that of ordinal 0
+ *   branch   0  u8   length              1       name, in the order of ordinals; not in format 2
  *   segment  0  u16  ordinal             2  u8   flags: 1 sealed, 2 may hold hints, 4 damaged
  *            3  u8   file name length    4  u32  batch mark
  *            8  u48  sequence           14  u48  end of its last batch
@@ -46,6 +47,8 @@ export interface CheckpointHead {
 export interface CheckpointTail {
   /** By ordinal. */
   readonly actors: readonly string[];
+  /** The dictionary of branch-table.ts. */
+  readonly branches: readonly Uint8Array[];
   /** Every segment file that a slot may point to, or that replay needs. */
   readonly segments: readonly CheckpointSegment[];
   readonly hasLost: boolean;
@@ -113,32 +116,44 @@ export const headField: Field<CheckpointHead> = {
 };
 
 /** Length of a table part without its slots. */
-export function partOverheadBytes(table: CheckpointTable): number {
+export function partOverheadBytes(table: Pick<CheckpointTable, 'spaceName'>): number {
   return partHeaderBytes + table.spaceName.length;
 }
 
-/** Writes slots `start` to `end` of a table into `record`, which has exactly their length. */
-export function writePart(record: Uint8Array, table: CheckpointTable, start: number, end: number): void {
+/** Writes slots `start` to `end` of a table into `record`, which has exactly their length. Each slot has `width` words. */
+export function writePart(
+  record: Uint8Array,
+  table: CheckpointTable,
+  start: number,
+  end: number,
+  width = slotWords,
+): void {
   const { words, spaceName } = table;
-  const writer = new FieldWriter(record).uint32(table.table).uint32(words.length / slotWords);
+  const writer = new FieldWriter(record).uint32(table.table).uint32(words.length / width);
   writer
     .uint32(end - start)
     .uint8(spaceName.length)
     .uint8(0)
     .uint16(0)
     .ascii(spaceName);
-  writer.bytes(new Uint8Array(words.buffer, words.byteOffset + start * slotBytes, (end - start) * slotBytes));
+  writer.bytes(new Uint8Array(words.buffer, words.byteOffset + 4 * start * width, 4 * (end - start) * width));
 }
 
-export function decodePart(reader: FieldReader): TablePart {
+export function decodePart(reader: FieldReader, width: number): TablePart {
   const [table, slotsInTable, slotsHere] = [reader.uint32(), reader.uint32(), reader.uint32()];
   const nameLength = reader.uint8();
   reader.skip(3);
   const spaceName = reader.ascii(nameLength);
-  return { spaceName, table, slotsInTable, slotsHere, slots: reader.bytes(slotsHere * slotBytes) };
+  return { spaceName, table, slotsInTable, slotsHere, slots: reader.bytes(4 * slotsHere * width) };
 }
 
 export const actorField = shortText;
+
+export const branchField: Field<Uint8Array> = {
+  bytes: ({ length }) => 1 + length,
+  write: (writer, name) => writer.uint8(name.length).bytes(name),
+  read: (reader) => new Uint8Array(reader.bytes(reader.uint8())),
+};
 
 type Flags = 'sealed' | 'mayHoldHints' | 'damaged';
 const segmentHead = group<

@@ -5,6 +5,7 @@
  * Any inconsistency rejects the checkpoint. The log has all data, and a checkpoint only saves time.
  */
 
+import { giveBack } from '../../core/byte-pool.ts';
 import type { Checksum } from '../../core/crc32.ts';
 import { StoreError } from '../../core/errors.ts';
 import type { Disk } from '../../ports/disk.ts';
@@ -31,13 +32,14 @@ export interface NamedSegment extends CheckpointSegment {
 export interface RestoredCheckpoint {
   readonly number: number;
   readonly bytes: number;
+  readonly format: number;
   readonly position: AppliedPosition;
   readonly segments: readonly NamedSegment[];
   readonly hasLost: boolean;
 }
 
 /**
- * Fills a new index with the tables and actors of a checkpoint. Returns the reason if the checkpoint is
+ * Fills a new index with the tables, actors and branches of a checkpoint. Returns the reason if the checkpoint is
  * rejected.
  */
 export async function restoreCheckpoint(
@@ -50,7 +52,7 @@ export async function restoreCheckpoint(
   const load = await loadCheckpoint(disk, { number, checksum, visit });
   if (load.kind === 'rejected') return load.reason;
   const { checkpoint } = load;
-  const reason = restoreActors(index, checkpoint, counts);
+  const reason = restoreNames(index, checkpoint, counts);
   if (reason !== undefined) return `${checkpointPath(number)} ${reason}`;
   const segments: NamedSegment[] = [];
   for (const segment of checkpoint.segments) {
@@ -61,8 +63,8 @@ export async function restoreCheckpoint(
     segments.push({ ...segment, name, extent: counts.take(segment.ordinal) });
   }
   if (counts.size > 0) return `${checkpointPath(number)} has slots for segments that it does not name`;
-  const { bytes, sequence, hasLost } = checkpoint;
-  return { number, bytes, position: { ...checkpoint.position, sequence }, segments, hasLost };
+  const { bytes, format, sequence, hasLost } = checkpoint;
+  return { number, bytes, format, position: { ...checkpoint.position, sequence }, segments, hasLost };
 }
 
 /** Extents by segment ordinal. */
@@ -90,11 +92,12 @@ class SlotCounts {
   }
 }
 
-function restoreActors(index: LogIndex, checkpoint: Checkpoint, counts: SlotCounts): string | undefined {
+function restoreNames(index: LogIndex, checkpoint: Checkpoint, counts: SlotCounts): string | undefined {
   const partitions = index.own.tables.length;
   if (checkpoint.partitions !== partitions) {
     return `is of ${checkpoint.partitions} partitions, the store of ${partitions}`;
   }
+  if (!index.branches.restore(checkpoint.branches)) return 'has slots of branches that it does not name';
   for (const name of checkpoint.actors) index.actors.add(name);
   if (new Set(checkpoint.actors).size < checkpoint.actors.length) return 'names an actor twice';
   return counts.actorMax < checkpoint.actors.length ? undefined : 'has slots of actors that it does not name';
@@ -123,4 +126,5 @@ function loadTable(index: LogIndex, loaded: CheckpointTable, counts: SlotCounts)
     if (table.actorAt(slot) > counts.actorMax) counts.actorMax = table.actorAt(slot);
   }
   space.account(table.count, bytes);
+  giveBack(loaded.words);
 }

@@ -46,7 +46,7 @@ export interface RecoveredLog {
   /** Highest checkpoint number so far. */
   readonly checkpointNumber: number;
   /** The loaded checkpoint. */
-  readonly checkpoint: { readonly bytes: number; readonly position: AppliedPosition } | undefined;
+  readonly checkpoint: Pick<RestoredCheckpoint, 'bytes' | 'format' | 'position'> | undefined;
 }
 
 export async function recoverLog(options: RecoveryOptions): Promise<RecoveredLog> {

@@ -17,7 +17,7 @@
  */
 
 import { giveBack } from '../../core/byte-pool.ts';
-import { readUint32, writeUint16, writeUint32 } from '../../core/bytes.ts';
+import { readUint16, readUint32, writeUint16, writeUint32 } from '../../core/bytes.ts';
 import type { Checksum } from '../../core/crc32.ts';
 import { assert, StoreError } from '../../core/errors.ts';
 import { FileWindow } from '../log/file-window.ts';
@@ -28,7 +28,7 @@ const sectionHeaderBytes = 12;
 const fileHeaderBytes = 8;
 const endKind = 0;
 
-/** The kind and version of a file; reader and writer must agree exactly. */
+/** The kind and version of a file. */
 export interface SectionFormat {
   readonly magic: number;
   readonly format: number;
@@ -151,11 +151,18 @@ export type SectionsRead =
 export interface SectionReading {
   readonly checksum: Checksum;
   readonly format: SectionFormat;
+  /** The oldest format that is read too; none by default. */
+  readonly formatMin?: number;
   /**
    * Takes one section. `payload` is the reader's buffer, valid until this returns or resolves. `bytesLeft` is
    * the length of the rest of the file, a bound for lengths that reach past the section.
    */
-  readonly visit: (kind: number, payload: Uint8Array, bytesLeft: number) => void | Promise<void>;
+  readonly visit: (
+    kind: number,
+    payload: Uint8Array,
+    bytesLeft: number,
+    format: number,
+  ) => void | Promise<void>;
 }
 
 /**
@@ -177,7 +184,7 @@ export async function readSections(disk: Disk, path: string, options: SectionRea
 }
 
 async function readAll(file: DiskFile, options: SectionReading): Promise<SectionsRead> {
-  const { checksum, format, visit } = options;
+  const { checksum, format, formatMin = format.format, visit } = options;
   const size = await file.size();
   const window = new FileWindow(file, size, 2 * (sectionHeaderBytes + storageLimits.sectionBytesMax));
   let offset = 0;
@@ -190,7 +197,9 @@ async function readAll(file: DiskFile, options: SectionReading): Promise<Section
   };
   const header = await next(fileHeaderBytes);
   if (header === undefined) return rejected(`${file.path} ends at ${size}, within its header`);
-  if (readUint32(header, 0) !== format.magic || readUint32(header, 4) !== format.format * 0x1_0000) {
+  const found = readUint16(header, 4);
+  const isKnown = found >= formatMin && found <= format.format && readUint16(header, 6) === 0;
+  if (readUint32(header, 0) !== format.magic || !isKnown) {
     return rejected(`${file.path} does not start as a file of format ${format.format} does`);
   }
   let running = checksum(header);
@@ -211,7 +220,7 @@ async function readAll(file: DiskFile, options: SectionReading): Promise<Section
     offset += section.length;
     const kind = readUint32(section, 0);
     if (kind === endKind) break;
-    await visit(kind, section.subarray(sectionHeaderBytes), size - offset);
+    await visit(kind, section.subarray(sectionHeaderBytes), size - offset, found);
   }
   if (offset !== size) return rejected(`${file.path} goes on after its end at ${offset}`);
   return { kind: 'read', bytes: size };

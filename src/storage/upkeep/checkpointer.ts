@@ -18,7 +18,12 @@ import {
   snapshotDirectory,
   writeCheckpoint,
 } from '../recovery/checkpoint-file.ts';
-import type { CheckpointSegment, CheckpointTable } from '../recovery/checkpoint-records.ts';
+import {
+  partOverheadBytes,
+  slotBytes,
+  type CheckpointSegment,
+  type CheckpointTable,
+} from '../recovery/checkpoint-records.ts';
 import type { LogIndex } from '../index/log-index.ts';
 import type { AppliedPosition } from '../recovery/applied-position.ts';
 import type { Quarantine } from '../recovery/quarantine.ts';
@@ -34,13 +39,20 @@ export interface CheckpointerOptions {
   readonly number: number;
   /** Length of the loaded checkpoint; 0 if there was none. */
   readonly bytes: number;
+  /** The format to write at first. */
+  readonly format: number;
   /** End of the log in the index. */
   readonly position: () => AppliedPosition;
   /** Makes every log entry in the index durable. */
   readonly syncLog: () => Promise<void>;
 }
 
+/** The usual length of a segment's record in a checkpoint. */
+const segmentRecordBytes = 68;
+
 export class Checkpointer {
+  /** The format of the next checkpoint. */
+  format: number;
   readonly #options: CheckpointerOptions;
   #number: number;
   #bytes: number;
@@ -48,6 +60,7 @@ export class Checkpointer {
 
   constructor(options: CheckpointerOptions) {
     this.#options = options;
+    this.format = options.format;
     this.#number = options.number;
     this.#bytes = options.bytes;
   }
@@ -65,15 +78,37 @@ export class Checkpointer {
     return this.#lastWallMs;
   }
 
+  /** The approximate length of a checkpoint that is written now. */
+  estimateBytes(): number {
+    const { index } = this.#options;
+    let bytes = index.segments.count * segmentRecordBytes;
+    for (const name of index.branches.names) bytes += 1 + name.length;
+    for (const { keys, name, tables } of index.spaces()) {
+      bytes += keys * slotBytes + Math.min(keys, tables.length) * partOverheadBytes({ spaceName: name });
+    }
+    return bytes;
+  }
+
   /**
    * Writes a checkpoint; durable when it resolves. If it rejects with the disk's error, nothing has changed.
    */
   async write(): Promise<void> {
+    const { branches } = this.#options.index;
+    branches.keepsNames = true;
+    try {
+      await this.#write();
+    } finally {
+      branches.keepsNames = false;
+    }
+  }
+
+  async #write(): Promise<void> {
     const { disk, clock, checksum, index, position, quarantine, syncLog } = this.#options;
     const number = this.#number + 1;
     const { segmentId, offset, sequence } = position();
     this.#bytes = await writeCheckpoint(disk, {
       checksum,
+      format: this.format,
       head: {
         number,
         partitions: index.own.tables.length,
@@ -85,6 +120,7 @@ export class Checkpointer {
         await syncLog();
         return {
           actors: index.actors.names,
+          branches: index.branches.names,
           segments: this.#segments(),
           hasLost: quarantine.hasLost,
         };

@@ -27,6 +27,8 @@ export interface CompactionCandidate {
   readonly endSequence: number;
   /** Whether records of hint spaces may lie in it. */
   readonly mayHoldHints: boolean;
+  /** Whether a compaction wrote it, and the files that it replaced await a checkpoint. */
+  readonly isPending: boolean;
   /** Whether the segment is finished and undamaged, and its successor is known. */
   readonly isEligible: boolean;
 }
@@ -45,6 +47,8 @@ export interface CompactionLimits {
   readonly segmentBytesMax: number;
   /** While all segments together have fewer dead bytes than this, none is rewritten to free them. */
   readonly deadBytesMin: number;
+  /** Whether so many replaced files await a checkpoint that no segment is rewritten only for forgotten entries. */
+  readonly isShortOfSpace?: boolean;
 }
 
 /** A run is rewritten if less than this share of it would be kept. The second value is for a full disk. */
@@ -67,7 +71,7 @@ const smallSegmentsMin = 8;
 /** Picks the run to compact from all segments in log order; undefined if none is worthwhile. */
 export function planCompaction(
   segments: readonly CompactionCandidate[],
-  { segmentBytesMax, deadBytesMin }: CompactionLimits,
+  { segmentBytesMax, deadBytesMin, isShortOfSpace = false }: CompactionLimits,
 ): CompactionRun | undefined {
   const isDueForDeadBytes = deadBytes(segments) >= deadBytesMin;
   // Runs that copy much and free little come last. If `deadBytesMin` is 0, only the freed bytes count.
@@ -76,7 +80,7 @@ export function planCompaction(
   return (
     (isDueForDeadBytes ? runs.find((run) => run !== undefined) : undefined) ??
     smallRun(segments, segmentBytesMax / 2) ??
-    collectingRun(segments)
+    (isShortOfSpace ? undefined : collectingRun(segments))
   );
 }
 
@@ -177,9 +181,16 @@ function collectingRun(segments: readonly CompactionCandidate[]): CompactionRun 
   if (collected <= bytes * collectedShareMax) return undefined;
   const last = rewritable.findLastIndex((segment) => segment.collectedBytes > 0);
   const endSequence = rewritable[last]?.endSequence ?? 0;
+  // Entries behind this sequence can't go before the next checkpoint.
+  let cleanSequence = Number.MAX_SAFE_INTEGER;
   for (const [position, segment] of rewritable.slice(0, last + 1).entries()) {
+    if (segment.isPending) {
+      cleanSequence = Math.min(cleanSequence, segment.cleanSequence);
+      continue;
+    }
+    const frees = segment.collectedBytes > 0 && segment.endSequence <= cleanSequence;
     const isInTheWay = position < last && segment.cleanSequence < endSequence;
-    if (isInTheWay || segment.collectedBytes > 0) return runOf(segments, position, position);
+    if (isInTheWay || frees) return runOf(segments, position, position);
   }
   return undefined;
 }

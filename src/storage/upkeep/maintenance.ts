@@ -2,6 +2,9 @@
  * Keeps the log small and quick to start, in the background: checkpoints, compaction and backups. They run one at a time, so that
  * a checkpoint never sees half a compaction, and a backup can link every file.
  *
+ * Several compactions may share a checkpoint (checkpoint-schedule.ts). Until then a crash may undo any of them, so the plan of
+ * the next one assumes nothing about a result that is not also true of the files that it replaced.
+ *
  * On a full disk, compaction frees one segment after the other. It uses the room of the log's reserve, which is restored after
  * each run.
  *
@@ -18,6 +21,12 @@ import type { Observer } from '../../ports/observer.ts';
 import type { Random } from '../../ports/random.ts';
 import { copyStore } from './backup.ts';
 import type { Checkpointer } from './checkpointer.ts';
+import {
+  dueAfterBytes,
+  isCheckpointDue,
+  mayRewriteMore,
+  type CheckpointFacts,
+} from './checkpoint-schedule.ts';
 import { compact } from './compaction.ts';
 import {
   compactionShare,
@@ -57,6 +66,14 @@ export interface MaintenanceOptions {
   readonly syncLog: () => Promise<void>;
 }
 
+/** The result of a compaction whose replaced files are still on the disk. */
+interface PendingResult {
+  /** Its `Segment.cleanSequence` once they are gone. */
+  readonly cleanSequence: number;
+  /** Whether they may hold hints. */
+  readonly replacesHints: boolean;
+}
+
 export class Maintenance {
   readonly #options: Required<MaintenanceOptions>;
   readonly #stop = new AbortController();
@@ -64,7 +81,10 @@ export class Maintenance {
   #queue: Promise<unknown> = Promise.resolve();
   /** Segments replaced by a compaction; deleted after the next checkpoint. */
   #replaced: Segment[] = [];
+  readonly #pending = new Map<Segment, PendingResult>();
   #bytesSinceCheckpoint: number;
+  /** Growth of the log at which the next round looks whether a checkpoint is due. */
+  #dueAfterBytes: number;
   #bytesSinceReserve = 0;
   /** Earliest time to compact a full disk again, after it had no room for that, on the monotonic clock. */
   #nextRoomMs = 0;
@@ -87,6 +107,7 @@ export class Maintenance {
         options.compactionDeadBytesMin ?? storageLimits.compactionDeadSegmentsDefault * segmentBytesMax,
     };
     this.#bytesSinceCheckpoint = options.bytesSinceCheckpoint;
+    this.#dueAfterBytes = this.#options.checkpointAfterBytes;
   }
 
   get compactions(): number {
@@ -105,7 +126,7 @@ export class Maintenance {
       this.#bytesSinceReserve = 0;
       this.#enqueue(async () => void (await this.#keepReserve())).catch(() => undefined);
     }
-    if (!this.#hasSealed && this.#bytesSinceCheckpoint < this.#options.checkpointAfterBytes) return;
+    if (!this.#hasSealed && this.#bytesSinceCheckpoint < this.#dueAfterBytes) return;
     this.#hasSealed = false;
     this.#queueRound();
   }
@@ -160,7 +181,7 @@ export class Maintenance {
   async makeRoom(seal: () => Promise<void>): Promise<boolean> {
     const { clock, spares } = this.#options;
     if (clock.monotonicNow() < this.#nextRoomMs) return false;
-    const before = this.#compactions;
+    const [before, wasHolding] = [this.#compactions, this.#replaced.length > 0];
     await this.#attempt('compaction of a full disk', async () => {
       try {
         await this.#enqueue(() => spares.without(() => this.#freeAll(seal)));
@@ -169,11 +190,12 @@ export class Maintenance {
         throw error;
       }
     });
-    return this.#compactions > before;
+    return this.#compactions > before || (wasHolding && this.#replaced.length === 0);
   }
 
   async #freeAll(seal: () => Promise<void>): Promise<void> {
     const { index, reserve, segmentBytesMax } = this.#options;
+    await this.#deleteReplaced();
     const last = index.segments.inOrder().at(-1);
     if (last !== undefined && !last.sealed && last.liveBytes < last.end / 2) await seal();
     for (;;) {
@@ -181,6 +203,7 @@ export class Maintenance {
       const plan = planForRoom(this.#candidates(), roomBytes);
       if (plan === undefined) return;
       await this.#compactRun(plan);
+      await this.#deleteReplaced();
     }
   }
 
@@ -191,11 +214,13 @@ export class Maintenance {
 
   async #compactAll(seal: () => Promise<void>): Promise<void> {
     await seal();
+    await this.#deleteReplaced();
     for (let doneId = 0; ;) {
       const plan = this.#nextToClean(doneId);
       if (plan === undefined) return;
       doneId = this.#options.index.segments.inOrder()[plan.to]?.lastId ?? Number.MAX_SAFE_INTEGER;
       await this.#compactRun(plan);
+      await this.#deleteReplaced();
     }
   }
 
@@ -251,9 +276,7 @@ export class Maintenance {
   async #round(): Promise<void> {
     this.#isRoundQueued = false;
     await this.#attempt('checkpoint', async () => {
-      const isDue = this.#bytesSinceCheckpoint >= this.#options.checkpointAfterBytes;
-      // Only a checkpoint frees the files that a compaction has replaced, and the one after that compaction may have failed.
-      if (isDue || this.#replaced.length > 0) await this.#checkpoint();
+      if (this.#isCheckpointDue()) await this.#checkpoint();
     });
     for (let isWorking = true; isWorking;) {
       isWorking = false;
@@ -262,6 +285,33 @@ export class Maintenance {
       });
     }
     this.#deadBytesLeft = this.#deadBytes;
+    const { checkpointer, checkpointAfterBytes } = this.#options;
+    this.#dueAfterBytes = dueAfterBytes(checkpointer.estimateBytes(), checkpointAfterBytes);
+  }
+
+  #isCheckpointDue(): boolean {
+    const { reserve, checkpointAfterBytes } = this.#options;
+    if (reserve.isLent && this.#replaced.length > 0) return true;
+    return isCheckpointDue(this.#checkpointFacts(), checkpointAfterBytes);
+  }
+
+  #checkpointFacts(): CheckpointFacts {
+    const bytesOf = (segments: readonly Segment[]): number => segments.reduce((sum, { end }) => sum + end, 0);
+    return {
+      indexBytes: this.#options.checkpointer.estimateBytes(),
+      appendedBytes: this.#bytesSinceCheckpoint,
+      replacedBytes: bytesOf(this.#replaced),
+      writtenBytes: bytesOf([...this.#pending.keys()]),
+    };
+  }
+
+  /** Deletes the files that compactions have replaced now, by writing a checkpoint without them. */
+  async #deleteReplaced(): Promise<void> {
+    if (this.#replaced.length === 0) return;
+    await this.#checkpoint().catch((error: unknown) => {
+      // To make room, the files may have been freed without a checkpoint. Then only the next start takes longer.
+      if (errorCodeOf(error) !== 'DISK_FULL' || this.#replaced.length > 0) throw error;
+    });
   }
 
   async #checkpoint(): Promise<void> {
@@ -282,6 +332,9 @@ export class Maintenance {
   async #bury(): Promise<void> {
     await this.#options.spares.bury(this.#replaced);
     this.#replaced = [];
+    // Until now the replaced files could come back, with entries that the results lack.
+    for (const [segment, { cleanSequence }] of this.#pending) segment.cleanSequence = cleanSequence;
+    this.#pending.clear();
   }
 
   /**
@@ -321,10 +374,13 @@ export class Maintenance {
 
   /** Compacts the best run; returns false if none is worthwhile. */
   async #compactOnce(): Promise<boolean> {
-    const { segmentBytesMax, compactionDeadBytesMin: deadBytesMin } = this.#options;
-    const plan = planCompaction(this.#candidates(), { segmentBytesMax, deadBytesMin });
-    if (plan !== undefined) await this.#compactRun(plan);
-    return plan !== undefined;
+    const { index, segmentBytesMax, compactionDeadBytesMin: deadBytesMin } = this.#options;
+    const isShortOfSpace = !mayRewriteMore(this.#checkpointFacts(), index.segments.bytes);
+    const plan = planCompaction(this.#candidates(), { segmentBytesMax, deadBytesMin, isShortOfSpace });
+    if (plan === undefined) return false;
+    await this.#compactRun(plan);
+    if (this.#isCheckpointDue()) await this.#deleteReplaced();
+    return true;
   }
 
   #candidates(): CompactionCandidate[] {
@@ -336,7 +392,8 @@ export class Maintenance {
       collectedBytes: segment.collectedBytes,
       cleanSequence: segment.cleanSequence,
       endSequence: segments[at + 1]?.sequence ?? this.#options.position().sequence,
-      mayHoldHints: segment.mayHoldHints,
+      mayHoldHints: this.#mayHoldHints(segment),
+      isPending: this.#pending.has(segment),
       // Without its header, the number of entries before a segment is unknown.
       isEligible:
         segment.sealed &&
@@ -344,6 +401,10 @@ export class Maintenance {
         (at === 0 || segment.sequence !== 0) &&
         segments[at + 1]?.sequence !== 0,
     }));
+  }
+
+  #mayHoldHints(segment: Segment): boolean {
+    return segment.mayHoldHints || this.#pending.get(segment)?.replacesHints === true;
   }
 
   async #compactRun(plan: CompactionRun): Promise<void> {
@@ -372,15 +433,12 @@ export class Maintenance {
     });
     if (result === undefined) return;
     const { segment, bytesRead } = result;
+    segment.cleanSequence = Math.min(...run.map(({ cleanSequence }) => cleanSequence));
+    const replacesHints = run.some((replaced) => this.#mayHoldHints(replaced));
+    this.#pending.set(segment, { cleanSequence: sequence, replacesHints });
     this.#replaced.push(...run);
     this.#compactions++;
     this.#compactedBytes += bytesRead;
-    await this.#checkpoint().catch((error: unknown) => {
-      // To make room, the files of the run may have been freed without a checkpoint. Then only the next start takes longer.
-      if (errorCodeOf(error) !== 'DISK_FULL' || this.#replaced.length > 0) throw error;
-    });
-    // Until now the files of the run could come back, with entries that the result lacks.
-    segment.cleanSequence = sequence;
   }
 
   /** Sequence after the last batch of a finished segment, which is the start of the next one. */

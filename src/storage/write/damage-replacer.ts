@@ -10,7 +10,7 @@
  */
 
 import { isCollectable } from '../../core/stability.ts';
-import { compareTokens, partitionOf } from '../../core/ring/token.ts';
+import { compareTokens } from '../../core/ring/token.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
 import type { SummedVersion } from '../../core/tree/version-sum.ts';
 import type { Appender } from './appender.ts';
@@ -50,7 +50,6 @@ export async function replaceDamaged(
     return true;
   }
   const place = index.placeOf(table, slot);
-  floors.noteLate(partitionOf(token, floors.partitions));
   const supplanted = await Promise.all(missing.map((record) => appender.supplant(record, place)));
   return supplanted.every(Boolean) && slotOf(table, damaged) < 0;
 }

@@ -173,7 +173,7 @@ export interface StagedRun {
  * The rows (index-row.ts) of one batch. They hold the records of runs that wait for their sync, without an
  * object for each.
  *
- * Words 11 and 12 of a row are the number of its run, and the record's place in that. A key has at most one
+ * Words 13 and 14 of a row are the number of its run, and the record's place in that. A key has at most one
  * row, and only while no other change of it is staged. A further change turns the row into a `StagedEntry`,
  * and sets its word 7 to 0.
  */
@@ -202,8 +202,8 @@ export class StagedRows {
       this.#runs.push(last);
     }
     last.rows++;
-    this.words[at + 11] = this.#runs.length - 1;
-    this.words[at + 12] = index;
+    this.words[at + 13] = this.#runs.length - 1;
+    this.words[at + 14] = index;
     this.#link(this.count++);
   }
 
@@ -213,11 +213,11 @@ export class StagedRows {
 
   /** The run of a row. */
   runAt(at: number): StagedRun | undefined {
-    return this.#runs[this.words[at + 11] ?? 0];
+    return this.#runs[this.words[at + 13] ?? 0];
   }
 
   recordAt(at: number): StoredRecord | undefined {
-    return this.runAt(at)?.run.records[this.words[at + 12] ?? 0];
+    return this.runAt(at)?.run.records[this.words[at + 14] ?? 0];
   }
 
   /** Position of the row with a token, or -1. */

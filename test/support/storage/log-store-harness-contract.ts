@@ -5,6 +5,7 @@
  */
 
 import type { StoredRecord } from '../../../src/core/record/record.ts';
+import { latestLevel } from '../../../src/core/ring/cluster-level.ts';
 import type { Clock } from '../../../src/ports/clock.ts';
 import type { Disk } from '../../../src/ports/disk.ts';
 import { zlibChecksum } from '../../../src/platform/zlib-checksum.ts';
@@ -26,7 +27,7 @@ export const testClock: Clock = {
 };
 
 /** The default options of tests for the store; a test may replace them. */
-export type TestOptions = Partial<Omit<LogStoreOptions, 'disk'>>;
+export type TestOptions = Partial<Omit<LogStoreOptions, 'disk'>> & { readonly level?: number };
 
 /** A new disk, and a store on it. */
 export async function openOnDisk(
@@ -65,7 +66,7 @@ export function holdingDisk(): HoldingDisk {
 }
 
 export async function openTestStore(disk: Disk, options: TestOptions = {}): Promise<LogStore> {
-  return await openLogStore({
+  const store = await openLogStore({
     disk,
     clock: testClock,
     random: new SimRandom(1),
@@ -81,6 +82,8 @@ export async function openTestStore(disk: Disk, options: TestOptions = {}): Prom
     tailBytes: 0,
     ...options,
   });
+  store.followLevel(options.level ?? latestLevel);
+  return store;
 }
 
 /** One disk and its store. `open` and similar methods return a new store, which replaces the one before. */

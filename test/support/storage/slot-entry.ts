@@ -16,6 +16,8 @@ export function slotEntryOf(fields: Partial<SlotEntry>): SlotEntry {
     length: 0,
     tombstone: false,
     expires: false,
+    expiresAtMs: 0,
+    branchOrdinal: 0,
     damaged: false,
     agreed: false,
     open: false,

@@ -1,0 +1,80 @@
+/**
+ * The branch of a key is its first segment, up to and including the first `/` or `:`. The index knows the branch of every key, so
+ * a listing by prefix reads only the keys of that branch.
+ *
+ *   cart/1, cart/old/1    cart/
+ *   @db1/cart:1           @db1/cart:     the prefix of a Redis database is no segment of its own
+ *   @db1/visits           @db1/
+ *   visits, cart/         none           nothing follows the separator
+ */
+
+import type { KeyBytes } from './record/key-bytes.ts';
+import type { Token } from './ring/token.ts';
+
+/** Selects records by the index alone. It may let other records pass too, and these may differ between replicas. */
+export interface KeyFilter {
+  /** Selects the keys with this prefix, which is not empty; undefined selects none. */
+  readonly prefix: Uint8Array | undefined;
+  /** Also selects all keys such as `{shop}`, which hold the key groups of hash tags. */
+  readonly hasTags: boolean;
+  /** Also selects the keys with these tokens. */
+  readonly tokens: readonly Token[];
+}
+
+export interface BranchCount {
+  readonly name: Uint8Array;
+  /** Keys with a value. Expired ones may count, unless all have expired. */
+  readonly keys: number;
+}
+
+export interface BranchList {
+  readonly branches: readonly BranchCount[];
+  /** False if there may be further branches. */
+  readonly isComplete: boolean;
+}
+
+const [slash, colon, atSign, openBrace, closeBrace] = [0x2f, 0x3a, 0x40, 0x7b, 0x7d];
+
+/** Length of the branch of a key; 0 if it has none. */
+export function branchLength(key: KeyBytes): number {
+  const skipped = databaseLength(key);
+  const end = segmentEnd(key, skipped);
+  if (end > 0 && end < key.keyLength) return end;
+  return skipped < key.keyLength ? skipped : 0;
+}
+
+/** Length of the branch of all longer keys with this prefix; 0 if they may have different ones. */
+export function branchLengthOfPrefix(prefix: KeyBytes): number {
+  return segmentEnd(prefix, databaseLength(prefix));
+}
+
+/** Position behind the first separator from `from` on; 0 if there is none. */
+export function segmentEnd({ source, keyStart, keyLength }: KeyBytes, from: number): number {
+  for (let at = from; at < keyLength; at++) {
+    const byte = source[keyStart + at];
+    if (byte === slash || byte === colon) return at + 1;
+  }
+  return 0;
+}
+
+/** Whether a key is a hash tag and nothing else, such as `{shop}`. */
+export function isTag(key: KeyBytes): boolean {
+  return key.source[key.keyStart] === openBrace && closingBraceIn(key) === key.keyLength - 1;
+}
+
+/** Whether longer keys with this prefix may be tags. */
+export function mayBeginTag(prefix: KeyBytes): boolean {
+  return prefix.source[prefix.keyStart] === openBrace && closingBraceIn(prefix) < 0;
+}
+
+function closingBraceIn({ source, keyStart, keyLength }: KeyBytes): number {
+  for (let at = 0; at < keyLength; at++) if (source[keyStart + at] === closeBrace) return at;
+  return -1;
+}
+
+/** Length of a prefix such as `@db1/`; 0 without one. */
+function databaseLength({ source, keyStart, keyLength }: KeyBytes): number {
+  if (source[keyStart] !== atSign) return 0;
+  const text = String.fromCharCode(...source.subarray(keyStart, keyStart + Math.min(keyLength, 6)));
+  return /^@db\d\d?\//.exec(text)?.[0].length ?? 0;
+}

@@ -1,0 +1,191 @@
+/**
+ * The branches of the keys in the own space (core/key-branch.ts), with their counts. An index slot has a 16-bit ordinal:
+ *
+ *   0              unknown: the slot came from a checkpoint of format 2, and its key has not been read since
+ *   1              the key has no branch
+ *   2              the key is a hash tag
+ *   3 and up       a branch in the dictionary
+ *   0x8000 and up  a hash of a branch for which the dictionary had no room
+ *
+ * The dictionary is bounded, since every key may have a branch of its own. The hash keeps listings selective then, and only the
+ * names are lost. Keys of one branch may have both kinds of ordinal.
+ */
+
+import { equalRanges } from '../../core/bytes.ts';
+import {
+  branchLength,
+  branchLengthOfPrefix,
+  isTag,
+  mayBeginTag,
+  type BranchList,
+  type KeyFilter,
+} from '../../core/key-branch.ts';
+import { beginsWith, copyOf, keyBytes, keyOf, type KeyBytes } from '../../core/record/key-bytes.ts';
+import { storageLimits } from '../storage-limits.ts';
+import { branchIn, expiryIn, isTombstoneSlot, type SlotTally } from './index-slot.ts';
+
+export const unknownBranch = 0;
+const noBranch = 1;
+const tagBranch = 2;
+const firstNamed = 3;
+const firstHashed = 0x8000;
+
+const noName: Uint8Array = new Uint8Array(0);
+
+class Branch {
+  readonly ordinal: number;
+  name = noName;
+  slots = 0;
+  /** Slots that are no tombstones, and those among them without an expiry. */
+  values = 0;
+  lastingValues = 0;
+  /** No value expires later. */
+  latestExpiryMs = 0;
+
+  constructor(ordinal: number) {
+    this.ordinal = ordinal;
+  }
+
+  hasKeys(nowMs: number): boolean {
+    return this.lastingValues > 0 || (this.values > 0 && this.latestExpiryMs > nowMs);
+  }
+}
+
+export class BranchTable implements SlotTally {
+  /** Set while a checkpoint is written: its names come last, and must be those of the slots that it has copied. */
+  keepsNames = false;
+  readonly #byOrdinal: Branch[] = [new Branch(unknownBranch), new Branch(noBranch), new Branch(tagBranch)];
+  readonly #hashed = new Branch(firstHashed);
+  readonly #byHash = new Map<number, Branch[]>();
+  /** Entries without slots. Other branches take their ordinals once the dictionary is full. */
+  readonly #unused = new Set<Branch>();
+
+  /** Number of slots whose branch is unknown. */
+  get unknownSlots(): number {
+    return this.#at(unknownBranch).slots;
+  }
+
+  /** The names in the dictionary, in the order of their ordinals. */
+  get names(): readonly Uint8Array[] {
+    return this.#byOrdinal.slice(firstNamed).map(({ name }) => name);
+  }
+
+  /** Takes the names from a checkpoint, after its slots. False if a slot has an ordinal without a name. */
+  restore(names: readonly Uint8Array[]): boolean {
+    if (names.length > storageLimits.branchesMax || this.#byOrdinal.length > firstNamed + names.length)
+      return false;
+    for (const [number, name] of names.entries()) this.#name(this.#at(firstNamed + number), name);
+    return true;
+  }
+
+  /** The ordinal for a key. It stays valid until the next call, or while a slot has it. */
+  ordinalOf(key: KeyBytes): number {
+    if (isTag(key)) return tagBranch;
+    const length = branchLength(key);
+    if (length === 0) return noBranch;
+    const { source, keyStart } = key;
+    const hash = hashOf(key, length);
+    for (const { name, ordinal } of this.#byHash.get(hash) ?? []) {
+      if (name.length === length && equalRanges(name, 0, source, keyStart, length)) return ordinal;
+    }
+    const branch = length <= storageLimits.branchBytesMax ? this.#freeEntry() : undefined;
+    if (branch === undefined) return hashedOrdinal(hash);
+    this.#name(branch, copyOf(keyOf({ source, keyStart, keyLength: length })));
+    return branch.ordinal;
+  }
+
+  /** Like `ordinalOf`, for a key whose slot has the ordinal `held`. Mostly that saves looking at the key. */
+  nextOrdinalOf(key: KeyBytes, held: number): number {
+    return held === unknownBranch || held >= firstHashed ? this.ordinalOf(key) : held;
+  }
+
+  add(words: Uint32Array, at: number): void {
+    const branch = this.#at(branchIn(words, at));
+    if (branch.slots++ === 0) this.#unused.delete(branch);
+    if (isTombstoneSlot(words[at + 7] ?? 0)) return;
+    const expiresAtMs = expiryIn(words, at);
+    branch.values++;
+    if (expiresAtMs === 0) branch.lastingValues++;
+    else if (expiresAtMs > branch.latestExpiryMs) branch.latestExpiryMs = expiresAtMs;
+  }
+
+  remove(words: Uint32Array, at: number): void {
+    const branch = this.#at(branchIn(words, at));
+    if (--branch.slots === 0 && branch.name !== noName) this.#unused.add(branch);
+    if (isTombstoneSlot(words[at + 7] ?? 0)) return;
+    if (expiryIn(words, at) === 0) branch.lastingValues--;
+    if (--branch.values === branch.lastingValues) branch.latestExpiryMs = 0;
+  }
+
+  /** The branches that have keys at a time. */
+  list(nowMs: number): BranchList {
+    const named = this.#byOrdinal.slice(firstNamed).filter((branch) => branch.hasKeys(nowMs));
+    return {
+      branches: named.map(({ name, values }) => ({ name, keys: values })),
+      isComplete: !this.#hashed.hasKeys(nowMs) && !this.#at(unknownBranch).hasKeys(nowMs),
+    };
+  }
+
+  /**
+   * For each ordinal 1 if the filter may select keys with it, else 0; valid until the next write. It does not cover the filter's
+   * tokens, nor the key that equals its prefix.
+   */
+  selectedBy({ prefix, hasTags }: KeyFilter): Uint8Array {
+    const selected = new Uint8Array(2 * firstHashed);
+    selected[unknownBranch] = 1;
+    if (hasTags) selected[tagBranch] = 1;
+    if (prefix === undefined) return selected;
+    const wanted = keyBytes(prefix);
+    if (mayBeginTag(wanted)) selected[tagBranch] = 1;
+    const length = branchLengthOfPrefix(wanted);
+    if (length > 0) selected[hashedOrdinal(hashOf(wanted, length))] = 1;
+    else selected.fill(1, firstHashed).fill(1, noBranch, noBranch + 1);
+    for (const { name, ordinal } of this.#byOrdinal.slice(firstNamed)) {
+      const isAbove = beginsWith(wanted, name) && (length === 0 || name.length === length);
+      if (isAbove || beginsWith(keyBytes(name), prefix)) selected[ordinal] = 1;
+    }
+    return selected;
+  }
+
+  /** Entries are created on demand, since the slots of a checkpoint come before its names. */
+  #at(ordinal: number): Branch {
+    if (ordinal >= firstHashed) return this.#hashed;
+    for (;;) {
+      const branch = this.#byOrdinal[ordinal];
+      if (branch !== undefined) return branch;
+      this.#byOrdinal.push(new Branch(this.#byOrdinal.length));
+    }
+  }
+
+  #freeEntry(): Branch | undefined {
+    const { length } = this.#byOrdinal;
+    if (length < firstNamed + storageLimits.branchesMax) return this.#at(length);
+    if (this.keepsNames || this.#unused.size === 0) return undefined;
+    const [branch] = this.#unused;
+    if (branch === undefined) return undefined;
+    const hash = hashOf(keyBytes(branch.name), branch.name.length);
+    const others = this.#byHash.get(hash)?.filter((other) => other !== branch) ?? [];
+    if (others.length === 0) this.#byHash.delete(hash);
+    else this.#byHash.set(hash, others);
+    return branch;
+  }
+
+  #name(branch: Branch, name: Uint8Array): void {
+    const hash = hashOf(keyBytes(name), name.length);
+    branch.name = name;
+    this.#byHash.set(hash, [...(this.#byHash.get(hash) ?? []), branch]);
+    if (branch.slots === 0) this.#unused.add(branch);
+  }
+}
+
+/** FNV-1a of the first bytes of a key, cut to a small integer. Checkpoints depend on it. */
+function hashOf({ source, keyStart }: KeyBytes, length: number): number {
+  let hash = 0x811c9dc5;
+  for (let at = keyStart; at < keyStart + length; at++)
+    hash = Math.imul(hash ^ (source[at] ?? 0), 0x01000193);
+  return hash >>> 2;
+}
+
+function hashedOrdinal(hash: number): number {
+  return firstHashed | ((hash ^ (hash >>> 15)) & (firstHashed - 1));
+}

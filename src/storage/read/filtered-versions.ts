@@ -1,0 +1,88 @@
+/**
+ * Lists the versions that a filter selects (core/key-branch.ts). It walks the index, and reads nothing from the disk.
+ *
+ * Slots move during writes, so the walk continues at a token after each pause.
+ */
+
+import type { KeyFilter } from '../../core/key-branch.ts';
+import { compareTokens, isInRange, tokenOf, type Token, type TokenRange } from '../../core/ring/token.ts';
+import { nextTurn, type Clock } from '../../ports/clock.ts';
+import { findSelected } from '../index/index-slot.ts';
+import type { LogIndex } from '../index/log-index.ts';
+import type { PartitionIndex } from '../index/partition-index.ts';
+import { storageLimits } from '../storage-limits.ts';
+import type { ListedVersion, VersionPage } from '../store.ts';
+import { versionAt } from './tree-reader.ts';
+
+/** See `Store.listFiltered`. */
+export async function listFiltered(
+  { index, clock }: { readonly index: LogIndex; readonly clock: Pick<Clock, 'nextTurn'> },
+  ranges: readonly TokenRange[],
+  { filter, limit }: { readonly filter: KeyFilter; readonly limit: number },
+): Promise<VersionPage> {
+  const { filteredSlotsPerTurn, filteredSlotsMax } = storageLimits;
+  const tokens = [...filter.tokens, ...(filter.prefix === undefined ? [] : [tokenOf(filter.prefix)])];
+  const versions: ListedVersion[] = [];
+  let selected = index.branches.selectedBy(filter);
+  let [seen, seenBeforeTurn] = [0, 0];
+  for (const { first, last } of ranges) {
+    const table = index.own.table(first);
+    for (let from: Token | undefined = first; from !== undefined;) {
+      if (versions.length >= limit || seen >= filteredSlotsMax) return { versions, next: from };
+      if (seen - seenBeforeTurn >= filteredSlotsPerTurn) {
+        await nextTurn(clock);
+        seenBeforeTurn = seen;
+        selected = index.branches.selectedBy(filter);
+      }
+      const part = walk(table, { first: from, last }, { selected, tokens, limit: limit - versions.length });
+      for (const token of part.found) {
+        for (let slot = table.find(token); slot >= 0; slot = table.findNext(slot)) {
+          if (!table.isDamagedAt(slot)) versions.push(versionAt(index, table, slot, token));
+        }
+      }
+      seen += part.seen;
+      from = part.next;
+    }
+  }
+  return { versions, next: undefined };
+}
+
+interface Walked {
+  /** Ascending and distinct; at most `limit`. */
+  readonly found: readonly Token[];
+  /** The first token that was not reached; undefined at the end of the range. */
+  readonly next: Token | undefined;
+  readonly seen: number;
+}
+
+/** Walks the slots of one turn, from the start of a range. */
+function walk(
+  table: PartitionIndex,
+  range: TokenRange,
+  wanted: { readonly selected: Uint8Array; readonly tokens: readonly Token[]; readonly limit: number },
+): Walked {
+  const start = table.seek(range.first);
+  if (start < 0) return { found: [], next: undefined, seen: 0 };
+  let end = start + storageLimits.filteredSlotsPerTurn;
+  // All keys of a token belong to one part.
+  while (table.findNext(end - 1) >= 0) end++;
+  const all: Token[] = [];
+  let slot = findSelected(table.words, { from: start, to: end }, wanted.selected);
+  for (; slot >= 0 && all.length <= wanted.limit;) {
+    all.push(table.tokenAt(slot));
+    while (table.findNext(slot) >= 0) slot++;
+    slot = findSelected(table.words, { from: slot + 1, to: end }, wanted.selected);
+  }
+  const behind = slot >= 0 ? slot : table.slotAfter(end - 1);
+  const following = behind < 0 ? undefined : table.tokenAt(behind);
+  const found = [...all, ...wanted.tokens]
+    .filter((token) => isInRange(token, range) && (!following || compareTokens(token, following) < 0))
+    .sort(compareTokens)
+    .filter((token, at, sorted) => at === 0 || compareTokens(token, sorted[at - 1] ?? token) !== 0);
+  const next = found[wanted.limit] ?? following;
+  return {
+    found: found.slice(0, wanted.limit),
+    next: next !== undefined && compareTokens(next, range.last) <= 0 ? next : undefined,
+    seen: (behind < 0 ? table.slotCount : behind) - start,
+  };
+}
