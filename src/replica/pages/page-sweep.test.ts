@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
 import { openTestStore } from '../../../test/support/storage/log-store-harness-contract.ts';
+import { countReads } from '../../../test/support/storage/store-listing.ts';
 import { crc32 } from '../../core/crc32.ts';
 import { StoreError } from '../../core/errors.ts';
 import { NewPages, versionName } from '../../core/pages/page-name.ts';
@@ -52,12 +53,18 @@ function recordAt({ version }: StoredRecord, wallMs: number): StoredRecord {
 
 const owner = { owns: () => true, isArriving: () => false };
 
-/**
- * Sweeps once, while the owners agree that `decided` is the newest version. `meanwhile` happens while this node waits for it.
- */
 async function sweep(
   store: LogStore,
   decided: StoredRecord | undefined,
+  options?: Parameters<typeof sweepOf>[2],
+): Promise<void> {
+  await sweepOf(store, () => decided, options).sweep(new AbortController().signal);
+}
+
+/** A sweep for which the owners agree that `decided` is the newest version. `meanwhile` happens while this node waits for it. */
+function sweepOf(
+  store: LogStore,
+  decided: () => StoredRecord | undefined,
   {
     meanwhile = () => Promise.resolve(),
     replica = owner,
@@ -65,7 +72,7 @@ async function sweep(
     readonly meanwhile?: () => Promise<unknown>;
     readonly replica?: Pick<Replica, 'owns' | 'isArriving'>;
   } = {},
-): Promise<void> {
+): PageSweep {
   const clock = {
     startTimer: (_: number, callback: () => void): CancelTimer => {
       void meanwhile().then(callback);
@@ -78,12 +85,11 @@ async function sweep(
     observer: silentObserver,
     placement: { partitions: 16 },
     replica,
-    agreement: { settle: () => Promise.resolve(decided) },
+    agreement: { settle: () => Promise.resolve(decided()) },
   } as unknown as NodeContext;
   const exchange = { store: store.pages, fetch: () => Promise.resolve([]) };
   const trees = new WholeTrees({ exchange, checksum: crc32 });
-  const task = new PageSweep({ nodeContext, store, trees, vouchesFor: () => true });
-  await task.sweep(new AbortController().signal);
+  return new PageSweep({ nodeContext, store, trees, vouchesFor: () => true });
 }
 
 test('pages are forgotten only behind a version that the owners agreed on and this node holds', async () => {
@@ -153,4 +159,33 @@ test('pages from below the stability floor are kept while their version comes', 
   assert.deepEqual(await replica.takeOver(runOf([root], crc32), { origin: 0, path: 'return' }), []);
   assert.ok(sweeps > 0);
   assert.deepEqual(store.pages.held(), giver.pages.held());
+});
+
+test('a tree is read again only after its pages, its key or the floor that it waits for have changed', async () => {
+  const disk = new SimDisk();
+  const store = await openTestStore(disk.session());
+  const task = sweepOf(store, () => decided);
+  const readsOfSweep = async (): Promise<number> => {
+    const reads = countReads(disk);
+    await task.sweep(new AbortController().signal);
+    return reads();
+  };
+  const { token } = await write(store, 10);
+  const held = store.pages.held();
+  assert.deepEqual([await readsOfSweep(), await readsOfSweep()], [1, 0]);
+  await store.raiseFloors([{ partition: partitionOf(token, 16), floorMs: 5 }]);
+  assert.equal(await readsOfSweep(), 0);
+
+  const decided = await write(store, 20);
+  await readsOfSweep();
+  assert.deepEqual(store.pages.held(), held, 'the pages of the first version are gone');
+  assert.deepEqual([await readsOfSweep(), await readsOfSweep()], [1, 0]);
+
+  // Only the key changes, and the pages wait for the floor.
+  await store.removeRecord(decided);
+  await store.merge(encodeRecord({ key, dot: { wallMs: 30, counter: 0, actor: 'n1.a' }, value: key }, crc32));
+  assert.deepEqual([await readsOfSweep(), await readsOfSweep()], [1, 0]);
+  await store.raiseFloors([{ partition: partitionOf(token, 16), floorMs: 40 }]);
+  await readsOfSweep();
+  assert.deepEqual(store.pages.held(), []);
 });

@@ -5,16 +5,18 @@
  * An owner can't tell by its own version alone: that version may never take effect, and then the next one needs the
  * pages of the one before. So the owners write the newest version again. Once this node holds that version, or a later
  * one, the only live pages are those below it and those with later names. All others are dead for ever.
+ *
+ * A tree is read once after a start or a change of members, and then only after its pages or its key have changed.
  */
 
 import { compareDots, type Dot } from '../../core/record/dot.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
-import { tokenOfTree, treeName } from '../../core/pages/tree-name.ts';
+import { tokenOfTree, treeName, type TreeName } from '../../core/pages/tree-name.ts';
 import { decodeTreeValue, pagesOf } from '../../core/pages/tree-value.ts';
 import { partitionOf } from '../../core/ring/token.ts';
 import type { HeldTree } from '../../storage/pages/page-store.ts';
 import type { Store } from '../../storage/store.ts';
-import { sleep } from '../../ports/clock.ts';
+import { nextTurn, sleep } from '../../ports/clock.ts';
 import { BackgroundTask } from '../background-task.ts';
 import type { NodeContext } from '../node-context.ts';
 import { replicaLimits } from '../replica-limits.ts';
@@ -27,6 +29,19 @@ const lookMs = 10_000;
 /** How long to wait for this node's own disk, which may be the slowest of all owners. */
 const ownWriteMs = 500;
 
+/** Trees that are visited between two turns of the event loop: a millisecond or two if they are read. */
+const treesPerTurn = 64;
+
+/** When a tree needs its next visit: at the next sweep, once it has changed, or also once its stability floor has risen. */
+type NextVisit = 'next-sweep' | 'changed' | 'floor-raised';
+
+/** A tree that needs no visit while its state stays the same. */
+interface SettledTree {
+  readonly state: string;
+  /** Undefined if the floor does not matter. */
+  readonly floorMs: number | undefined;
+}
+
 /** Sorts behind all actors, so a dot with it is later than any version of its time. */
 const lastActor = '\u007e';
 
@@ -36,6 +51,7 @@ export class PageSweep {
   readonly #trees: WholeTrees;
   readonly #vouchesFor: (partition: number) => boolean;
   readonly #task: BackgroundTask;
+  #settled = new Map<TreeName, SettledTree>();
 
   constructor(options: {
     readonly nodeContext: NodeContext;
@@ -67,51 +83,69 @@ export class PageSweep {
     await this.#task.stop();
   }
 
-  /** Sweeps each tree once; returns how long to wait before the next time. */
+  /** Sweeps the trees that have changed; returns how long to wait before the next time. */
   async sweep(signal: AbortSignal): Promise<number> {
-    for (const held of this.#store.pages.held()) {
+    const { clock, placement } = this.#nodeContext;
+    const settled = new Map<TreeName, SettledTree>();
+    for (const [number, held] of this.#store.pages.held().entries()) {
+      if (number % treesPerTurn === treesPerTurn - 1) await nextTurn(clock);
       if (signal.aborted) return 0;
-      await this.#sweepTree(held, signal);
+      const { tree, pages, damaged } = held;
+      // Noted before the visit, so that a change during it causes another one.
+      const state = `${pages} ${damaged}${this.#store.pages.keyState(tree)}`;
+      const floorMs = this.#store.floorOf(partitionOf(tokenOfTree(tree), placement.partitions));
+      const known = this.#settled.get(tree);
+      if (known?.state === state && (known.floorMs ?? floorMs) === floorMs) {
+        settled.set(tree, known);
+        continue;
+      }
+      const next = await this.#sweepTree(held, signal);
+      if (next !== 'next-sweep')
+        settled.set(tree, { state, floorMs: next === 'changed' ? undefined : floorMs });
     }
+    this.#settled = settled;
     return lookMs;
   }
 
-  async #sweepTree({ tree, pages, damaged }: HeldTree, signal: AbortSignal): Promise<void> {
+  async #sweepTree({ tree, pages, damaged }: HeldTree, signal: AbortSignal): Promise<NextVisit> {
     const { replica, placement, observer } = this.#nodeContext;
     const token = tokenOfTree(tree);
+    const partition = partitionOf(token, placement.partitions);
+    if (replica.owns(token) && !this.#vouchesFor(partition)) return 'next-sweep';
     const { records } = await this.#store.readTokens([token], replicaLimits.treeRecordsBytesPerReply);
     // A record that can't be read may need any of the pages.
-    if ((await this.#store.listDamaged({ first: token, last: token }, 1)).length > 0) return;
+    if ((await this.#store.listDamaged({ first: token, last: token }, 1)).length > 0) return 'next-sweep';
     const root = records.find((record) => isRootOf(record, tree));
-    const partition = partitionOf(token, placement.partitions);
     // The pages of a tree arrive before its version, and may be older than the stability floor.
-    if (root === undefined && replica.isArriving(tree)) return;
+    if (root === undefined && replica.isArriving(tree)) return 'next-sweep';
     if (!replica.owns(token)) {
       // A tree that was handed over has its pages elsewhere.
       if (records.length === 0) await this.#store.pages.forget(tree, { live: [], until: endOf(Infinity) });
-      return;
+      return records.length === 0 ? 'next-sweep' : 'changed';
     }
     // An open version may need the pages of two versions. It ends within moments.
-    if (!this.#vouchesFor(partition) || records.some(({ isOpen }) => isOpen)) return;
+    if (!this.#vouchesFor(partition) || records.some(({ isOpen }) => isOpen)) return 'next-sweep';
     if (root !== undefined) {
-      if (damaged > 0) await this.#trees.mend(root);
+      const isWhole = damaged === 0 || (await this.#trees.mend(root));
       const live = pagesOf(decodeTreeValue(root.version.value));
-      if (pages <= live * (1 + deadShareMax) + deadMin) return;
+      if (pages <= live * (1 + deadShareMax) + deadMin) return isWhole ? 'changed' : 'next-sweep';
     }
     const [record, ...others] = records;
     // Two keys with one token are so rare that their garbage may stay.
-    if (others.length > 0) return;
+    if (others.length > 0) return 'changed';
     let until = endOf(this.#store.floorOf(partition));
     let live: Awaited<ReturnType<WholeTrees['namesBelow']>> = [];
     // Without a version that the owners agreed on, all pages up to the stability floor are dead.
     if (record?.agreed === true) {
       const decided = await this.#decided(record, signal);
-      if (decided === undefined) return;
+      if (decided === undefined) return 'next-sweep';
       until = decided.version.dot;
       if (isRootOf(decided, tree)) live = await this.#trees.namesBelow(decided);
     }
-    if (live === undefined) return;
-    observer.count('pages.forgotten', await this.#store.pages.forget(tree, { live, until }));
+    if (live === undefined) return 'next-sweep';
+    const forgotten = await this.#store.pages.forget(tree, { live, until });
+    observer.count('pages.forgotten', forgotten);
+    return forgotten > 0 ? 'next-sweep' : 'floor-raised';
   }
 
   /**
