@@ -62,6 +62,13 @@ export const shortText: Field<string> = {
   read: (reader) => reader.ascii(reader.uint8()),
 };
 
+/** Up to 255 bytes, after a byte with their number. They are read as a copy. */
+export const shortBytes: Field<Uint8Array> = {
+  bytes: ({ length }) => 1 + length,
+  write: (writer, bytes) => writer.uint8(bytes.length).bytes(bytes),
+  read: (reader) => new Uint8Array(reader.bytes(reader.uint8())),
+};
+
 /** A name, written as its position in a list. */
 export function oneOf<Name>(names: readonly Name[]): Field<Name> {
   return {

@@ -59,6 +59,17 @@ export const limits = {
   treeVersionsPerReply: 4_096,
   /** Records that one request asks for by their tokens: 8 KiB of request. */
   treeTokensPerRequest: 1_024,
+  /**
+   * Branches of keys whose names an index keeps, and the length of a name. Others are known by a hash. There is room for the
+   * thousand that the console shows, in several databases.
+   */
+  branchesMax: 4_096,
+  branchBytesMax: 255,
+  /**
+   * Longest wait of a request in any queue of one key. It leaves time for a long command ahead of it; by then most clients have
+   * given up.
+   */
+  queueWaitMsMax: 30_000,
   /** Keys in one message between nodes: a full pipeline, and about a tenth of a millisecond for the receiver. */
   keysAtOnceMax: 128,
 } as const;

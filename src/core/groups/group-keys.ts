@@ -1,5 +1,6 @@
 /** Tells which keys change together: the keys of one group (named-groups.ts). A key that keeps siblings is in no group. */
 
+import type { KeyFilter } from '../key-branch.ts';
 import { keyBytes, type KeyBytes } from '../record/key-bytes.ts';
 import type { SiblingKeys } from '../siblings/sibling-keys.ts';
 import { NamedGroups } from './named-groups.ts';
@@ -27,6 +28,20 @@ export class GroupKeys {
 
   get isAny(): boolean {
     return this.#groups.isAny;
+  }
+
+  get hasTags(): boolean {
+    return this.#groups.hasTags;
+  }
+
+  /** See `NamedGroups.namedRecords`. */
+  get namedRecords(): readonly Uint8Array[] {
+    return this.#groups.namedRecords.filter((record) => this.has(keyBytes(record)));
+  }
+
+  /** See `NamedGroups.filterFor`. */
+  filterFor(prefix: Uint8Array): KeyFilter {
+    return this.#groups.filterFor(prefix);
   }
 
   has(key: KeyBytes): boolean {

@@ -10,7 +10,9 @@
  * `{shop}`.
  */
 
-import { beginsWith, type KeyBytes } from '../record/key-bytes.ts';
+import type { KeyFilter } from '../key-branch.ts';
+import { beginsWith, keyBytes, type KeyBytes } from '../record/key-bytes.ts';
+import { tokenOf } from '../ring/token.ts';
 import { isLedger } from '../steps/ledger.ts';
 
 /** The name that makes a group of each tag. */
@@ -41,6 +43,22 @@ export class NamedGroups {
 
   get isAny(): boolean {
     return this.#isByTag || this.#named.length > 0;
+  }
+
+  get hasTags(): boolean {
+    return this.#isByTag;
+  }
+
+  /** The keys of the records of all groups but those of tags. */
+  get namedRecords(): readonly Uint8Array[] {
+    return this.#named.map(({ record }) => record);
+  }
+
+  /** Selects the records that may hold keys with a prefix, which is not empty. */
+  filterFor(prefix: Uint8Array): KeyFilter {
+    const tag = this.#isByTag ? tagOf(keyBytes(prefix)) : undefined;
+    const groups = tag === undefined ? this.namedRecords : [tag];
+    return { prefix, hasTags: this.#isByTag && tag === undefined, tokens: groups.map((key) => tokenOf(key)) };
   }
 
   /** The key of the record that holds the group of a key; undefined for a key outside of all groups. */
