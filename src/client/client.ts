@@ -586,7 +586,15 @@ export class Client {
       // The values that were read have expired since.
       const isOver = error instanceof StoreError && error.outcome === 'conflict';
       if (isOver && this.#failover.remainingMs(deadline) > 0) return await this.merge(key, merge, options);
-      throw only === undefined ? failureAfterNothing(error) : error;
+      if (only !== undefined) throw error;
+      const probe = {
+        method: 'GET',
+        key,
+        options: write,
+        headers: { 'X-Causal-Context': '' },
+        query: {},
+      } as const;
+      throw await failureAfterNothing(error, () => this.#ask(probe));
     }
   }
 

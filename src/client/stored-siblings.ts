@@ -29,10 +29,22 @@ export function storedSiblingsOf(answer: Sent): StoredSiblings {
   return { siblings: siblings.map(storedSiblingOf), context };
 }
 
-/** The failure of a write that follows a read of nothing: a plain key refuses the empty context of that read. */
-export function failureAfterNothing(error: unknown): unknown {
-  const isRefused = error instanceof StoreError && error.code === 'BAD_REQUEST';
-  return isRefused && error.message.includes('X-Causal-Context') ? noSiblings(error) : error;
+/**
+ * Maps the error of a `merge` that wrote to a missing key. A 404 does not show whether the key keeps siblings, but a plain key
+ * rejects the empty causal context with `BAD_REQUEST`, on reads as on writes. A write has other causes for that code, so
+ * `readWithEmptyContext` decides: if it is rejected too, the result is `NO_SIBLINGS`. This works with nodes of every release.
+ */
+export async function failureAfterNothing(
+  error: unknown,
+  readWithEmptyContext: () => Promise<unknown>,
+): Promise<unknown> {
+  if (!isBadRequest(error)) return error;
+  const isPlain = await readWithEmptyContext().then(() => false, isBadRequest);
+  return isPlain ? noSiblings(error) : error;
+}
+
+function isBadRequest(error: unknown): error is StoreError {
+  return error instanceof StoreError && error.code === 'BAD_REQUEST';
 }
 
 function noSiblings(cause?: StoreError): StoreError {

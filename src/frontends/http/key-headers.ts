@@ -58,6 +58,7 @@ export function causalContextOf(headers: IncomingHttpHeaders): Dot | undefined {
   if (header === undefined) return undefined;
   const dot = latestOfEntityTags(String(header));
   if (dot === undefined) {
+    // Keep `X-Causal-Context` in this message: released clients search for it to report `NO_SIBLINGS`.
     throw badRequest(
       'X-Causal-Context must be the ETag of a reply for this key: ' +
         'it keeps no siblings ("mini-dynamo settings" shows which keys do)',

@@ -9,6 +9,7 @@ import {
   type Reply,
   type RequestParts,
 } from '../../../test/support/frontends/test-harness.ts';
+import { connect } from '../../client/client.ts';
 import { crc32 } from '../../core/crc32.ts';
 import { encodeRecord } from '../../core/record/record.ts';
 import { nothingSeen } from '../../core/siblings/seen.ts';
@@ -137,6 +138,28 @@ test('a body in pieces, a missed quorum and a plain key', async (context) => {
   const tag = String((await request('PUT', '/kv/plain', { body: 'x' })).headers['etag']);
   const plain = await request('PUT', '/kv/plain', { body: 'y', headers: { 'X-Causal-Context': tag } });
   assert.deepEqual([plain.status, plain.headers['x-causal-context']], [204, undefined]);
+});
+
+test('a plain key rejects an empty context with the header name that released clients search for', async (context) => {
+  const { request } = await startHarness(context, { siblings });
+  const headers = { 'X-Causal-Context': '', Accept: 'application/json' };
+  const reply = await request('PUT', '/kv/plain', { body: 'x', headers });
+  const { code, message } = JSON.parse(String(reply.body)) as { code: string; message: string };
+  assert.equal(code, 'BAD_REQUEST');
+  assert.match(message, /X-Causal-Context/);
+});
+
+test('the client tells a plain key from another bad request when it merges a missing key', async (context) => {
+  const { port } = await startHarness(context, { siblings });
+  const db = connect(`http://127.0.0.1:${port}`, { timeoutMs: Infinity });
+  await assert.rejects(
+    db.merge('plain', () => 'x'),
+    { code: 'NO_SIBLINGS', outcome: 'not-applied' },
+  );
+  await assert.rejects(
+    db.merge('cart/1', () => 'x', { w: 99 }),
+    { code: 'BAD_REQUEST' },
+  );
 });
 
 test('siblings need the permissions of any key', async (context) => {

@@ -76,6 +76,7 @@ function encoded(encoder: ReplyEncoder, reply: Reply): Buffer {
 const notRead = errorReply(
   'ERR it was not run, since the replies to one request are too long together: send fewer commands at once',
 );
+/** Keep the prefix `ERR it was carried out`: the TypeScript client matches it to report the outcome `unknown`. */
 const tooLong = errorReply(
   'ERR it was carried out, but the replies to one request are too long together: send fewer commands at once',
 );

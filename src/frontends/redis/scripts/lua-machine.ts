@@ -233,6 +233,7 @@ export class LuaMachine {
     if (nowMs <= this.#checkMs) return;
     this.#checkMs = nowMs + clientLimits.partMsMax;
     if (stepClock.processorMs() - this.#beganMs > clientLimits.unpausedMsMax) {
+      // Keep `stopped after` in this message: `load-library.ts` matches it.
       throw new CommandError(
         `ERR the script was stopped after ${clientLimits.unpausedMsMax} ms in which its node could do nothing else, and ` +
           'has changed nothing. It pauses by itself, but not in what pcall, table.sort, string.gsub or a coroutine calls',
