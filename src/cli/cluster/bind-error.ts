@@ -19,14 +19,14 @@ export function bindErrorOf(address: Address): Promise<string | undefined> {
 
 /**
  * Throws `CONFIG_INVALID` when the address cannot be bound. A retry may help: the port may become free, or the
- * interface come up after a boot.
+ * interface come up after a boot. The message must include the system's error code: `startCluster` retries on `EADDRINUSE`.
  */
 export async function refuseTaken(address: Address): Promise<void> {
   const code = await bindErrorOf(address);
   if (code === undefined) return;
   const why =
     code === 'EADDRINUSE'
-      ? 'is in use: end the process that uses it, or give this node another address'
+      ? `is in use: stop the process that uses it, or give this node another address (${code})`
       : `cannot be bound on this machine (${code})`;
   throw new StoreError('CONFIG_INVALID', `${formatAddress(address)} ${why}`, { retryable: true });
 }

@@ -31,7 +31,10 @@ export interface Launch {
 
 type LaunchOutcome = { readonly ok: true } | { readonly ok: false; readonly message: string };
 
-/** The reason why a node or one of its workers cannot bind an address now; undefined when all can. */
+/**
+ * The reason why a node or one of its workers cannot bind an address now; undefined when all can. It must include the
+ * system's error code: `startCluster` retries on `EADDRINUSE`.
+ */
 export async function portProblem(cluster: LocalCluster, node: ClusterNode): Promise<string | undefined> {
   const own = workersOfNode(cluster.settings, node).flatMap((worker) => [worker.address, worker.peerAddress]);
   for (const address of [node.worker?.sharedAddress, ...own]) {
@@ -41,7 +44,7 @@ export async function portProblem(cluster: LocalCluster, node: ClusterNode): Pro
     if (code === undefined) continue;
     const problem =
       code === 'EADDRINUSE'
-        ? `is in use by another program: stop that, or give ${node.id} another address`
+        ? `is in use by another program: stop it, or give ${node.id} another address (${code})`
         : `cannot be bound on this machine (${code}): all nodes of a local cluster run here`;
     return `${text}, the address of ${node.id}, ${problem}`;
   }

@@ -71,7 +71,8 @@ export async function startCluster(options: TestClusterOptions = {}): Promise<Te
       return cluster;
     } catch (error) {
       await cluster.close();
-      const isTaken = isError(error) && /in use|EADDRINUSE/.test(error.message);
+      // The node is another process, so the system's error code arrives only as part of its log.
+      const isTaken = isError(error) && error.message.includes('EADDRINUSE');
       if (!isTaken || attempt === attemptsMax) throw error;
     }
   }

@@ -25,7 +25,9 @@ export interface SeedTask {
 /** The result of one seed. */
 export interface SeedReport extends ScenarioReport {
   readonly seed: number;
-  /** Empty when the run did not end. */
+  /** Set if the run was stopped at its time limit. */
+  readonly isTimedOut?: boolean;
+  /** Empty if the run did not finish. */
   readonly traceHash: string;
   readonly secondTraceHash: string | undefined;
   readonly virtualMicros: number;
@@ -64,16 +66,16 @@ export class SeedRunner {
         worker.off('message', onMessage).off('error', onError).off('exit', onExit);
         resolve();
       };
-      const failed = (message: string): void => {
+      const failed = (message: string, details: Pick<SeedReport, 'isTimedOut'> = {}): void => {
         settle();
         this.#worker = undefined;
         void worker.terminate();
-        onReport(endedEarly(current, message));
+        onReport({ ...endedEarly(current, message), ...details });
       };
       const watch = (): void => {
         clearTimeout(timer);
         timer = setTimeout(() => {
-          failed(`the run did not end within ${this.#seedTimeoutMs / 1000} s`);
+          failed(`the run did not end within ${this.#seedTimeoutMs / 1000} s`, { isTimedOut: true });
         }, this.#seedTimeoutMs);
       };
       const onMessage = (message: SeedMessage): void => {

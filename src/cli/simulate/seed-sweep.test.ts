@@ -94,5 +94,6 @@ describe('sweeping over seeds', () => {
       reports.map(({ seed, broken }) => [seed, broken[0]?.promise, broken[0]?.message]),
       [14, 14].map((seed) => [seed, 'the-run-ends-well', 'the run did not end within 0.001 s']),
     );
+    assert.ok(reports.every(({ isTimedOut }) => isTimedOut));
   });
 });

@@ -28,8 +28,8 @@ export async function describeFailure(parameters: {
   const about = first?.key === undefined ? '' : ` for ${first.key}`;
   const lines = [`\n✘ seed ${seed}${source} breaks ${first?.promise}${about}: ${first?.message}`];
   if (broken.length > 1) lines.push(`  and ${broken.length - 1} more`);
-  // An endless run would not end here either.
-  if (traceHash !== '' || first?.message.includes('did not end within') !== true) {
+  // A run that timed out would hang here too.
+  if (failure.isTimedOut !== true) {
     const narrator = new Narrator(new TextEncoder().encode(key ?? ''));
     const again = await inMacrotask(() => judgeSeed(seed, { plan, narrator }));
     lines.push(`\nThe story of ${key ?? 'the nodes'}, its last ${storyLines} lines:`);
