@@ -7,6 +7,7 @@
  */
 
 import { wallMsMax, type HlcTime } from '../core/hybrid-logical-clock.ts';
+import type { BranchCount, BranchList, KeyFilter } from '../core/key-branch.ts';
 import { limits } from '../core/limits.ts';
 import { compareTokens, type Token, type TokenRange } from '../core/ring/token.ts';
 import type { SummedVersion, VersionSum } from '../core/tree/version-sum.ts';
@@ -14,7 +15,18 @@ import type { StoredRecord } from '../core/record/record.ts';
 import type { KeyTraceReply, TraceKeyRequest } from './key-trace-messages.ts';
 import { formsOf, record, sum, timeoutMs, token } from './message-form.ts';
 import { invalidFrame } from './message-frame.ts';
-import { flag, group, items, oneOf, uint16, uint32, uint48, type Field } from '../core/fields.ts';
+import {
+  flag,
+  group,
+  items,
+  oneOf,
+  shortBytes,
+  uint16,
+  uint32,
+  uint48,
+  uint8,
+  type Field,
+} from '../core/fields.ts';
 
 /**
  * Whether an owner vouches for a partition.
@@ -60,6 +72,16 @@ export type HealingRequest =
       /** Disjoint and ascending. */
       readonly ranges: readonly TokenRange[];
     }
+  /** Like `list-versions`, for a listing by prefix. From `levelFor.keyFilters` on, like `list-branches`. */
+  | {
+      readonly kind: 'list-filtered';
+      readonly timeoutMs: number;
+      readonly filter: KeyFilter;
+      /** Disjoint and ascending. */
+      readonly ranges: readonly TokenRange[];
+    }
+  /** Asks for the branches that have keys at a wall time. */
+  | { readonly kind: 'list-branches'; readonly timeoutMs: number; readonly atMs: number }
   | { readonly kind: 'fetch-range'; readonly timeoutMs: number; readonly range: TokenRange }
   | {
       readonly kind: 'fetch-tokens';
@@ -127,6 +149,7 @@ export type HealingReply =
   | { readonly kind: 'partition-sums'; readonly states: readonly PartitionState[] }
   | { readonly kind: 'range-sums'; readonly sums: readonly VersionSum[] }
   | VersionsReply
+  | ({ readonly kind: 'branches' } & BranchList)
   | RecordsReply
   /** In the order of the request. */
   | { readonly kind: 'testimonies'; readonly testimonies: readonly Testimony[] }
@@ -173,6 +196,26 @@ const testimony = group<Testimony>({
   newest: group<HlcTime>({ wallMs: uint48, counter: uint16 }),
   sum,
 });
+const filter = group<KeyFilter>({
+  prefix: {
+    bytes: (prefix) => 2 + (prefix?.length ?? 0),
+    write: (writer, prefix = new Uint8Array(0)) => writer.uint16(prefix.length).bytes(prefix),
+    read: (reader) => {
+      const prefix = reader.bytes(reader.uint16());
+      return prefix.length === 0 ? undefined : new Uint8Array(prefix);
+    },
+  },
+  hasTags: flag,
+  tokens: {
+    bytes: ({ length }) => 1 + 8 * length,
+    write: (writer, list) => {
+      uint8.write(writer, list.length);
+      for (const each of list) token.write(writer, each);
+    },
+    read: (reader) => Array.from({ length: reader.uint8() }, () => token.read(reader)),
+  },
+});
+const branch = group<BranchCount>({ name: shortBytes, keys: uint32 });
 const ranges = items(range, limits.treeRangesPerRequest, assertDisjoint);
 const tokens = items(token, limits.treeTokensPerRequest, (list) =>
   assertDisjoint(list.map((each) => ({ first: each, last: each }))),
@@ -186,6 +229,8 @@ export const healingRequests = formsOf<Exclude<HealingRequest, TraceKeyRequest>>
   'fetch-tokens': [20, { timeoutMs, tokens }],
   'compare-now': [21, { timeoutMs, session: uint32, partitions: items(uint32, limits.partitionsMax) }],
   testify: [23, { timeoutMs, tokens }],
+  'list-filtered': [28, { timeoutMs, filter, ranges }],
+  'list-branches': [29, { timeoutMs, atMs: uint48 }],
 });
 
 export const healingReplies = formsOf<Exclude<HealingReply, KeyTraceReply>>({
@@ -198,6 +243,7 @@ export const healingReplies = formsOf<Exclude<HealingReply, KeyTraceReply>>({
     { state: oneOf(['running', 'done', 'failed']), compared: uint32, fetched: uint32 },
   ],
   testimonies: [150, { testimonies: items(testimony, limits.treeTokensPerRequest) }],
+  branches: [157, { isComplete: flag, branches: items(branch, limits.branchesMax) }],
 });
 
 /** Refuses ranges that overlap or descend: the receiver might count versions twice, or never finish. */

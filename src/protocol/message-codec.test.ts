@@ -72,6 +72,17 @@ const healingRequests: fc.Arbitrary<Request> = fc.oneof(
     range: fc.record({ first: fc.constant({ high: 0, low: 1 }), last: fc.constant({ high: 9, low: 0 }) }),
   }),
   fc.record({ kind: fc.constant('fetch-tokens' as const), timeoutMs: timeouts, tokens: ascendingTokens }),
+  fc.record({
+    kind: fc.constant('list-filtered' as const),
+    timeoutMs: timeouts,
+    filter: fc.record({
+      prefix: fc.option(fc.uint8Array({ minLength: 1 }), { nil: undefined }),
+      hasTags: fc.boolean(),
+      tokens: ascendingTokens,
+    }),
+    ranges,
+  }),
+  fc.record({ kind: fc.constant('list-branches' as const), timeoutMs: timeouts, atMs: wallTimes }),
   fc.record({ kind: fc.constant('testify' as const), timeoutMs: timeouts, tokens: ascendingTokens }),
   fc.record({ kind: fc.constant('compare-now' as const), timeoutMs: timeouts, session: uint32, partitions }),
   fc.record({ kind: fc.constant('trace-key' as const), timeoutMs: timeouts, key: keys }),
@@ -120,6 +131,11 @@ const healingReplies: fc.Arbitrary<Reply> = fc.oneof(
     kind: fc.constant('records' as const),
     records: fc.array(records, { maxLength: 20 }),
     next: fc.option(tokens, { nil: undefined }),
+  }),
+  fc.record({
+    kind: fc.constant('branches' as const),
+    isComplete: fc.boolean(),
+    branches: fc.array(fc.record({ name: fc.uint8Array({ maxLength: 255 }), keys: uint32 })),
   }),
   fc.record({
     kind: fc.constant('testimonies' as const),

@@ -288,6 +288,8 @@ function isTooLate(request: Request, ageMs: number): boolean {
     case 'partition-sums':
     case 'range-sums':
     case 'list-versions':
+    case 'list-filtered':
+    case 'list-branches':
     case 'fetch-range':
     case 'fetch-tokens':
     case 'trace-key':

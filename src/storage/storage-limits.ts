@@ -81,9 +81,6 @@ export const storageLimits = {
   sweptSlotsPerTurn: 32_768,
   /** Reading a record from the log takes a sweep as long as reading this many slots. */
   sweptSlotsPerRead: 256,
-  /** Branches of keys whose names the index keeps, and the length of a name. Others are known by a hash (branch-table.ts). */
-  branchesMax: 4_096,
-  branchBytesMax: 255,
   /** Index slots that a listing by prefix passes between two turns, in a millisecond or two, and for one page. */
   filteredSlotsPerTurn: 262_144,
   filteredSlotsMax: 8_388_608,

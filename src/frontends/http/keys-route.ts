@@ -3,7 +3,7 @@
  *
  * Like a read, a page relies on R owners of its partitions. Its `cursor` is the token at which the next
  * page begins, and within a group the last key that was listed, so it is valid at every node and never expires. A key that
- * exists throughout the walk is listed once. With a prefix many pages may be empty. For a user who may read only some keys a
+ * exists throughout the walk is listed once. With a prefix pages may be empty. For a user who may read only some keys a
  * page ends at one of these, see `readable-keys.ts`.
  */
 
@@ -35,8 +35,8 @@ export function keysRoute(node: NodeApi): Route {
       user?.mayRead(key) !== false;
     const page =
       user?.mayReadAll === false
-        ? await scanReadable(node, { from, limit, isShown })
-        : await node.scan({ from, limit, cutsGroups: true });
+        ? await scanReadable(node, { from, limit, prefix, isShown })
+        : await node.scan({ from, limit, prefix, cutsGroups: true });
     if (page.kind !== 'page') throw new StoreError(page.code, page.message);
     return json({
       keys: page.entries.filter(isShown).map(({ key }) => keyFieldsOf(key)),

@@ -5,9 +5,11 @@
  * listed once, whatever happens to others.
  */
 
-import { equalBytes } from '../../core/bytes.ts';
+import { compareBytes, equalBytes } from '../../core/bytes.ts';
 import type { GroupKeys } from '../../core/groups/group-keys.ts';
-import { keyBytes } from '../../core/record/key-bytes.ts';
+import type { KeyFilter } from '../../core/key-branch.ts';
+import { limits } from '../../core/limits.ts';
+import { beginsWith, keyBytes } from '../../core/record/key-bytes.ts';
 import { compareTokens, tokenOf, type Token } from '../../core/ring/token.ts';
 import type { NodeApi } from '../node-api.ts';
 import type {
@@ -54,9 +56,14 @@ export class GroupScan {
 
   async page(request: ScanRequest): Promise<ScanOutcome> {
     const { from, limit, cutsGroups = false, countsGroupsAbove = Infinity, startInGroup } = request;
-    const page = await this.#options.records.scan(request);
+    const { records, keys } = this.#options;
+    const prefix = request.prefix?.length === 0 ? undefined : request.prefix?.subarray(0, limits.keyBytesMax);
+    const filter = prefix && keys.filterFor(prefix);
+    const page = await records.scan({ ...request, filter });
     // Groups may begin while the request waits.
-    if (page.kind !== 'page' || !this.#options.keys.isAny) return page;
+    if (page.kind !== 'page' || !keys.isAny) return page;
+    if (prefix !== undefined && !hasSameGroups(filter, keys.filterFor(prefix)))
+      return await this.page(request);
     const entries: KeyEntry[] = [];
     for (let at = 0; at < page.entries.length; at += replicaLimits.groupsReadAtOnce) {
       const some = page.entries.slice(at, at + replicaLimits.groupsReadAtOnce);
@@ -78,7 +85,7 @@ export class GroupScan {
         const behind = compareTokens(from, place) === 0 ? from.behind : undefined;
         const start = behind ?? startInGroup?.(group.tree.length);
         const left = cutsGroups ? limit - entries.length : Infinity;
-        const listed = await listKeys(group, start, left);
+        const listed = await listKeys(group, { start, prefix }, left);
         if (listed === undefined)
           return { kind: 'unavailable', ...restIsAway, answered: group.answered, required: group.required };
         entries.push(...listed.keys.map((key) => entryOf(key, entry, place)));
@@ -108,17 +115,33 @@ export class GroupScan {
   }
 }
 
-/** Up to `limit` keys behind another one or from a position on, and whether there are more. Undefined if a page can't be had. */
+/** Groups are only ever added. */
+function hasSameGroups(before: KeyFilter | undefined, now: KeyFilter): boolean {
+  return before?.hasTags === now.hasTags && before.tokens.length === now.tokens.length;
+}
+
+/**
+ * Up to `limit` keys with a prefix, behind another key or from a position on, and whether there are more. Undefined if a page can't
+ * be had.
+ */
 async function listKeys(
   { tree, pages }: Extract<GroupRead, { readonly kind: 'read' }>,
-  start: Uint8Array | number | undefined,
+  {
+    start,
+    prefix,
+  }: { readonly start: Uint8Array | number | undefined; readonly prefix: Uint8Array | undefined },
   limit: number,
 ): Promise<{ readonly keys: readonly ListedKey[]; readonly isCut: boolean } | undefined> {
   const keys: ListedKey[] = [];
   for (;;) {
     const count = Math.min(limit - keys.length, replicaLimits.keysListedAtOnce);
     const last = keys.at(-1)?.key ?? start;
-    const found = await withPages(pages, () => tree.keysAfter(last, count + 1));
+    const found = await withPages(pages, () => {
+      if (prefix === undefined) return tree.keysAfter(last, count + 1);
+      const isBegun = last instanceof Uint8Array && compareBytes(last, prefix) >= 0;
+      const following = tree.keysAfter(isBegun ? last : tree.rankOf(prefix), count + 1);
+      return following.filter(({ key }) => beginsWith(keyBytes(key), prefix));
+    });
     if (found === undefined) return undefined;
     keys.push(...found.result.slice(0, count));
     if (found.result.length <= count) return { keys, isCut: false };

@@ -160,6 +160,11 @@ export class GroupTree {
     return this.#tree.slice(start, start + limit);
   }
 
+  /** Number of keys before this one, expired ones included. */
+  rankOf(key: Uint8Array): number {
+    return this.#tree.rankOf(key);
+  }
+
   /**
    * The change of the record that makes these changes, each of a different key. `dot` is the version that it becomes.
    */

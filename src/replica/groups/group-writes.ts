@@ -7,6 +7,7 @@
  */
 
 import { countWithin } from '../../core/bytes.ts';
+import { limits } from '../../core/limits.ts';
 import { compareDots, noDot, type Dot } from '../../core/record/dot.ts';
 import { compareWritten } from '../../core/record/former-dot.ts';
 import { pageLimits } from '../../core/pages/page-tree.ts';
@@ -23,12 +24,21 @@ import {
 import { writeToldTo, type WriteRequest } from '../requests/client-request.ts';
 import { problemWithVersion, refusalOf } from '../requests/version-check.ts';
 
+/** Times the wait of writes, and counts those that are refused for it. */
+export interface QueueClock {
+  readonly nowMs: () => number;
+  readonly onTimeout: () => void;
+}
+
 export interface GroupWritesOptions {
   readonly valueBytesMax: () => number;
   /** False while keys may lie outside of their groups. */
   readonly areWhole: () => boolean;
+  readonly clock: QueueClock;
   readonly change: (request: ChangeTogetherRequest<Dots>) => Promise<ChangeOutcome<Dots>>;
 }
+
+type QueuedWrite = WriteRequest & { readonly queuedAtMs: number };
 
 /** For each write, the version that it made, or the newer one that it found. */
 type Dots = readonly Dot[];
@@ -36,7 +46,7 @@ type Dots = readonly Dot[];
 export class GroupWrites {
   readonly #options: GroupWritesOptions;
   /** The writes of each client that have not begun, by group. A write without a client has a line of its own. */
-  readonly #lines = new Map<string, Map<object, WriteRequest[]>>();
+  readonly #lines = new Map<string, Map<object, QueuedWrite[]>>();
 
   constructor(options: GroupWritesOptions) {
     this.#options = options;
@@ -45,7 +55,8 @@ export class GroupWrites {
   /** Never throws. */
   add(group: Uint8Array, writes: readonly WriteRequest[]): void {
     const name = keyText(keyBytes(group));
-    const lines = this.#lines.get(name) ?? new Map<object, WriteRequest[]>();
+    const lines = this.#lines.get(name) ?? new Map<object, QueuedWrite[]>();
+    const queuedAtMs = this.#options.clock.nowMs();
     for (const write of writes) {
       const problem = problemWithVersion({ valueBytesMax: this.#options.valueBytesMax() }, write);
       if (problem !== undefined) {
@@ -54,9 +65,9 @@ export class GroupWrites {
       }
       const writer = this.#options.areWhole() ? (write.client ?? write) : this;
       const line = lines.get(writer);
-      if (line !== undefined) line.push(copyOf(write));
+      if (line !== undefined) line.push(queued(write, queuedAtMs));
       else {
-        lines.set(writer, [copyOf(write)]);
+        lines.set(writer, [queued(write, queuedAtMs)]);
         this.#lines.set(name, lines);
         // Begins after this loop, so that all writes of the call can share a change.
         void Promise.resolve().then(() => this.#writeAll(name, writer));
@@ -67,10 +78,24 @@ export class GroupWrites {
   async #writeAll(name: string, writer: object): Promise<void> {
     const lines = this.#lines.get(name);
     const line = lines?.get(writer) ?? [];
-    while (line.length > 0)
+    while (line.length > 0) {
       await this.#write(line.splice(0, countWithin(line, this.#options.valueBytesMax(), bytesOf)));
+      this.#refuseLate(line);
+    }
     lines?.delete(writer);
     if (lines?.size === 0) this.#lines.delete(name);
+  }
+
+  #refuseLate(line: QueuedWrite[]): void {
+    if (line.length === 0) return;
+    const { clock } = this.#options;
+    const lateBeforeMs = clock.nowMs() - limits.queueWaitMsMax;
+    const inTime = line.findIndex(({ queuedAtMs }) => queuedAtMs > lateBeforeMs);
+    const message = `waited ${limits.queueWaitMsMax} ms behind other writes to its key group; nothing was changed`;
+    for (const write of line.splice(0, inTime < 0 ? line.length : inTime)) {
+      clock.onTimeout();
+      write.onOutcome({ kind: 'refused', code: 'OVERLOADED', message });
+    }
   }
 
   async #write(writes: readonly WriteRequest[]): Promise<void> {
@@ -95,10 +120,11 @@ function bytesOf({ value, keyLength }: WriteRequest): number {
 }
 
 /** Copies the key too, because its buffer may be reused before the write begins. */
-function copyOf(write: WriteRequest): WriteRequest {
+function queued(write: WriteRequest, queuedAtMs: number): QueuedWrite {
   return {
     ...writeToldTo(write, (outcome) => write.onOutcome(outcome)),
     ...keyBytes(copyOfKey(keyOf(write))),
+    queuedAtMs,
   };
 }
 

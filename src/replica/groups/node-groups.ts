@@ -2,6 +2,7 @@
 
 import type { NodeConfig, NodeId } from '../../core/config.ts';
 import type { GroupKeys } from '../../core/groups/group-keys.ts';
+import type { BranchList } from '../../core/key-branch.ts';
 import { levelFor } from '../../core/ring/cluster-level.ts';
 import type { PlacementTable } from '../../core/ring/placement.ts';
 import { nextTurn, type Clock } from '../../ports/clock.ts';
@@ -9,6 +10,8 @@ import type { Observer } from '../../ports/observer.ts';
 import type { Store } from '../../storage/store.ts';
 import { BackgroundTask } from '../background-task.ts';
 import type { NodeApi, ReadTogether } from '../node-api.ts';
+import type { NodeContext } from '../node-context.ts';
+import { coordinateBranches } from '../requests/coordinate-branches.ts';
 import { replicaLimits } from '../replica-limits.ts';
 import type { ChangeOutcome, ChangeTogetherRequest } from '../requests/change-request.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
@@ -20,7 +23,7 @@ import type { RecordRequests } from './outside-keys.ts';
 export interface NodeGroupsOptions {
   readonly records: RecordRequests;
   readonly keys: GroupKeys;
-  readonly store: Pick<Store, 'listDamaged'>;
+  readonly store: Pick<Store, 'listDamaged' | 'branches'>;
   /** `file` holds the settings of the nodes file, `config` those in force. */
   readonly file: NodeConfig;
   readonly config: () => NodeConfig;
@@ -41,7 +44,11 @@ export class NodeGroups extends GroupedKeys {
 
   constructor(options: NodeGroupsOptions) {
     const { records, keys, store, config, file, node, clock, observer } = options;
-    super({ records, keys, config, pause: () => nextTurn(clock) });
+    const queueClock = {
+      nowMs: () => clock.monotonicNow(),
+      onTimeout: () => observer.count('key-queue.timeouts'),
+    };
+    super({ records, keys, config, queueClock, pause: () => nextTurn(clock) });
     this.#options = options;
     this.#keys = keys;
     const intake = new GroupIntake({
@@ -84,6 +91,11 @@ export class NodeGroups extends GroupedKeys {
   replay(write: StoredRecord): Promise<boolean> {
     const group = this.groupOf(write);
     return group === undefined ? Promise.resolve(true) : this.outside.replay(group, write);
+  }
+
+  /** See `NodeApi.branches`. */
+  async branches(nodeContext: NodeContext): Promise<BranchList> {
+    return await this.withBranchesOfGroups(await coordinateBranches(nodeContext, this.#options.store));
   }
 
   /** Whether a new cluster still waits for the groups of its nodes file. */

@@ -9,6 +9,7 @@ import type { NodeId } from '../../core/config.ts';
 import { badRequest, StoreError } from '../../core/errors.ts';
 import { treeRange, treeRoot } from '../../core/tree/hash-tree.ts';
 import { compareTimes, type HlcTime } from '../../core/hybrid-logical-clock.ts';
+import type { KeyFilter } from '../../core/key-branch.ts';
 import { replicaLimits } from '../replica-limits.ts';
 import { limits } from '../../core/limits.ts';
 import type { PlacementTable } from '../../core/ring/placement.ts';
@@ -82,6 +83,16 @@ export class TreeResponder {
       case 'list-versions':
         this.#checkRanges(request.ranges);
         return await listVersions(this.#store, request.ranges, replicaLimits.treeVersionsListed);
+      case 'list-filtered': {
+        this.#checkRanges(request.ranges);
+        const { ranges, filter } = request;
+        return {
+          kind: 'versions',
+          ...(await this.#store.listFiltered(ranges, filter, replicaLimits.treeVersionsListed)),
+        };
+      }
+      case 'list-branches':
+        return { kind: 'branches', ...this.#store.branches(request.atMs) };
       case 'fetch-range':
         this.#checkRanges([request.range]);
         return this.#checked(await this.#store.readRange(request.range, this.#recordsBytesMax));
@@ -103,13 +114,32 @@ export class TreeResponder {
   /**
    * Lists up to `limit` tokens of the ranges under which this node holds a version that is no tombstone;
    * expired values count. Stops sooner when there are many tombstones: `next` is then the first token that
-   * was not looked at.
+   * was not looked at. A filter narrows the list.
    */
   async listLiving(
     ranges: readonly TokenRange[],
     limit: number,
+    filter?: KeyFilter,
   ): Promise<{ readonly tokens: readonly Token[]; readonly next: Token | undefined }> {
     const tokens: Token[] = [];
+    /** Returns the first token for which there is no room. */
+    const take = ({ versions }: VersionPage): Token | undefined => {
+      for (const { token, tombstone } of versions) {
+        const last = tokens.at(-1);
+        if (tombstone || (last !== undefined && compareTokens(last, token) === 0)) continue;
+        if (tokens.length >= limit) return token;
+        tokens.push(token);
+      }
+      return undefined;
+    };
+    if (filter !== undefined) {
+      const page = await this.#store.listFiltered(
+        ranges,
+        filter,
+        Math.max(limit, replicaLimits.treeVersionsListed),
+      );
+      return { tokens, next: take(page) ?? page.next };
+    }
     let looked = 0;
     for (const range of ranges) {
       for (let first: Token | undefined = range.first; first !== undefined;) {
@@ -119,12 +149,8 @@ export class TreeResponder {
           Math.max(limit - tokens.length, replicaLimits.treeVersionsListed),
         );
         looked += page.versions.length;
-        for (const { token, tombstone } of page.versions) {
-          const last = tokens.at(-1);
-          if (tombstone || (last !== undefined && compareTokens(last, token) === 0)) continue;
-          if (tokens.length >= limit) return { tokens, next: token };
-          tokens.push(token);
-        }
+        const next = take(page);
+        if (next !== undefined) return { tokens, next };
         first = page.next;
       }
     }

@@ -158,3 +158,94 @@ test('an owner that has lost something is asked, and is not vouched for', () =>
     assert.equal(outcome.answered, 2);
     assert.deepEqual(namesOf((await scanAll(node(1), 1_000)).entries), names(0, 30));
   }));
+
+const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
+
+async function writeNamed(node: NodeApi, keys: readonly string[]): Promise<void> {
+  const outcomes = await Promise.all(keys.map((key) => node.put({ key: bytes(key), value: someValue })));
+  for (const { kind } of outcomes) assert.equal(kind, 'stored');
+}
+
+/** The live keys with a prefix. */
+async function keysUnder(node: NodeApi, prefix: string, limit = 1_000): Promise<string[]> {
+  const entries: KeyEntry[] = [];
+  for (let from: Token | undefined = begin; from !== undefined;) {
+    const page: ScanOutcome = await node.scan({ from, limit, prefix: bytes(prefix), cutsGroups: true });
+    assert.ok(page.kind === 'page');
+    entries.push(...page.entries.filter(({ digest }) => !digest.tombstone));
+    from = page.next;
+  }
+  return namesOf(entries).filter((name) => name.startsWith(prefix));
+}
+
+const carts = Array.from({ length: 10 }, (_, index) => `cart/${index}`);
+const sessions = Array.from({ length: 300 }, (_, index) => `session:${index}`);
+
+for (const nodes of [3, 9]) {
+  test(`a listing by prefix reads and sends only the keys of its branch, on ${nodes} nodes`, () => {
+    let [read, listed] = [0, 0];
+    const aroundStore = (store: Store): Store =>
+      storeWith(store, {
+        readTokens: (tokens, bytesMax) => ((read += tokens.length), store.readTokens(tokens, bytesMax)),
+        listVersions: (range, limit) => (listed++, store.listVersions(range, limit)),
+      });
+    return playOnStage({ nodes, aroundStore, antiEntropy: false }, async (stage) => {
+      await writeNamed(stage.node(1), [...carts, ...sessions]);
+      await stage.world.sleep(second);
+      [read, listed] = [0, 0];
+      assert.deepEqual(await keysUnder(stage.node(2), 'cart/'), carts);
+      assert.ok(read >= 10 && read <= 11 && listed === 0, `${read} reads, ${listed} unfiltered lists`);
+      assert.deepEqual(
+        await keysUnder(stage.node(2), 'session:1', 7),
+        sessions.filter((key) => key.startsWith('session:1')).toSorted(),
+      );
+      assert.deepEqual(await keysUnder(stage.node(2), 'ca', 3), carts);
+
+      await loseThird(stage);
+      await writeNamed(stage.node(1), ['cart/new']);
+      assert.equal((await stage.node(1).delete({ key: bytes('cart/0') })).kind, 'stored');
+      assert.deepEqual(await keysUnder(stage.node(2), 'cart/', 2), [...carts.slice(1), 'cart/new']);
+    });
+  });
+}
+
+test('a listing by prefix finds keys in groups of every kind', () =>
+  playOnStage({ nodes: 5, groups: ['{}', 'bull:'] }, async ({ node }) => {
+    const grouped = [
+      'cart/{1}',
+      'cart/{1}:a',
+      'car{1}',
+      'cas{1}',
+      'user/{1}',
+      'cart/{2}',
+      '{shop}',
+      '{shop}:a',
+      '{shop}:b',
+    ];
+    const all = [
+      ...carts,
+      ...grouped,
+      'bull:',
+      'bull:a:1',
+      'bull:a:2',
+      'bull:b:1',
+      'bull:{c}:1',
+      '@db1/bull:a:1',
+    ];
+    await writeNamed(node(1), all);
+    for (const prefix of [
+      'cart/',
+      'cart/{1}',
+      'bull:',
+      'bull:a:',
+      'bu',
+      '{shop}',
+      '{sh',
+      '{shop}:b',
+      '@db1/',
+      'none/',
+    ]) {
+      const expected = all.filter((key) => key.startsWith(prefix)).toSorted();
+      for (const limit of [1, 1_000]) assert.deepEqual(await keysUnder(node(2), prefix, limit), expected);
+    }
+  }));

@@ -9,11 +9,15 @@
  *    other owners know only as hints that wait elsewhere.
  * 3. The records are read: from one owner where all list the same version, else from all that list one.
  *
+ * With a filter the owners list only the tokens that it selects, so the other keys are neither read nor sent.
+ *
  * Values travel along. A scan is for operators and migrations, not for serving requests.
  */
 
 import type { NodeId } from '../../core/config.ts';
 import { equalBytes } from '../../core/bytes.ts';
+import type { KeyFilter } from '../../core/key-branch.ts';
+import { levelFor } from '../../core/ring/cluster-level.ts';
 import { treeRange, treeRoot } from '../../core/tree/hash-tree.ts';
 import { replicaLimits } from '../replica-limits.ts';
 import { limits } from '../../core/limits.ts';
@@ -39,6 +43,7 @@ export interface ScanPageRequest {
   readonly from: Token;
   /** The page ends at this number of keys. It may have fewer although there is a next page. */
   readonly limit: number;
+  readonly filter?: KeyFilter | undefined;
   readonly r: number;
   readonly timeoutMs: number;
 }
@@ -111,6 +116,7 @@ export async function coordinateScan(
 class PageScan {
   readonly #nodeContext: NodeContext;
   readonly #own: OwnShare;
+  readonly #filter: KeyFilter | undefined;
   readonly #r: number;
   readonly #timeoutMs: number;
   /** Owners that failed during this page. Their earlier answers no longer count. */
@@ -119,6 +125,7 @@ class PageScan {
   constructor(nodeContext: NodeContext, own: OwnShare, request: ScanPageRequest) {
     this.#nodeContext = nodeContext;
     this.#own = own;
+    this.#filter = request.filter;
     this.#r = request.r;
     this.#timeoutMs = request.timeoutMs;
   }
@@ -265,7 +272,7 @@ class PageScan {
     const ranges = answered
       .filter(({ equals: owners }) => owners !== undefined)
       .map(({ partition }) => this.#restOf(partition, from));
-    const { tokens, next } = await this.#own.listLiving(ranges, limit).catch(() => {
+    const { tokens, next } = await this.#own.listLiving(ranges, limit, this.#filter).catch(() => {
       this.#failed.add(this.#nodeContext.config.id);
       return { tokens: [], next: undefined };
     });
@@ -290,9 +297,15 @@ class PageScan {
         (partition) => before === undefined || compareTokens(this.#restOf(partition, from).first, before) < 0,
       );
     const timeoutMs = this.#timeoutMs;
+    const filter = this.#nodeContext.placement.level >= levelFor.keyFilters ? this.#filter : undefined;
     const ask = async ([owner, share]: readonly [NodeId, readonly number[]]): Promise<Listing> => {
       const ranges = share.map((partition) => this.#restOf(partition, from));
-      const reply = await this.#ask(owner, { kind: 'list-versions', timeoutMs, ranges });
+      const reply = await this.#ask(
+        owner,
+        filter === undefined
+          ? { kind: 'list-versions', timeoutMs, ranges }
+          : { kind: 'list-filtered', timeoutMs, filter, ranges },
+      );
       if (reply.kind === 'versions') return { owner, versions: reply.versions, next: reply.next };
       this.#failed.add(owner);
       return { owner, versions: [], next: undefined };

@@ -7,6 +7,7 @@
 
 import type { NodeConfig, NodeId } from '../../core/config.ts';
 import type { ErrorCode } from '../../core/errors.ts';
+import type { KeyFilter } from '../../core/key-branch.ts';
 import type { Dot } from '../../core/record/dot.ts';
 import type { StoredRecord, Version, VersionDigest } from '../../core/record/record.ts';
 import type { Token } from '../../core/ring/token.ts';
@@ -131,6 +132,13 @@ export interface ScanPlace extends Token {
 export interface ScanRequest extends Pick<RequestOptions, 'r' | 'timeoutMs' | 'client'> {
   readonly from: ScanPlace;
   readonly limit: number;
+  /**
+   * Only keys with this prefix are wanted. The page may have others too, and the caller must ignore them: not all replicas have
+   * listed them, so they may be outdated.
+   */
+  readonly prefix?: Uint8Array | undefined;
+  /** The same for records, below the layer of groups, which derives it from `prefix`. */
+  readonly filter?: KeyFilter | undefined;
   /** True if a page may end within a group; its `next` then has `behind`. Otherwise groups are listed whole. */
   readonly cutsGroups?: boolean;
   /** A group of more keys than this is one entry, which tells their number. */

@@ -86,14 +86,14 @@ export class RequestSender {
 
   /** Reads one page of all keys until a time (monotonic); `own` answers for this node. */
   async scan(
-    { from, limit, r, client }: ScanRequest & { readonly r: number },
+    { from, limit, filter, r, client }: ScanRequest & { readonly r: number },
     own: () => OwnShare,
     untilMs: number,
   ): Promise<ScanOutcome> {
     for (;;) {
       const nodeContext = this.#nodeContext;
       const leftMs = (): number => Math.max(1, Math.ceil(untilMs - nodeContext.clock.monotonicNow()));
-      const question = { from, limit, r, timeoutMs: leftMs() };
+      const question = { from, limit, filter, r, timeoutMs: leftMs() };
       const page = await coordinateScan(contextFor(nodeContext, client?.span), own(), question);
       if (!this.#isVoid(nodeContext, page.kind === 'unavailable')) return page;
       if (!(await this.#moved(nodeContext, leftMs()))) return page;

@@ -14,9 +14,9 @@ import { branchesOf, countReads, keysUnder } from '../../../test/support/storage
 import { crc32 } from '../../core/crc32.ts';
 import { runOf } from '../../core/record/entry-run.ts';
 import type { LogStore } from '../log-store.ts';
-import { storageLimits } from '../storage-limits.ts';
+import { limits } from '../../core/limits.ts';
 
-const { branchesMax } = storageLimits;
+const { branchesMax } = limits;
 
 async function write(
   store: LogStore,

@@ -21,7 +21,7 @@ import {
   type KeyFilter,
 } from '../../core/key-branch.ts';
 import { beginsWith, copyOf, keyBytes, keyOf, type KeyBytes } from '../../core/record/key-bytes.ts';
-import { storageLimits } from '../storage-limits.ts';
+import { limits } from '../../core/limits.ts';
 import { branchIn, expiryIn, isTombstoneSlot, type SlotTally } from './index-slot.ts';
 
 export const unknownBranch = 0;
@@ -72,8 +72,7 @@ export class BranchTable implements SlotTally {
 
   /** Takes the names from a checkpoint, after its slots. False if a slot has an ordinal without a name. */
   restore(names: readonly Uint8Array[]): boolean {
-    if (names.length > storageLimits.branchesMax || this.#byOrdinal.length > firstNamed + names.length)
-      return false;
+    if (names.length > limits.branchesMax || this.#byOrdinal.length > firstNamed + names.length) return false;
     for (const [number, name] of names.entries()) this.#name(this.#at(firstNamed + number), name);
     return true;
   }
@@ -88,7 +87,7 @@ export class BranchTable implements SlotTally {
     for (const { name, ordinal } of this.#byHash.get(hash) ?? []) {
       if (name.length === length && equalRanges(name, 0, source, keyStart, length)) return ordinal;
     }
-    const branch = length <= storageLimits.branchBytesMax ? this.#freeEntry() : undefined;
+    const branch = length <= limits.branchBytesMax ? this.#freeEntry() : undefined;
     if (branch === undefined) return hashedOrdinal(hash);
     this.#name(branch, copyOf(keyOf({ source, keyStart, keyLength: length })));
     return branch.ordinal;
@@ -159,7 +158,7 @@ export class BranchTable implements SlotTally {
 
   #freeEntry(): Branch | undefined {
     const { length } = this.#byOrdinal;
-    if (length < firstNamed + storageLimits.branchesMax) return this.#at(length);
+    if (length < firstNamed + limits.branchesMax) return this.#at(length);
     if (this.keepsNames || this.#unused.size === 0) return undefined;
     const [branch] = this.#unused;
     if (branch === undefined) return undefined;

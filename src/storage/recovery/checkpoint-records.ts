@@ -25,7 +25,17 @@
 import { equalBytes } from '../../core/bytes.ts';
 import { StoreError } from '../../core/errors.ts';
 import { FieldWriter, type FieldReader } from '../../core/field-bytes.ts';
-import { flag, group, shortText, uint16, uint32, uint48, uint8, type Field } from '../../core/fields.ts';
+import {
+  flag,
+  group,
+  shortBytes,
+  shortText,
+  uint16,
+  uint32,
+  uint48,
+  uint8,
+  type Field,
+} from '../../core/fields.ts';
 import { slotWords } from '../index/index-slot.ts';
 
 /** Facts fixed at the start of a checkpoint. */
@@ -148,12 +158,7 @@ export function decodePart(reader: FieldReader, width: number): TablePart {
 }
 
 export const actorField = shortText;
-
-export const branchField: Field<Uint8Array> = {
-  bytes: ({ length }) => 1 + length,
-  write: (writer, name) => writer.uint8(name.length).bytes(name),
-  read: (reader) => new Uint8Array(reader.bytes(reader.uint8())),
-};
+export const branchField = shortBytes;
 
 type Flags = 'sealed' | 'mayHoldHints' | 'damaged';
 const segmentHead = group<

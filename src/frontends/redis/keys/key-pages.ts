@@ -1,7 +1,7 @@
 /** Reads the keys of the cluster page by page, as a client sees them. Like a read, each page relies on R replicas. */
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { matchesGlob } from '../../../core/glob.ts';
+import { literalStartOf, matchesGlob } from '../../../core/glob.ts';
 import { readsAsDeleted } from '../../../core/record/record.ts';
 import type { Token } from '../../../core/ring/token.ts';
 import type {
@@ -12,7 +12,7 @@ import type {
 } from '../../../replica/requests/request-outcomes.ts';
 import { clientLimits } from '../../client-limits.ts';
 import { slotOf } from '../cluster/cluster-slots.ts';
-import { nameIn } from '../database.ts';
+import { nameIn, storedKeyOf } from '../database.ts';
 import type { KeyListing, KeyQuery } from '../key-cell.ts';
 import { CommandError } from '../reply.ts';
 import type { Session } from '../session.ts';
@@ -21,23 +21,36 @@ import { errorTextOf } from '../store-replies.ts';
 export type KeyPage = Pick<Extract<ScanOutcome, { readonly kind: 'page' }>, 'entries' | 'next'>;
 
 const firstToken: Token = { high: 0, low: 0 };
+/** Bytes of a pattern that narrow a listing. */
+const patternBytesMax = 1_024;
 
 /** Lists the keys that a script asks for, of the client's whole database. Throws `CommandError`. */
 export async function listKeys(session: Session, { cursor, pattern, count }: KeyQuery): Promise<KeyListing> {
   const { scanPlaces } = session.server;
   const start = scanPlaces.placeOf(cursor);
   const keys: Uint8Array[] = [];
+  const prefix = prefixOf(session, pattern);
   let { cutsGroups } = start;
   let from: ScanPlace | undefined = start.from;
   for (let wanted = count; from !== undefined && keys.length < count; wanted *= 2) {
     const limit = Math.min(wanted, clientLimits.keysPageMax);
-    const page: KeyPage = pageOf(await session.node.scan({ from, limit, client: session, cutsGroups }));
+    const page: KeyPage = pageOf(
+      await session.node.scan({ from, limit, prefix, client: session, cutsGroups }),
+    );
     for (const key of liveKeys(session, ownOf(session, page.entries), pattern))
       if (session.mayRead(key)) keys.push(key);
     [from, cutsGroups] = [page.next, true];
     if (from !== undefined) await nextTurn();
   }
   return { keys, cursor: scanPlaces.cursorOf(from) };
+}
+
+/** The prefix of all stored keys that match a pattern; undefined if it has no literal start. */
+export function prefixOf({ server }: Session, pattern: Buffer | undefined): Uint8Array | undefined {
+  const start = pattern && literalStartOf(pattern.subarray(0, patternBytesMax));
+  // A backslash at the cut may escape the next byte.
+  const certain = pattern !== undefined && pattern.length > patternBytesMax ? start?.subarray(0, -1) : start;
+  return certain === undefined || certain.length === 0 ? undefined : storedKeyOf(server.database, certain);
 }
 
 /**
@@ -65,18 +78,19 @@ function ownOf({ server }: Session, entries: readonly KeyEntry[]): readonly KeyE
  */
 export async function* pagesOf(
   session: Session,
-  options: Pick<ScanRequest, 'countsGroupsAbove' | 'startInGroup'> & {
+  options: Pick<ScanRequest, 'countsGroupsAbove' | 'startInGroup' | 'prefix'> & {
     readonly of?: 'share' | 'database' | 'all';
     readonly from?: Token;
   } = {},
 ): AsyncGenerator<readonly KeyEntry[]> {
-  const { of = 'share', countsGroupsAbove = Infinity, startInGroup } = options;
+  const { of = 'share', countsGroupsAbove = Infinity, startInGroup, prefix } = options;
   let from: ScanPlace | undefined = options.from ?? firstToken;
   while (from !== undefined) {
     const page = pageOf(
       await session.node.scan({
         from,
         limit: clientLimits.keysPageMax,
+        prefix,
         cutsGroups: true,
         countsGroupsAbove,
         ...(startInGroup === undefined ? {} : { startInGroup }),

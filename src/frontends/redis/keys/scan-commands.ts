@@ -23,7 +23,7 @@ import type { GroupInStep, KeyCell, KeyListing, KeyQuery } from '../key-cell.ts'
 import { integerOf } from '../numbers.ts';
 import { matchesGlob } from '../../../core/glob.ts';
 import { arrayReply, CommandError, integerReply, nullReply, textReply, type Reply } from '../reply.ts';
-import { liveKeys, pageOf, pagesOf, shownOf, type KeyPage } from './key-pages.ts';
+import { liveKeys, pageOf, pagesOf, prefixOf, shownOf, type KeyPage } from './key-pages.ts';
 import { livingIn, LivingKeys } from './living-keys.ts';
 import { cursorOf, isAfter, tokenOfCursor } from './scan-cursor.ts';
 import type { Session } from '../session.ts';
@@ -95,9 +95,10 @@ async function scan(session: Session, words: Words): Promise<Reply> {
   const { scanPlaces } = session.server;
   const { from, cutsGroups } = scanPlaces.placeOf(words[1]?.toString('latin1') ?? '');
   const { pattern, count, type } = scanOptionsOf(words);
+  const prefix = prefixOf(session, pattern);
   const { entries, next } = session.mayReadAll
-    ? await pageOfLiving(session, { from, count, cutsGroups })
-    : pageOf(await scanReadable(session.node, readableFrom(session, { from, limit: count })));
+    ? await pageOfLiving(session, { from, count, prefix, cutsGroups })
+    : pageOf(await scanReadable(session.node, readableFrom(session, { from, limit: count, prefix })));
   const found = liveKeys(session, shownOf(session, entries), pattern);
   const ofType = type === undefined ? found : await keysOfType(session, found, type);
   return arrayReply([textReply(scanPlaces.cursorOf(next)), keysReply(ofType)]);
@@ -141,7 +142,7 @@ function listedInGroup(
 
 function readableFrom(
   session: Session,
-  page: Pick<ScanRequest, 'from' | 'limit'>,
+  page: Pick<ScanRequest, 'from' | 'limit' | 'prefix'>,
 ): Parameters<typeof scanReadable>[1] {
   const nowMs = session.server.wallNow();
   return {
@@ -160,9 +161,9 @@ function readableFrom(
  */
 async function pageOfLiving(
   session: Session,
-  options: { readonly from: ScanPlace; readonly count: number; readonly cutsGroups: boolean },
+  options: Pick<ScanRequest, 'from' | 'prefix'> & { readonly count: number; readonly cutsGroups: boolean },
 ): Promise<KeyPage> {
-  const { from, count } = options;
+  const { from, count, prefix } = options;
   let { cutsGroups } = options;
   const entries: KeyEntry[] = [];
   let next: ScanPlace | undefined = from;
@@ -173,13 +174,15 @@ async function pageOfLiving(
     pages++, limit = Math.min(2 * limit, clientLimits.keysPageMax)
   ) {
     if (pages > 1) await nextTurn();
-    const page = pageOf(await session.node.scan({ from: next, limit, client: session, cutsGroups }));
+    const page = pageOf(await session.node.scan({ from: next, limit, prefix, client: session, cutsGroups }));
     cutsGroups = true;
     entries.push(...page.entries);
     next = page.next;
     living += liveKeys(session, shownOf(session, page.entries), undefined).length;
     const isLongEnough =
       living >= count ||
+      // Groups without the prefix have no entries, but reading them is work too.
+      (prefix !== undefined && limit >= clientLimits.keysPageMax) ||
       entries.length >= clientLimits.keysPageMax ||
       pages >= clientLimits.redisScanPagesMax;
     if (isLongEnough && next !== undefined && (next.behind !== undefined || isAfter(next, from))) break;
@@ -214,7 +217,7 @@ function scanOptionsOf(words: Words): ScanOptions {
 
 async function keys(session: Session, words: Words): Promise<Reply> {
   const found: Uint8Array[] = [];
-  for await (const entries of pagesOf(session)) {
+  for await (const entries of pagesOf(session, { prefix: prefixOf(session, words[1]) })) {
     found.push(...liveKeys(session, entries, words[1]));
     if (found.length > clientLimits.redisKeysListedMax) throw tooManyKeys();
   }

@@ -1,0 +1,73 @@
+/**
+ * The first segments of the keys in key groups. These keys have no index slots, so their groups are read: all named ones, and
+ * those of tags up to a limit. Keys lie in order within a group, so each branch takes one look-up, however many keys it has.
+ */
+
+import { segmentEnd, type BranchCount, type BranchList } from '../../core/key-branch.ts';
+import { copyOf, keyBytes } from '../../core/record/key-bytes.ts';
+import { equalBytes } from '../../core/bytes.ts';
+import { allTokens } from '../../core/ring/token.ts';
+import { withPages } from '../pages/tree-pages.ts';
+import { replicaLimits } from '../replica-limits.ts';
+import { sumOfBranches } from '../requests/coordinate-branches.ts';
+import type { GroupRead, GroupScanOptions } from './group-scan.ts';
+import type { GroupTree } from './group-tree.ts';
+
+/** Groups of tags that are read: each takes a quorum read. */
+const tagsMax = 1_000;
+/** Look-ups in all groups together: a few milliseconds. */
+const lookUpsMax = 5_000;
+
+/** Never rejects: the list is incomplete if a group can't be read. */
+export async function branchesInGroups(
+  { records, keys, read }: GroupScanOptions,
+  nowMs: number,
+): Promise<BranchList> {
+  const lists: BranchList[] = [];
+  const groups = [...keys.namedRecords];
+  if (keys.hasTags) {
+    const filter = { prefix: undefined, hasTags: true, tokens: [] };
+    const page = await records.scan({ from: allTokens.first, limit: tagsMax + 1, filter });
+    const isNew = (key: Uint8Array): boolean => !keys.namedRecords.some((named) => equalBytes(named, key));
+    for (const { key } of page.kind === 'page' ? page.entries : []) {
+      const group = keys.groupOf(keyBytes(key));
+      if (group !== undefined && equalBytes(group, key) && isNew(key)) groups.push(key);
+    }
+    lists.push({ branches: [], isComplete: page.kind === 'page' && page.next === undefined });
+  }
+  const budget = { lookUps: lookUpsMax };
+  for (let at = 0; at < groups.length; at += replicaLimits.groupsReadAtOnce) {
+    const some = groups.slice(at, at + replicaLimits.groupsReadAtOnce);
+    for (const group of await Promise.all(some.map((key) => read(key, {})))) {
+      lists.push(await branchesOf(group, nowMs, budget));
+    }
+  }
+  return sumOfBranches(lists);
+}
+
+async function branchesOf(group: GroupRead, nowMs: number, budget: { lookUps: number }): Promise<BranchList> {
+  const branches: BranchCount[] = [];
+  if (group.kind !== 'read') return { branches, isComplete: false };
+  for (let rank = 0; rank < group.tree.length;) {
+    const from = rank;
+    const found =
+      budget.lookUps-- > 0
+        ? await withPages(group.pages, () => branchAt(group.tree, from, nowMs))
+        : undefined;
+    if (found === undefined) return { branches, isComplete: false };
+    if (found.result !== undefined) branches.push(found.result);
+    rank += found.result?.keys ?? 1;
+  }
+  return { branches, isComplete: true };
+}
+
+/** The branch of the key at a position, with its keys from there on; undefined if that key has none, or has expired. */
+function branchAt(tree: GroupTree, rank: number, nowMs: number): BranchCount | undefined {
+  const [first] = tree.keysAfter(rank, 1);
+  if (first === undefined || (first.expiresAtMs !== 0 && first.expiresAtMs <= nowMs)) return undefined;
+  const end = segmentEnd(keyBytes(first.key), 0);
+  if (end === 0 || end === first.key.length) return undefined;
+  const name = copyOf(first.key.subarray(0, end));
+  const behind = name.map((byte, at) => (at === end - 1 ? byte + 1 : byte));
+  return { name, keys: tree.rankOf(behind) - rank };
+}
