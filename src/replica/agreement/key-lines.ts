@@ -232,7 +232,7 @@ export class Hold<Change extends LinedChange> {
   /** Tells all changes that a long decision goes on, here or at another node. The hold keeps its lines for it. */
   onLong(): void {
     const nowMs = this.#all.clock.monotonicNow();
-    for (const change of this.#changes) change.renew(nowMs, 'long');
+    for (const change of this.#changes) change.renew(nowMs, 'own');
     for (const { waiting } of this.#lines) for (const change of waiting) change.renew(nowMs, 'long');
     this.#freeLater();
   }

@@ -7,6 +7,7 @@
 
 import { equalBytes } from '../../core/bytes.ts';
 import type { NodeId } from '../../core/config.ts';
+import { limits } from '../../core/limits.ts';
 import type { Dot } from '../../core/record/dot.ts';
 import { copyOf, keyBytes, keyText, type TokenKey } from '../../core/record/key-bytes.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
@@ -61,6 +62,8 @@ export interface PendingGround {
   readonly ownersOf: (key: TokenKey) => string;
   /** The owners of a key that are down, or from which nothing has come for this long. A call probes the quiet ones. */
   readonly silentOwners: (key: TokenKey, forMs: number) => readonly NodeId[];
+  /** Counts a change that has timed out in the queue of a key. */
+  readonly onQueueTimeout?: () => void;
 }
 
 const none: readonly never[] = [];
@@ -90,6 +93,8 @@ export class PendingChange {
   readonly #beganAtMs: number;
   #deadlineMs: number;
   #hasWaitedForAnswer = false;
+  /** Whether the queue ahead of it was still moving when its wait ran out. */
+  #hasWaitedTooLong = false;
   #cancelTimer: CancelTimer;
 
   constructor(wanted: WantedChange, ground: PendingGround) {
@@ -165,10 +170,20 @@ export class PendingChange {
     return this.#deadlineMs - nowMs;
   }
 
-  /** Begins its time anew. Behind short changes it waits for `lineWaitMsMax` at most, and behind a long one to its end. */
-  renew(nowMs: number, behind: 'short' | 'long'): void {
-    const fromMs = behind === 'long' ? nowMs : Math.min(nowMs, this.#beganAtMs + replicaLimits.lineWaitMsMax);
-    this.#deadlineMs = Math.max(this.#deadlineMs, fromMs + this.#wanted.timeoutMs);
+  /**
+   * Restarts its timeout. It waits for `lineWaitMsMax` at most behind short changes, and for `queueWaitMsMax` behind a long one.
+   * A long decision of its own batch takes as long as it needs.
+   */
+  renew(nowMs: number, behind: 'short' | 'long' | 'own'): void {
+    const { timeoutMs } = this.#wanted;
+    const waitMsMax = {
+      short: replicaLimits.lineWaitMsMax,
+      long: limits.queueWaitMsMax - timeoutMs,
+      own: Infinity,
+    }[behind];
+    const fromMs = Math.min(nowMs, this.#beganAtMs + waitMsMax);
+    this.#hasWaitedTooLong = fromMs < nowMs;
+    this.#deadlineMs = Math.max(this.#deadlineMs, fromMs + timeoutMs);
   }
 
   /** Probes the quiet owners, so that it is known at the deadline which of them are silent. */
@@ -199,9 +214,11 @@ export class PendingChange {
     }
     const owners = [...new Set(this.records.map(ownersOf))].join(' and ');
     const tookMs = nowMs - this.#beganAtMs;
+    if (this.#hasWaitedTooLong) this.#ground.onQueueTimeout?.();
     const replicas = [...new Set(this.records.flatMap((key) => silentOwners(key, tookMs)))].toSorted();
     const silent = replicas.length === 0 ? '' : `no answer from ${replicas.join(', ')}; `;
-    const message = `timed out after ${Math.round(tookMs)} ms without a quorum (${silent}replicas ${owners})`;
+    const cause = this.#hasWaitedTooLong ? 'behind other updates of its keys' : 'without a quorum';
+    const message = `timed out after ${Math.round(tookMs)} ms ${cause} (${silent}replicas ${owners})`;
     this.settle(this.outcomeWithout({ code: 'QUORUM_NOT_MET', message }, { isTimeout: true, replicas }));
   }
 }
