@@ -3,6 +3,7 @@
  * values (`requests/request-outcomes.ts`), inspection of this node's own disk, and status.
  */
 
+import type { BranchList } from '../core/key-branch.ts';
 import type { CachesApi } from './caches/caches-api.ts';
 import type { NodeId, QuorumSettings, SharedSettings } from '../core/config.ts';
 import type { ErrorCode } from '../core/errors.ts';
@@ -323,6 +324,8 @@ export interface NodeApi {
    * has `limit` keys. It may have many more, or none although a next page exists.
    */
   scan(request: ScanRequest): Promise<ScanOutcome>;
+  /** The first segments of the cluster's keys, with estimated counts. Reads no record but those of key groups. */
+  branches(): Promise<BranchList>;
 
   readonly local: LocalInspection;
   readonly operator: OperatorApi;

@@ -8,6 +8,7 @@ import { equalBytes } from '../../core/bytes.ts';
 import type { Dot } from '../../core/record/dot.ts';
 import { keyBytes } from '../../core/record/key-bytes.ts';
 import type { WaitingClient } from '../../replica/requests/admission-gate.ts';
+import type { Observer } from '../../ports/observer.ts';
 import type { Random } from '../../ports/random.ts';
 import type { Span } from '../../ports/tracing.ts';
 import { isAllowed, type Access } from '../access/access.ts';
@@ -64,6 +65,7 @@ export interface ServerView extends Store, KeyFollowers {
   /** Whether commands may have spans. */
   readonly isTraced: boolean;
   readonly random: Random;
+  readonly observer: Observer;
   readonly startedAtMs: number;
   readonly sessions: ReadonlySet<Session>;
   readonly figures: ServerFigures;

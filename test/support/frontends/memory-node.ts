@@ -64,6 +64,8 @@ import {
 import type { ClientRequests, KeyRequest } from '../../../src/replica/requests/client-request.ts';
 import { GroupKeys } from '../../../src/core/groups/group-keys.ts';
 import { exactTime, type TimeBounds } from '../../../src/core/time-bounds.ts';
+import { branchLength } from '../../../src/core/key-branch.ts';
+import { sumOfBranches } from '../../../src/replica/requests/coordinate-branches.ts';
 import { GroupedKeys } from '../../../src/replica/groups/grouped-keys.ts';
 import { RequestDurations } from '../../../src/replica/requests/request-durations.ts';
 import { refusalOf } from '../../../src/replica/requests/version-check.ts';
@@ -371,6 +373,14 @@ export class MemoryNode implements NodeApi {
     const page = entries.slice(0, limit).map(({ key, version }) => ({ key, digest: version }));
     return { kind: 'page', entries: page, next: entries[limit]?.token };
   }
+
+  readonly branches: NodeApi['branches'] = () => {
+    const branches = [...this.records.values()].flatMap((record) => {
+      const name = record.key.subarray(0, branchLength(record));
+      return name.length === 0 || record.tombstone ? [] : [{ name, keys: 1 }];
+    });
+    return Promise.resolve(sumOfBranches([{ branches, isComplete: true }]));
+  };
 
   readonly local: LocalInspection = {
     get: async (key) => {
