@@ -214,6 +214,12 @@ const replication: readonly Metric[] = [
       counted(sources, 'redis.disconnected.messages_not_read', 'http.disconnected.messages_not_read'),
   },
   {
+    name: 'mini_dynamo_key_queue_timeouts_total',
+    type: 'counter',
+    help: 'Requests that timed out behind other updates of the same key or key group.',
+    read: (sources) => counted(sources, 'key-queue.timeouts'),
+  },
+  {
     name: 'mini_dynamo_agreement_rounds_total',
     type: 'counter',
     help: 'Rounds of changes for which this node had to claim their keys first.',

@@ -1,8 +1,11 @@
 /**
  * Changes that come while another of their key is under way share the next step, in their order. So a busy key is decoded
  * and written once for all of them, and a pipeline need not wait for a round of the owners between its commands.
+ *
+ * A change that has not begun after `limits.queueWaitMsMax` is refused.
  */
 
+import { limits } from '../../core/limits.ts';
 import { afterParts, type MaybeParts } from '../../core/parts.ts';
 import { RenewedMap } from '../../core/renewed-map.ts';
 import type { Span } from '../../ports/tracing.ts';
@@ -19,11 +22,19 @@ interface Part extends Pick<WantedStep, 'keys' | 'work'> {
   readonly session: Session;
   readonly span: Span | undefined;
   readonly settle: (reply: Reply) => void;
+  /** The line's `ageMs` when it came. */
+  readonly queuedAtMs: number;
 }
 
 const leftBehind = errorReply(
   'BUSY the client closed its connection while this node was stalled; nothing was changed',
 );
+
+const waitedTooLong = errorReply(
+  `BUSY waited ${limits.queueWaitMsMax} ms behind other commands on its keys; nothing was changed`,
+);
+/** A busy line measures its age by a timer, so that no command has to read a clock. */
+const tickMs = 1_000;
 
 /** The lines of each database of a frontend, by their names. */
 const linesOf = new WeakMap<ServerView, RenewedMap<string, Line>>();
@@ -45,13 +56,18 @@ export function changeInLine(
   return new Promise((settle) => {
     const present = lines.get(name);
     const line = present ?? new Line(server);
-    line.waiting.push({ session, keys, work, settle, span: server.isTraced ? currentSpan() : undefined });
+    const span = server.isTraced ? currentSpan() : undefined;
+    line.waiting.push({ session, keys, work, settle, span, queuedAtMs: line.ageMs });
     if (present === undefined) void line.run(lines, name);
+    else line.watchWaits();
   });
 }
 
 class Line {
   readonly waiting: Part[] = [];
+  /** Time since a second part came. */
+  ageMs = 0;
+  #cancelTick: (() => void) | undefined;
   readonly #server: ServerView;
   /** The clients of the present step. Their parts are the first that wait. */
   #sessions: Session[] = [];
@@ -64,13 +80,43 @@ class Line {
   /** Leaves the lines in the same turn as its last look, or a part that comes in between would wait for ever. */
   async run(lines: RenewedMap<string, Line>, name: string): Promise<void> {
     lines.set(name, this);
-    while (this.waiting.length > 0) await this.#next();
+    while (this.waiting.length > 0) {
+      await this.#next();
+      this.#sessions = [];
+      this.#refuseLate();
+    }
+    this.#cancelTick?.();
     lines.delete(name);
+  }
+
+  watchWaits(): void {
+    this.#cancelTick ??= this.#server.after(tickMs, () => {
+      this.ageMs += tickMs;
+      this.#cancelTick = undefined;
+      this.#refuseLate();
+      this.watchWaits();
+    });
+  }
+
+  /** The parts of the present step stay: they may have run. */
+  #refuseLate(): void {
+    const from = this.#sessions.length;
+    let end = from;
+    while (this.#isLate(this.waiting[end])) end++;
+    if (end > from) for (const part of this.waiting.splice(from, end - from)) part.settle(this.#timeOut());
+  }
+
+  #isLate(part: Part | undefined): boolean {
+    return part !== undefined && this.ageMs - part.queuedAtMs >= limits.queueWaitMsMax;
+  }
+
+  #timeOut(): Reply {
+    this.#server.observer.count('key-queue.timeouts');
+    return waitedTooLong;
   }
 
   async #next(): Promise<void> {
     const { waiting } = this;
-    this.#sessions = [];
     this.#joinUntilMs = this.#server.wallNow() + joinMsMax;
     this.#join();
     const answer = await runStep(this.#server, this.#sessions, {
@@ -87,6 +133,7 @@ class Line {
       return;
     }
     const failed = waiting.splice(0, this.#sessions.length);
+    this.#sessions = [];
     // One part may have failed the batch: its script was stopped, it exceeded a limit, or its user lost a right.
     const mayBeOfOne = failed.length > 1 && !isTemporary(answer) && !answer.text.startsWith('UNKNOWN ');
     for (const part of failed) part.settle(mayBeOfOne ? await this.#runAlone(part) : answer);
@@ -122,6 +169,7 @@ class Line {
 
   /** A part that fails with others may succeed alone. */
   #runAlone(part: Part): Promise<Reply> {
+    if (this.#isLate(part)) return Promise.resolve(this.#timeOut());
     return runStep(this.#server, [part.session], { ...part, way: 'change' }).catch(replyOfThrown);
   }
 }
