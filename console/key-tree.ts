@@ -33,6 +33,9 @@ class Listing {
   readonly query: string;
   readonly keys = new Set<string>();
   readonly seen = new Map<string, number>();
+  /** The first-level branches as the first page has counted them, if it was not the last; and whether there may be others. */
+  readonly counted = new Map<string, number>();
+  hasMoreBranches = false;
   share = 0;
   pages = 0;
   /** Undefined before the first page, and null after the last. */
@@ -106,12 +109,15 @@ class Listing {
     this.#reading.abort();
   }
 
-  #add({ keys, branches, share, cursor }: TreePage): void {
+  #add({ keys, branches, share, cursor, more_branches: hasMore }: TreePage): void {
     for (const key of keys) this.keys.add(nameOf(key));
     for (const branch of branches) {
       const name = nameOf(branch);
-      this.seen.set(name, (this.seen.get(name) ?? 0) + branch.seen);
+      if (branch.seen > 0) this.seen.set(name, (this.seen.get(name) ?? 0) + branch.seen);
+      if (hasMore === false || branch.seen === 0) this.counted.set(name, branch.about);
     }
+    if (hasMore !== undefined) this.hasMoreBranches = hasMore;
+    if (cursor === null) this.counted.clear();
     this.share += share;
     this.pages++;
     this.cursor = cursor;
@@ -232,14 +238,14 @@ export class KeyTree {
   #rowsOf(prefix: string, level: number): readonly Row[] {
     const listing = this.#open.get(prefix);
     if (listing === undefined) return [];
-    const { keys, seen, share, cursor } = listing;
-    const names = [...keys, ...seen.keys()].sort(order.compare);
+    const { keys, seen, counted, share, cursor } = listing;
+    const names = [...keys, ...new Set([...seen.keys(), ...counted.keys()])].sort(order.compare);
     const rows = names.flatMap((name): readonly Row[] => {
-      const count = seen.get(name);
+      const count = counted.get(name) ?? seen.get(name);
       if (count === undefined)
         return [{ kind: 'key', name, level, label: name.slice(prefix.length) || name }];
       const isEstimate = cursor !== null && share > 0;
-      const about = isEstimate ? Number((count / share).toPrecision(2)) : count;
+      const about = isEstimate ? Number((counted.get(name) ?? count / share).toPrecision(2)) : count;
       return [
         { kind: 'branch', name, level, isOpen: this.#open.has(name), about: Math.round(about), isEstimate },
         ...this.#rowsOf(name, level + 1),
@@ -254,10 +260,11 @@ function branchesOf(name: string): readonly string[] {
   return Array.from(name.matchAll(/[/:](?=.)/gs), ({ index }) => name.slice(0, index + 1));
 }
 
-function moreOf(name: string, level: number, { cursor, isReading, share, problem }: Listing): readonly Row[] {
+function moreOf(name: string, level: number, listing: Listing): readonly Row[] {
+  const { cursor, isReading, share, problem, hasMoreBranches } = listing;
   if (cursor === null) return [];
   if (problem !== '') return [{ kind: 'more', name, level, label: 'can’t be read now' }];
-  const label =
-    isReading || cursor === undefined ? 'looking…' : `look further, ${Math.floor(100 * share)} % looked at`;
+  const further = `${hasMoreBranches ? 'there may be more branches: ' : ''}look further, ${Math.floor(100 * share)} % looked at`;
+  const label = isReading || cursor === undefined ? 'looking…' : further;
   return [{ kind: 'more', name, level, label }];
 }

@@ -42,3 +42,23 @@ test('the count of keys follows the store, whether it is listed in one page, in 
   [keys, pages] = [0, 1];
   assert.equal(await refresh(12), '0 keys');
 });
+
+test('branches that no page has seen are shown with their counts, and so is that there are more', async (t) => {
+  t.mock.method(globalThis, 'fetch', async (path: string) => {
+    const sampled = { key: 'session:', seen: 5_000, about: 1_000_000 };
+    const first = { branches: [sampled, { key: 'cart/', seen: 0, about: 10 }], more_branches: true };
+    const page: TreePage = {
+      keys: [],
+      share: 0.005,
+      cursor: '1',
+      ...(path.includes('cursor') ? { branches: [sampled] } : first),
+    };
+    return { ok: true, json: async () => page };
+  });
+  const tree = new KeyTree(() => undefined);
+  await new Promise(setImmediate);
+  assert.deepEqual(
+    tree.rows.map((row) => (row.kind === 'branch' ? `${row.name} ${row.about}` : row.label)),
+    ['cart/ 10', 'session: 1000000', 'there may be more branches: look further, 1 % looked at'],
+  );
+});

@@ -21,6 +21,10 @@ export const treeSchema = z.object({
       about: z.number().describe('an estimate of all its keys'),
     }),
   ),
+  more_branches: z
+    .boolean()
+    .optional()
+    .describe('on the first of several pages without a prefix: false if it names all branches'),
   share: z.number().describe('the part of all keys that this page has looked at, from 0 to 1'),
   cursor: z.string().nullable(),
   type: z.enum(knownTypes).optional(),

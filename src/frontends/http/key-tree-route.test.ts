@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { accessWith } from '../../../test/support/access/known-users.ts';
 import { startHarness } from '../../../test/support/frontends/test-harness.ts';
+import type { TreePage } from './console-answers.ts';
 
 test('keys are branches by / and :, found by pattern and type, and about as many as there are', async (context) => {
   const { access } = accessWith({ ops: { isAdmin: true }, alice: { read: ['cart/'] } });
@@ -38,4 +39,33 @@ test('keys are branches by / and :, found by pattern and type, and about as many
     about.keys.map(({ type }) => type),
     ['json', 'text', null],
   );
+});
+
+test('the first page names every first-level branch that the user may read, up to 1,000', async (context) => {
+  const { access } = accessWith({ ops: { isAdmin: true }, alice: { read: ['cart/', 'session:'] } });
+  const { request, node } = await startHarness(context, { access });
+  const put = (count: number, name: (number: number) => string): Promise<unknown> =>
+    Promise.all(
+      Array.from({ length: count }, (_, number) =>
+        node.put({ key: Buffer.from(name(number)), value: Buffer.from('1') }),
+      ),
+    );
+  const firstPage = async (name: string): Promise<TreePage> => {
+    const reply = await request('GET', '/keys/tree', { headers: { Authorization: `Bearer ${name}-token` } });
+    return JSON.parse(String(reply.body)) as TreePage;
+  };
+  await put(6_000, (number) => `session:${number}`);
+  await put(997, (number) => `small${number}/1`);
+  await put(2, (number) => `@db1/${number}/1`);
+  await put(3, (number) => `cart/${number}`);
+  const all = await firstPage('ops');
+  const aboutOf = (name: string): number | undefined => all.branches.find(({ key }) => key === name)?.about;
+  assert.deepEqual([all.branches.length, all.more_branches], [1_000, false]);
+  assert.deepEqual(['session:', 'cart/', '@db1/'].map(aboutOf), [6_000, 3, 2]);
+  assert.deepEqual((await firstPage('alice')).branches.map(({ key }) => String(key)).toSorted(), [
+    'cart/',
+    'session:',
+  ]);
+  await put(1, () => 'another/1');
+  assert.equal((await firstPage('ops')).more_branches, true);
 });

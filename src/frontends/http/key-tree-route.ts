@@ -4,13 +4,18 @@
  * Keys are listed in the order of their hashes, so any stretch of them is a fair sample. A page looks at some thousand keys and
  * says which `share` of all that is. What it counts in a branch, divided by the share, is about what the branch holds. So the
  * first page tells the shape of a million keys, and whoever wants more goes on with its cursor.
+ *
+ * A sample misses small branches. Those of the first level are known to the index, so the first page names them too.
  */
 
 import { equalBytes } from '../../core/bytes.ts';
 import { badRequest, StoreError } from '../../core/errors.ts';
-import { matchesGlob } from '../../core/glob.ts';
+import { literalStartOf, matchesGlob } from '../../core/glob.ts';
+import { segmentEnd, type BranchList } from '../../core/key-branch.ts';
+import { keyBytes } from '../../core/record/key-bytes.ts';
 import { readsAsDeleted } from '../../core/record/record.ts';
 import type { NodeApi } from '../../replica/node-api.ts';
+import { sumOfBranches } from '../../replica/requests/coordinate-branches.ts';
 import type {
   KeyEntry,
   ScanOutcome,
@@ -32,11 +37,13 @@ const pageMs = 150;
 const namedMax = 200;
 const stepMax = 1_000;
 const readAtOnce = 50;
-const separators: ReadonlySet<number> = new Set([0x2f, 0x3a]);
+/** First-level branches that a page names beside those of its sample. */
+const branchesMax = 1_000;
 const spaceOfTokens = 2 ** 32;
 
 interface TreeQuery {
   readonly from: ScanPlace;
+  readonly isFirst: boolean;
   readonly prefix: Uint8Array;
   readonly pattern: Uint8Array | undefined;
   readonly type: ShownType | undefined;
@@ -45,7 +52,7 @@ interface TreeQuery {
 interface FoundKeys {
   readonly keys: Uint8Array[];
   /** How many keys were seen in each branch, by its name as JSON has it. */
-  readonly branches: Map<string, { readonly branch: Uint8Array; seen: number }>;
+  readonly branches: Map<string, { readonly branch: Uint8Array; seen: number; about?: number }>;
 }
 
 export function keyTreeRoute(node: NodeApi): Route {
@@ -57,6 +64,7 @@ export function keyTreeRoute(node: NodeApi): Route {
       equalBytes(key.subarray(0, prefix.length), prefix) &&
       (pattern === undefined || matchesGlob(pattern, key)) &&
       user?.mayRead(key) !== false;
+    const wanted = prefix.length > 0 || pattern === undefined ? prefix : literalStartOf(pattern);
     const page: FoundKeys = { keys: [], branches: new Map() };
     const endMs = performance.now() + pageMs;
     let next: ScanPlace | undefined = from;
@@ -65,29 +73,61 @@ export function keyTreeRoute(node: NodeApi): Route {
       next !== undefined && looked < lookedMax && page.keys.length < namedMax;
       looked += stepMax
     ) {
-      const request: ScanRequest & { isShown: typeof isShown } = { from: next, limit: stepMax, isShown };
+      const request: ScanRequest & { isShown: typeof isShown } = {
+        from: next,
+        limit: stepMax,
+        prefix: wanted,
+        isShown,
+      };
       const found: ScanOutcome =
         user?.mayReadAll === false
           ? await scanReadable(node, request)
-          : await node.scan({ from: next, limit: stepMax, cutsGroups: true });
+          : await node.scan({ from: next, limit: stepMax, prefix: wanted, cutsGroups: true });
       if (found.kind !== 'page') throw new StoreError(found.code, found.message);
       await addKeys(node, page, found.entries.filter(isShown), asked);
       next = found.next;
       if (performance.now() > endMs) break;
     }
     const share = ((next?.high ?? spaceOfTokens) - from.high) / spaceOfTokens;
+    const isFirstLevel = asked.isFirst && prefix.length === 0 && pattern === undefined && type === undefined;
+    const mayRead = (name: Uint8Array): boolean => user?.mayRead(name) !== false;
+    const more =
+      isFirstLevel && next !== undefined ? addFirstLevel(page, await node.branches(), mayRead) : {};
     return json({
       keys: page.keys.map(keyFieldsOf),
-      branches: Array.from(page.branches.values(), ({ branch, seen }) => ({
+      branches: Array.from(page.branches.values(), ({ branch, seen, about }) => ({
         ...keyFieldsOf(branch),
         seen,
-        about: share > 0 ? Math.round(seen / share) : seen,
+        about: about ?? (share > 0 ? Math.round(seen / share) : seen),
       })),
+      ...more,
       share,
       cursor: next === undefined ? null : cursorOf(next),
       ...(type === undefined ? {} : { type }),
     } satisfies TreePage);
   });
+}
+
+/** Adds the largest first-level branches with their counts. */
+function addFirstLevel(
+  page: FoundKeys,
+  { branches, isComplete }: BranchList,
+  mayRead: (name: Uint8Array) => boolean,
+): Pick<TreePage, 'more_branches'> {
+  // The index has the branches of each database, which is itself a branch here.
+  const readable = branches
+    .filter(({ name }) => mayRead(name))
+    .map(({ name, keys }) => ({ name: name.subarray(0, segmentEnd(keyBytes(name), 0)), keys }));
+  const all = sumOfBranches([{ branches: readable, isComplete }]).branches;
+  for (const { name: branch, keys } of all
+    .toSorted((left, right) => right.keys - left.keys)
+    .slice(0, branchesMax)) {
+    const seen = page.branches.get(keyNameOf(branch))?.seen ?? 0;
+    // An incomplete list may have a part of a branch only, and then the sample tells more.
+    if (isComplete || seen === 0)
+      page.branches.set(keyNameOf(branch), { branch, seen, about: Math.max(keys, seen) });
+  }
+  return { more_branches: !isComplete || all.length > branchesMax };
 }
 
 /** Sorts keys into branches, or lists all that a search has found. */
@@ -121,8 +161,8 @@ async function addKeys(
 
 /** Behind the first separator after the prefix, if more follows. */
 function branchEndOf(key: Uint8Array, from: number): number | undefined {
-  for (let at = from; at < key.length - 1; at++) if (separators.has(key[at] ?? 0)) return at + 1;
-  return undefined;
+  const end = segmentEnd(keyBytes(key), from);
+  return end > 0 && end < key.length ? end : undefined;
 }
 
 function treeQueryOf(query: string): TreeQuery {
@@ -133,5 +173,11 @@ function treeQueryOf(query: string): TreeQuery {
   const wanted = knownTypes.find((known) => known === name);
   if (name !== undefined && wanted === undefined)
     throw badRequest(`there is no type ${JSON.stringify(name)}; there are ${knownTypes.join(', ')}`);
-  return { from, prefix: prefix ?? new Uint8Array(0), pattern: match, type: wanted };
+  return {
+    from,
+    isFirst: cursor === undefined,
+    prefix: prefix ?? new Uint8Array(0),
+    pattern: match,
+    type: wanted,
+  };
 }

@@ -1,0 +1,104 @@
+/** Listings and per-key queues as clients see them, on simulated clusters. */
+
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+
+import { limits } from '../../src/core/limits.ts';
+import type { NodeApi } from '../../src/replica/node-api.ts';
+import { storeWith } from '../../src/sim/store-with.ts';
+import type { Store } from '../../src/storage/store.ts';
+import { SimulatedRedis } from '../support/redis/simulated-redis.ts';
+import { playOnStage, second, someValue } from '../support/replica/stage-harness-contract.ts';
+
+const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
+
+function named(count: number, name: (number: number) => string): string[] {
+  return Array.from({ length: count }, (_, number) => name(number));
+}
+
+async function write(node: NodeApi, keys: readonly string[]): Promise<void> {
+  const outcomes = await Promise.all(keys.map((key) => node.put({ key: bytes(key), value: someValue })));
+  for (const { kind } of outcomes) assert.equal(kind, 'stored');
+}
+
+test('each of nine nodes names all branches, also those of keys in groups', () =>
+  playOnStage({ nodes: 9, groups: ['{}', 'bull:'] }, async ({ node, machine, world }) => {
+    const grouped = [
+      ...named(40, (number) => `bull:mails:${number}`),
+      'order/{1}',
+      'order/{2}',
+      '{shop}:stock',
+      '{flat}',
+    ];
+    await write(node(1), [
+      ...named(60, (number) => `session:${number}`),
+      'lone/1',
+      'gone/1',
+      'visits',
+      ...grouped,
+    ]);
+    await node(1).delete({ key: bytes('gone/1') });
+    await world.sleep(second);
+    const branchesAt = async (number: number): Promise<[Record<string, number>, boolean]> => {
+      const { branches, isComplete } = await node(number).branches();
+      return [
+        Object.fromEntries(branches.map(({ name, keys }) => [Buffer.from(name).toString(), keys])),
+        isComplete,
+      ];
+    };
+    const expected = { 'session:': 60, 'lone/': 1, 'bull:': 40, 'order/': 2, '{shop}:': 1 };
+    for (let number = 1; number <= 9; number++) assert.deepEqual(await branchesAt(number), [expected, true]);
+    for (const [number, isComplete] of [
+      [9, true],
+      [8, false],
+    ] as const) {
+      machine(number).crash({ kind: 'killed', unsynced: 'lose' });
+      await world.sleep(6 * second);
+      const [branches, isTold] = await branchesAt(1);
+      assert.deepEqual(['lone/' in branches, isTold], [true, isComplete]);
+    }
+  }));
+
+test('KEYS and SCAN with a literal first segment read only its keys, in any database', () => {
+  let read = 0;
+  const aroundStore = (store: Store): Store =>
+    storeWith(store, {
+      readTokens: (tokens, bytesMax) => {
+        read += tokens.length;
+        return store.readTokens(tokens, bytesMax);
+      },
+    });
+  return playOnStage({ aroundStore }, async ({ node, machine, world }) => {
+    await write(node(1), [
+      ...named(200, (number) => `session:${number}`),
+      'cart:1',
+      '@db1/cart:2',
+      '@db1/user:1',
+    ]);
+    const client = new SimulatedRedis(world).connect(machine(2));
+    await world.sleep(second);
+    read = 0;
+    assert.deepEqual(await client?.ask('KEYS cart:*'), ['cart:1']);
+    assert.deepEqual(await client?.ask('SCAN 0 MATCH cart:?'), ['0', ['cart:1']]);
+    await client?.ask('SELECT 1');
+    assert.deepEqual(await client?.ask('KEYS cart:*'), ['cart:2']);
+    assert.equal(read, 3);
+  });
+});
+
+test('writes of one client that wait too long for their group are refused, and counted', () =>
+  playOnStage({ groups: ['{}'], valueBytesMax: 1_024 }, async (stage) => {
+    for (const number of [2, 3]) stage.slowDown(number, 400);
+    const client = { isGone: false };
+    const put = (key: string) => stage.node(1).put({ key: bytes(key), value: someValue, client });
+    let outcomes: Awaited<ReturnType<typeof put>>[] = [];
+    const tookMs = await stage.timeMs(async () => {
+      outcomes = await Promise.all(
+        named(200, (number) => (number < 199 ? '{busy}:key' : '{busy}:last')).map(put),
+      );
+    });
+    const refused = outcomes.filter((outcome) => outcome.kind === 'refused' && outcome.code === 'OVERLOADED');
+    assert.ok(tookMs < limits.queueWaitMsMax + 2_000 && refused.length > 0, `${tookMs} ms`);
+    assert.equal(stage.node(1).counters()['key-queue.timeouts'], refused.length);
+    assert.equal((await stage.node(1).get({ key: bytes('{busy}:last') })).kind, 'missing');
+  }));
