@@ -1,0 +1,78 @@
+/**
+ * Preloaded into the node that many-keys.ts measures. It counts disk reads and writes, and times the event loop. On SIGUSR2 it
+ * writes one line of JSON to descriptor 3.
+ */
+
+import { writeSync } from 'node:fs';
+
+import { FileDisk } from '../../src/platform/disk/file-disk.ts';
+import type { DiskFile } from '../../src/ports/disk.ts';
+
+export interface ProbeReport {
+  readonly reads: number;
+  readonly cpuMs: number;
+  readonly residentBytes: number;
+  /** Growth of the log, now and when the last checkpoint began. */
+  readonly logBytes: number;
+  readonly logBytesAtCheckpoint: number;
+  readonly checkpointBytes: number;
+  readonly isCheckpointing: boolean;
+  /** The longest time between two ticks since the last report: CPU time of the main thread, and wall time. */
+  readonly stallCpuMs: number;
+  readonly stallWallMs: number;
+}
+
+const tickMs = 10;
+const counts = { reads: 0, logBytes: 0, logBytesAtCheckpoint: 0, checkpointBytes: 0, isCheckpointing: false };
+let stalls = { stallCpuMs: 0, stallWallMs: 0 };
+
+function msOf({ user, system }: NodeJS.CpuUsage): number {
+  return (user + system) / 1_000;
+}
+
+function count(file: DiskFile, path: string): void {
+  const [read, readSync] = [file.read.bind(file), file.readSync.bind(file)];
+  const [write, close] = [file.write.bind(file), file.close.bind(file)];
+  const isCheckpoint = path.endsWith('.ckpt.tmp');
+  let end = 0;
+  if (isCheckpoint) Object.assign(counts, { isCheckpointing: true, logBytesAtCheckpoint: counts.logBytes });
+  const counting: Pick<DiskFile, 'read' | 'readSync' | 'write' | 'close'> = {
+    read: (...place) => (counts.reads++, read(...place)),
+    readSync: (...place) => (counts.reads++, readSync(...place)),
+    write: (chunks, position) => {
+      // Batches overwrite the zeros that were written ahead of them.
+      const until = chunks.reduce((sum, { length }) => sum + length, position);
+      const grown = Math.max(0, until - Math.max(end, position));
+      end = Math.max(end, until);
+      if (isCheckpoint) counts.checkpointBytes += grown;
+      else if (path.endsWith('.seg')) counts.logBytes += grown;
+      return write(chunks, position);
+    },
+    close: () => {
+      if (isCheckpoint) counts.isCheckpointing = false;
+      return close();
+    },
+  };
+  Object.assign(file, counting);
+}
+
+const open = Reflect.get(FileDisk.prototype, 'open');
+FileDisk.prototype.open = async function (this: FileDisk, path, mode) {
+  const file = await open.call(this, path, mode);
+  count(file, path);
+  return file;
+};
+
+let last = { cpuMs: msOf(process.threadCpuUsage()), wallMs: performance.now() };
+setInterval(() => {
+  const now = { cpuMs: msOf(process.threadCpuUsage()), wallMs: performance.now() };
+  stalls.stallCpuMs = Math.max(stalls.stallCpuMs, now.cpuMs - last.cpuMs);
+  stalls.stallWallMs = Math.max(stalls.stallWallMs, now.wallMs - last.wallMs);
+  last = now;
+}, tickMs).unref();
+
+process.on('SIGUSR2', () => {
+  const used = { cpuMs: msOf(process.cpuUsage()), residentBytes: process.memoryUsage.rss() };
+  writeSync(3, `${JSON.stringify({ ...counts, ...stalls, ...used } satisfies ProbeReport)}\n`);
+  stalls = { stallCpuMs: 0, stallWallMs: 0 };
+});
