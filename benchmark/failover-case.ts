@@ -39,9 +39,8 @@ class Machines {
       const folder = join(root, id);
       mkdirSync(folder);
       const commands = system.commandsOf({ host: this.network.hostOf(id), hosts: this.hosts, folder });
-      const [enter, ...words] = this.network.commandOf(id);
-      const options = { cwd: folder, stdio: 'ignore', env: childEnvironment() } as const;
-      this.#starts.set(id, () => commands.map((command) => spawn(enter, [...words, ...command], options)));
+      const lines = commands.map((command) => [...this.network.commandOf(id), ...command] as const);
+      this.#starts.set(id, () => lines.map((line) => startProcess(line, folder)));
       this.start(id);
     }
   }
@@ -74,6 +73,17 @@ class Machines {
       return this.system.isReplicated(String(info)) ? master : undefined;
     });
   }
+}
+
+/** Fails the case if the process exits without having been killed. */
+function startProcess([program, ...words]: readonly [string, ...string[]], cwd: string): ChildProcess {
+  const child = spawn(program, words, { cwd, env: childEnvironment() });
+  let output = '';
+  for (const stream of [child.stdout, child.stderr])
+    stream.on('data', (text: Buffer) => (output += String(text)));
+  return child.on('close', (code, signal) => {
+    if (signal !== 'SIGKILL') throw new Error(`a server has exited with ${code ?? signal}: ${output}`);
+  });
 }
 
 /** Has the timeouts of the manual, follows `+switch-master`, and reconnects at once. */

@@ -3,11 +3,12 @@
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
+import { readFile } from 'node:fs/promises';
 import { request } from 'node:http';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { describe, test, type TestContext } from 'node:test';
-import { readFile } from 'node:fs/promises';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { Redis } from 'ioredis';
 
 import { firstOfFreePorts, freePorts } from '../../src/cli/cluster/free-ports.ts';
@@ -227,6 +228,11 @@ describe('high availability', { skip, concurrency: true }, () => {
       ),
     );
     await site.allWrite('at first');
+    // Longer than the clients' timeouts, and without a failover.
+    for (const id of ['n1', 'n2', 'n3']) await site.signal(id, 'SIGSTOP');
+    await sleep(4_000);
+    for (const id of ['n1', 'n2', 'n3']) await site.signal(id, 'SIGCONT');
+    await site.allWrite('after a stall of all nodes');
     const stopped = await site.named();
     await cluster.stop(stopped);
     await site.allWrite('after the stop');
