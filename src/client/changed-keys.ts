@@ -1,8 +1,8 @@
 /**
- * Tells which keys may have changed, by one stream for all that a client watches: a browser has six connections for each server,
- * and writes need some of them.
+ * Change notifications for watches. All watches of a client share one event stream, because a browser allows only six
+ * connections per server and writes need some of them.
  *
- * Without a stream, as while nodes fail or with those of earlier releases, all watchers look again once a second.
+ * Without a stream (during an outage, or with nodes of earlier releases), all watches poll once a second.
  */
 
 import { readEvents } from './event-stream.ts';
@@ -14,20 +14,20 @@ import { watchRequestsOf, type Watched } from './watch-request.ts';
 
 interface Follower {
   readonly watched: Watched;
-  /** Gets a key that may have changed, perhaps one that it does not watch; undefined stands for all. */
+  /** Called with a key that may have changed, which need not be a watched key; undefined means all keys. */
   readonly onNews: (key: Key | undefined) => void;
 }
 
-/** An event names a key, or none. */
+/** An event without a key means that any key may have changed. */
 interface NewsFields {
   readonly key?: string;
   readonly key_base64?: string;
 }
 
-/** Several that begin in one moment share a stream from the start. */
+/** Delay before a stream opens, so that watches that start together share it. */
 const gatheringMs = 20;
 const lookMs = 1_000;
-/** After these a wider request may succeed. */
+/** After these errors, a request with broader prefixes may succeed. */
 const refusedCodes =
   /^(?:BAD_REQUEST|KEY_TOO_LARGE|LIMIT_EXCEEDED|OVERLOADED|PERMISSION_DENIED|VALUE_TOO_LARGE)$/;
 
@@ -41,7 +41,7 @@ export class ChangedKeys {
     this.#failover = failover;
   }
 
-  /** Returns the function that ends it. */
+  /** Registers a watch, and returns a function that cancels it. */
   follow(watched: Watched, onNews: Follower['onNews']): () => void {
     const follower = { watched, onNews };
     this.#followers.add(follower);
@@ -53,7 +53,7 @@ export class ChangedKeys {
     };
   }
 
-  /** Puts a stream for all that is watched now in the place of the former one. */
+  /** Replaces the stream with a new stream that covers all current watches. */
   #renew(): void {
     this.#isDue = false;
     const former = this.#present;
@@ -75,7 +75,7 @@ export class ChangedKeys {
         onBegun();
         await readEvents(this.#failover, sent, (data) => this.#tell(JSON.parse(data) as NewsFields), signal);
       } catch (error) {
-        // The next read of a watcher tells what is wrong.
+        // The watch's next read reports the error.
         onBegun();
         if (error instanceof StoreError && refusedCodes.test(error.code)) refusals++;
       }

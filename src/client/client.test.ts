@@ -27,7 +27,7 @@ interface Seen {
 
 type Answer = Response | Error | 'silence';
 
-/** A client whose nodes answer as written down, one answer for each request. */
+/** A client whose nodes reply from a script, one reply per request. */
 function scripted(
   nodes: readonly string[],
   answers: Answer[],
@@ -38,7 +38,7 @@ function scripted(
     ...login,
     environment: {
       fetch: async (url, { method, headers, body, signal }) => {
-        // Nodes of earlier releases have no streams about keys.
+        // Nodes of earlier releases have no watch or lease streams.
         if (/\/keys\/(?:watch|turn)$/.test(url)) return new Response('not found', { status: 404 });
         seen.push({ url, method, headers: new Headers(headers), body });
         const answer = answers.shift() ?? new Error('nothing more is written down');
@@ -91,7 +91,7 @@ describe('values', () => {
     for (const value of lost) await assert.rejects(db.put('k', value), TypeError);
   });
 
-  test('types refuse what can not be stored, and let pass what nobody knows', async () => {
+  test('the types reject values that cannot be stored, and allow unknown types', async () => {
     const { db } = scripted(['http://a'], [written(), new Response('1'), written()]);
     // @ts-expect-error: nothing
     await assert.rejects(db.put('k', undefined), TypeError);
@@ -112,7 +112,7 @@ describe('values', () => {
     await assert.rejects(db.update('k', lose), TypeError);
   });
 
-  test('what curl -d has written is text, and what curl --data-binary has may be bytes', async () => {
+  test('a value from curl -d is text, and a value from curl --data-binary may be bytes', async () => {
     const picture = Uint8Array.of(137, 80, 78, 71, 255);
     for (const value of ['hello', 'a=1&b=%20', '', picture]) {
       const headers = { 'Content-Type': 'application/x-www-form-urlencoded' };
@@ -121,19 +121,19 @@ describe('values', () => {
     }
   });
 
-  test('any view of bytes is stored as these bytes', async () => {
+  test('any ArrayBuffer view is stored as its bytes', async () => {
     const { db, seen } = scripted(['http://a'], [written()]);
     await db.put('k', new DataView(Uint8Array.of(1, 2, 3).buffer, 1));
     assert.deepEqual(seen[0]?.body, Uint8Array.of(2, 3));
   });
 
-  test('a value that is not what the caller asks for is an error of its own', async () => {
+  test('a value that cannot be decoded as requested has its own error code', async () => {
     const { db } = scripted(['http://a'], [new Response('{"a":'), new Response('{"a":1}')]);
     assert.equal((await failureOf(db.get('k', { as: 'json' }))).code, 'VALUE_INVALID');
     assert.equal((await db.get('k', { as: 'text' }))?.value, '{"a":1}');
   });
 
-  test('any key reaches the node as it is', async () => {
+  test('any key reaches the node unchanged', async () => {
     const { db, seen } = scripted(['localhost:9001/'], [written(), written()]);
     await db.put('a/../ü?#%', '');
     await db.put(Uint8Array.of(255, 46), '', {
@@ -153,24 +153,24 @@ describe('values', () => {
     assert.equal(seen[1]?.headers.get('x-causal-context'), '"7-0-n1.a"');
   });
 
-  test('a key that would reach the node as another one is refused', async () => {
+  test('a key that would be altered in transit is rejected', async () => {
     const { db, seen } = scripted(['http://a'], []);
     for (const key of ['.', '..', 'a\uD83D']) await assert.rejects(db.get(key), TypeError);
     assert.deepEqual(seen, []);
   });
 });
 
-describe('agreed changes', () => {
+describe('atomic updates', () => {
   const conflict = (): Response => Response.json({ code: 'CONDITION_FAILED' }, { status: 412 });
   const value = (text: string, version: string): Response =>
     new Response(text, { headers: { 'Content-Type': 'application/json', ETag: `W/"${version}"` } });
 
-  test('the number of an addition that had been made before may be that of somebody else', async () => {
+  test('a deduplicated addition may return the sum of a later addition', async () => {
     const { db } = scripted(['http://a'], [value('7', '8')]);
     assert.deepEqual(await db.add('n'), { value: 7, version: '8', mayBeLater: true });
   });
 
-  test('conditions and additions are sent as the node wants them', async () => {
+  test('conditions and additions are sent in the format of the HTTP API', async () => {
     const added = (text: string, version: string): Response => {
       const answer = value(text, version);
       answer.headers.set('X-Replicas-Answered', '2');
@@ -200,7 +200,7 @@ describe('agreed changes', () => {
     await assert.rejects(db.put('k', 'v', { ifVersion: found.version as string }), TypeError);
   });
 
-  test('an update runs again on what others have written, and no further than its time', async () => {
+  test('an update is retried on the new value after a conflict, until its timeout', async () => {
     const missing = new Response('', { status: 404, headers: { 'X-Replicas-Answered': '2' } });
     const answers = [missing, conflict(), value('[1]', '5'), conflict(), value('[1,2]', '6'), written()];
     const { db, seen } = scripted(['http://a'], answers);
@@ -217,7 +217,7 @@ describe('agreed changes', () => {
   });
 });
 
-test('has tells whether there is a value, or why a node refuses to say', async (t) => {
+test("has reports whether a value exists, or the node's error", async (t) => {
   const { access } = accessWith({ ada: { write: ['cart/'] } });
   const { port } = await startHarness(t, { access });
   const db = connect(`127.0.0.1:${port}`, { headers: { Authorization: 'Bearer ada-token' } });
@@ -227,7 +227,7 @@ test('has tells whether there is a value, or why a node refuses to say', async (
   assert.equal((await failureOf(db.has('stock/1'))).code, 'PERMISSION_DENIED');
 });
 
-test('keys come page by page, those that are no text as bytes', async () => {
+test('keys are listed page by page, and binary keys as bytes', async () => {
   const pages = [
     Response.json({ keys: [{ key: 'cart/1' }, { key_base64: '/y8=' }], cursor: '8000000000000000' }),
     Response.json({ keys: [], cursor: 'c000000000000000' }),
@@ -247,7 +247,7 @@ describe('a watched key', () => {
   const missing = (): Response => new Response('', { status: 404, headers: { 'X-Replicas-Answered': '2' } });
   const down = (): Response => refusal({ code: 'QUORUM_NOT_MET' });
 
-  test('gives its state and then each other one, also while nodes fail', async () => {
+  test('yields its state and then each change, also while nodes fail', async () => {
     const outage = [refused(), down(), refused()];
     const answers = [
       missing(),
@@ -271,7 +271,7 @@ describe('a watched key', () => {
     );
   });
 
-  test('says at once what is wrong from the beginning, and later what stays wrong', async () => {
+  test('reports an initial error at once, and later only permanent errors', async () => {
     const { db } = scripted(
       ['http://a'],
       [down(), state('1'), Response.json({ code: 'PERMISSION_DENIED' }, { status: 403 })],
@@ -302,7 +302,7 @@ describe('failover', () => {
   const open = (retryOf: string): Response =>
     refusal({ code: 'QUORUM_NOT_MET', outcome: 'unknown' }, { 'X-Retry-Of': retryOf });
 
-  test('a read goes on to the next node whatever went wrong, and stays with the one that answers', async () => {
+  test('a read fails over after any error, and the client stays with the node that replies', async () => {
     const answers = [
       refused(),
       reset(),
@@ -316,12 +316,12 @@ describe('failover', () => {
     assert.equal(seen.map(({ url }) => url.at(7)).join(''), 'ababb');
   });
 
-  test('a node that hangs does not use up the time of a read', async () => {
+  test('a node that hangs does not use up the timeout of a read', async () => {
     const { db } = scripted(['http://a', 'http://b'], ['silence', new Response('v')]);
     assert.equal((await db.get('k', { as: 'text' }))?.value, 'v');
   });
 
-  test('calls that meet a node that hangs or has no quorum leave it for all that follow', async () => {
+  test('after a node hangs or has no quorum, later calls avoid it', async () => {
     const noQuorum = (): Response => refusal({ code: 'QUORUM_NOT_MET', outcome: 'unknown' });
     let ending = new AbortController();
     const calls: [what: string, call: (db: Client) => Promise<unknown>, hanging: string, refusing: string][] =
@@ -357,7 +357,7 @@ describe('failover', () => {
     }
   });
 
-  test('an answer that takes longer than usual comes if the call has the time', async () => {
+  test('a slow reply is awaited if the timeout of the call allows it', async () => {
     const clock = new ManualClock();
     const now = (): number => clock.monotonicNow();
     const db = connect(['http://a', 'http://b'], {
@@ -377,7 +377,7 @@ describe('failover', () => {
     assert.equal((await reading)?.value, 'v');
   });
 
-  test('a long value may take its time over a slow line, and a node that falls silent may not', async () => {
+  test('a large value gets extra time on a slow link, but a silent node does not', async () => {
     for (const [length, isRead] of [
       [4_000_000, true],
       [4, false],
@@ -419,7 +419,7 @@ describe('failover', () => {
     }
   });
 
-  test('a call that runs out of time tells what a node said, wherever its last attempt went', async () => {
+  test('a call that times out reports the error of a node, wherever its last attempt went', async () => {
     const message = '2 owners of the key must be up to agree';
     for (const timeoutMs of [100, 300]) {
       for (const first of [0, 0.4, 0.8]) {
@@ -439,13 +439,13 @@ describe('failover', () => {
         assert.deepEqual([code, told], ['QUORUM_NOT_MET', message]);
       }
     }
-    // A write that a node has left open stays open while the others are down.
+    // An unknown outcome stays unknown while the other nodes are down.
     const { db } = scripted(['http://a', 'http://b'], [open('"8-0-n1.a"'), refused()]);
     const failure = await failureOf(db.add('k', 1, { timeoutMs: 1 }));
     assert.deepEqual([failure.code, failure.outcome], ['QUORUM_NOT_MET', 'unknown']);
   });
 
-  test('a write is repeated only while it is certainly nowhere', async () => {
+  test('a write is retried only if it was certainly not applied', async () => {
     const nowhere = refusal({ code: 'OVERLOADED', outcome: 'not-applied' }, { 'Retry-After': '1' });
     const { db, seen } = scripted(['http://a', 'http://b'], [refused(), nowhere, written()]);
     await db.put('k', 'v');
@@ -472,7 +472,7 @@ describe('failover', () => {
     Response.json({ code: 'CONDITION_FAILED', outcome: 'not-applied' }, { status: 412 });
   const busy = (): Response => refusal({ code: 'OVERLOADED', outcome: 'not-applied' });
 
-  test('a write that can apply only once goes on until somebody can tell', async () => {
+  test('a write that can apply only once is retried until its outcome is known', async () => {
     const once = { ifVersion: '7-0-n1.a' };
     const absent = { ifAbsent: true };
     const calls: [what: string, options: WriteOptions, answers: Answer[], outcome: string, sent: string[]][] =
@@ -534,7 +534,7 @@ describe('failover', () => {
     }
   });
 
-  test('what the request itself is at fault for is thrown at once', async () => {
+  test('an invalid request fails without a retry', async () => {
     const tooLarge = Response.json({ code: 'VALUE_TOO_LARGE', message: 'too large' }, { status: 413 });
     const { db, seen } = scripted(['http://a', 'http://b'], [tooLarge]);
     const error = await failureOf(db.put('k', 'v'));
@@ -545,14 +545,14 @@ describe('failover', () => {
     assert.equal(seen.length, 1);
   });
 
-  test('a 404 that no replica has answered does not pass for a missing value', async () => {
+  test('a 404 that did not come from a replica is not treated as a missing value', async () => {
     const proxy = (): Response => new Response('no such page', { status: 404 });
     const { db } = scripted(['http://a'], [proxy(), proxy()]);
     assert.equal((await failureOf(db.get('k'))).code, 'HTTP_404');
     assert.equal((await failureOf(db.has('k'))).code, 'HTTP_404');
   });
 
-  test('an address that is none of a node is refused, without the password in it', () => {
+  test('an invalid node address is rejected, and the error omits its password', () => {
     for (const address of [
       '',
       'redis://u:secret@a',
@@ -567,20 +567,23 @@ describe('failover', () => {
     }
   });
 
-  test('what is no address or no key is refused by name, also in programs without types', async () => {
+  test('an address or key of the wrong type gets a clear error, also in plain JavaScript', async () => {
     const [unset, row] = [undefined, 7] as unknown as [string, string];
     assert.throws(() => connect(unset), /a node needs an address such as/);
-    await assert.rejects(scripted(['n1'], []).db.get(row), /a key is text or bytes, and this is number/);
+    await assert.rejects(
+      scripted(['n1'], []).db.get(row),
+      /a key must be a string or a Uint8Array, not number/,
+    );
   });
 
-  test('when no node can be reached, the error says so once the time is up', async () => {
+  test('if no node is reachable, the error says so at the timeout', async () => {
     const { db } = scripted(['http://a'], Array.from({ length: 99 }, refused));
     const error = await failureOf(db.put('k', 'v', { timeoutMs: 900 }));
     assert.deepEqual([error.code, error.outcome], ['UNREACHABLE', 'not-applied']);
     assert.match(error.message, /ECONNREFUSED/);
   });
 
-  test('a call may take as long as it likes, but not something that is no time', async () => {
+  test('a timeout may be infinite, but not NaN', async () => {
     const server = createServer((_, response) => void setImmediate(() => response.end('here')));
     await once(server.listen(0, '127.0.0.1'), 'listening');
     const db = connect(`127.0.0.1:${(server.address() as AddressInfo).port}`);
@@ -593,7 +596,7 @@ describe('failover', () => {
     }
   });
 
-  test('a write says until when it counts by the time of the nodes, and goes on without where that is wrong', async () => {
+  test("a write carries a deadline by the nodes' clocks, and is retried without it if the estimate is wrong", async () => {
     const stamped = new Response(null, { status: 204, headers: { ETag: '"5000-0-n1.a"' } });
     const late = Response.json({ code: 'REQUEST_TIMEOUT', outcome: 'not-applied' }, { status: 408 });
     const { db, seen } = scripted(['http://a'], [stamped, written(), new Response('v'), late, written()]);
@@ -606,7 +609,7 @@ describe('failover', () => {
     );
   });
 
-  test('a signal ends the call with its own reason', async () => {
+  test('an aborted call rejects with the reason of its signal', async () => {
     const controller = new AbortController();
     const { db } = scripted(['http://a'], ['silence']);
     const call = db.get('k', { signal: controller.signal });
@@ -615,11 +618,11 @@ describe('failover', () => {
   });
 });
 
-test('while each node dies in turn, no read fails, and what a write says of itself is true', async () => {
+test('while the nodes die one after another, no read fails and every reported write outcome is true', async () => {
   for (let seed = 1; seed <= 3; seed++) {
     await simulate(seed, { nodes: 3 }, async (cluster) => {
       const db = connect(['http://n1', 'http://n2', 'http://n3'], { environment: environmentOf(cluster) });
-      /** The values that a read may answer: the last acknowledged write, and later ones whose fate is unknown. */
+      /** The values that a read may return: the last acknowledged write, and later writes with an unknown outcome. */
       let possible = new Set<string | undefined>([undefined]);
       let version: string | undefined;
       for (const victim of [...cluster.nodes, ...cluster.nodes]) {
@@ -648,7 +651,7 @@ test('while each node dies in turn, no read fails, and what a write says of itse
   }
 });
 
-test('a user goes along as a header, and neither its address nor an error shows the password', async () => {
+test('credentials are sent as a header, and neither the URL nor an error shows the password', async () => {
   const basic = (text: string): string => `Basic ${Buffer.from(text).toString('base64')}`;
   const both = scripted(['n1:1', 'http://bob:p%40ss%zz@n2:2'], [refused(), written()], {
     user: 'jörg',

@@ -1,15 +1,15 @@
 /**
- * The client for applications: `import { connect } from 'mini-dynamo'`.
+ * The TypeScript client: `import { connect } from 'mini-dynamo'`.
  *
  *   const db = connect(['http://127.0.0.1:9001', 'http://127.0.0.1:9002']);
  *   await db.put('cart/1', { apples: 1 }, { ttlMs: 60_000 });
  *   const cart = await db.get<Cart>('cart/1');   // { value, version } or undefined
  *   await db.merge<string[]>('tags/1', unionOfSets);   // for keys that keep siblings
  *
- * It needs `fetch` and nothing else, so it runs in Node, Deno, Bun, at the edge and in a browser. Any node takes any
- * request: when one does not answer the next is asked (`failover.ts`). A write whose fate is unknown is thrown as a
- * `StoreError` with the `outcome` `unknown`, and the application decides: a silent repetition could overwrite what
- * another client wrote in between.
+ * It needs only `fetch`, so it runs in Node, Deno, Bun, edge runtimes and browsers. Any node serves any request, and the
+ * client fails over when a node does not reply (`failover.ts`). A write that may or may not have been applied, and cannot be
+ * retried safely, rejects with a `StoreError` whose `outcome` is `unknown`. The application must decide what to do, because
+ * a blind retry could overwrite another client's later write.
  */
 
 import { ChangedKeys } from './changed-keys.ts';
@@ -103,44 +103,46 @@ export type { NewValues, SetOptions, Transaction, ValuesOrNone } from './transac
 export type { Message, SubscribeOptions, Subscription } from './subscription.ts';
 export type { Storable } from './value-encoding.ts';
 
-/** The outcome for one key of `getMany`: `result` is what `get` answers. */
+/** The outcome for one key of `getMany`: either `result`, as `get` returns it, or `error`. */
 export type ReadOutcome<Value> = OutcomeOf<Key, Found<Value> | undefined>;
-/** The outcome for one key of `putMany`: `result` is what `put` answers. */
+/** The outcome for one key of `putMany`: either `result`, as `put` returns it, or `error`. */
 export type WriteOutcome = OutcomeOf<Key, Written>;
 
+/** The result of `siblings`. */
 export interface Siblings<Value> {
-  /** Oldest first; empty for a key without a value. */
+  /** The concurrent values, oldest first; empty if the key does not exist. */
   readonly siblings: readonly Sibling<Value>[];
-  /** Pass it to a write that replaces all of them. */
+  /** The causal context. Pass it as `context` to a write to replace all of these siblings. */
   readonly context: string;
 }
 
+/** One of the concurrent values of a key. */
 export interface Sibling<Value> {
   readonly value: Value;
   readonly version: string;
-  /** Milliseconds since 1970, by the clock of the node that took the write. */
+  /** Unix time in milliseconds, by the clock of the node that coordinated the write. */
   readonly writtenAtMs: number;
 }
 
-/** A client that repeats a call for longer has forgotten it. */
+/** How long `once` remembers a call by default. */
 const onceTtlMs = 24 * 60 * 60 * 1_000;
 
+/** The result of a write or delete. */
 export interface Written {
+  /** The new version; see `Found.version`. */
   readonly version: string;
-  /** Replicas that had the write on disk when the answer left; the others get it all the same. */
+  /** The number of replicas that had the write on disk when the node replied. The other replicas still receive it. */
   readonly acknowledged: number;
-  /** The context of a key that keeps siblings; pass it to the next write that is to replace this one. */
+  /** Only for keys that keep siblings: the causal context. Pass it as `context` to the write that should replace this value. */
   readonly context?: string;
 }
 
-/**
- * A client of the cluster that these nodes belong to. One node is enough, but with more a dead one goes
- * unnoticed.
- */
+/** Creates a client for the cluster of the given nodes. One address is enough; with several, the client fails over when a node is down. */
 export function connect(nodes: string | readonly string[], options: ConnectOptions = {}): Client {
   return new Client([nodes].flat(), options);
 }
 
+/** A client of one cluster; create it with `connect`. Failed requests reject with a `StoreError`. */
 export class Client {
   readonly #failover: Failover;
   readonly #changed: ChangedKeys;
@@ -152,8 +154,8 @@ export class Client {
   }
 
   /**
-   * The value of a key; undefined when enough replicas say that there is none. Throws `SIBLINGS` for a key that has
-   * several.
+   * Reads a key. Returns undefined if a read quorum reports that it does not exist. Rejects with
+   * `SIBLINGS` if the key has several concurrent values.
    */
   get(key: Key, options: ReadOptions & { readonly as: 'text' }): Promise<Found<string> | undefined>;
   get(key: Key, options: ReadOptions & { readonly as: 'bytes' }): Promise<Found<Uint8Array> | undefined>;
@@ -165,9 +167,8 @@ export class Client {
   }
 
   /**
-   * Yields the answer of `get` at once, and again whenever it changes, until the loop is left or the signal fires. It
-   * looks at most every `everyMs`, so of quick changes only the last one comes. Once it has begun, it goes on while
-   * nodes fail.
+   * Yields the current result of `get`, and a new result whenever the key changes, until the loop exits or the signal aborts.
+   * The key is read at most once per `everyMs`, so rapid changes are coalesced. After its first result, the watch survives node failures.
    */
   async *watch<Value = unknown>(
     key: Key,
@@ -181,8 +182,8 @@ export class Client {
   }
 
   /**
-   * Watches many keys, or all that begin with `prefix`: gives the state of each as `getMany` does, and each change. Any number of
-   * watches share one connection.
+   * Watches several keys, or all keys with a `prefix`. Yields an outcome like those of `getMany` for each key, and again whenever
+   * a key changes. All watches of a client share one connection.
    */
   async *watchMany<Value = unknown>(
     keys: Iterable<Key> | { readonly prefix: string },
@@ -213,7 +214,7 @@ export class Client {
     }
   }
 
-  /** All values of a key that keeps siblings, for a write or delete that replaces them by their `context`. */
+  /** Reads all concurrent values of a key that keeps siblings, with the `context` that a write or delete needs to replace them. */
   async siblings<Value = unknown>(key: Key, options: ReadOptions = {}): Promise<Siblings<Value>> {
     checkOptions('siblings', options);
     const { r, as } = options;
@@ -229,16 +230,19 @@ export class Client {
     return { siblings, context: stored.context };
   }
 
-  /** Whether a key has a value. */
+  /** Returns whether a key exists, without transferring its value. */
   async has(key: Key, options: ReadOptions = {}): Promise<boolean> {
     checkOptions('has', options);
-    // Any value is known, so only a refusal has a body, which says more than its status.
+    // `*` matches any value, so only an error has a body. HEAD would omit the error's details.
     const headers = { 'If-None-Match': '*' };
     const answer = await this.#ask({ method: 'GET', key, options, headers, query: { r: options.r } });
     return answer.status !== 404;
   }
 
-  /** Stores text, bytes, or anything else as JSON. */
+  /**
+   * Writes a value: a string as text, a `Uint8Array` as bytes, anything else as JSON. On a plain key the last write wins, unless
+   * `ifVersion` or `ifAbsent` makes the write a compare-and-set.
+   */
   async put<Value>(key: Key, value: Storable<Value>, options: WriteOptions = {}): Promise<Written> {
     checkOptions('put', options);
     const { body, contentType } = encodeValue(value);
@@ -261,8 +265,8 @@ export class Client {
   }
 
   /**
-   * Reads many keys, some at a time, and answers in their order. Each has an outcome of its own, a `result` or an
-   * `error`, and the whole time of a call.
+   * Reads many keys with bounded concurrency, and returns their outcomes in the same order. Each key has
+   * its own `result` or `error`, and its own timeout.
    */
   async getMany<Value = unknown>(
     keys: Iterable<Key>,
@@ -274,8 +278,8 @@ export class Client {
   }
 
   /**
-   * Writes many keys, some at a time, and answers like `getMany`. Each write stands alone: some may fail while others
-   * are stored. Throws a `TypeError` before it writes if a key is there twice.
+   * Writes many keys with bounded concurrency, and returns outcomes like `getMany`. It is not atomic: some writes may
+   * fail while others succeed. Rejects with a `TypeError`, before any write, if a key appears twice.
    */
   async putMany(
     entries: Iterable<readonly [key: Key, value: unknown]>,
@@ -284,12 +288,11 @@ export class Client {
     checkOptions('putMany', options);
     const items = Array.from(entries, ([key, value]) => ({ key, value }));
     const paths = new Set(items.map(({ key }) => pathOf(key)));
-    if (paths.size < items.length)
-      throw new TypeError('putMany has a key twice, and only one value can stay');
+    if (paths.size < items.length) throw new TypeError('putMany was given the same key twice');
     return await eachOnItsOwn(items, ({ key, value }) => this.put(key, value, options));
   }
 
-  /** Deletes a key; also one that never was. */
+  /** Deletes a key. Succeeds even if the key does not exist. */
   async delete(key: Key, options: DeleteOptions = {}): Promise<Written> {
     checkOptions('delete', options);
     return await this.#delete(key, options);
@@ -309,8 +312,8 @@ export class Client {
   }
 
   /**
-   * Adds to a whole number of 64 bits, and answers what it is then; a missing key counts as 0. Pass a
-   * `bigint` where the number may exceed 2^53.
+   * Atomically adds to a 64-bit integer, and returns the new value. A missing key counts as 0. Pass a
+   * `bigint` if the value may exceed 2^53.
    */
   add(key: Key, by?: number, options?: AddOptions): Promise<Sum<number>>;
   add(key: Key, by: bigint, options?: AddOptions): Promise<Sum<bigint>>;
@@ -320,15 +323,14 @@ export class Client {
     const answer = await this.#ask({ method: 'POST', key, options, query });
     const text = new TextDecoder().decode(answer.body);
     const value = typeof by === 'bigint' ? BigInt(text) : Number(text);
-    // Nothing was written for this answer.
+    // Without this header, the node recognized a retry and only read the value.
     const isRead = !answer.headers.has('x-replicas-answered');
     return { value, ...versionOf(answer), ...(isRead ? { mayBeLater: true } : {}) };
   }
 
   /**
-   * Replaces a value by what `change` makes of it, and answers the new one. If another client is quicker `change` runs
-   * again, on the value that is there then. Where hundreds change one key at once, use `add`, or a script of a Redis
-   * client.
+   * Atomic read-modify-write: replaces a value with the result of `change`, and returns the new value. If another client writes the key
+   * first, `change` runs again on the newer value. For a key that hundreds of clients update at once, use `add` or a Lua script.
    */
   async update<Value = unknown>(
     key: Key,
@@ -351,8 +353,8 @@ export class Client {
   }
 
   /**
-   * Replaces the values of several keys in one step, and answers the new ones. `change` gets the values in the order of
-   * the keys, and returns them so; `undefined` stands for no value. It runs again if another client is quicker.
+   * Updates several keys in one transaction, and returns their new values. `change` receives and returns the values in the order of `keys`;
+   * `undefined` means that a key does not exist, or is to be deleted. `change` runs again if another client writes one of the keys first.
    */
   async updateTogether<Values extends readonly unknown[] = unknown[]>(
     keys: { readonly [Index in keyof Values]: Key },
@@ -362,14 +364,17 @@ export class Client {
     checkOptions('updateTogether', options);
     const { ttlMs, ...others } = options;
     const names = Array.from<Key>(keys);
-    if (new Set(names.map(pathOf)).size < names.length) throw new TypeError('updateTogether has a key twice');
+    if (new Set(names.map(pathOf)).size < names.length)
+      throw new TypeError('updateTogether was given the same key twice');
     return await this.transact(
       names,
       async (transaction) => {
         const found = names.map((key) => transaction.get(key));
         const values = await change(found as unknown as ValuesOrNone<Values>);
         if (values.length !== names.length)
-          throw new TypeError(`there are ${names.length} keys, and ${values.length} new values`);
+          throw new TypeError(
+            `the update function returned ${values.length} values for ${names.length} keys`,
+          );
         for (const [index, key] of names.entries()) {
           if (values[index] === undefined) transaction.delete(key);
           else transaction.set(key, values[index], { ttlMs });
@@ -381,9 +386,8 @@ export class Client {
   }
 
   /**
-   * Changes several keys in one step, and answers what `change` returns. It reads and sets the keys in the transaction
-   * that it is given, and runs again if another client is quicker. An error that it throws leaves all keys as they
-   * were.
+   * Runs an optimistic multi-key transaction, and returns the result of `change`, which reads and writes the given keys through its
+   * `Transaction` argument. `change` runs again if another client writes one of the keys first. If it throws, nothing is written.
    */
   async transact<Result>(
     keys: Iterable<Key>,
@@ -401,7 +405,7 @@ export class Client {
   ): Promise<Result> {
     const names = [...new Map(Array.from(keys, (key) => [pathOf(key), key])).values()];
     return await untilUndisturbed(this.#failover, names, options, async (inTime) => {
-      // Each may be of another moment: the change is made only if all are still there.
+      // These reads are not a snapshot: the commit checks that all versions are still current.
       const read = names.map(async (key) => ({ key, found: await this.#readToReplace(key, inTime()) }));
       const transaction = new OpenTransaction(await Promise.all(read), options.as);
       const result = await change(transaction);
@@ -418,8 +422,8 @@ export class Client {
   }
 
   /**
-   * Makes a change like `transact`, but only once, however often it is sent: `id` is a key that keeps the result in the
-   * same step, and a repetition answers that. A call without changes keeps no result. Rejects if `id` is a key with data.
+   * Like `transact`, but idempotent. The same transaction stores the result under the key `id`, and a later call with that `id` returns the
+   * stored result instead of running `change`. A call that writes nothing stores no result. Rejects if `id` holds other data.
    */
   async once<Result>(
     id: Key,
@@ -443,8 +447,8 @@ export class Client {
   }
 
   /**
-   * Runs `work` while no other client has the lock of this key, and settles as it does. The lock is renewed meanwhile,
-   * and released at the end. Rejects with the code `LOCKED` if another keeps it for too long.
+   * Runs `work` under a distributed lock on this key, and returns its result or error. The lock is renewed while `work` runs,
+   * and released afterwards. Rejects with `LOCKED` if another client still holds the lock after `waitMs`.
    */
   async lock<Result>(
     key: Key,
@@ -455,7 +459,7 @@ export class Client {
     return await workUnderLock({ key: this.#lockKey(key), failover: this.#failover }, work, options);
   }
 
-  /** Like `lock`, but without waiting: undefined if another has the lock. */
+  /** Like `lock`, but does not wait: returns undefined if another client holds the lock. */
   async tryLock<Result>(
     key: Key,
     work: (held: Held) => Result | Promise<Result>,
@@ -470,15 +474,15 @@ export class Client {
     try {
       return { result: await this.lock(key, begin, { ...options, waitMs: 0 }) };
     } catch (error) {
-      // The work itself may need another lock.
+      // A `LOCKED` error from inside `work` is about a different lock, and must reach the caller.
       if (!isHeld && error instanceof StoreError && error.code === 'LOCKED') return undefined;
       throw error;
     }
   }
 
   /**
-   * Counts a use of something, such as a request of one visitor, and tells whether it is within the limit: at most `count`
-   * in `perMs` milliseconds from the first one. What is refused is not counted.
+   * A fixed-window rate limiter. Counts one use, such as a visitor's request, and reports whether it is allowed: at
+   * most `count` uses within `perMs` milliseconds of the first use. Rejected uses are not counted.
    */
   async limit(key: Key, options: LimitOptions): Promise<Limited> {
     checkOptions('limit', options);
@@ -499,8 +503,8 @@ export class Client {
   }
 
   /**
-   * Runs a Redis command, such as `command('ZINCRBY', 'board', 1, 'ada')`, and answers its reply. Options come last. An
-   * error reply rejects with a `StoreError` that has its first word as `code`.
+   * Runs a Redis command, such as `command('ZINCRBY', 'board', 1, 'ada')`, and returns its reply. Options go
+   * last. An error reply rejects with a `StoreError` whose `code` is the reply's first word.
    */
   command<Reply = CommandReply>(name: string, ...words: readonly CommandArgument[]): Promise<Reply>;
   command<Reply = CommandReply>(
@@ -538,10 +542,11 @@ export class Client {
   }
 
   /**
-   * Merges the values of a key with siblings into one, and answers it. It replaces just the values that `merge` was
-   * given, oldest first: what others write at the same time stays beside it, for the next merge. So clients never wait
-   * for each other, and `merge` runs once. It gets an empty list for a key without a value, and deletes by `undefined`.
-   * A lone value that stays the same is left alone.
+   * Merges the siblings of a key into one value, writes it, and returns it.
+   *
+   * `merge` receives the values oldest first, or an empty list if the key does not exist, and returns `undefined` to delete them.
+   * The write replaces only those values: a concurrent write stays as a sibling until the next merge. Clients therefore never
+   * wait for each other or retry on a conflict. Nothing is written if there is one value and `merge` leaves it unchanged.
    */
   merge<Value = unknown>(
     key: Key,
@@ -583,7 +588,7 @@ export class Client {
       const { acknowledged: _, ...version } = await this.#write(key, written, write);
       return { value, ...version };
     } catch (error) {
-      // The values that were read have expired since.
+      // A conflict means that the values have expired since the read.
       const isOver = error instanceof StoreError && error.outcome === 'conflict';
       if (isOver && this.#failover.remainingMs(deadline) > 0) return await this.merge(key, merge, options);
       if (only !== undefined) throw error;
@@ -599,8 +604,8 @@ export class Client {
   }
 
   /**
-   * All keys, or those that begin with `prefix`, in no useful order. A key that is there throughout comes
-   * once; what is written or deleted meanwhile may come or not. Keys that are no text come as bytes.
+   * Lists all keys, or the keys with a `prefix`, in no particular order. A key that exists during the whole scan appears exactly once; a
+   * key that is written or deleted meanwhile may or may not appear. Keys that are not UTF-8 are returned as bytes.
    */
   async *keys(options: RequestOptions & { readonly prefix?: Key } = {}): AsyncGenerator<Key, void> {
     checkOptions('keys', options);
@@ -617,8 +622,8 @@ export class Client {
   }
 
   /**
-   * Sends a message to all who subscribe to a channel, at any node, and answers how many it reached. Text and bytes go
-   * as they are, and anything else as JSON.
+   * Publishes a pub/sub message to the subscribers of a channel on all nodes, and returns how many it
+   * reached. Strings and bytes are sent unchanged, anything else as JSON.
    */
   async publish(
     channel: Key,
@@ -634,8 +639,8 @@ export class Client {
   }
 
   /**
-   * Calls `listener` for each message of these channels that is published from now on, at most once and in the order of
-   * its publisher. Goes on at another node when one fails.
+   * Subscribes to pub/sub channels, and calls `listener` for each message published from now on. Delivery is at most
+   * once, and in order per publisher. The subscription moves to another node if its node fails.
    */
   async subscribe(
     channels: Key | readonly Key[],
@@ -656,7 +661,7 @@ export class Client {
   }
 }
 
-/** A value that can't be decoded is the error of its key alone. */
+/** A value that cannot be decoded is an error for its key only. */
 function readOutcomeOf<Value>(key: Key, answer: Sent, as: ReadOptions['as']): ReadOutcome<Value> {
   try {
     return { key, result: foundIn(answer, as) as Found<Value> | undefined };
@@ -666,7 +671,7 @@ function readOutcomeOf<Value>(key: Key, answer: Sent, as: ReadOptions['as']): Re
   }
 }
 
-/** An answer to `GET /keys`. */
+/** The response to `GET /keys`. */
 interface KeysPage {
   readonly keys: readonly { readonly key?: string; readonly key_base64?: string }[];
   readonly cursor: string | null;

@@ -1,11 +1,11 @@
-/** Reads server-sent events of a node. */
+/** Reads a node's stream of server-sent events. */
 
 import type { Failover, Sent } from './failover.ts';
 
-/** A node says something at least every 15 seconds. */
+/** A node sends an event or a keep-alive at least every 15 seconds. */
 const silenceMsMax = 40_000;
 
-/** Gives the data of each event to the listener until the stream ends, breaks or falls silent, or the signal fires. */
+/** Passes the data of each event to the listener until the stream closes, breaks or times out, or the signal aborts. */
 export async function readEvents(
   failover: Failover,
   { stream }: Sent,

@@ -40,7 +40,7 @@ test('any JSON keeps the text of its numbers when a field is added to it, or to 
   fc.assert(property, { seed: 68, numRuns: 300 });
 });
 
-test('a long number keeps its digits where it is moved, and a changed one is written as it is', () => {
+test('a high-precision number keeps its digits when moved, and a changed number is written normally', () => {
   type Order = Record<string, number>;
   const order = `{"id":${one},"price":1.50,"rate":0.123456789012345678901}`;
   assert.equal(
@@ -49,7 +49,7 @@ test('a long number keeps its digits where it is moved, and a changed one is wri
   );
 });
 
-test('numbers that round alike are told apart by their objects and places, or the change is refused', () => {
+test('numbers that round to the same value are distinguished by object and position, or the update is rejected', () => {
   type Rows = { id: number; n: number }[];
   const [first, second] = [`{"id":${one},"n":1}`, `{"id":${other},"n":2}`];
   const rows = `[${first},${second}]`;

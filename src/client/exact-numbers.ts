@@ -1,10 +1,10 @@
 /**
- * Keeps the digits of JSON numbers through a read-modify-write.
+ * Preserves the digits of JSON numbers through a read-modify-write.
  *
- * `JSON.parse` rounds 1234567890123456789, and forgets the fraction of 1.0. The application's function gets ordinary
- * numbers, and each one that it leaves alone is written with the text that was read. A number is recognised by its place:
- * its field in the same object, or in a copy at the same path. One with many digits is also recognised by its value, wherever
- * it was moved. If several stored numbers round to that value and the place does not decide, the write is refused.
+ * `JSON.parse` rounds 1234567890123456789, and turns 1.0 into 1. The application's function gets ordinary numbers, and each
+ * number that it leaves unchanged is written back with its original text. A number is recognized by its position: its field
+ * in the same object, or in a copy at the same path. A high-precision number is also recognized by its value, wherever it was
+ * moved. If several stored numbers round to that value and the position is ambiguous, the write is rejected.
  */
 
 import { StoreError } from './store-error.ts';
@@ -15,7 +15,7 @@ interface Original {
   readonly value: unknown;
   /** The same structure, with each number as its text. */
   readonly texts: unknown;
-  /** False if the part at this place may be another one, as in an array that was reordered. */
+  /** False if this position may now hold a different element, as in a reordered array. */
   readonly isCertain: boolean;
 }
 
@@ -23,12 +23,12 @@ const stringOrNumber = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g;
 
 /** The numbers of all values that one call has read. */
 export class ExactNumbers {
-  /** By the objects that the application got. */
+  /** Keyed by the objects that the application received. */
   readonly #originals = new WeakMap<object, Original>();
-  /** By the stored values. */
+  /** Keyed by the stored values. */
   readonly #roots = new Map<object, Original>();
   readonly #textsOfLong = new Map<number, Set<string>>();
-  /** Values that are not indexed yet: there is no need while all numbers print as they were written. */
+  /** Values that are not indexed yet. No index is needed while every number serializes back to its original text. */
   readonly #pending: { readonly stored: object; readonly text: string; readonly value: unknown }[] = [];
   #isNeeded = false;
 
@@ -46,8 +46,8 @@ export class ExactNumbers {
   }
 
   /**
-   * The JSON of a new value with the digits that were read. `plain` is its usual JSON, and `replaced` the stored value that it
-   * is the successor of. Throws `VALUE_INVALID` for a number that can't be told from another one.
+   * Serializes a new value with the original digits. `plain` is its ordinary JSON, and `replaced` the
+   * stored value that it replaces. Throws `VALUE_INVALID` for an ambiguous number.
    */
   restore(value: unknown, plain: string, replaced: object | undefined): string {
     if (!this.#isNeeded) return plain;
@@ -83,7 +83,7 @@ export class ExactNumbers {
       this.#index(isObject(part) ? part[name] : undefined, memberOf(original, name));
   }
 
-  /** Undefined for a number that the application has made. */
+  /** The original text of a number; undefined for a number that the application computed. */
   #textOf(number: number, atPlace: Original | undefined): string | undefined {
     const candidates = this.#textsOfLong.get(number);
     const isAmbiguous = candidates !== undefined && candidates.size > 1;
@@ -91,8 +91,8 @@ export class ExactNumbers {
     const [first, second] = candidates ?? [];
     if (!isAmbiguous) return first;
     const message =
-      `${first} and ${second} are the same number in JavaScript, and the change moves one of them: ` +
-      "change the value with { as: 'text' }, or store such numbers as strings";
+      `${first} and ${second} are the same number in JavaScript, and the update moves one of them: ` +
+      "update the value with { as: 'text' }, or store such numbers as strings";
     throw new StoreError('VALUE_INVALID', message, { outcome: 'not-applied' });
   }
 }
@@ -107,7 +107,7 @@ function isString(token: string): boolean {
   return token.startsWith('"');
 }
 
-/** Whether a number may have been rounded, and has so many digits that no application makes it by chance. */
+/** Whether a number may have been rounded, and has so many digits that no application computes it by chance. */
 function isLong(number: number): boolean {
   if (Number.isSafeInteger(number)) return false;
   return Math.abs(number) > Number.MAX_SAFE_INTEGER || Number(number.toPrecision(12)) !== number;
@@ -124,7 +124,7 @@ function memberOf(original: Original | undefined, name: string): Original | unde
   return { value: value[name], texts: texts[name], isCertain };
 }
 
-/** The positions of an array count while items were only appended, or one was edited and has kept its long numbers. */
+/** Array positions are trusted only if items were just appended, or one item was edited and kept its high-precision numbers. */
 function checkedOrder(part: object, original: Original | undefined): Original | undefined {
   if (original?.isCertain !== true || !Array.isArray(part) || !Array.isArray(original.value)) return original;
   const changed = original.value

@@ -1,14 +1,14 @@
 /**
- * Sends a request to one node after the other until one answers: first to the replicas of its key (`replica-routing.ts`), then to the
- * given nodes.
+ * Client-side failover and retries. A request goes to one node after another until it succeeds: first to the replicas of its
+ * key (`replica-routing.ts`), then to the configured nodes.
  *
- * - A read changes nothing, so it goes on to the next node whatever went wrong.
- * - A write goes on when it certainly took effect nowhere: the connection was refused, or the node said `not-applied`.
- *   It also goes on if it can take effect only once: the node named its attempts (`X-Retry-Of`), or the write replaces
- *   one version. And it goes on if a repetition is harmless: beside siblings, it replaces only what its context names.
- *   Otherwise the failure is thrown with `outcome: 'unknown'`.
+ * - A read fails over after any network or server error.
+ * - A write fails over if it was certainly not applied: the connection was refused, or the node replied `not-applied`.
+ *   It also fails over if it can apply only once: the node identified its attempts (`X-Retry-Of`), or the write is conditional
+ *   on a version. A write with a causal context fails over too, because it replaces only the siblings in that context.
+ *   Any other failed write rejects with `outcome: 'unknown'`.
  * - A node that may be dead is probed before it gets a write (`node-liveness.ts`).
- * - After every node has failed, the client rests a moment and begins again, until its time is up.
+ * - After every node has failed, the client backs off and starts again, until the call times out.
  */
 
 import { NodeLiveness } from './node-liveness.ts';
@@ -19,73 +19,73 @@ import { UpdateTurns } from './update-turns.ts';
 
 export interface ClientEnvironment {
   readonly fetch: (url: string, init: RequestInit) => Promise<Response>;
-  /** Milliseconds of a clock that is never set back. */
+  /** A monotonic clock, in milliseconds. */
   readonly now: () => number;
-  /** Milliseconds since 1970, for the time until which the first write counts. */
+  /** Unix time in milliseconds. Used for the deadline (`X-Counts-Until`) of the first write. */
   readonly wallNow?: () => number;
-  /** Calls back after so long; the function returned takes that back. */
+  /** Starts a timer, and returns a function that cancels it. */
   readonly after: (delayMs: number, callback: () => void) => () => void;
-  /** A number from 0 to below 1. */
+  /** A random number in [0, 1). */
   readonly random: () => number;
 }
 
 export interface Sending {
   readonly method: string;
   readonly path: string;
-  /** The key whose replicas are asked first. */
+  /** The request goes to the replicas of this key first. */
   readonly key?: string | Uint8Array | undefined;
   readonly headers?: Readonly<Record<string, string>>;
   readonly body?: string | Uint8Array | undefined;
   readonly signal?: AbortSignal | undefined;
   readonly timeoutMs?: number | undefined;
-  /** Whether a write leaves those of others alone, however often it is sent. */
+  /** Whether a write is safe to retry: a duplicate cannot overwrite another client's write. */
   readonly isRepeatable?: boolean;
-  /** The answer goes on for as long as its reader wants. */
+  /** Whether the response is a stream, which stays open until its reader closes it. */
   readonly isStream?: boolean;
-  /** Whether the request changes nothing; by its method unless told. */
+  /** Whether the request is read-only. By default, its method decides. */
   readonly isRead?: boolean;
-  /** Finds the failure in an answer whose status says success. */
+  /** Extracts an error from the body of a response with a success status. */
   readonly failureIn?: (answer: Sent) => Failure | undefined;
 }
 
-/** An answer that is no failure: 2xx; to a read also 404, 304, and 300 for a key with several values. */
+/** A successful response: 2xx, and for a read also 404, 304, or 300 (several siblings). */
 export interface Sent {
   readonly status: number;
   readonly headers: Headers;
   readonly contentType: string;
   readonly body: Uint8Array;
-  /** The body of an answer that was asked for as a stream. */
+  /** The body, if the request set `isStream`. */
   readonly stream?: ReadableStream<Uint8Array>;
 }
 
 export interface Failure {
-  /** Its outcome is that of this attempt alone. */
+  /** Its `outcome` describes only this attempt. */
   readonly error: StoreError;
-  /** Whether another node, or this one a little later, may do better. */
+  /** Whether a retry, on another node or later, may succeed. */
   readonly isWorthAnother: boolean;
-  /** The attempts that may have taken effect, as the node names them. */
+  /** The node's `X-Retry-Of` header: the attempts that may have been applied. */
   readonly retryOf?: string | undefined;
-  /** The context with which the next attempt replaces this one, where the key keeps siblings. */
+  /** For a key that keeps siblings: the causal context with which the next attempt replaces this attempt's value. */
   readonly context?: string | undefined;
-  /** Whether the node said that the write is nowhere, which covers the attempts that it was told of. */
+  /** Whether the node replied `not-applied`, which also covers the attempts listed in the request's `X-Retry-Of`. */
   readonly isSaidToBeNowhere?: boolean;
 }
 
 const defaultTimeoutMs = 10_000;
 /**
- * A node answers within two seconds, if only that its quorum can't be met. A request that can be repeated gives up on
- * one that hangs, with extra time for long values over slow lines. After all nodes have failed each gets twice as long.
+ * Timeout of one attempt of a retryable request. A healthy node replies within two seconds, even without a quorum.
+ * Large values get extra time for slow links. The timeout doubles each time all nodes have failed.
  */
 const attemptMsMax = 3_000;
 const slowBytesPerMs = 100;
-/** The patience for an answer that only saves time. */
+/** Timeout of `sendToFirst`, whose requests are only an optimization. */
 const firstAnswerMsMax = 500;
-/** The patience for the ring. A program can't exit while it waits for a member whose address drops packets. */
+/** Timeout of `GET /ring`. It is short because a program cannot exit while it waits for a member whose address drops packets. */
 const ringMsMax = 1_000;
-/** Rests between rounds over all nodes: short at first, for a node that restarts, and then longer. */
+/** Backoff after all nodes have failed. It starts short, in case a node is only restarting. */
 const restMsMin = 50;
 const restMsMax = 1_000;
-/** A timer of the platform that is set longer, as by a `timeoutMs` of `Infinity`, ends at once. */
+/** The maximum delay of `setTimeout`. A longer delay, such as a `timeoutMs` of `Infinity`, would fire at once. */
 const timerMsMax = 2 ** 31 - 1;
 
 const platform: ClientEnvironment = {
@@ -109,7 +109,7 @@ interface Attempt {
 
 const noNode: Node = { base: '', headers: {} };
 
-/** The turns of all clients with one environment: those of this process. */
+/** The per-key update queues, shared by all clients with the same environment: normally, all clients of this process. */
 const turnsByEnvironment = new WeakMap<ClientEnvironment, UpdateTurns>();
 
 export class Failover {
@@ -119,16 +119,16 @@ export class Failover {
   readonly #environment: ClientEnvironment;
   readonly #timeoutMs: number;
   readonly #headers: Readonly<Record<string, string>>;
-  /** The node that answered last, by its place in the list. */
+  /** The index of the configured node that is currently in use. */
   #present: number;
-  /** The number of answers from any node. */
+  /** The number of responses from all nodes. */
   #answers = 0;
   /**
-   * The nodes' wall clocks minus `now`, by the stamp of the last write. Until there is one, this machine's own clock
-   * has to do; undefined after a node has found it wrong.
+   * The nodes' wall clock minus `now`, estimated from the timestamp of the last write, or before that from
+   * the local wall clock. Undefined after a node has rejected a deadline based on it.
    */
   #nodesAheadMs: number | undefined;
-  /** The nodes' wall clocks minus that of this machine, which unlike `now` continues while the machine sleeps. */
+  /** The nodes' wall clock minus the local wall clock, which, unlike `now`, keeps running while the machine sleeps. */
   #nodesAheadOfWallMs = 0;
 
   constructor(
@@ -152,9 +152,9 @@ export class Failover {
     this.#headers = options.headers ?? {};
     const { now, wallNow } = this.#environment;
     this.#nodesAheadMs = wallNow === undefined ? undefined : wallNow() - now();
-    // Many clients with one list spread over its nodes.
+    // A random start spreads clients with the same list over its nodes.
     this.#present = Math.floor(this.#environment.random() * nodes.length);
-    // Where `fetch` hides why it failed, a probe comes before most writes, and one more for each replica would cost more than it saves.
+    // Where `fetch` hides why it failed, most writes need a probe first, and probing each replica would cost more than routing saves.
     const { routeToReplicas = usesPlatformFetch && reportsRefusals } = options;
     if (!routeToReplicas || isolatesRequests) return;
     this.#routing = new ReplicaRouting({
@@ -171,7 +171,7 @@ export class Failover {
     });
   }
 
-  /** The queues in which the updates of this process wait for each other. */
+  /** The per-key queues that serialize the updates of this process. */
   get turns(): UpdateTurns {
     const turns = turnsByEnvironment.get(this.#environment) ?? new UpdateTurns(this.#environment.after);
     if (!isolatesRequests) turnsByEnvironment.set(this.#environment, turns);
@@ -183,14 +183,14 @@ export class Failover {
     const { now } = this.#environment;
     const deadline = this.deadlineAfter(request.timeoutMs);
     let restMs = restMsMin;
-    /** Attempts that may have taken effect: those that a node has named, and whether there are others. */
+    /** Attempts that may have been applied: `retryOf` lists those that a node identified, and `isAnyLost` is set if there are more. */
     let retryOf: string | undefined;
     let isAnyLost = false;
     let context: string | undefined;
-    /** The latest refusal by a node: one that is down can't say why the others refuse. */
+    /** The error to report. An error from a node is preferred, since it says more than a network error. */
     let telling: StoreError | undefined;
     const replicas = request.key === undefined ? [] : (this.#routing?.nodesFor(request.key) ?? []);
-    // Only the failures of given nodes count toward a round.
+    // Only failures of configured nodes count toward a pass over all nodes.
     for (let failures = 1 - replicas.length; ; failures++) {
       request.signal?.throwIfAborted();
       const node = replicas[failures - 1 + replicas.length] ?? this.#nodes[this.#present] ?? noNode;
@@ -199,12 +199,12 @@ export class Failover {
       const remainingMs = deadline - now();
       const attempt = this.#probedAttempt(node, request, { remainingMs, round, retryOf, context });
       const answer = await attempt.catch((reason: unknown) => {
-        // The caller has ended the call, perhaps because this node hangs.
+        // The caller aborted the call, perhaps because this node hangs.
         if (this.#answers === answersBefore) this.#leave(node);
         throw reason;
       });
       if (!('error' in answer)) return answer;
-      // A call that ends here leaves the node too: the next one would meet the same.
+      // Switch nodes even if this call stops here: the next call would hit the same failure.
       if (answer.isWorthAnother || answer.error.outcome === 'unknown') this.#leave(node);
       const isOpen =
         answer.error.outcome === 'unknown' ||
@@ -225,8 +225,8 @@ export class Failover {
   }
 
   /**
-   * Asks the first node alone for a stream. It is the same for all clients with the same list. Undefined if it does not
-   * answer soon.
+   * Requests a stream from the node whose URL sorts first, so all clients with the same list choose the same
+   * node. Does not fail over. Returns undefined if the node fails or does not reply soon.
    */
   async sendToFirst(
     request: Pick<Sending, 'method' | 'path' | 'headers' | 'body' | 'signal'>,
@@ -237,14 +237,14 @@ export class Failover {
     return 'error' in answer ? undefined : answer;
   }
 
-  /** Goes on to the next node, unless another call has done so. */
+  /** Switches to the next node, unless another call has already done so. */
   #leave(node: Node): void {
     this.#routing?.leave(node);
     if (this.#nodes[this.#present]?.base === node.base)
       this.#present = (this.#present + 1) % this.#nodes.length;
   }
 
-  /** The time at which a call that begins now has to end. */
+  /** The deadline, on the monotonic clock, of a call that starts now. */
   deadlineAfter(timeoutMs = this.#timeoutMs): number {
     if (Number.isNaN(timeoutMs)) throw new RangeError('timeoutMs is not a number');
     return this.#environment.now() + timeoutMs;
@@ -254,20 +254,20 @@ export class Failover {
     return deadline - this.#environment.now();
   }
 
-  /** The time until then by the clocks of the nodes, as far as they are known. */
+  /** The time left until `wallMs`, by the best estimate of the nodes' clocks. */
   wallMsUntil(wallMs: number): number {
     const { now, wallNow = now } = this.#environment;
     const byWallMs = wallNow() + this.#nodesAheadOfWallMs;
-    // The wall clock may have been set back, and the other one may have stopped.
+    // The wall clock may have been set back, and the monotonic clock may have paused.
     return wallMs - Math.max(byWallMs, now() + (this.#nodesAheadMs ?? -Infinity));
   }
 
-  /** Calls back after so long; the function returned takes that back. */
+  /** Starts a timer, and returns a function that cancels it. */
   after(delayMs: number, callback: () => void): () => void {
     return this.#environment.after(delayMs, callback);
   }
 
-  /** Calls a function of the application. An error that it throws is uncaught, like one from an event. */
+  /** Calls an application callback. If it throws, the error is rethrown as an uncaught exception, as for an event listener. */
   callSafely(call: () => void): void {
     try {
       call();
@@ -278,13 +278,13 @@ export class Failover {
     }
   }
 
-  /** A name that no other client has. */
+  /** A random, unique id. */
   randomName(): string {
     const { random } = this.#environment;
     return Array.from({ length: 3 }, () => random().toString(36).slice(2, 10)).join('');
   }
 
-  /** Rests for a random time up to `longestMs`. */
+  /** Sleeps for a random time of up to `longestMs`. */
   async restAtMost(longestMs: number, signal: AbortSignal | undefined): Promise<void> {
     await this.rest(this.#environment.random() * longestMs, signal);
   }
@@ -297,7 +297,7 @@ export class Failover {
     const deadline = this.deadlineAfter(remainingMs);
     const probe = { method: 'GET', path: '/health', signal: request.signal };
     const answer = await this.#attempt(node, probe, { remainingMs, round });
-    // A node that calls itself unwell may still coordinate, and a proxy may not pass this path.
+    // A node that reports itself unhealthy may still coordinate, and a proxy may not forward this path.
     if ('error' in answer && answer.isWorthAnother && !isOfNode(answer.error))
       return { error: withOutcome(answer.error, 'not-applied'), isWorthAnother: true };
     return await this.#attempt(node, request, { ...attempt, remainingMs: this.remainingMs(deadline) });
@@ -321,7 +321,7 @@ export class Failover {
     try {
       const response = await this.#environment.fetch(base + path, {
         method,
-        // The value comes as it was stored; a refusal comes as JSON.
+        // A value comes with its stored content type; an error comes as JSON.
         headers: {
           Accept: 'application/json, */*;q=0.5',
           ...login,
@@ -350,7 +350,7 @@ export class Failover {
       }
       const bytes = new Uint8Array(await response.arrayBuffer());
       const { status, headers: answered } = response;
-      // A 404 of a proxy, or for a path that no node has, says nothing about a key.
+      // A 404 from a proxy, or for an unknown path, says nothing about a key.
       const isRead =
         !isWrite &&
         (status === 304 ||
@@ -370,7 +370,7 @@ export class Failover {
       if (status >= 500 && !isOfNode(refusal.error)) this.#liveness.noteFailure(base);
       const isTooLate = refusal.error.code === 'REQUEST_TIMEOUT' && 'X-Counts-Until' in countsUntil;
       if (!isTooLate) return refusal;
-      // This client still waits, so it is wrong about the nodes' time. The next attempt goes without.
+      // The node saw the deadline as passed while the client is still waiting, so the clock estimate is wrong. Retry without a deadline.
       this.#nodesAheadMs = undefined;
       return { ...refusal, isWorthAnother: true };
     } catch (cause) {
@@ -391,17 +391,17 @@ export class Failover {
     }
   }
 
-  /** Keeps a node that stood still from carrying out a write after this client has given up and written anew. */
+  /** The deadline header. It keeps a stalled node from applying a write after the client has given up and written again. */
   #countsUntil(timeoutMs: number): Readonly<Record<string, string>> {
     if (this.#nodesAheadMs === undefined) return {};
     const untilMs = this.#environment.now() + timeoutMs + this.#nodesAheadMs;
-    // Nodes parse headers that repeat only once, so that long times are rounded.
+    // Long timeouts are rounded, because nodes parse repeated headers only once.
     const stepMs = timeoutMs < 1_000 ? 1 : 100;
     const text = String(Math.floor(untilMs / stepMs) * stepMs);
     return /^\d{1,15}$/.test(text) ? { 'X-Counts-Until': text } : {};
   }
 
-  /** The stamp of a write that has just been answered is a time of the nodes. */
+  /** Updates the estimate of the nodes' clocks from the timestamp of a write that was just acknowledged. */
   #learnTime(tag: string | null): void {
     const stampMs = Number(/^(?:W\/)?"?(\d+)-/.exec(tag ?? '')?.[1] ?? NaN);
     if (Number.isNaN(stampMs)) return;
@@ -410,7 +410,7 @@ export class Failover {
     this.#nodesAheadOfWallMs = stampMs - wallNow();
   }
 
-  /** Ends sooner once `until` resolves. Rejects with the reason of the signal as soon as that fires. */
+  /** Sleeps for `delayMs`, or until `until` resolves. If the signal aborts, rejects with its reason. */
   async rest(delayMs: number, signal: AbortSignal | undefined, until?: Promise<void>): Promise<void> {
     signal?.throwIfAborted();
     await new Promise<void>((resolve) => {
@@ -431,7 +431,7 @@ function writes({ method, isRead = method === 'GET' || method === 'HEAD' }: Send
   return !isRead;
 }
 
-/** The longest attempt of a request that can be repeated, with so many bytes to send or to receive. */
+/** The timeout of one attempt of a retryable request that sends or receives `bytes`. */
 function attemptMsFor(bytes: number, round: number): number {
   return (attemptMsMax + bytes / slowBytesPerMs) * 2 ** round;
 }
@@ -444,8 +444,8 @@ interface Endings {
 const endingsBySignal = new WeakMap<AbortSignal, Endings>();
 
 /**
- * Calls back when the signal fires; the function returned takes that back. All calls that one signal ends share a listener,
- * since Node 20 and 22 warn of more than ten.
+ * Calls back when the signal aborts, and returns a function that unregisters the callback. All calls with
+ * the same signal share one listener, because Node 20 and 22 warn about more than ten.
  */
 function whenAborted(signal: AbortSignal | undefined, callback: () => void): () => void {
   if (signal === undefined) return () => undefined;
@@ -470,12 +470,12 @@ function listenTo(signal: AbortSignal): Endings {
   return endings;
 }
 
-/** Whether the reason comes from a node: proxies, timers and the network have other codes. */
+/** Whether the error came from a node, rather than from a proxy, a timeout or the network. */
 function isOfNode({ code }: StoreError): boolean {
   return !/^(?:UNREACHABLE|TIMEOUT|HTTP_\d+)$/.test(code);
 }
 
-/** The failure that the answer of a node, or of a proxy in front of it, stands for. */
+/** Converts an error response of a node, or of a proxy in front of it, to a `Failure`. */
 function refusalOf(
   { status, headers }: Response,
   body: Uint8Array,
@@ -493,7 +493,7 @@ function refusalOf(
   };
   const said = textOf('outcome');
   const isSaidToBeNowhere = said === 'not-applied';
-  // A node that refuses a request itself has not begun it, unless it says so. A proxy's 502 leaves that open.
+  // A 4xx means that the write was not applied, unless the node says `unknown`. After a proxy's 502 the outcome is unknown.
   const isNowhere = isSaidToBeNowhere || (status < 500 && said !== 'unknown');
   const nowhere = status === 412 ? 'conflict' : 'not-applied';
   const retryOf = headers.get('x-retry-of') ?? undefined;
@@ -519,7 +519,7 @@ function fieldsOf(text: string): Readonly<Record<string, unknown>> {
   }
 }
 
-/** Codes of Node, Deno and Bun for a connection that never opened. Browsers and workerd don't tell. */
+/** Error codes of Node, Deno and Bun for a connection that never opened. Browsers and workerd report no cause. */
 const neverSent =
   /ECONNREFUSED|ENOTFOUND|EAI_AGAIN|EHOSTUNREACH|ENETUNREACH|UND_ERR_CONNECT_TIMEOUT|ConnectionRefused|tcp connect error/;
 
@@ -527,7 +527,7 @@ function wasNeverSent(error: unknown): boolean {
   return neverSent.test(reasonOf(error));
 }
 
-/** `fetch failed` says nothing; the reason is in its causes. */
+/** Joins the messages of an error and its causes, since `fetch failed` alone says nothing. */
 function reasonOf(error: unknown): string {
   // Not `instanceof Error`: in jest the errors of `fetch` are of another realm.
   if (typeof error !== 'object' || error === null || !('message' in error)) return String(error);
@@ -538,8 +538,8 @@ function reasonOf(error: unknown): string {
 }
 
 /**
- * `localhost:9001` and `http://localhost:9001/` are the same node. A user in the address becomes a header, since `fetch`
- * takes none there, and messages must not show it.
+ * Normalizes an address: `localhost:9001` and `http://localhost:9001/` are the same node. Credentials in the URL
+ * move to a header, because `fetch` rejects them there and error messages must not show them.
  */
 function nodeOf(
   node: string,
@@ -567,20 +567,20 @@ function nodeOf(
   return { base, headers: { Authorization: `Basic ${btoa(String.fromCharCode(...bytes))}` } };
 }
 
-/** Throws a `TypeError` that leaves the address out, since it may have a password. */
+/** Parses a node's address. The `TypeError` for an invalid address omits it, since it may contain a password. */
 function urlOf(node: unknown): URL {
-  // A program without types may pass an unset variable.
+  // Plain JavaScript may pass an unset variable.
   const address = typeof node === 'string' ? node.trim() : '';
   const url = /^[a-z][a-z\d+.-]*:\/\//i.test(address) ? address : `http://${address}`;
   const parsed = URL.canParse(url) ? new URL(url) : undefined;
   const isNode = parsed !== undefined && /^https?:$/.test(parsed.protocol) && !/[?#]/.test(parsed.href);
   if (isNode && !/\/kv\/*$/.test(parsed.pathname)) return parsed;
   throw new TypeError(
-    'a node needs an address such as http://127.0.0.1:9001, without /kv or a query; encode a password with ?, # or /',
+    'a node needs an address such as http://127.0.0.1:9001, without /kv or a query; percent-encode ?, # and / in a password',
   );
 }
 
-/** A part of an address; one with a % that is no escape was not encoded. */
+/** Percent-decodes part of a URL. Text with an invalid escape is assumed not to be encoded. */
 function decoded(part: string): string {
   try {
     return decodeURIComponent(part);

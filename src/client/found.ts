@@ -1,32 +1,34 @@
-/** Keys, and what a read finds. */
+/** The types of keys and read results, and the decoding of read responses. */
 
 import type { Sent } from './failover.ts';
 import { StoreError } from './store-error.ts';
 import { versionOfTag } from './stored-siblings.ts';
 import { decodeValue, type Reading } from './value-encoding.ts';
 
-/** Text, or bytes for keys that are no text. */
+/** A key: a string, or bytes for a key that is not UTF-8. */
 export type Key = string | Uint8Array;
 
+/** A value and its version. */
 export interface Found<Value> {
   readonly value: Value;
-  /** Names this version; pass it as `after` to a write that is based on it. */
+  /** Identifies this version. Pass it as `ifVersion` for a compare-and-set, or as `after` to order a write after it. */
   readonly version: string;
-  /** The time at which the value expires, in milliseconds since 1970 by the nodes' clocks; absent for one that stays. */
+  /** When the value expires, as Unix time in milliseconds by the nodes' clocks. Absent if it has no TTL. */
   readonly expiresAtMs?: number;
-  /** The context of a key that keeps siblings; pass it to a write that is based on this value. */
+  /** Only for keys that keep siblings: the causal context. Pass it as `context` to the write that should replace this value. */
   readonly context?: string;
 }
 
+/** The result of `add`. */
 export interface Sum<Value> extends Found<Value> {
   /**
-   * Present if the first answer got lost: the addition was made, but others may have added since, and another client
-   * may have got the same number.
+   * Set if the first response was lost. The addition was applied once, but `value` may include later
+   * additions, so another client may have received the same number.
    */
   readonly mayBeLater?: true;
 }
 
-/** The value in the answer to a read; undefined for a key without one. */
+/** Decodes the response to a read; undefined if the key does not exist. */
 export function foundIn(answer: Sent, as: Reading | undefined): Found<unknown> | undefined {
   if (isMissing(answer)) return undefined;
   const expiresAt = answer.headers.get('x-expires-at');
@@ -37,10 +39,11 @@ export function foundIn(answer: Sent, as: Reading | undefined): Found<unknown> |
   };
 }
 
-/** Throws `SIBLINGS` for several values. */
+/** Whether a read found no value. Throws `SIBLINGS` if it found several. */
 export function isMissing({ status }: Sent): boolean {
   if (status !== 300) return status === 404;
-  const message = 'this key has several values: make them one with merge(), or read them all with siblings()';
+  const message =
+    'this key has several concurrent values: combine them with merge(), or read them all with siblings()';
   throw new StoreError('SIBLINGS', message);
 }
 

@@ -1,12 +1,12 @@
-/** Keys as parts of a path, which also tell one key from another. */
+/** Encodes keys for URLs. The client also uses the encoded form to compare keys. */
 
 import type { Key } from './found.ts';
 
 const unreserved = /[A-Za-z0-9_~-]/;
 
 /**
- * Percent-encodes all but the plainest characters: a `.` or `..` as a path segment would be rewritten on its
- * way. Text with half a surrogate pair is refused, since it has no bytes of its own.
+ * Percent-encodes all but letters, digits, `_`, `~` and `-`. Dots are encoded because a path segment `.` or `..` would be
+ * normalized in transit. Throws for a string with a lone surrogate, which has no UTF-8 encoding.
  */
 export function pathOf(key: Key): string {
   const bytes = bytesOf(key);
@@ -18,10 +18,11 @@ export function pathOf(key: Key): string {
   return path;
 }
 
-/** Programs without types bring anything, such as the number of a row. */
+/** Plain JavaScript may pass any type, such as a numeric row id. */
 function bytesOf(key: unknown): Uint8Array {
   if (key instanceof Uint8Array) return key;
-  if (typeof key !== 'string') throw new TypeError(`a key is text or bytes, and this is ${typeof key}`);
-  if (!key.isWellFormed()) throw new TypeError('the key is no valid Unicode text');
+  if (typeof key !== 'string')
+    throw new TypeError(`a key must be a string or a Uint8Array, not ${typeof key}`);
+  if (!key.isWellFormed()) throw new TypeError('the key is not valid Unicode: it has a lone surrogate');
   return new TextEncoder().encode(key);
 }

@@ -1,4 +1,4 @@
-/** A request to `/kv`: its path, its conditions, and whether it may be repeated. */
+/** Builds a `/kv` request: its path, its conditions, and whether it is safe to retry. */
 
 import type { Failover, Sent } from './failover.ts';
 import type { Key } from './found.ts';
@@ -24,10 +24,10 @@ export async function sendForKey(failover: Failover, request: KeyRequest): Promi
     .map(([name, value]) => `${name}=${value ?? ''}`);
   const encoded = pathOf(key);
   if (/^(?:%2E){1,2}$/.test(encoded)) {
-    throw new TypeError('fetch can\'t ask for the keys "." and "..": it takes them for folders');
+    throw new TypeError('fetch cannot request the keys "." and "..": it treats them as relative paths');
   }
   const path = `/kv/${encoded}${parameters.length === 0 ? '' : `?${parameters.join('&')}`}`;
-  // A version that was replaced never comes back, and a sibling replaces only what its writer has read.
+  // Both are safe to retry: a replaced version never matches again, and a sibling write replaces only the values in its context.
   const isRepeatable =
     request.isRepeatable ?? (headers['If-Match'] !== undefined || options.context !== undefined);
   return await failover.send({ method, path, key, headers, body, signal, timeoutMs, isRepeatable });
@@ -37,10 +37,14 @@ export async function sendForKey(failover: Failover, request: KeyRequest): Promi
 export function conditionsOf(options: DeleteOptions): Record<string, string> {
   const { after, ifVersion, context } = options;
   if (after !== undefined && context !== undefined) {
-    throw new TypeError('after is for plain keys, and context for keys that keep siblings');
+    throw new TypeError(
+      'after and context cannot be combined: after is for plain keys, context for keys that keep siblings',
+    );
   }
   if ('ifVersion' in options && !ifVersion) {
-    throw new TypeError('ifVersion names no version; use ifAbsent for a key without a value');
+    throw new TypeError(
+      'ifVersion is empty or undefined; use ifAbsent to write only if the key does not exist',
+    );
   }
   return {
     ...(after === undefined ? {} : { 'X-Causal-Context': `"${after}"` }),

@@ -2,13 +2,13 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { connect, StoreError, type Client, type Held } from './client.ts';
 
-/** One key of a store in memory, asked through a network that loses requests and answers. Time passes when all wait. */
+/** An in-memory store of one key, behind a network that loses requests and responses. Virtual time advances when all clients wait. */
 class LockStore {
   nowMs = 1_000;
-  /** The share of requests that get lost, in a thousand. */
+  /** Lost requests per thousand. */
   lost = 0;
   isDown = false;
-  /** The node that takes requests and never answers, and the one that was asked last. */
+  /** The node that accepts requests but never replies, and the node that got the last request. */
   hanging = '';
   asked = '';
   held: { readonly name: string; readonly tag: string; readonly endsAtMs: number } | undefined;
@@ -105,7 +105,7 @@ async function silence({ signal }: RequestInit): Promise<never> {
 
 const ttlMs = 3_000;
 
-test('the work has the lock for as long as it takes, and gives it back', async () => {
+test('the lock is held for as long as the work takes, and then released', async () => {
   const store = new LockStore();
   const fences: string[] = [];
   const work = async ({ fence, signal }: Held): Promise<string> => {
@@ -125,7 +125,7 @@ test('the work has the lock for as long as it takes, and gives it back', async (
   assert.ok(String(fences[0]) < String(fences[1]), fences.join(' '));
 });
 
-test('who waits gets the lock after the other, or is told that it is taken', async () => {
+test('a waiting client gets the lock after its release, or fails with LOCKED', async () => {
   const store = new LockStore();
   const order: string[] = [];
   const work = (name: string) => async (): Promise<void> => {
@@ -144,7 +144,7 @@ test('who waits gets the lock after the other, or is told that it is taken', asy
   assert.deepEqual(order, ['first begins', 'first ends', 'second begins', 'second ends']);
 });
 
-test('the signal fires before the lock of a holder that reaches no node is over', async () => {
+test('if the holder reaches no node, its signal aborts before the lock expires', async () => {
   const store = new LockStore();
   const work = async ({ signal }: Held): Promise<unknown> => {
     store.isDown = true;
@@ -156,7 +156,7 @@ test('the signal fires before the lock of a holder that reaches no node is over'
   assert.ok(reason instanceof StoreError && reason.code === 'LOCK_LOST');
 });
 
-test('a node that hangs costs nobody a lock while another one answers', async () => {
+test('a node that hangs causes no lock to be lost while another node replies', async () => {
   const store = new LockStore();
   const db = store.client();
   await store.until(db.get('job'));
@@ -175,15 +175,15 @@ test('a node that hangs costs nobody a lock while another one answers', async ()
   assert.equal(store.held, undefined);
 });
 
-test('no work begins under a lock that has expired before a node answers', async () => {
+test('no work starts under a lock that expired before the node replied', async () => {
   const store = new LockStore();
   const work = (): void => assert.fail('another client may have the lock');
-  // Each answer takes two milliseconds at least.
+  // Each response takes at least two milliseconds.
   const locking = store.client().lock('job', work, { ttlMs: 2, waitMs: 50 });
   await assert.rejects(store.until(locking), { code: 'LOCK_LOST' });
 });
 
-test('a lock that its caller gave up while it was written is given back', async () => {
+test('a lock whose caller aborted during the write is released', async () => {
   const store = new LockStore();
   const ending = new AbortController();
   const work = (): void => assert.fail('nobody waits for this work');
@@ -199,7 +199,7 @@ test('a lock that its caller gave up while it was written is given back', async 
   assert.equal(store.held, undefined);
 });
 
-test('a signal of the caller ends the waiting, and reaches the work', async () => {
+test("the caller's signal aborts the wait, and is passed on to the work", async () => {
   const store = new LockStore();
   const ending = new AbortController();
   const { signal } = ending;
@@ -218,7 +218,7 @@ test('a signal of the caller ends the waiting, and reaches the work', async () =
   ]);
 });
 
-test('however many requests and answers are lost, one has the lock at a time, and fences grow', async () => {
+test('however many requests and responses are lost, the lock has one holder at a time, and fencing tokens increase', async () => {
   let done = 0;
   for (let seed = 1; seed <= 20; seed++) {
     const store = new LockStore(seed);

@@ -1,11 +1,11 @@
 /**
- * A lock around some work: a value that is written only if the key has none, and that expires unless it is renewed.
+ * A distributed lock: a value that is written only if the key is absent, and that expires unless it is renewed.
  *
- * Each holder writes a name of its own. So a write without an answer does no harm: the holder finds its name in the
- * key, and writes it again under the condition that it is still there. Only such an answer counts as having the lock.
+ * Each holder writes a unique name. If a write gets no response, the holder reads the key, and if it finds its name, writes it
+ * again with a compare-and-set. Only an acknowledged write counts as holding the lock.
  *
- * A process that stands still can't notice in time that its lock has expired. A resource is safe from it if it refuses
- * a lower fence than it has seen (Kleppmann, "How to do distributed locking", 2016).
+ * A stalled process cannot notice in time that its lock has expired. To be safe from such a process, a resource must reject
+ * any fencing token lower than the highest it has seen (Kleppmann, "How to do distributed locking", 2016).
  */
 
 import type { Failover } from './failover.ts';
@@ -13,28 +13,28 @@ import { StoreError } from './store-error.ts';
 
 export interface LockOptions {
   /**
-   * The time that the lock outlives a holder that dies; 30 seconds unless told. A living holder renews it, so the work
-   * may take longer.
+   * The lock expires this many milliseconds after its last renewal, so a crashed holder cannot keep it.
+   * A live holder renews it, so the work may take longer. Default: 30 seconds.
    */
   readonly ttlMs?: number;
-  /** The wait while another has the lock; 10 seconds unless told, and 0 to try once. */
+  /** How long to wait while another client holds the lock; 0 tries once. Default: 10 seconds. */
   readonly waitMs?: number;
-  /** Ends the waiting, and fires the signal of the work. */
+  /** Aborts the wait for the lock. Once the lock is held, it aborts the `signal` that the work received. */
   readonly signal?: AbortSignal;
 }
 
-/** The arguments of the work under a lock. */
+/** The argument of a function that runs under a lock. */
 export interface Held {
-  /** Text that sorts after that of every earlier holder. */
+  /** The fencing token: a string that sorts after the token of every earlier holder. */
   readonly fence: string;
-  /** Fires when the lock may be lost. */
+  /** Aborts when the lock may have been lost, or the caller's signal aborts. */
   readonly signal: AbortSignal;
 }
 
-/** The limits of a request for the key of a lock. */
+/** The signal and timeout of a request for the lock's key. */
 interface LockPatience {
   readonly signal: AbortSignal;
-  /** The default is that of the client. */
+  /** Default: the client's timeout. */
   readonly timeoutMs?: number;
 }
 
@@ -42,7 +42,7 @@ export interface LockKey {
   readonly read: (
     patience: LockPatience,
   ) => Promise<{ readonly name: string; readonly version: string } | undefined>;
-  /** Writes only over the given version, or where there is no value, and answers the new version. */
+  /** Writes only if the key has the version `over`, or is absent if `over` is undefined. Returns the new version. */
   readonly write: (
     name: string,
     options: LockPatience & { readonly over: string | undefined; readonly ttlMs: number },
@@ -52,16 +52,16 @@ export interface LockKey {
 
 const ttlMsDefault = 30_000;
 const waitMsDefault = 10_000;
-/** The longest pause between two looks at the key of a lock that another has. */
+/** Maximum polling interval while another client holds the lock. */
 const lookMsMax = 500;
-/** The longest pause between two attempts to renew. */
+/** Maximum pause between two attempts to renew. */
 const retryMsMax = 100;
-/** Releasing is tried for so long: a lock ends by itself after that. */
+/** Maximum time spent on releasing a lock. If that fails, the lock expires by its TTL. */
 const releaseMsMax = 3_000;
-/** A node that hangs must leave time to ask another one, but an answer takes its time too. */
+/** Minimum timeout of one request. Timeouts are short to leave time for failover, but must allow for a normal response. */
 const patienceMsMin = 250;
 
-/** Rejects with `LOCKED` if another keeps the lock, and otherwise settles as the work does. */
+/** Rejects with `LOCKED` if another client keeps the lock; otherwise returns the result or error of the work. */
 export async function workUnderLock<Result>(
   lock: { readonly key: LockKey; readonly failover: Failover },
   work: (held: Held) => Result | Promise<Result>,
@@ -81,7 +81,9 @@ export async function workUnderLock<Result>(
   if (signal?.aborted === true) passOn();
   const ending = new AbortController();
   const renewing = holder.renewUntil(ending.signal, () => {
-    losing.abort(new StoreError('LOCK_LOST', 'the lock was not renewed in time, and may be that of another'));
+    losing.abort(
+      new StoreError('LOCK_LOST', 'the lock was not renewed in time, and another client may hold it now'),
+    );
   });
   try {
     return await work({ fence: fenceOf(version), signal: losing.signal });
@@ -100,9 +102,9 @@ class LockHolder {
   readonly #name: string;
   /** The last version that this holder knows to be its own. */
   #version = '';
-  /** A write got no answer, so the key may have this holder's name. */
+  /** Set if a write got no response, so the key may hold this holder's name. */
   #isUnsure = false;
-  /** The time until which no other client can have the lock, counted from when the write began. */
+  /** No other client can hold the lock before this time. It is counted from the start of the last successful write. */
   #deadline = 0;
 
   constructor(key: LockKey, failover: Failover, ttlMs: number) {
@@ -112,7 +114,7 @@ class LockHolder {
     this.#name = failover.randomName();
   }
 
-  /** Answers the version under which the lock was got. */
+  /** Returns the version of the write that acquired the lock. */
   async acquire(waitMs: number, signal: AbortSignal): Promise<string> {
     const deadline = this.#failover.deadlineAfter(waitMs);
     let over: string | undefined;
@@ -122,8 +124,11 @@ class LockHolder {
       if (failure === undefined) {
         if (this.#safeMs > 0) return this.#version;
         if (wasLate && this.#failover.remainingMs(deadline) <= 0)
-          throw new StoreError('LOCK_LOST', 'the nodes answer too slowly for a lock with this ttlMs');
-        // Nodes that hang have used up the time of this lock, so it is renewed before the work begins.
+          throw new StoreError(
+            'LOCK_LOST',
+            'the nodes reply too slowly for a lock with this ttlMs; raise it',
+          );
+        // Slow nodes have used up the lock's TTL, so renew it before the work starts.
         wasLate = true;
         over = this.#version;
         continue;
@@ -134,7 +139,7 @@ class LockHolder {
         if (over !== undefined) break;
         if (this.#failover.remainingMs(deadline) <= 0) {
           if (failure.outcome === 'unknown') throw failure;
-          throw new StoreError('LOCKED', 'another has the lock', { outcome: 'conflict' });
+          throw new StoreError('LOCKED', 'another client holds the lock', { outcome: 'conflict' });
         }
         await this.#failover.restAtMost(lookMsMax, signal);
         if (found === undefined) break;
@@ -142,7 +147,7 @@ class LockHolder {
     }
   }
 
-  /** Renews the lock until the signal fires, or until it may be lost. Never rejects. */
+  /** Renews the lock until the signal aborts, or the lock may be lost. Never rejects. */
   async renewUntil(ending: AbortSignal, onLost: () => void): Promise<void> {
     const stopping = new AbortController();
     const stop = (): void => stopping.abort();
@@ -169,7 +174,7 @@ class LockHolder {
     }
   }
 
-  /** Gives the lock back if it is still there and a node answers. Never rejects. */
+  /** Releases the lock if it is still held and a node replies. Never rejects. */
   async release(): Promise<void> {
     const leftMs = Math.min(this.#failover.remainingMs(this.#deadline), releaseMsMax);
     const giving = new AbortController();
@@ -177,29 +182,29 @@ class LockHolder {
     const patience = { signal: giving.signal, timeoutMs: Math.max(leftMs / 4, patienceMsMin) };
     try {
       while (!(await this.#isRemoved(patience))) {
-        // A renewal without an answer may have made another version.
+        // An unacknowledged renewal may have created a newer version.
         if (!(await this.#isStillHeld(patience))) return;
         await this.#failover.restAtMost(retryMsMax, giving.signal);
       }
     } catch {
-      // The work is done, and the lock ends by itself.
+      // The work is done, and the lock will expire.
     } finally {
       cancel();
     }
   }
 
-  /** Gives back a lock that a write without an answer may have got: others would wait for it in vain. Never rejects. */
+  /** Releases a lock that an unacknowledged write may have acquired, so that other clients need not wait for its TTL. Never rejects. */
   async withdraw(): Promise<void> {
     if (!this.#isUnsure) return;
     try {
-      // The write may still be on its way.
+      // The write may still be in flight.
       await this.#failover.rest(lookMsMax, undefined);
       const { signal } = new AbortController();
       if (!(await this.#isStillHeld({ signal, timeoutMs: releaseMsMax }))) return;
       this.#deadline = this.#failover.deadlineAfter(this.#ttlMs);
       await this.release();
     } catch {
-      // The lock ends by itself.
+      // The lock will expire.
     }
   }
 
@@ -218,7 +223,7 @@ class LockHolder {
     }
   }
 
-  /** Returns false if the lock is lost. Goes on until there is an answer, or the signal fires. */
+  /** Retries until the outcome is known or the signal aborts. Returns false if the lock is lost. */
   async #renew(signal: AbortSignal): Promise<boolean> {
     const patience = { signal, timeoutMs: Math.max(this.#ttlMs / 8, patienceMsMin) };
     for (;;) {
@@ -226,14 +231,14 @@ class LockHolder {
         if ((await this.#write(this.#version, patience)) === undefined) return true;
         if (!(await this.#isStillHeld(patience))) return false;
       } catch {
-        // No node can tell now, so it is tried again.
+        // No node can serve the request now; retry.
         signal.throwIfAborted();
       }
       await this.#failover.restAtMost(retryMsMax, signal);
     }
   }
 
-  /** Learns the version that the key has. */
+  /** Reads the key. If it still holds this holder's name, remembers its version. */
   async #isStillHeld(patience: LockPatience): Promise<boolean> {
     const found = await this.#key.read(patience);
     if (found?.name !== this.#name) return false;
@@ -241,7 +246,7 @@ class LockHolder {
     return true;
   }
 
-  /** Returns undefined once the lock is held for another while, or why that is not certain. */
+  /** Returns undefined if the lock is now held for another TTL, or else the conflict or unknown-outcome error. */
   async #write(over: string | undefined, patience: LockPatience): Promise<StoreError | undefined> {
     const deadline = this.#failover.deadlineAfter(this.#ttlMs);
     this.#isUnsure = true;
@@ -257,12 +262,12 @@ class LockHolder {
   }
 }
 
-/** Whether the key may have another version now, perhaps by this very write. */
+/** Whether the key may have a different version now, possibly from the failed write itself. */
 function isOpen(error: unknown): error is StoreError {
   return error instanceof StoreError && (error.outcome === 'conflict' || error.outcome === 'unknown');
 }
 
-/** Versions are ordered by a time and a counter, and then as text. */
+/** Pads the timestamp and the counter of a version, so that fencing tokens sort as strings. */
 function fenceOf(version: string): string {
   return version.replace(
     /^(\d+)-(\d+)/,

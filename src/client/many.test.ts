@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { connect, StoreError, type Client } from './client.ts';
 
-/** A client of one node that holds values in memory, and refuses the keys that begin with `no`. */
+/** A client of one in-memory node, which rejects keys with the prefix `no`. */
 function startStore(): { readonly db: Client; readonly most: () => number } {
   const values = new Map<string, string>();
   let underWay = 0;
@@ -45,7 +45,7 @@ test('many keys are written and read in order, a bounded number at a time', asyn
   assert.deepEqual(await db.getMany([]), []);
 });
 
-test('each key has its own outcome, and one failure holds up no other', async () => {
+test('each key has its own outcome, and one failure does not block the other keys', async () => {
   const { db } = startStore();
   const written = await db.putMany([
     ['a', '1'],
@@ -64,7 +64,7 @@ test('each key has its own outcome, and one failure holds up no other', async ()
   );
 });
 
-test('a key that is there twice is refused before anything is written', async () => {
+test('a duplicate key is rejected before anything is written', async () => {
   const { db } = startStore();
   const twice = [
     ['a', 1],

@@ -1,11 +1,11 @@
-/** Many keys at once: each is a request of its own with an outcome of its own, and few are under way together. */
+/** Bulk operations: one request and one outcome per key, with bounded concurrency. */
 
-/** The outcome of one of many calls: a result, or the error with which the call for this key alone is rejected. */
+/** The outcome for one key of a bulk operation: either a result, or the error of that key's request. */
 export type OutcomeOf<Key, Result> =
   | { readonly key: Key; readonly result: Result; readonly error?: undefined }
   | { readonly key: Key; readonly result?: undefined; readonly error: Error };
 
-/** More would wait at the nodes instead, and browsers allow less. */
+/** Maximum requests in flight. More would only queue at the nodes, and browsers allow fewer. */
 const underWayMax = 32;
 
 /** Calls `work` for each item, and returns the outcomes in the order of the items. Never rejects. */

@@ -15,7 +15,7 @@ import {
 /** A value as it comes from the store. */
 const fromJson = <Value>(value: Value): Value => JSON.parse(JSON.stringify(value)) as Value;
 
-// Few values and names, so that they meet; and any that JSON can bring, such as a field `__proto__`.
+// Few values and field names, so that they collide, plus arbitrary JSON, such as a field `__proto__`.
 const anyJson = fc.oneof(
   fc.constantFrom<unknown[]>(0, 1, 'a', { a: 1, b: 2 }, { b: 2, a: 1 }),
   fc.jsonValue({ maxDepth: 2 }),
@@ -64,7 +64,7 @@ obeysLaws(
   fc.record({ name: anyStamped, tags: anySet, visits: anyCounter }, { requiredKeys: [] }),
 );
 
-test('nothing is lost but what the function says', () => {
+test('a merge function loses only what it documents', () => {
   assert.deepEqual(unionOfSets([['pear', { a: 1, b: 2 }], ['apple', 'pear'], [{ b: 2, a: 1 }]]), [
     'apple',
     'pear',
@@ -76,7 +76,7 @@ test('nothing is lost but what the function says', () => {
   assert.equal(lastWriter([ahead, stamp('Ada L.', ahead)])?.value, 'Ada L.');
 });
 
-test('a member that was removed stays away where members are stamped, and comes back in a union', () => {
+test('a removed member stays removed if members have timestamps, and comes back in a union', () => {
   const phone = { apples: stamp(true), pears: stamp(true) };
   const laptop = { ...phone, apples: stamp(false, phone.apples) };
   const { apples, pears } = mapsByField(lastWriter<boolean>)([phone, laptop]);
@@ -84,13 +84,13 @@ test('a member that was removed stays away where members are stamped, and comes 
   assert.deepEqual(unionOfSets([['apples', 'pears'], ['pears']]), ['apples', 'pears']);
 });
 
-test('a value of another shape is an error that shows it', () => {
+test('a value of the wrong shape causes an error that shows the value', () => {
   const cases: [merge: (values: readonly never[]) => unknown, value: unknown, message: RegExp][] = [
-    [unionOfSets, 'apples', /unionOfSets merges arrays, and one value is "apples"/],
-    [lastWriter, { value: 1 }, /lastWriter merges \{ value, at \}, and one value is \{"value":1\}/],
+    [unionOfSets, 'apples', /unionOfSets merges arrays, but one value is "apples"/],
+    [lastWriter, { value: 1 }, /lastWriter merges \{ value, at \}, but one value is \{"value":1\}/],
     [lastWriter, null, /one value is null/],
-    [countersByActor, { phone: '3' }, /numbers by actor, and one value is "3"/],
-    [countersByActor, [1], /objects, and one value is \[1\]/],
+    [countersByActor, { phone: '3' }, /numbers by actor, but one value is "3"/],
+    [countersByActor, [1], /objects, but one value is \[1\]/],
     [
       mapsByField<Profile>({ name: lastWriter, tags: unionOfSets, visits: countersByActor }),
       { constructor: 1 },

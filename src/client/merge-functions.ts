@@ -1,26 +1,26 @@
 /**
  * Merge functions for keys that keep siblings: `await db.merge<string[]>('tags/1', unionOfSets)`.
  *
- * Each makes one value of several, as JSON brought them. They are commutative, associative and idempotent, so clients
- * that merge at the same time, in any order and again and again, come to the same text (state-based replicated data
- * types). Each throws a `TypeError` for a value of another shape, since a guess would lose it.
+ * Each merges several JSON values into one. They are commutative, associative and idempotent (state-based CRDTs), so clients
+ * that merge concurrently, in any order and repeatedly, converge on the same text. Each throws a `TypeError` for a value of
+ * the wrong shape, because guessing would lose data.
  */
 
-/** Makes one value of several; `undefined` of none. */
+/** Merges several values into one. May return `undefined` for an empty list. */
 export type Merge<Value> = (values: readonly Value[]) => Value | undefined;
 
-/** A value and when it was written, in milliseconds. */
+/** A value with the time of its write, as Unix time in milliseconds. */
 export interface Stamped<Value> {
   readonly value: Value;
   readonly at: number;
 }
 
-/** Stamps a value for `lastWriter`, later than the one that it replaces even if this clock is behind. */
+/** Adds a timestamp for `lastWriter`. The timestamp is later than that of `replaced`, even if the local clock is behind. */
 export function stamp<Value>(value: Value, replaced?: Stamped<unknown>): Stamped<Value> {
   return { value, at: Math.max(Date.now(), (replaced?.at ?? 0) + 1) };
 }
 
-/** The value with the latest stamp. The others are lost, and clocks that differ decide wrongly. */
+/** Last write wins: returns the value with the latest timestamp, and drops the rest. Clock skew can pick the wrong value. */
 export function lastWriter<Value>(values: readonly Stamped<Value>[]): Stamped<Value> | undefined {
   let last: Stamped<Value> | undefined;
   for (const stamped of values) {
@@ -31,13 +31,13 @@ export function lastWriter<Value>(values: readonly Stamped<Value>[]): Stamped<Va
 }
 
 function isLater(one: Stamped<unknown>, other: Stamped<unknown>): boolean {
-  // All clients must choose the same of two values with one stamp.
+  // All clients must break a tie in the same way.
   return one.at === other.at ? JSON.stringify(one) > JSON.stringify(other) : one.at > other.at;
 }
 
 /**
- * The members of all sets, which are arrays, each once and in the order of their JSON text. A member that one client
- * has removed comes back with the value of another: where members are removed, use `mapsByField(lastWriter)`.
+ * The union of sets that are stored as arrays, sorted by the members' JSON text. A member that one client removed
+ * comes back if a sibling still has it; to support removal, use `mapsByField(lastWriter)`.
  */
 export function unionOfSets<Member>(sets: readonly (readonly Member[])[]): Member[] {
   const texts = sets.flatMap((set) => {
@@ -48,8 +48,8 @@ export function unionOfSets<Member>(sets: readonly (readonly Member[])[]): Membe
 }
 
 /**
- * Merges objects field by field: all fields by one function, or each by its own. A field that one client has removed
- * comes back with the value of another; write a stamped `null` instead.
+ * Merges objects field by field, with one merge function for all fields or one per field. A field that one client
+ * removed comes back if a sibling still has it; write `stamp(null)` instead of removing it.
  */
 export function mapsByField<Value>(
   merge: Merge<Value>,
@@ -72,8 +72,8 @@ export function mapsByField(
 }
 
 /**
- * Counts of several actors, such as `{ "phone": 3, "laptop": 5 }`: of each actor the greatest. An actor adds to its
- * own count alone, one addition after the other; the sum is the total. It can't go down: count that apart.
+ * A grow-only counter (G-Counter), such as `{ "phone": 3, "laptop": 5 }`: keeps the maximum count of each actor. The total is the
+ * sum. Each actor must increment only its own count, and not concurrently. Count decrements in a second counter.
  */
 export function countersByActor(
   counters: readonly Readonly<Record<string, number>>[],
@@ -86,7 +86,7 @@ export function countersByActor(
   return Object.fromEntries(greatest);
 }
 
-/** The values that each field has in any of the objects, in the order of their names. */
+/** Groups the values of all objects by field, sorted by field name. */
 function groupByField(maps: readonly object[], merge: string): [name: string, values: unknown[]][] {
   const valuesByName = new Map<string, unknown[]>();
   for (const map of maps) {
@@ -100,7 +100,7 @@ function groupByField(maps: readonly object[], merge: string): [name: string, va
   return byName([...valuesByName]);
 }
 
-/** A text that is the same for values that are equal as JSON, whatever the order of their fields. */
+/** Canonical JSON: equal values give the same text, whatever the order of their fields. */
 function normalTextOf(value: unknown): string {
   return JSON.stringify(value, (_, inner: unknown) =>
     isPlainObject(inner) ? Object.fromEntries(byName(Object.entries(inner))) : inner,
@@ -121,5 +121,5 @@ function fieldsOf(value: unknown): Readonly<Record<string, unknown>> {
 
 function wrongShape(merge: string, expected: string, value: unknown): TypeError {
   const text = JSON.stringify(value) as string | undefined;
-  return new TypeError(`${merge} merges ${expected}, and one value is ${text?.slice(0, 60) ?? typeof value}`);
+  return new TypeError(`${merge} merges ${expected}, but one value is ${text?.slice(0, 60) ?? typeof value}`);
 }

@@ -5,7 +5,7 @@ import { test } from 'node:test';
 
 import { connect } from './client.ts';
 
-test('a write skips a dead node even if fetch does not say why, and a node that has answered is not probed again', async (t) => {
+test('a write skips a dead node even if fetch gives no cause, and a node that has replied is not probed again', async (t) => {
   const asked: string[] = [];
   t.mock.method(Math, 'random', () => 0);
   t.mock.method(globalThis, 'fetch', async (url: string, { method }: RequestInit) => {

@@ -2,16 +2,16 @@
  * Decides whether a node is probed before it gets a write.
  *
  * A write may fail over only if it was certainly not sent. Where `fetch` reports a dead node and a broken connection with
- * the same error, the first write to a dead node would end with an unknown outcome. A probe is a read, so it can always
+ * the same error, the first write to a dead node would fail with an unknown outcome. A probe is a read, so it can always
  * fail over.
  */
 
 import { reportsRefusals } from './runtime.ts';
 
-/** In a series of requests each answer serves as the probe for the next one. */
+/** How long a response proves that a node is up. In a series of requests, each response serves as the probe for the next request. */
 const answerTrustedMs = 100;
 
-/** The time of each node's last answer to any client of this process, by its address. */
+/** The time of each node's last response to any client of this process, by address. */
 const answersInProcess = new Map<string, number>();
 
 export class NodeLiveness {
@@ -20,8 +20,8 @@ export class NodeLiveness {
   readonly #isProbing: boolean;
 
   /**
-   * A runtime that reports refusals probes only at the first contact and after a failure, and only if there is another node:
-   * a node that is frozen, or behind a wrapped `fetch`, is then skipped too.
+   * If the runtime reports refused connections, a node is probed only at first contact and after a failure, and only if
+   * there is another node. The probe then detects a frozen node, or a dead node behind a wrapped `fetch`.
    */
   constructor(client: { readonly nodeCount: number; readonly usesPlatformFetch: boolean }) {
     this.#isProbing = !reportsRefusals || (client.usesPlatformFetch && client.nodeCount > 1);

@@ -1,8 +1,8 @@
 /**
- * A turn at keys that clients of several processes change at once. They would only disturb each other, and read in vain, so one node
- * lets them go one after the other (`POST /keys/turn`).
+ * An advisory lease on keys that clients in several processes update at once. Without it, most of their optimistic attempts
+ * would conflict, so one node queues the clients (`POST /keys/turn`).
  *
- * All that have the same list of nodes ask the same one. If that does not answer they go on as before.
+ * Clients with the same node list ask the same node. If it does not reply, they continue without a lease.
  */
 
 import { readEvents } from './event-stream.ts';
@@ -10,7 +10,7 @@ import type { Failover } from './failover.ts';
 import type { Key } from './found.ts';
 import { keyFieldsOf } from './transaction.ts';
 
-/** Resolves when the turn begins, at the latest after `waitMs`, to the function that ends it; undefined if no node gives one. */
+/** Waits for the lease, for at most `waitMs`, and returns a function that releases it; undefined if the node offers no lease. */
 export async function turnAtNode(
   failover: Failover,
   keys: readonly Key[],

@@ -12,7 +12,7 @@ async function clientOf(t: TestContext): Promise<Client> {
 
 const sell = (shop: Transaction): void => shop.set('sold', (shop.get<number>('sold') ?? 0) + 1);
 
-test('once refuses a change that writes its id, and writes nothing', async (t) => {
+test('once rejects a transaction that writes its id, and writes nothing', async (t) => {
   const db = await clientOf(t);
   for (const keys of [['sold'], ['sold', 'order/1']]) {
     const order = db.once('order/1', keys, (shop) => {
@@ -24,7 +24,7 @@ test('once refuses a change that writes its id, and writes nothing', async (t) =
   assert.deepEqual([await db.has('order/1'), await db.has('sold')], [false, false]);
 });
 
-test('once refuses an id that holds data, and leaves it alone', async (t) => {
+test('once rejects an id that holds data, and leaves the data unchanged', async (t) => {
   const db = await clientOf(t);
   const values = [
     { item: 'apples' },
@@ -47,7 +47,7 @@ test('once refuses an id that holds data, and leaves it alone', async (t) => {
   assert.equal(await db.has('sold'), false);
 });
 
-test('records of earlier clients are read, and a plain result is stored as they store it', async (t) => {
+test('once reads the records of earlier clients, and stores a plain result in their format', async (t) => {
   const db = await clientOf(t);
   await db.put('once/1', { result: { left: 4 } }, { ttlMs: 60_000 });
   await db.put('once/2', {}, { ttlMs: 60_000 });
@@ -63,7 +63,7 @@ test('records of earlier clients are read, and a plain result is stored as they 
   assert.deepEqual((await db.get('once/4'))?.value, { result: ['sold'] });
 });
 
-test('a repetition answers the same values and types as the first call', async (t) => {
+test('a repeated call returns the same values and types as the first call', async (t) => {
   const db = await clientOf(t);
   const at = new Date(86_400_000);
   const nested = { at, list: [undefined, NaN, -Infinity, 2n ** 70n], none: undefined, ['__proto__']: at };
@@ -95,7 +95,7 @@ test('a repetition answers the same values and types as the first call', async (
   assert.equal((await db.get('sold'))?.value, results.length);
 });
 
-test('once stays unknown if no node answers after its write was lost', async () => {
+test('the outcome of once stays unknown if no node replies after its write was lost', async () => {
   let isSent = false;
   const fetch = async (_: string, { method }: RequestInit): Promise<Response> => {
     if (isSent) throw lostConnection('not-sent');

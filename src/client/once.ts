@@ -1,5 +1,5 @@
 /**
- * The record of `once`: the result of a transaction, which is stored under the call's id in the same transaction.
+ * The idempotency record of `once`: the result of a transaction, stored under the call's id in the same transaction.
  *
  *   {"result":{"at":"2026-01-01T00:00:00.000Z"},"result_types":{"members":{"at":{"type":"Date"}}}}
  *
@@ -16,7 +16,7 @@ import { base64Of, bytesOfBase64 } from './stored-siblings.ts';
 import type { OpenTransaction, Transaction } from './transaction.ts';
 import { decodeValue } from './value-encoding.ts';
 
-/** The types of a value and of its members, as far as they are not those of JSON. */
+/** The types of a value and of its members, where JSON cannot express them. */
 interface Types {
   readonly type?: keyof typeof revivers | undefined;
   readonly members?: Readonly<Record<string, Types>>;
@@ -28,7 +28,7 @@ interface OnceRecord {
 }
 
 const recordType = 'application/json';
-/** The longest pause before a call whose outcome is unknown looks for its record. */
+/** Maximum pause before a call with an unknown outcome checks for its record. */
 const restMsMax = 250;
 
 /** Absent in browsers. */
@@ -48,15 +48,15 @@ const revivers = {
 };
 
 /**
- * Makes a change unless `id` has its record. Throws if `id` is a key with data: `VALUE_INVALID` if it holds some, and a
- * `TypeError` if the change writes it.
+ * Runs `change` unless `id` already holds a record. Throws `VALUE_INVALID` if `id` holds other data,
+ * and a `TypeError` if `change` writes `id`.
  */
 export async function onceIn<Result>(
   transaction: OpenTransaction,
   { id, ttlMs }: { readonly id: Key; readonly ttlMs: number },
   change: (transaction: Transaction) => Result | Promise<Result>,
 ): Promise<Result> {
-  const advice = `give once an id that is no key of your data, such as once/${nameOf(id)}`;
+  const advice = `give once an id that is not a key of your data, such as once/${nameOf(id)}`;
   const stored = transaction.stored(id);
   if (stored !== undefined) {
     const record = recordIn(stored, ttlMs);
@@ -65,16 +65,16 @@ export async function onceIn<Result>(
   }
   const result = await change(transaction);
   if (transaction.changes(id))
-    throw new TypeError(`the change writes the key that keeps its result: ${advice}`);
+    throw new TypeError(`the transaction writes the key that stores its result: ${advice}`);
   if (!transaction.isChanged) return result;
   const { json, types } = flattened(result);
   const text = JSON.stringify({ result: json, result_types: types } satisfies OnceRecord);
   transaction.set(id, text, { ttlMs, contentType: recordType });
-  // The first answer comes from the record too, so it can't differ from a repetition.
+  // Decode the first result from the record too, so that it cannot differ from the result of a repeated call.
   return resultOf(JSON.parse(text) as OnceRecord) as Result;
 }
 
-/** Repeats an attempt while its outcome is unknown and time is left: the next one finds the record, or makes the change. */
+/** Retries while the outcome is unknown and time is left. The next attempt either finds the record or applies the transaction. */
 export async function untilKnown<Result>(
   failover: Failover,
   { signal, timeoutMs }: OnceOptions,
@@ -103,7 +103,7 @@ function recordIn(stored: StoredValue, ttlMs: number): OnceRecord | undefined {
   const value = decodeValue(stored, 'json');
   if (typeof value !== 'object' || value === null || Array.isArray(value)) return undefined;
   const names = Object.keys(value);
-  // `{}` is the record of a call without a result, but also an empty cart. Records expire.
+  // `{}` is the record of a call without a result, but could also be application data. Records differ in having a TTL.
   if (names.length === 0 && stored.expiresAtMs === undefined && ttlMs !== Infinity) return undefined;
   return names.every((name) => name === 'result' || name === 'result_types') ? value : undefined;
 }
@@ -112,7 +112,7 @@ function resultOf({ result, result_types: types }: OnceRecord): unknown {
   return revived(result, types);
 }
 
-/** A value as JSON can hold it, and the types that restore it. */
+/** Splits a value into its JSON form and the types needed to restore it. */
 function flattened(value: unknown): { readonly json: unknown; readonly types?: Types | undefined } {
   if (value === undefined) return { json: undefined, types: { type: 'undefined' } };
   if (typeof value === 'bigint') return { json: String(value), types: { type: 'bigint' } };

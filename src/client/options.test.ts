@@ -19,7 +19,7 @@ function countingClient(): { readonly db: Client; readonly urls: readonly string
 
 test('a near miss of an option is refused, before anything is sent', async () => {
   const { db, urls } = countingClient();
-  // Programs without types, and those that pass a variable on, are warned only here.
+  // This check is the only warning for plain JavaScript, and for options passed in a variable.
   const misspelt: object = { ttl: 1_000 };
   const calls = [
     () => db.put('k', 1, misspelt),

@@ -1,4 +1,4 @@
-/** The options of the client's calls. A misspelt option is refused; any other field that a call does not use is ignored. */
+/** The options of the client's methods. A misspelled option is rejected; any other unknown field is ignored. */
 
 import type { ClientEnvironment } from './failover.ts';
 import type { LockOptions } from './lock.ts';
@@ -6,118 +6,116 @@ import type { SubscribeOptions } from './subscription.ts';
 import type { Reading } from './value-encoding.ts';
 
 export interface ConnectOptions {
-  /** The time that a call may take with all its attempts; 10 seconds unless told. */
+  /** The default timeout of a call in milliseconds, including all retries. Default: 10 seconds. */
   readonly timeoutMs?: number;
   /**
-   * A user of the cluster, where it has users, and its password or token. An address may have them too:
-   * `http://alice:secret@127.0.0.1:9001`.
+   * The user name, if the cluster requires authentication; `password` is the user's password or token.
+   * Credentials may also be part of an address: `http://alice:secret@127.0.0.1:9001`.
    */
   readonly user?: string;
   readonly password?: string;
-  /** Sent with every request, such as `Authorization` for a proxy in front. */
+  /** Extra headers for every request, such as `Authorization` for a reverse proxy. */
   readonly headers?: Readonly<Record<string, string>>;
-  /** False keeps the client to the given addresses, instead of sending each request to a replica of its key. */
+  /** Set to false to use only the given addresses, instead of sending each request directly to a replica of its key. */
   readonly routeToReplicas?: boolean;
-  /** For tests: another `fetch`, clock and randomness than those of the platform. */
+  /** For tests: replaces the platform's `fetch`, clocks and randomness. */
   readonly environment?: ClientEnvironment;
 }
 
 export interface RequestOptions {
-  /** Ends the call; what it had begun may still take effect. */
+  /** Aborts the call. A write that was already sent may still be applied. */
   readonly signal?: AbortSignal;
+  /** The timeout of this call in milliseconds, including all retries. Default: the client's `timeoutMs`. */
   readonly timeoutMs?: number;
-  /** `strict` lets only owners of the key count toward R and W; the cluster's setting unless told. */
+  /** `strict` counts only the key's replicas toward R and W; `sloppy` also counts fallback nodes. Default: the cluster's setting. */
   readonly mode?: 'strict' | 'sloppy';
 }
 
 export interface ReadOptions extends RequestOptions {
-  /** Replicas that must answer. */
+  /** The read quorum: how many replicas must reply. Default: the cluster's setting. */
   readonly r?: number;
-  /** How to read the value; by its content type unless told. */
+  /** How to decode the value. By default, its content type decides. */
   readonly as?: Reading;
 }
 
 export interface WatchOptions extends ReadOptions {
-  /** The least pause between two changes; a second unless told. */
+  /** The minimum interval between two reported changes, in milliseconds. Default: 1 second. */
   readonly everyMs?: number;
 }
 
 export interface DeleteOptions extends RequestOptions {
-  /** Replicas that must have the write on disk. */
+  /** The write quorum: how many replicas must have the write on disk. Default: the cluster's setting. */
   readonly w?: number;
-  /** With 2 the call waits until another region has the write, too. */
+  /** Set to 2 to wait until a second region has the write too. */
   readonly regions?: 2;
-  /** The version that this write follows: it wins over that one whatever the clocks say. */
+  /** A version that this write must be ordered after, regardless of clock skew. This is not a condition; see `ifVersion`. */
   readonly after?: string | undefined;
-  /** Only if the key still has this version; otherwise the call is rejected with the outcome `conflict`. */
+  /** Compare-and-set: writes only if the key still has this version. Otherwise the call rejects with the outcome `conflict`. */
   readonly ifVersion?: string;
-  /** For a key that keeps siblings: replaces the values that were read with this context, and no others. */
+  /** For a key that keeps siblings: the causal context of a read. The write replaces only the values that the read returned. */
   readonly context?: string | undefined;
 }
 
 export interface WriteOptions extends DeleteOptions {
-  /** The value is gone after so many milliseconds; `Infinity` keeps it. */
+  /** The value expires after this many milliseconds. Default: `Infinity`, no expiry. */
   readonly ttlMs?: number;
-  /** Text, JSON or bytes, by the kind of the value, unless told. */
+  /** The media type to store. Default: text, JSON or bytes, according to the type of the value. */
   readonly contentType?: string;
-  /** Only if the key has no value. */
+  /** Writes only if the key does not exist. Otherwise the call rejects with the outcome `conflict`. */
   readonly ifAbsent?: boolean;
 }
 
 export interface AddOptions extends Omit<RequestOptions, 'mode'> {
-  /**
-   * A number that begins with this call is gone after so many milliseconds; one that is there keeps its time.
-   */
+  /** The TTL in milliseconds if this call creates the counter. An existing counter keeps its expiry. */
   readonly ttlMs?: number;
   /**
-   * If the sum would be below it, nothing is added, and the call is rejected with the outcome `conflict`: 0 for
-   * stock.
+   * The minimum result, such as 0 for stock. If the sum would be lower, nothing is added, and the call rejects with the outcome `conflict`.
    */
   readonly least?: number | bigint;
 }
 
 export interface UpdateOptions extends Omit<RequestOptions, 'mode'> {
-  /** How to read the value, as for `get`. Needed for a text that a Redis client wrote: it has no type. */
+  /** How to decode the value, as for `get`. Required for a string written by a Redis client, which has no content type. */
   readonly as?: Reading;
-  /** The new value is gone after so many milliseconds; `Infinity` keeps it. Unless told, it has the time of the former one. */
+  /** The new value expires after this many milliseconds; `Infinity` removes the expiry. Default: the old value's expiry. */
   readonly ttlMs?: number;
-  /** Unless told, that of the former value if the new one is of its kind. */
+  /** The media type to store. Default: that of the old value, if both values are text, both JSON or both bytes. */
   readonly contentType?: string;
 }
 
 export interface MergeOptions extends RequestOptions {
   readonly r?: number;
   readonly w?: number;
-  /** How to read the values, as for `update`. */
+  /** How to decode the values, as for `update`. */
   readonly as?: Reading;
-  /** As for `update`. Of several values, the new one has the longest time. */
+  /** As for `update`. By default, the merged value gets the latest expiry among the siblings. */
   readonly ttlMs?: number;
   readonly contentType?: string;
 }
 
 export interface TransactOptions extends Omit<RequestOptions, 'mode'> {
-  /** How to read the values, as for `update`. */
+  /** How to decode the values, as for `update`. */
   readonly as?: Reading | undefined;
 }
 
 export interface OnceOptions extends TransactOptions {
-  /** The time for which repetitions are recognised; a day unless told, and `Infinity` for ever. */
+  /** How long the result is kept to recognize repeated calls, in milliseconds; `Infinity` keeps it forever. Default: one day. */
   readonly ttlMs?: number;
 }
 
 export interface LimitOptions extends Omit<RequestOptions, 'mode'> {
-  /** The number of uses that are allowed in that time. */
+  /** The number of uses allowed per window. */
   readonly count: number;
-  /** The milliseconds from the first use after which the count starts again; `Infinity` for never. */
+  /** The length of the window in milliseconds, counted from the first use. With `Infinity` the count never resets. */
   readonly perMs: number;
 }
 
 export interface CommandOptions extends Omit<RequestOptions, 'mode'> {
-  /** With `bytes` all strings of the reply are bytes; otherwise only those that are not UTF-8. */
+  /** With `bytes`, all strings of the reply are returned as bytes. By default, only strings that are not UTF-8 are. */
   readonly as?: 'bytes';
 }
 
-/** All options of a type: the compiler misses one that is left out, and one too many. */
+/** The names of all options of a type. The compiler reports a missing or an extra name. */
 type Names<Options> = Readonly<Record<keyof Options, true>>;
 
 const ofRequest: Names<RequestOptions> = { signal: true, timeoutMs: true, mode: true };
@@ -178,7 +176,7 @@ const optionsOf = {
   subscribe: ofSubscribe,
 } as const;
 
-/** The options of any call, which are never taken for a misspelling of another one. */
+/** The option names of all methods. A name in this set is never treated as a misspelling. */
 const allNames: ReadonlySet<string> = new Set(
   Object.values(optionsOf).flatMap((names) => Object.keys(names)),
 );
@@ -186,8 +184,8 @@ const allNames: ReadonlySet<string> = new Set(
 const typoLengthMin = 6;
 
 /**
- * Throws a `TypeError` for a near miss of an option that is not given: a value with a `ttl` would silently stay for ever.
- * Other fields are ignored, since programs share one object among calls, or pass all their settings.
+ * Throws a `TypeError` for a near miss of an option that is not set: with `ttl` instead of `ttlMs`, a value would silently never
+ * expire. Other fields are ignored, because programs share one object among calls, or pass all their settings.
  */
 export function checkOptions(call: keyof typeof optionsOf, options: object): void {
   const given = options as Readonly<Record<string, unknown>>;

@@ -4,7 +4,7 @@ import { test, type TestContext } from 'node:test';
 import { startHarness } from '../../test/support/frontends/test-harness.ts';
 import { connect, type Client, type LimitOptions } from './client.ts';
 
-/** A client whose clocks are the node's, which only `pass` advances. */
+/** A client that shares the node's clocks, which only `pass` advances. */
 async function stageOf(
   t: TestContext,
 ): Promise<{ readonly db: Client; readonly pass: (ms: number) => void }> {
@@ -18,7 +18,7 @@ async function stageOf(
 const allowed = (left: number): object => ({ isAllowed: true, left, retryAfterMs: 0 });
 const refused = (retryAfterMs: number): object => ({ isAllowed: false, left: 0, retryAfterMs });
 
-test('a limit lets so many uses pass, counts no refused one, and starts again after its time', async (t) => {
+test('a limit allows count uses, does not count rejected uses, and resets after its window', async (t) => {
   const { db, pass } = await stageOf(t);
   const rule = { count: 3, perMs: 60_000 };
   const uses = await Promise.all(Array.from({ length: 5 }, () => db.limit('ada', rule)));
@@ -44,7 +44,7 @@ test('a counter that was reset by put starts a window with its next use', async 
   assert.deepEqual(await db.limit('ada', rule), allowed(1));
 });
 
-test('a used-up counter without an expiry, or with a longer one, ends when the refusal says', async (t) => {
+test('a used-up counter with no expiry, or a later expiry, expires at the reported retry time', async (t) => {
   const { db, pass } = await stageOf(t);
   const rule = { count: 1, perMs: 2_000 };
   for (const key of ['stuck', 'stuck long ago']) await db.put(key, -1);
@@ -60,7 +60,7 @@ test('a used-up counter without an expiry, or with a longer one, ends when the r
   }
 });
 
-test('a rule may be text, and one that is missing or no number is refused', async (t) => {
+test('a rule may be given as strings, and a missing or non-numeric rule is rejected', async (t) => {
   const { db } = await stageOf(t);
   const limit = (rule: object): Promise<unknown> => db.limit('ada', rule as LimitOptions);
   for (const perMs of [undefined, null, '', 'soon', 0, -1, NaN])

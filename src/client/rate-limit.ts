@@ -1,8 +1,8 @@
 /**
- * A rate limit with a fixed window: a counter that expires at the end of the window.
+ * A fixed-window rate limiter: a counter that expires at the end of the window.
  *
- * The counter goes down, since a node can refuse a sum that is too small. An addition sets the expiry of a new counter only.
- * So one that was reset by `put`, or started with a longer window, gets its expiry here, and no limit blocks for ever.
+ * The counter counts down, because a node can enforce a minimum but not a maximum. An addition sets the expiry only of a new
+ * counter. If a counter was reset by `put`, or started with a longer window, the client sets its expiry, so no limit blocks forever.
  */
 
 import type { Failover } from './failover.ts';
@@ -10,12 +10,12 @@ import type { Found } from './found.ts';
 import { StoreError } from './store-error.ts';
 import { writtenAtMsOf } from './stored-siblings.ts';
 
-/** The answer of `limit`. */
+/** The result of `limit`. */
 export interface Limited {
   readonly isAllowed: boolean;
-  /** The uses that are left now. */
+  /** The number of uses left in this window. */
   readonly left: number;
-  /** The time until the next attempt; 0 if it is allowed. */
+  /** How long to wait before trying again, in milliseconds; 0 if this use is allowed. */
   readonly retryAfterMs: number;
 }
 
@@ -24,7 +24,7 @@ export interface LimitRule {
   readonly perMs: number;
 }
 
-/** The key of a limit. Calls whose condition does not hold are rejected with the outcome `conflict`. */
+/** The operations on a limiter's key. If its condition does not hold, an operation rejects with the outcome `conflict`. */
 export interface LimitCounter {
   /** Subtracts one unless that leaves less than `least`, and returns the new value. */
   readonly decrement: (least: number, ttlMs: number) => Promise<number>;
@@ -34,10 +34,10 @@ export interface LimitCounter {
   readonly remove: (found: Found<string>) => Promise<unknown>;
 }
 
-/** A window may end between the refusal and the read that follows it. */
+/** A window may expire between a rejected decrement and the read that follows it. */
 const attemptsMax = 3;
 
-/** Counts a use. Throws a `RangeError` for a rule that is none. */
+/** Counts a use. Throws a `RangeError` for an invalid rule. */
 export async function countUse(counter: LimitCounter, failover: Failover, rule: LimitRule): Promise<Limited> {
   const { count, perMs } = checkedRule(rule);
   for (let attempt = 1; attempt <= attemptsMax; attempt++) {
@@ -49,25 +49,25 @@ export async function countUse(counter: LimitCounter, failover: Failover, rule: 
     const found = await counter.read();
     if (found === undefined && count === 0) return refused(perMs);
     if (found === undefined) continue;
-    // The window started with the last counted use at the latest. Both times are the nodes', so this clock does not matter.
+    // The window started no later than the last counted use. Both times come from the nodes, so the local clock does not matter.
     const { expiresAtMs = Infinity } = found;
     const endMs = Math.min(expiresAtMs, writtenAtMsOf(found.version) + perMs);
     if (endMs === expiresAtMs || (await counter.expireAt(found, endMs).catch(ignoreConflict)) !== undefined)
       return refused(Math.min(Math.ceil(failover.wallMsUntil(endMs)), perMs));
-    // That time has passed. If another client has written the counter instead, this deletes nothing.
+    // The window is over. If the conflict came from another client's write instead, this deletes nothing.
     await counter.remove(found).catch(ignoreConflict);
   }
   return refused(0);
 }
 
-/** Gives a counter without an expiry that of its first use. */
+/** If the counter has no expiry, sets it to `perMs` after the first use. */
 async function startWindow(counter: LimitCounter, perMs: number): Promise<void> {
   try {
     const found = await counter.read();
     if (found !== undefined && found.expiresAtMs === undefined)
       await counter.expireAt(found, writtenAtMsOf(found.version) + perMs);
   } catch (error) {
-    // The use is counted and allowed. The first refusal sets the expiry.
+    // The use is already counted and allowed. The first rejected use will set the expiry.
     if (!(error instanceof StoreError)) throw error;
   }
 }
@@ -81,13 +81,12 @@ function ignoreConflict(error: unknown): undefined {
   throw error;
 }
 
-/** Programs without types pass settings as the environment has them: as text, or not at all. */
+/** Validates a rule. Plain JavaScript may pass environment variables, which are strings or undefined. */
 function checkedRule(rule: Readonly<Record<keyof LimitRule, unknown>>): LimitRule {
   const [count, perMs] = [numberOf(rule.count), numberOf(rule.perMs)];
   if (!Number.isSafeInteger(count) || count < 0)
-    throw new RangeError(`count must be a whole number of 0 or more, and is ${String(rule.count)}`);
-  if (!(perMs >= 1))
-    throw new RangeError(`perMs must be a time of 1 ms or more, and is ${String(rule.perMs)}`);
+    throw new RangeError(`count must be a whole number of 0 or more, not ${String(rule.count)}`);
+  if (!(perMs >= 1)) throw new RangeError(`perMs must be a time of 1 ms or more, not ${String(rule.perMs)}`);
   return { count, perMs: Math.ceil(perMs) };
 }
 

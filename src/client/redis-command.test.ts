@@ -8,7 +8,7 @@ import { commands } from '../frontends/redis/command-table.ts';
 import { connect, StoreError, type CommandArgument } from './client.ts';
 import { readCommands } from './redis-command.ts';
 
-test('a command takes text, numbers and bytes, and answers as Redis does', async (t) => {
+test('a command takes strings, numbers and bytes, and replies as Redis does', async (t) => {
   const db = connect((await startCommandHarness(t)).url);
   assert.equal(await db.command('ZINCRBY', 'board', 1.5, 'ada'), '1.5');
   assert.equal(await db.command('zadd', 'board', -Infinity, 'bob'), 1);
@@ -74,7 +74,7 @@ test('a command fails over only if it reads, or was certainly not applied', asyn
   }
 });
 
-test('no command that the client repeats is one that writes, and it knows those that write key by key', () => {
+test('no command that the client treats as a read writes, and the client knows which commands write key by key', () => {
   const writes = commands.filter(({ flags }) => flags.includes('write'));
   assert.deepEqual(
     writes.map(({ name }) => name).filter((name) => readCommands.has(name)),

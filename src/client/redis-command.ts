@@ -1,8 +1,8 @@
 /**
- * One Redis command by `POST /commands`.
+ * Runs one Redis command through `POST /commands`.
  *
- * A command that only reads fails over like any read. Any other is sent again only if it was certainly not applied: it was
- * never sent, or the node refused all of it. An error reply proves that only for commands that are all or nothing.
+ * A read-only command fails over like any read. A write is retried only if it was certainly not applied: it was never sent, or
+ * the node rejected all of it. An error reply proves that only for atomic commands.
  */
 
 import type { Failover, Failure, Sent } from './failover.ts';
@@ -12,7 +12,7 @@ import { base64Of, bytesOfBase64 } from './stored-siblings.ts';
 
 export type CommandArgument = string | number | bigint | Uint8Array;
 
-/** A reply as RESP2 has it. Strings that are not UTF-8 are bytes, and integers beyond 2^53 are text. */
+/** A RESP2 reply. Strings that are not UTF-8 are returned as bytes, and integers beyond 2^53 as strings. */
 export type CommandReply = string | number | null | Uint8Array | StoreError | readonly CommandReply[];
 
 type JsonReply =
@@ -23,7 +23,7 @@ type JsonReply =
   | { readonly error: string }
   | readonly JsonReply[];
 
-/** Commands that change nothing. One that is missing here is treated as a write, which is safe. */
+/** Read-only commands. A command that is missing here is treated as a write, which is safe. */
 export const readCommands: ReadonlySet<string> = new Set(
   `get mget getrange substr strlen getbit bitcount bitpos bitfield_ro pfcount lcs
   hget hmget hgetall hkeys hvals hexists hlen hstrlen hrandfield hscan httl hpttl hexpiretime hpexpiretime
@@ -38,10 +38,10 @@ export const readCommands: ReadonlySet<string> = new Set(
 
 /** A script keeps its writes when it fails, and may return any error. */
 const scriptCommands = /^(?:eval|evalsha|fcall)$/;
-/** Codes with which another node, or this one a little later, may do better. */
+/** Error codes after which a retry, on another node or later, may succeed. */
 const temporaryCodes = /^(?:TRYAGAIN|BUSY|NOQUORUM|STOPPING|CLUSTERDOWN)$/;
 
-/** Separates the options, a plain object at the end, from the words of a command. */
+/** Separates the options, a plain object at the end, from the arguments of a command. */
 export function splitOptions(all: readonly unknown[]): [words: readonly unknown[], options: CommandOptions] {
   const last = all.at(-1);
   if (Object.prototype.toString.call(last) !== '[object Object]') return [all, {}];
@@ -77,14 +77,14 @@ export async function runCommand(
   return decoded(replyIn(await failover.send({ ...request, signal, timeoutMs })) ?? null, as);
 }
 
-/** The outcome of a write that was answered with an error. */
+/** The outcome of a write that got an error reply. */
 function outcomeOf(name: string, argumentCount: number, error: string): StoreErrorOutcome {
   const code = codeOf(error);
   if (scriptCommands.test(name)) return code === 'NOSCRIPT' ? 'not-applied' : 'unknown';
   // These write each key separately, so one may fail after others were written.
   const isPartial = name === 'mset' ? argumentCount > 2 : /^(?:del|unlink)$/.test(name) && argumentCount > 1;
   const mayBePartial = (isPartial || /^flush(?:all|db)$/.test(name)) && code !== 'NOPERM';
-  // A reply that is too long has no code of its own.
+  // The error for a reply that is too large has no code of its own; `lone-calls.ts` keeps this prefix stable.
   const isApplied = error.startsWith('ERR it was carried out');
   return code === 'UNKNOWN' || mayBePartial || isApplied ? 'unknown' : 'not-applied';
 }
@@ -95,10 +95,10 @@ function jsonOfArgument(word: unknown, at: number): string | { readonly base64: 
   if (typeof word === 'string' && word.isWellFormed()) return word;
   if (typeof word === 'bigint') return String(word);
   if (typeof word === 'number' && !Number.isNaN(word)) return String(word).replace('Infinity', 'inf');
-  throw new TypeError(`argument ${at} of the command is no valid text, number, bigint or Uint8Array`);
+  throw new TypeError(`argument ${at} of the command is not a valid string, number, bigint or Uint8Array`);
 }
 
-/** Undefined for the list of commands, which a redirect leads to. Throws for a body that is not JSON. */
+/** Undefined if a redirect turned the POST into a GET, which returns the command list. Throws for a body that is not JSON. */
 function replyIn({ body }: Sent): JsonReply | undefined {
   const { replies } = JSON.parse(new TextDecoder().decode(body)) as { replies?: readonly JsonReply[] };
   return replies?.[0];

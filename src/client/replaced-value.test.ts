@@ -35,7 +35,7 @@ async function stageOf(t: TestContext): Promise<Stage> {
 
 const needsAs = { code: 'VALUE_INVALID', outcome: 'not-applied', message: /\bas:/ };
 
-test('a text without a type is changed as its reader says, and otherwise not at all', async (t) => {
+test('a string without a content type is updated only if the caller says how to decode it', async (t) => {
   const { db, write, read } = await stageOf(t);
   const cart = '{"apples":1}';
   await write('{a}cart', cart);
@@ -60,11 +60,11 @@ test('a text without a type is changed as its reader says, and otherwise not at 
   assert.deepEqual((await db.get('bytes'))?.value, Uint8Array.of(65, 66));
 });
 
-test('a collection of Redis clients does not become JSON', async (t) => {
+test('a Redis collection is not overwritten with JSON', async (t) => {
   const { db, write, read } = await stageOf(t);
   const { value, contentType } = encodeCollection(new Hash(new Map([['apples', '1']])));
   await write('{a}hash', value, contentType);
-  const refused = { code: 'VALUE_INVALID', outcome: 'not-applied', message: /a hash of Redis clients/ };
+  const refused = { code: 'VALUE_INVALID', outcome: 'not-applied', message: /a Redis hash/ };
   for (const as of ['json', undefined] as const) {
     const options = as === undefined ? {} : { as };
     await assert.rejects(
@@ -80,7 +80,7 @@ test('a collection of Redis clients does not become JSON', async (t) => {
   assert.deepEqual((await db.get('{a}hash'))?.value, { apples: '1' });
 });
 
-test('a new value keeps the type and the expiry of the former one, unless told otherwise', async (t) => {
+test('a new value keeps the content type and expiry of the old value by default', async (t) => {
   const { db, write, read } = await stageOf(t);
   const expiresAt = Date.now() + 3_600_000;
   await write('{a}page', '<p>1', 'text/html', `?expires_at=${expiresAt}`);
@@ -102,7 +102,7 @@ test('a new value keeps the type and the expiry of the former one, unless told o
   }
 });
 
-test('merged values are read as told, and the result stays as long as any of them', async (t) => {
+test('siblings are decoded as requested, and the merged value gets their latest expiry', async (t) => {
   const { db, write, read } = await stageOf(t);
   const expiresAt = Date.now() + 3_600_000;
   await write('tags/1', '["a"]', undefined, '?ttl=5000');

@@ -1,9 +1,10 @@
 /**
- * A value that a function turns into a new one, which keeps its type, its expiry and the digits of its numbers.
+ * Decoding and encoding for a read-modify-write. The new value keeps the content type, the expiry and the exact numbers of the
+ * old value.
  *
- * The function must get the value as its writer meant it. Redis clients write texts without a type, which are read as
- * bytes unless told, and arithmetic or `{ ...cart }` on these would store nonsense. Their hashes, sets and lists are
- * shown as JSON, which would take the place of the collection.
+ * The update function must get the value as its writer meant it, so two cases are rejected. Strings from Redis clients have no
+ * content type and would be decoded as bytes, on which arithmetic or `{ ...cart }` stores nonsense. Redis hashes, sets and lists
+ * are served as JSON, and writing that JSON back would replace the collection.
  */
 
 import type { ExactNumbers } from './exact-numbers.ts';
@@ -14,12 +15,9 @@ import { decodeValue, encodeValue, isText, readingOf, type Reading } from './val
 export interface StoredValue {
   readonly body: Uint8Array;
   readonly contentType: string;
-  /**
-   * The type in the store where `contentType` doesn't tell it: `none`, or that of a collection. Nodes of the first
-   * releases leave it out.
-   */
+  /** The stored type, if it differs from `contentType`: `none`, or the type of a Redis collection. Early releases omit it. */
   readonly storedType?: string | undefined;
-  /** Milliseconds since 1970; undefined for a value that stays. */
+  /** Unix time in milliseconds; undefined for a value without a TTL. */
   readonly expiresAtMs?: number | undefined;
 }
 
@@ -31,7 +29,7 @@ export interface NewValue {
 }
 
 export interface NewValueOptions {
-  /** How the replaced value was read. */
+  /** How the replaced value was decoded. */
   readonly as?: Reading | undefined;
   readonly contentType?: string | undefined;
   readonly ttlMs?: number | undefined;
@@ -49,15 +47,15 @@ export function storedValueOf({ headers, contentType, body }: Sent): StoredValue
   };
 }
 
-/** Throws `VALUE_INVALID` for a value of which a new one would be something else. */
+/** Throws `VALUE_INVALID` for a Redis collection, which a write would replace with JSON. */
 export function refuseCollection({ storedType = '' }: StoredValue): void {
   const [, collection] = collectionType.exec(storedType) ?? [];
   if (collection === undefined) return;
-  const message = `this is a ${collection} of Redis clients, and would become JSON: change it with their commands`;
+  const message = `this key holds a Redis ${collection}, which this write would replace with JSON: use Redis commands to change it`;
   throw new StoreError('VALUE_INVALID', message, { outcome: 'not-applied' });
 }
 
-/** The argument of the function. Throws `VALUE_INVALID` for a value that it could only destroy. */
+/** Decodes the argument of an update function. Throws `VALUE_INVALID` for a value that the update would corrupt. */
 export function decodeToReplace(
   stored: StoredValue,
   as: Reading | undefined,
@@ -67,7 +65,7 @@ export function decodeToReplace(
   const { storedType, body } = stored;
   if (as === undefined && storedType === 'none' && isText(body)) {
     const message =
-      "this text was written without a type, as Redis clients do: say how to read it, such as { as: 'json' }";
+      "this value has no content type, like all strings from Redis clients: say how to decode it, such as { as: 'json' }";
     throw new StoreError('VALUE_INVALID', message, { outcome: 'not-applied' });
   }
   const value = decodeValue(stored, as);
@@ -76,7 +74,7 @@ export function decodeToReplace(
   return value;
 }
 
-/** The new value as it is sent. `isOneOfSeveral` says that it is made of siblings, of which `replaced` is one. */
+/** Encodes the new value. `isOneOfSeveral` means that it was merged from several siblings, including `replaced`. */
 export function encodeOver(
   value: unknown,
   replaced: StoredValue | undefined,
@@ -98,14 +96,14 @@ export function encodeOver(
   };
 }
 
-/** The value that stays longest. */
+/** The value that expires last. */
 export function longestLived<Value extends StoredValue>(values: readonly Value[]): Value | undefined {
   const [first, ...others] = values;
   const endOf = ({ expiresAtMs = Infinity }: Value): number => expiresAtMs;
   return first && others.reduce((longest, each) => (endOf(each) > endOf(longest) ? each : longest), first);
 }
 
-/** The parameter `ttl`; without it the value stays. */
+/** The `ttl` query parameter; undefined for no expiry. */
 export function ttlOf(ttlMs: number | undefined): number | undefined {
   return ttlMs === Infinity ? undefined : ttlMs;
 }

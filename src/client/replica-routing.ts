@@ -1,23 +1,23 @@
 /**
- * Chooses a key's replicas for a request. An atomic update takes one round trip at a replica and two elsewhere, and a hot key is fast
- * only if all its clients use the same node.
+ * Token-aware routing: sends a request to the replicas of its key. An atomic update takes one round trip at a replica and two
+ * elsewhere, and a hot key is fast only if all its clients use the same node.
  *
- * The ring is learned in the background, so no call waits for it. It is used only if the client was given the address of a member:
- * any other address is a proxy, which the client must not bypass. A member gets requests once it has answered as that member of the
- * same cluster, and until one of them fails.
+ * The ring is fetched in the background, so no call waits for it. It is used only if the client was given the address of a member:
+ * any other address is a proxy, which the client must not bypass. A member gets requests once it has confirmed its address and
+ * cluster id, and until a request to it fails.
  */
 
 import { parseRing, replicasOf, type Ring } from './ring.ts';
 
 export interface RoutedNode {
-  /** Without a slash at its end. */
+  /** The base URL, without a trailing slash. */
   readonly base: string;
   readonly headers: Readonly<Record<string, string>>;
 }
 
 export interface ReplicaRoutingOptions {
   readonly now: () => number;
-  /** The given node that the client uses at present. */
+  /** The configured node that the client currently uses. */
   readonly present: () => RoutedNode;
   /** Resolves to the body of `GET /ring`, or to undefined. Never rejects. */
   readonly askRing: (node: RoutedNode) => Promise<Uint8Array | undefined>;
@@ -25,15 +25,15 @@ export interface ReplicaRoutingOptions {
 
 /** A program that makes only a few calls gains nothing from the ring. */
 const callsBeforeRing = 2;
-/** How often a client that is in use asks for the ring, and tries the members that it does not use. */
+/** How often an active client refreshes the ring and retries unreachable members. */
 const refreshMs = 30_000;
-/** After a failure it does so sooner at first, since a node may only have restarted. */
+/** The first refresh after a failure comes sooner, since the node may only have restarted. */
 const retryMsMin = 1_000;
 
 export class ReplicaRouting {
   readonly #options: ReplicaRoutingOptions;
   #ring: Ring | undefined;
-  /** The members that have answered, by their addresses. */
+  /** The members that have replied, by address. */
   readonly #reachable = new Map<string, RoutedNode>();
   #calls = 0;
   #refreshAtMs = -Infinity;
@@ -56,7 +56,7 @@ export class ReplicaRouting {
     return replicasOf(this.#ring, bytes).flatMap((address) => this.#reachable.get(address) ?? []);
   }
 
-  /** Leaves a node out until it answers again. */
+  /** Excludes a node until it replies again. */
   leave({ base }: RoutedNode): void {
     for (const [address, node] of this.#reachable) {
       if (node.base !== base) continue;
@@ -68,7 +68,7 @@ export class ReplicaRouting {
 
   async #refresh(): Promise<void> {
     const given = this.#options.present();
-    // The given node may be down while the replicas serve all calls.
+    // The configured node may be down while the replicas serve all calls.
     const [member] = this.#reachable.values();
     const ofGiven = await this.#ask(given);
     const source = ofGiven === undefined && member !== undefined ? member : given;

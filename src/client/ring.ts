@@ -1,19 +1,19 @@
-/** The answer to `GET /ring`: which nodes hold a key. A stale or wrong ring only costs round trips, since any node serves any key. */
+/** The response to `GET /ring`, which maps keys to replicas. A stale or wrong ring only costs round trips: any node serves any key. */
 
 import { partitionOf, tokenOf } from '../core/ring/token.ts';
 
 export interface Ring {
   readonly cluster_id: string | null;
-  /** The address of the node that has answered, as a position in `addresses`. */
+  /** The index in `addresses` of the node that replied. */
   readonly self: number;
   /** `host:port` for clients. */
   readonly addresses: readonly string[];
-  /** For each partition, its replicas in their order of preference, as positions in `addresses`. */
+  /** For each partition, its replicas in preference order, as indexes into `addresses`. */
   readonly replicas: readonly (readonly number[])[];
   readonly groups: readonly string[];
 }
 
-/** Undefined for anything else, such as the page of a proxy. */
+/** Returns undefined if the body is not a ring, such as a proxy's error page. */
 export function parseRing(body: Uint8Array): Ring | undefined {
   try {
     const ring = JSON.parse(new TextDecoder().decode(body)) as Ring;
@@ -33,7 +33,7 @@ export function replicasOf(ring: Ring, key: Uint8Array): readonly string[] {
 
 const [open, close] = [0x7b, 0x7d];
 
-/** A key of a group lies in the record of that group (core/groups/named-groups.ts). */
+/** The key of the record that stores `key`. All keys of a key group share one record (core/groups/named-groups.ts). */
 export function recordOf(key: Uint8Array, groups: readonly string[]): Uint8Array {
   const start = groups.includes('{}') ? key.indexOf(open) : -1;
   const end = start < 0 ? -1 : key.indexOf(close, start + 1);

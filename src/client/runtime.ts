@@ -12,6 +12,6 @@ const { navigator, process, Deno } = globalThis as {
  */
 export const isolatesRequests: boolean = navigator?.userAgent === 'Cloudflare-Workers';
 
-/** Whether `fetch` tells a refused connection from one that broke. It does in Node, Bun and Deno, but not in workerd or browsers. */
+/** Whether `fetch` distinguishes a refused connection from a broken one. True in Node, Bun and Deno, but not in workerd or browsers. */
 export const reportsRefusals: boolean =
   !isolatesRequests && (process?.versions?.node !== undefined || Deno !== undefined);

@@ -1,4 +1,4 @@
-/** The calls that every shop would write by itself: a lock that is only tried, and the expiry of a value. */
+/** Tests of two conveniences: `tryLock`, and the expiry that `get` returns. */
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -16,7 +16,7 @@ test('tryLock runs its work only under a free lock, and hides no error of the wo
   await assert.rejects(needsItTwice, { code: 'LOCKED' });
 });
 
-test('get tells when a value expires, and nothing of a value that stays', async (t) => {
+test('get returns the expiry of a value, and omits it for a value without a TTL', async (t) => {
   const { port, node } = await startHarness(t);
   const db = connect(`http://127.0.0.1:${port}`);
   await db.put('session', 'ada', { ttlMs: 60_000 });

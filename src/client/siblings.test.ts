@@ -17,7 +17,7 @@ const failsWith =
   (error: unknown): boolean =>
     error instanceof StoreError && error.code === code;
 
-test('a key with several values is read by siblings, and a write with their context replaces just them', async () => {
+test('siblings() reads all values of a key, and a write with their context replaces only those', async () => {
   const node = new SiblingNode();
   const db = clientOf(node.fetch);
   assert.deepEqual(await db.siblings('cart/1'), { siblings: [], context: '' });
@@ -42,7 +42,7 @@ test('a key with several values is read by siblings, and a write with their cont
   await assert.rejects(db.put('cart/1', '', { context, after: first.version }), TypeError);
 });
 
-test('a merge writes only what it changes, and deletes by undefined', async () => {
+test('a merge writes only if the value changes, and deletes if it returns undefined', async () => {
   const node = new SiblingNode();
   const db = clientOf(node.fetch);
   await Promise.all([db.put('tags/1', ['a']), db.put('tags/1', ['b'])]);
@@ -66,7 +66,7 @@ test('a merge of a plain key is refused, since others could overwrite it', async
   );
 });
 
-test('a write that misses its quorum again and again leaves its value once', async () => {
+test('a write that repeatedly misses its quorum leaves only one sibling', async () => {
   const node = new SiblingNode();
   let misses = 5;
   const db = clientOf(async (url, init) => {

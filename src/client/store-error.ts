@@ -1,20 +1,23 @@
-/** The error with which calls of the client are rejected. */
+/** The error class of the client. */
 
 /**
- * `unknown`: the write may have taken effect, or do so later. `not-applied`: it is nowhere, and can be
- * repeated. `conflict`: it is nowhere, because its condition does not hold.
+ * What happened to a failed write.
+ * - `unknown`: it may have been applied, or may still be.
+ * - `not-applied`: it was not applied, and is safe to retry.
+ * - `conflict`: it was not applied, because its condition did not hold.
  */
 export type StoreErrorOutcome = 'unknown' | 'not-applied' | 'conflict';
 
+/** The error of a failed request. Check `code` and `outcome`; the wording of `message` may change. */
 export class StoreError extends Error {
-  /** Stable, as listed in docs/errors.md; `UNREACHABLE` and `TIMEOUT` where no node answered. */
+  /** A stable code, listed in docs/errors.md; `UNREACHABLE` or `TIMEOUT` if no node replied. */
   readonly code: string;
-  /** For writes; undefined for reads. */
+  /** Whether the failed write was applied; undefined for reads. */
   readonly outcome: StoreErrorOutcome | undefined;
-  /** Replicas that had acknowledged, and how many were required, where the node said so. */
+  /** How many replicas acknowledged the request, and how many were required, if the node reported it. */
   readonly acknowledged: number | undefined;
   readonly required: number | undefined;
-  /** The time until the next attempt, where the node said so. */
+  /** How long to wait before a retry, in milliseconds, if the node reported it. */
   readonly retryAfterMs: number | undefined;
 
   constructor(
@@ -38,7 +41,7 @@ export class StoreError extends Error {
   }
 }
 
-/** Copies a failure with another outcome. */
+/** Copies an error with a different outcome. */
 export function withOutcome(
   error: StoreError,
   outcome: StoreErrorOutcome,
@@ -48,13 +51,13 @@ export function withOutcome(
   return new StoreError(code, message, { acknowledged, required, retryAfterMs, cause, outcome });
 }
 
-/** `fetch` follows a redirect of a `POST` by a `GET`, which succeeds and changes nothing. */
+/** The error for a redirected `POST`: `fetch` follows it with a `GET`, which succeeds but writes nothing. */
 export function redirected(status: number): StoreError {
-  const message = 'a redirect made a read of this change: connect to the address that it leads to';
+  const message = 'a redirect turned this write into a read: connect directly to the redirect target';
   return new StoreError(`HTTP_${status}`, message, { outcome: 'not-applied' });
 }
 
-/** The failure of a write that another attempt may have carried out. */
+/** Marks the outcome of an error as unknown, because an earlier attempt may have been applied. */
 export function unknownAfter(error: StoreError): StoreError {
   if (error.outcome === 'unknown') return error;
   return withOutcome(error, 'unknown', `${error.message}; another attempt may have taken effect`);

@@ -1,4 +1,4 @@
-/** The values of a key that keeps siblings, as a node answers them (docs/http-api.md). */
+/** Parses a node's response for a key that keeps siblings (docs/http-api.md). */
 
 import type { Sent } from './failover.ts';
 import { storedValueOf, type NewValue, type StoredValue } from './replaced-value.ts';
@@ -12,11 +12,11 @@ export interface StoredSibling extends StoredValue {
 export interface StoredSiblings {
   /** Oldest first. */
   readonly siblings: readonly StoredSibling[];
-  /** A write with it replaces just these; empty if there are none. */
+  /** The causal context: a write with it replaces exactly these siblings. Empty if there are none. */
   readonly context: string;
 }
 
-/** Throws `NO_SIBLINGS` if the key is a plain one. */
+/** Throws `NO_SIBLINGS` if the key does not keep siblings. */
 export function storedSiblingsOf(answer: Sent): StoredSiblings {
   const { status, headers, contentType, body } = answer;
   if (status === 404) return { siblings: [], context: '' };
@@ -49,7 +49,7 @@ function isBadRequest(error: unknown): error is StoreError {
 
 function noSiblings(cause?: StoreError): StoreError {
   const message =
-    "this key keeps no siblings: change it with update(), or name its prefix in the cluster's settings";
+    "this key keeps no siblings: use update(), or enable siblings for its prefix in the cluster's settings";
   return new StoreError('NO_SIBLINGS', message, { outcome: cause?.outcome, cause });
 }
 
@@ -74,18 +74,18 @@ function storedSiblingOf(entry: SiblingEntry): StoredSibling {
   return { body, contentType, storedType, expiresAtMs, version: versionOfTag(etag) };
 }
 
-/** Whether writing this value would leave the stored one as it is. */
+/** Whether `value` equals the stored value, so that writing it would change nothing. */
 export function isStoredAs(value: NewValue, { body, contentType }: StoredSibling): boolean {
   const isText = typeof value.body === 'string' && value.contentType === contentType;
   return isText && value.body === new TextDecoder('utf-8', { ignoreBOM: true }).decode(body);
 }
 
-/** The time of a version in milliseconds since 1970: its name begins with that. */
+/** The timestamp at the start of a version string, as Unix time in milliseconds. */
 export function writtenAtMsOf(version: string): number {
   return Number.parseInt(version, 10);
 }
 
-/** The version that an `ETag` names, also one that a proxy has made weak. */
+/** The version in an `ETag`, even if a proxy has made the tag weak. */
 export function versionOfTag(tag: string | null): string {
   return (tag ?? '').replace(/^W\//, '').replaceAll('"', '');
 }

@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import { idleClock } from '../../test/support/sim/idle-clock.ts';
 import { connect, type Client } from './client.ts';
 
-/** A client whose node answers with these streams, one after the other, and then no more. */
+/** A client whose node serves these streams in order, and then stops replying. */
 function clientOf(streams: readonly string[]): {
   readonly db: Client;
   readonly asked: () => number;
@@ -37,7 +37,7 @@ function clientOf(streams: readonly string[]): {
 
 const event = 'data: {"channel":"news","message":"hello"}\n\n';
 
-test('a signal that has fired subscribes to nothing, and one that fires ends the call with its reason', async () => {
+test('an aborted signal prevents a subscription, and a later abort rejects the call with its reason', async () => {
   const { db, asked } = clientOf([]);
   const listener = (): void => assert.fail('nothing is published');
   const reason = new RangeError('enough');
@@ -49,7 +49,7 @@ test('a signal that has fired subscribes to nothing, and one that fires ends the
   await assert.rejects(subscribing, reason);
 });
 
-test('an error of the application after a new connection is its own, and ends no subscription', async () => {
+test('an error in onReconnect is uncaught, and does not end the subscription', async () => {
   const { db, asked, thrown } = clientOf([': subscribed\n\n', event]);
   const heard: string[] = [];
   const onReconnect = (): void => {
@@ -63,7 +63,7 @@ test('an error of the application after a new connection is its own, and ends no
   assert.throws(() => thrown[0]?.(), RangeError);
 });
 
-test('a stream that always ends at once is opened once a second', async () => {
+test('a stream that always closes at once is reopened once a second', async () => {
   const { db, asked, now } = clientOf(Array.from({ length: 1_000 }, () => ': subscribed\n\n'));
   const subscription = await db.subscribe('news', () => assert.fail('nothing is published'));
   while (now() < 10_000 && asked() < 1_000) await new Promise(setImmediate);

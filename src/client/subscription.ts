@@ -1,7 +1,7 @@
 /**
- * The messages of channels, by server-sent events from one node, and from the next one when that fails.
+ * Pub/sub subscriptions, over server-sent events from one node, with failover to the next node.
  *
- * A message that is published while no node is connected is missed: `onReconnect` tells that there may be such.
+ * Messages that are published while the client is disconnected are lost; `onReconnect` reports such a gap.
  */
 
 import { readEvents } from './event-stream.ts';
@@ -11,29 +11,30 @@ import { bytesOfBase64 } from './stored-siblings.ts';
 
 export interface Message {
   readonly channel: string;
-  /** The pattern by which the message came. */
+  /** The pattern that matched the channel, for a pattern subscription. */
   readonly pattern?: string;
-  /** The message as text; bytes that are no UTF-8 become U+FFFD. */
+  /** The message as text; bytes that are not valid UTF-8 become U+FFFD. */
   readonly text: string;
   readonly bytes: Uint8Array;
 }
 
 export interface SubscribeOptions {
-  /** Patterns of further channels, such as `chat/*`. */
+  /** Glob patterns of additional channels, such as `chat/*`. */
   readonly patterns?: readonly string[];
-  /** Called when the client listens again after its node has gone. Messages of the time between are missed. */
+  /** Called after the client has reconnected. Messages published while it was disconnected are lost. */
   readonly onReconnect?: () => void;
   /** Ends the subscription. */
   readonly signal?: AbortSignal;
 }
 
 export interface Subscription {
+  /** Unsubscribes, and closes the connection. */
   end(): void;
-  /** Resolves once it has ended: to the reason if the cluster refuses it, and otherwise to undefined. */
+  /** Resolves when the subscription is over: to the error if the cluster rejected it, and otherwise to undefined. */
   readonly ended: Promise<StoreError | undefined>;
 }
 
-/** The fields of an event. Channels and messages that are no text are in base64. */
+/** The fields of an event. Channels and messages that are not UTF-8 are in base64. */
 interface EventFields {
   readonly channel?: string;
   readonly channel_base64?: string;
@@ -42,12 +43,12 @@ interface EventFields {
   readonly message_base64?: string;
 }
 
-/** Something in front of the nodes may answer, and end each stream at once. */
+/** Minimum interval between connections, in case a proxy accepts each stream and closes it at once. */
 const connectionMsMin = 1_000;
 const finalCodes =
   /^(?:BAD_REQUEST|FOREIGN_PAGE|KEY_TOO_LARGE|LOGIN_REQUIRED|NOT_FOUND|PERMISSION_DENIED|VALUE_TOO_LARGE)$/;
 
-/** Resolves once the subscription holds, for messages published at any node. */
+/** Resolves once the subscription is active for messages published at any node. */
 export async function openSubscription(
   failover: Failover,
   path: string,
@@ -63,7 +64,7 @@ export async function openSubscription(
   const headers = { Accept: 'text/event-stream' };
   const open = (): Promise<Sent> =>
     failover.send({ method: 'GET', path, headers, signal: ending.signal, isStream: true });
-  // An error of the application is its own, and ends no subscription.
+  // An error in the listener must not end the subscription.
   const hear = (data: string): void => failover.callSafely(() => listener(messageOf(data)));
   const follow = async (first: Sent): Promise<StoreError | undefined> => {
     let nextConnection = failover.deadlineAfter(connectionMsMin);
@@ -93,7 +94,7 @@ export async function openSubscription(
   }
 }
 
-/** Whether every node would answer the same, and later too. */
+/** Whether an error is permanent: a retry on any node would fail in the same way. */
 export function isFinal(error: unknown): error is StoreError {
   return error instanceof StoreError && finalCodes.test(error.code);
 }

@@ -13,7 +13,7 @@ function after(delayMs: number, callback: () => void): () => void {
   return () => clearTimeout(timer);
 }
 
-test('several keys of a group are updated in one step, also by many at once', async (t) => {
+test('several keys of a key group are updated atomically, also by concurrent clients', async (t) => {
   const { port } = await startHarness(t, { groups: ['{}'] });
   const db = connect(`http://127.0.0.1:${port}`);
   await db.put('{shop}stock', 12);
@@ -37,7 +37,7 @@ test('several keys of a group are updated in one step, also by many at once', as
   assert.deepEqual([(await db.get('{bank}a'))?.value, (await db.get('c'))?.value], [2, 3]);
 });
 
-test('a transaction answers what its function returns, and changes all of its keys or none', async (t) => {
+test('a transaction returns the result of its function, and changes all of its keys or none', async (t) => {
   const { port } = await startHarness(t);
   const db = connect(`http://127.0.0.1:${port}`);
   await db.putMany([
@@ -65,12 +65,12 @@ test('a transaction answers what its function returns, and changes all of its ke
   );
   await assert.rejects(
     db.transact(['a'], (keys) => keys.get('b')),
-    /b is none of the keys/,
+    /b is not one of the keys/,
   );
   assert.equal(await db.transact(['stock', 'cart'], (keys) => keys.get<number>('stock')), 0);
 });
 
-test('a change is made once, however often it is sent, and also if the answer gets lost', async (t) => {
+test('once applies a transaction once, however often it is sent, even if the response is lost', async (t) => {
   const { port } = await startHarness(t);
   let loses = false;
   const proxied = connect(`http://127.0.0.1:${port}`, {
@@ -102,7 +102,7 @@ test('a change is made once, however often it is sent, and also if the answer ge
   assert.equal((await proxied.get('stock'))?.value, 0);
 });
 
-test('a change that a redirect turns into a read is no success', async (t) => {
+test('a transaction that a redirect turns into a read fails', async (t) => {
   const { port } = await startHarness(t, { groups: ['{}'] });
   const proxy = createServer(({ url }, response) => {
     response.writeHead(301, { Location: `http://127.0.0.1:${port}${url}` }).end();
@@ -117,7 +117,7 @@ test('a change that a redirect turns into a read is no success', async (t) => {
   await assert.rejects(changing, { code: 'HTTP_200', outcome: 'not-applied' });
 });
 
-test('clients of several processes that want one key wait in line, and seldom read in vain', async () => {
+test('clients of several processes queue for a contended key, and seldom conflict', async () => {
   await using cluster = await startCluster({ nodes: 1, settings: { timing: { requestTimeoutMs: 30_000 } } });
   const url = cluster.url('n1');
   const buyers = 12;
@@ -126,7 +126,7 @@ test('clients of several processes that want one key wait in line, and seldom re
   let goOn = (): void => undefined;
   const allHaveRead = new Promise<void>((resolve) => (goOn = resolve));
   const buy = (): Promise<number> => {
-    // An environment of its own keeps a client out of the line of this process.
+    // A separate environment keeps a client out of this process's queue.
     const environment = { fetch, now: () => performance.now(), after, random: () => 0 };
     return connect(url, { environment, timeoutMs: 120_000 }).transact(['stock'], async (shop) => {
       if (++attempts === buyers) goOn();
@@ -138,6 +138,6 @@ test('clients of several processes that want one key wait in line, and seldom re
   };
   const left = await Promise.all(Array.from({ length: buyers }, buy));
   assert.equal(new Set(left).size, buyers);
-  // A line needs 23 attempts. Without it each round has one winner, which makes up to 78.
+  // With the queue this takes 23 attempts. Without it, each wave of attempts has one winner, for up to 78.
   assert.ok(attempts < 4 * buyers, `${attempts} attempts`);
 });

@@ -1,6 +1,6 @@
 /**
- * Several keys that change in one step: the function of an application reads and sets them here, and `POST /keys` then makes
- * the change if all of them still have the versions that were read.
+ * Optimistic multi-key transactions. The application's function reads and writes a local buffer. `POST /keys` then commits the
+ * writes if all keys still have the versions that were read.
  */
 
 import { ExactNumbers } from './exact-numbers.ts';
@@ -17,31 +17,31 @@ import {
 import { base64Of } from './stored-siblings.ts';
 import type { Reading, Storable } from './value-encoding.ts';
 
-/** The keys of `transact`, as of one moment. What is set or deleted here takes effect together, or not at all. */
+/** Access to the keys of `transact`. All writes commit atomically, and only if none of the keys has changed since it was read. */
 export interface Transaction {
-  /** The value of one of the keys; undefined for a key without one. */
+  /** Returns the value of one of the transaction's keys; undefined if the key does not exist. */
   get(key: Key, as: 'text'): string | undefined;
   get(key: Key, as: 'bytes'): Uint8Array | undefined;
   // oxlint-disable-next-line typescript/no-unnecessary-type-parameters -- the caller names the type, as for `Client.get`
   get<Value = unknown>(key: Key, as?: Reading): Value | undefined;
-  /** Gives a key another value. It keeps the expiry of the former one unless told. */
+  /** Sets the value of one of the transaction's keys. By default, the key keeps its expiry. */
   set<Value>(key: Key, value: Storable<Value>, options?: SetOptions): void;
   delete(key: Key): void;
-  /** Whether something was set or deleted. */
+  /** Whether any key was set or deleted. */
   readonly isChanged: boolean;
 }
 
 export interface SetOptions {
-  /** The value is gone after so many milliseconds; `Infinity` keeps it. */
+  /** The value expires after this many milliseconds; `Infinity` removes the expiry. Default: the old value's expiry. */
   readonly ttlMs?: number | undefined;
   readonly contentType?: string | undefined;
 }
 
-/** The values of several keys; undefined for a key without one. */
+/** The values of several keys; undefined for a key that does not exist. */
 export type ValuesOrNone<Values extends readonly unknown[]> = {
   -readonly [Index in keyof Values]: Values[Index] | undefined;
 };
-/** The new values; undefined for a key that shall have none. */
+/** The new values of several keys; undefined deletes a key. */
 export type NewValues<Values extends readonly unknown[]> = {
   readonly [Index in keyof Values]: Storable<Exclude<Values[Index], undefined>> | undefined;
 };
@@ -63,7 +63,7 @@ export class OpenTransaction implements Transaction {
   readonly #changes = new Map<string, Change>();
   readonly #numbers = new ExactNumbers();
 
-  /** `as` tells how values are read unless `get` is told. */
+  /** `as` is the default decoding for `get`. */
   constructor(read: readonly ReadKey[], as: Reading | undefined) {
     this.#as = as;
     for (const each of read) this.#read.set(pathOf(each.key), each);
@@ -84,7 +84,7 @@ export class OpenTransaction implements Transaction {
     const { path, found } = this.#placeOf(key);
     if (found !== undefined) refuseCollection(found.stored);
     const whole = { as: this.#as, ...options };
-    // A value that can't be stored is refused here, where the application sees it.
+    // Encode now, so that a value that cannot be stored throws in the application's call.
     encodeOver(value, found?.stored, whole, { numbers: this.#numbers });
     this.#changes.set(path, { kind: 'set', value, options: whole });
   }
@@ -107,12 +107,12 @@ export class OpenTransaction implements Transaction {
     return this.#changes.size > 0;
   }
 
-  /** Whether there is nothing to send: a lone value needs no check that others belong to the same moment. */
+  /** Whether the commit can be skipped: a read-only transaction on a single key needs no validation. */
   get isSettled(): boolean {
     return !this.isChanged && this.#read.size <= 1;
   }
 
-  /** Whether the change can take effect only once, since it replaces a version. */
+  /** Whether the commit is safe to retry: it replaces an existing version, so it can apply only once. */
   get isRepeatable(): boolean {
     return [...this.#changes.keys()].some((path) => this.#read.get(path)?.found !== undefined);
   }
@@ -130,7 +130,7 @@ export class OpenTransaction implements Transaction {
   #placeOf(key: Key): { readonly path: string; readonly found: ReadKey['found'] } {
     const path = pathOf(key);
     const read = this.#read.get(path);
-    if (read === undefined) throw new TypeError(`${path} is none of the keys that the call was given`);
+    if (read === undefined) throw new TypeError(`${path} is not one of the keys of this transaction`);
     return { path, found: read.found };
   }
 }
@@ -153,7 +153,7 @@ function contentOf(
   };
 }
 
-/** A key as the nodes' JSON names it. */
+/** The JSON fields that identify a key in a request. */
 export function keyFieldsOf(key: Key): object {
   return typeof key === 'string' ? { key } : { key_base64: base64Of(key) };
 }

@@ -1,4 +1,4 @@
-/** A change that depends on what was read: it is prepared and made again and again while others are quicker. */
+/** The retry loop of optimistic updates: read, compute, write conditionally, and start again after a conflict. */
 
 import type { Failover } from './failover.ts';
 import type { Key } from './found.ts';
@@ -7,11 +7,11 @@ import { turnAtNode } from './node-turns.ts';
 import type { RequestOptions } from './options.ts';
 import { StoreError, withOutcome } from './store-error.ts';
 
-/** Rests between the rounds of an `update` that others were quicker than: short at first, and then longer. */
+/** Exponential backoff after a conflict. */
 const conflictRestMsMin = 4;
 const conflictRestMsMax = 250;
 
-/** `prepare` reads the keys, and returns the write. Rejects with `BUSY` if its time is over. */
+/** `prepare` reads the keys, and returns a function that does the write. Rejects with `BUSY` if conflicts last until the timeout. */
 export async function untilUndisturbed<Result>(
   failover: Failover,
   keys: readonly Key[],
@@ -55,6 +55,6 @@ export async function untilUndisturbed<Result>(
 
 function crowded(cause?: StoreError): StoreError {
   const message =
-    'others kept changing this key: where so many do at once, use add(), or a script of a Redis client';
+    'timed out because other clients kept changing this key: under high contention, use add() or a Lua script';
   return new StoreError('BUSY', message, { outcome: 'not-applied', cause });
 }

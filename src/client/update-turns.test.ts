@@ -6,7 +6,7 @@ import { ManualClock } from '../../test/support/sim/manual-clock.ts';
 import { connect } from './client.ts';
 import { UpdateTurns } from './update-turns.ts';
 
-test('clients of one process do not disturb each other at a key', async (t) => {
+test('clients of one process do not conflict on a key', async (t) => {
   const { port } = await startHarness(t, { groups: ['{}'] });
   const clients = Array.from({ length: 25 }, () => connect(`http://127.0.0.1:${port}`));
   let ran = 0;
@@ -16,7 +16,7 @@ test('clients of one process do not disturb each other at a key', async (t) => {
   assert.deepEqual([(await clients[0]?.get('{a}n'))?.value, ran], [50, 50]);
 });
 
-test('a turn passes on when it ends or takes too long, and not before the one in front of it', async () => {
+test('the local lock on a key passes on when it is released or expires, and only in queue order', async () => {
   const clock = new ManualClock();
   const turns = new UpdateTurns((delayMs, callback) => clock.startTimer(delayMs, callback));
   const begun: number[] = [];
@@ -28,7 +28,7 @@ test('a turn passes on when it ends or takes too long, and not before the one in
   const ends = [1, 2, 3, 4].map(take);
   const rest = async (): Promise<unknown> => await new Promise(setImmediate);
   await rest();
-  // The second gives up while it waits.
+  // The second caller gives up while it waits.
   ends[1]?.();
   await rest();
   assert.deepEqual(begun, [1]);

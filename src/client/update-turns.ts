@@ -1,29 +1,29 @@
 /**
- * Lets all clients of a process update a key one after the other. At once they would only disturb each other, and each
- * would read, decide and write anew.
+ * Per-key queues that serialize the optimistic updates of all clients in a process, which would otherwise conflict and retry.
+ * A `Turn` is a local lock on some keys.
  *
- * Turns only save time. So each ends after a while, even if a function still works or waits for another key.
+ * The locks are only an optimization. Each expires after `turnMsMax`, even if its holder is still working or waits for another key.
  */
 
 const turnMsMax = 1_000;
 
 export interface Turn {
-  /** Resolves when those before have ended. */
+  /** Resolves when all earlier holders have released the keys. */
   readonly begun: Promise<void>;
-  /** Has to be called once, also for a turn that never began. */
+  /** Releases the lock. Must be called once, even if the lock was never acquired. */
   readonly end: () => void;
 }
 
 export class UpdateTurns {
   readonly #after: (delayMs: number, callback: () => void) => () => void;
-  /** The end of the last turn of each key. */
+  /** For each key, a promise that resolves when the last caller in its queue is done. */
   readonly #ends = new Map<string, Promise<void>>();
 
   constructor(after: (delayMs: number, callback: () => void) => () => void) {
     this.#after = after;
   }
 
-  /** A turn at all of these keys. Their lines are joined at once, so two calls never wait for each other. */
+  /** Queues for a lock on all of these keys. A caller joins all queues at once, so two callers cannot deadlock. */
   take(keys: readonly string[]): Turn {
     const turns = keys.map((key) => this.#takeOne(key));
     return {
@@ -37,7 +37,7 @@ export class UpdateTurns {
   #takeOne(key: string): Turn {
     const former = this.#ends.get(key) ?? Promise.resolve();
     let pass = (): void => undefined;
-    // A turn that ends before it began passes on when its turn comes.
+    // A caller that gives up while waiting passes the lock on only after its predecessor is done.
     const ended = new Promise<void>((resolve) => (pass = () => resolve(former)));
     this.#ends.set(key, ended);
     let cancel = (): void => undefined;

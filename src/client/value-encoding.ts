@@ -1,8 +1,8 @@
-/** Values as bodies: text as `text/plain`, bytes as they are, and everything else as JSON. */
+/** Encodes values as HTTP bodies: strings as `text/plain`, bytes unchanged, and everything else as JSON. */
 
 import { StoreError } from './store-error.ts';
 
-/** The form in which a value is read. */
+/** How a value is decoded. */
 export type Reading = 'json' | 'text' | 'bytes';
 
 export interface EncodedValue {
@@ -10,7 +10,7 @@ export interface EncodedValue {
   readonly contentType: string;
 }
 
-/** JSON has no text for these, or an empty one. */
+/** Types that `JSON.stringify` drops, rejects or turns into `{}`. */
 type Lost =
   | undefined
   | void
@@ -28,10 +28,10 @@ type IsLost<Value> = [0] extends [1 & Value]
       ? true
       : false;
 
-/** `Value` itself, or `never` if it can't be stored. An open type, such as `unknown` or a type parameter, is allowed. */
+/** `Value` itself, or `never` if it can't be stored. An unconstrained type, such as `unknown` or a type parameter, is allowed. */
 export type Storable<Value> = true extends IsLost<Value> ? never : Value;
 
-/** Throws a `TypeError` for what JSON has no text for, or an empty one: a function, a `Map`, `NaN`, a promise. */
+/** Throws a `TypeError` for a value that JSON would lose, such as a function, a `Map`, `NaN` or a `Promise`. */
 export function encodeValue(value: unknown): EncodedValue {
   if (typeof value === 'string') return { body: value, contentType: 'text/plain; charset=utf-8' };
   if (value instanceof Uint8Array) return { body: value, contentType: 'application/octet-stream' };
@@ -42,18 +42,19 @@ export function encodeValue(value: unknown): EncodedValue {
   const text = JSON.stringify(value) as string | undefined;
   const kind = Object.prototype.toString.call(value).slice('[object '.length, -1);
   const isLost = (text === 'null' && value !== null) || (text === '{}' && kind !== 'Object');
-  if (text === undefined || isLost) throw new TypeError(`JSON can't hold this value of the type ${kind}`);
+  if (text === undefined || isLost)
+    throw new TypeError(`this value of type ${kind} cannot be stored as JSON`);
   return { body: text, contentType: 'application/json' };
 }
 
-/** The inverse, by the content type unless told. Throws `VALUE_INVALID` when the bytes are not what is asked for. */
+/** Decodes a body, by default according to its content type. Throws `VALUE_INVALID` if it is not valid UTF-8 or JSON as requested. */
 export function decodeValue(
   { contentType, body }: { readonly contentType: string; readonly body: Uint8Array },
   as: Reading = readingOf(contentType, body),
 ): unknown {
   if (as === 'bytes') return body;
   try {
-    // A byte-order mark belongs to a text, and is no part of JSON.
+    // A byte-order mark is kept in text, and ignored in JSON.
     const text = new TextDecoder('utf-8', { fatal: true, ignoreBOM: as === 'text' }).decode(body);
     return as === 'text' ? text : JSON.parse(text);
   } catch (cause) {
@@ -63,11 +64,11 @@ export function decodeValue(
   }
 }
 
-/** The form in which a value of this type is read unless told. */
+/** The default decoding for a content type. */
 export function readingOf(contentType: string, body: string | Uint8Array): Reading {
   const type = contentType.split(';', 1)[0]?.trim().toLowerCase() ?? '';
   if (type === 'application/json' || type.endsWith('+json')) return 'json';
-  // The type that curl and wget give to any body without one, be it text or a picture.
+  // The default content type of curl and wget, for text and binary bodies alike.
   if (type === 'application/x-www-form-urlencoded')
     return typeof body === 'string' || isText(body) ? 'text' : 'bytes';
   return type.startsWith('text/') ? 'text' : 'bytes';

@@ -1,17 +1,17 @@
 /**
- * The body of `POST /keys/watch` for all that a client watches.
+ * Builds the body of `POST /keys/watch` for all watches of a client.
  *
- * A node takes a limited number of keys and prefixes for one stream. More than that are shortened to fewer prefixes that cover
- * them, and the client drops the events of other keys.
+ * A node limits the number of keys and prefixes per stream. Above that limit, the client asks for fewer, shorter prefixes that
+ * cover them, and drops the events of unwatched keys.
  */
 
 import type { Key } from './found.ts';
 import { keyFieldsOf } from './transaction.ts';
 
-/** Keys to watch, or the prefix of some. */
+/** The keys to watch, or their prefix. */
 export type Watched = { readonly keys: readonly Key[] } | { readonly prefix: string };
 
-/** The limits of a node: so many keys, and as many prefixes, in a body of 1 MiB. A character takes up to three bytes. */
+/** A node accepts 1,000 keys and 1,000 prefixes in a body of 1 MiB. A character takes up to three bytes. */
 const namesMax = 1_000;
 const bodyLengthMax = 300_000;
 /** A node compares each changed key with all prefixes. */
@@ -19,8 +19,8 @@ const coveringPrefixesMax = 100;
 const coveringLengthMax = 256;
 
 /**
- * The requests to try, from the most exact one to that for all keys which the user may read. A node may refuse one for its
- * size, or for a prefix of which the user may read only a part. Empty if nothing is watched.
+ * The request bodies to try, from the most exact to the broadest, which covers all keys that the user may read. A node may reject
+ * a request for its size, or for a prefix that the user may read only in part. Empty if nothing is watched.
  */
 export function watchRequestsOf(watched: readonly Watched[]): readonly string[] {
   const keys = [...new Set(watched.flatMap((each) => ('keys' in each ? each.keys : [])))];
@@ -33,11 +33,11 @@ export function watchRequestsOf(watched: readonly Watched[]): readonly string[] 
   return exact.length > bodyLengthMax ? wider : [exact, ...wider];
 }
 
-/** The longest prefixes of these names of which there are few enough. */
+/** Truncates the names to the greatest length that leaves at most `coveringPrefixesMax` distinct prefixes. */
 function coveringPrefixes(names: readonly string[]): readonly string[] {
   let covering = [''];
   for (let length = 1; length <= coveringLengthMax; length++) {
-    // Half a surrogate pair has no bytes.
+    // A lone surrogate has no UTF-8 encoding.
     const longer = new Set(names.map((name) => name.slice(0, length).replace(/[\uD800-\uDBFF]$/, '')));
     if (longer.size > coveringPrefixesMax) break;
     covering = [...longer];

@@ -1,4 +1,4 @@
-/** Watches of prefixes and of many keys. Those of one key are in client.test.ts. */
+/** Tests of watches on prefixes and many keys. Single-key watches are tested in client.test.ts. */
 
 import assert from 'node:assert/strict';
 import { after, before, describe, test, type TestContext } from 'node:test';
@@ -77,14 +77,14 @@ describe('a watch at a real node', () => {
     world.failedListings = 0;
     await db.delete('a/1');
     await db.put('a/2', 2);
-    // One listing makes at most four attempts in its time.
+    // One listing makes at most four attempts before its timeout.
     await until(() => world.failedListings > 4);
     world.isDown = false;
     await shows('a/1', 'none');
     await shows('a/2', 2);
   });
 
-  test('a value that can not be read is the error of its key, and the watch continues', async (t) => {
+  test('a value that cannot be decoded is an error for its key only, and the watch continues', async (t) => {
     const { db, watch } = stageOf(t, cluster.url('n1'));
     await db.put('b/broken', '{', { contentType: 'application/json' });
     for (const value of [1, 2]) await db.put('b/several', value);

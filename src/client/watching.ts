@@ -1,4 +1,4 @@
-/** The states of some keys, one after the other, and each change of them. No failure of a node or of one key ends a watch. */
+/** The watch loop: yields the state of each watched key, and then its changes. A watch survives failures of nodes and of single keys. */
 
 import type { ChangedKeys } from './changed-keys.ts';
 import type { Failover, Sent } from './failover.ts';
@@ -13,7 +13,7 @@ import type { Watched } from './watch-request.ts';
 export interface WatchTools {
   readonly failover: Failover;
   readonly changed: ChangedKeys;
-  /** Reads a key. With the tag of the known state the answer is 304 if that is still so. */
+  /** Reads a key. If `known` is still its ETag, the response is 304. */
   readonly look: (key: Key, known: string | undefined) => Promise<Sent>;
   /** The keys with this prefix. */
   readonly list: (prefix: string) => AsyncIterable<Key>;
@@ -26,7 +26,7 @@ interface Known {
   readonly tag?: string | undefined;
   /** By the nodes' clocks. */
   readonly expiresAtMs?: number;
-  /** By the monotonic clock: the value has expired by then, however far the wall clock of this machine is behind. */
+  /** On the monotonic clock: the value has expired by this time, even if the local wall clock is far behind. */
   readonly deadline?: number;
 }
 
@@ -34,9 +34,9 @@ interface Known {
 const expiryCheckMsMax = 1_000;
 
 /**
- * Yields the answer to a read of each key, and then of those that change, at most every `everyMs`. Yields an error for
- * a key whose first read fails, or that is refused for good. Keys below a prefix appear with their first value; if the first
- * listing fails, the prefix itself gets the error.
+ * Yields a read response for each key, and then for each key that changes, at most once per `everyMs`. Yields an
+ * error for a key whose first read fails, or whose error is permanent. In a prefix watch, a key appears once it has
+ * a value; if the first listing fails, the error is reported for the prefix itself.
  */
 export async function* statesOf(
   tools: WatchTools,
@@ -80,7 +80,7 @@ class Watch {
     this.#isWatched = (path) => (prefix === undefined ? paths.has(path) : path.startsWith(prefix));
   }
 
-  /** Gets a key that may have changed; undefined stands for all. */
+  /** Called with a key that may have changed; undefined means all keys. */
   onNews(key: Key | undefined): void {
     if (key === undefined) this.#isAllDue = true;
     else if (this.#isWatched(pathOf(key))) this.#due.set(pathOf(key), key);
@@ -88,7 +88,7 @@ class Watch {
     this.#wake();
   }
 
-  /** Makes all keys due if a change may have been missed. A listing that fails is repeated in the next round. */
+  /** Schedules all keys for reading if a change may have been missed. A failed listing is retried in the next iteration. */
   async *list(): AsyncGenerator<OutcomeOf<Key, Sent>, void> {
     if (!this.#isAllDue) return;
     const watched = this.#watched;
@@ -101,7 +101,7 @@ class Watch {
     } catch (error) {
       if (!isTemporary(error) || 'keys' in watched) throw error;
       this.#isAllDue = true;
-      // Reads would wait for the same nodes, and the next listing makes them due again.
+      // The reads would wait for the same failed nodes, and the next listing schedules them again.
       this.#due.clear();
       if (isFirst) yield { key: watched.prefix, error };
     }
@@ -135,7 +135,7 @@ class Watch {
     }
   }
 
-  /** Returns whether the application is told. */
+  /** Records the outcome of a read, and returns whether to report it to the application. */
   #note({ key, result: answer, error }: OutcomeOf<Key, Sent>): boolean {
     const path = pathOf(key);
     const former = this.#known.get(path);
@@ -155,7 +155,7 @@ class Watch {
 
   #knownOf(key: Key, { headers }: Sent): Known {
     const tag = headers.get('etag') ?? undefined;
-    // Several values have a context, and no tag.
+    // A key with several siblings has a causal context, but no ETag.
     const state = tag ?? headers.get('x-causal-context') ?? '';
     const expiresAtMs = Number(headers.get('x-expires-at') ?? Infinity);
     const lifeMs = expiresAtMs - (writtenAtMsOf(versionOfTag(tag ?? null)) || 0);
