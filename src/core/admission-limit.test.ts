@@ -5,7 +5,7 @@ import { AdmissionLimit, admissionBounds } from './admission-limit.ts';
 
 const bounds = { start: 256, min: 16, max: 4_096, targetMsMin: 20 };
 
-/** Ends windows in which requests fill the limit, and take `latencyMs` each. */
+/** Runs windows in which requests fill the limit and take `latencyMs` each. */
 function load(
   limit: AdmissionLimit,
   windows: number,
@@ -16,12 +16,12 @@ function load(
   }
 }
 
-/** A node whose throughput never changes, so requests take the longer the more are under way (Little's law). */
+/** A node with constant throughput, so latency grows with the number of requests in flight (Little's law). */
 function ofCapacity(perMs: number, leastMs: number): (inFlight: number) => number {
   return (inFlight) => Math.max(leastMs, inFlight / perMs);
 }
 
-test('the limit settles where requests take what they may', () => {
+test('the limit settles where latency meets the target', () => {
   for (const perMs of [2, 8, 30]) {
     const limit = new AdmissionLimit(bounds);
     load(limit, 100, ofCapacity(perMs, 1));
@@ -33,13 +33,13 @@ test('the limit settles where requests take what they may', () => {
   }
 });
 
-test('a limit that is not reached stays as it is while requests are quick', () => {
+test('a limit that is not reached stays unchanged while requests are fast', () => {
   const limit = new AdmissionLimit(bounds);
   for (let window = 0; window < 50; window++) limit.endWindow({ averageMs: 2, inFlightMax: 100 });
   assert.equal(limit.value, 256);
 });
 
-test('one slow window costs no more than three tenths', () => {
+test('one slow window shrinks the limit by at most 30%', () => {
   const limit = new AdmissionLimit(bounds);
   limit.endWindow({ averageMs: 2, inFlightMax: 256 });
   const before = limit.value;
@@ -48,24 +48,24 @@ test('one slow window costs no more than three tenths', () => {
   assert.ok(limit.value < before);
 });
 
-test('a limit far above what is under way comes down to that as soon as requests are slow', () => {
+test('a limit far above the requests in flight drops to their number as soon as requests are slow', () => {
   const limit = new AdmissionLimit({ ...bounds, start: 4_096 });
   limit.endWindow({ averageMs: 1, inFlightMax: 100 });
   limit.endWindow({ averageMs: 40, inFlightMax: 100 });
   assert.ok(limit.value <= 70, `${limit.value}`);
 });
 
-test('requests that are slow although few are under way do not shrink the limit', () => {
+test('slow requests do not shrink the limit if few are in flight', () => {
   const limit = new AdmissionLimit(bounds);
   limit.endWindow({ averageMs: 1, inFlightMax: 4 });
   for (let window = 0; window < 100; window++) limit.endWindow({ averageMs: 400, inFlightMax: 8 });
   assert.equal(limit.value, 256);
 });
 
-test('a disk that becomes slow pushes the limit down towards its floor for some seconds, not for ever', () => {
+test('a disk that becomes slow pushes the limit toward its minimum only for some seconds', () => {
   const limit = new AdmissionLimit(bounds);
   limit.endWindow({ averageMs: 2, inFlightMax: 4 });
-  // Requests take 120 ms, however many are under way.
+  // Requests take 120 ms, however many are in flight.
   load(limit, 8, () => 120);
   assert.equal(limit.value, bounds.min);
   let windows = 8;
@@ -75,7 +75,7 @@ test('a disk that becomes slow pushes the limit down towards its floor for some 
   assert.ok(limit.value > 2 * bounds.start, 'and it grows on, since more under way take no longer');
 });
 
-test('when the disk is quick again so is the target', () => {
+test('the target falls again when the disk is fast again', () => {
   const limit = new AdmissionLimit(bounds);
   load(limit, 20, () => 120);
   assert.ok(limit.targetMs > 100);
@@ -83,7 +83,7 @@ test('when the disk is quick again so is the target', () => {
   assert.equal(limit.targetMs, bounds.targetMsMin);
 });
 
-test('requests that hang on others are no load: nothing is answered, and more may begin', () => {
+test('requests that wait for hanging peers are not load: without any reply, the limit grows', () => {
   const limit = new AdmissionLimit(bounds);
   load(limit, 1, () => 2);
   const before = limit.value;
@@ -91,7 +91,7 @@ test('requests that hang on others are no load: nothing is answered, and more ma
   assert.ok(limit.value >= Math.min(bounds.max, 5 * before));
 });
 
-test('whatever is measured, the limit stays between its bounds, and the target above its least', () => {
+test('for any measurements, the limit stays within its bounds and the target above its minimum', () => {
   const windows = fc.array(
     fc.record({
       averageMs: fc.option(fc.double({ min: 0, max: 1e6, noNaN: true }), { nil: undefined }),

@@ -1,22 +1,21 @@
 /**
- * How many client requests a node works on at once: a limit that follows the time they take.
+ * An adaptive concurrency limit for client requests, driven by their latency.
  *
- * Requests under way = throughput × latency (Little's law). Once the throughput is at its most, further
- * requests only delay one another. So the limit shrinks when requests take longer than a target, and grows
- * when it was reached and requests met the target (the gradient of Netflix' concurrency-limits; AIMD, Chiu
- * and Jain 1989). The target is a few times what requests take while few are under way. A slow disk or
- * network is therefore no load: the limit falls to its floor, the new times become the usual ones, and it
- * comes back. A window without any answer tells of other nodes that hang, so the limit grows.
+ * Requests in flight = throughput × latency (Little's law). Once throughput is at its maximum, more requests only delay one
+ * another. So the limit shrinks when latency exceeds a target, and grows when the limit was reached and latency met the target
+ * (the gradient of Netflix's concurrency-limits; AIMD, Chiu and Jain 1989). The target is a small multiple of the baseline: the
+ * latency with few requests in flight. A slow disk or network therefore does not count as load: the limit falls to its minimum,
+ * the new latency becomes the baseline, and the limit recovers. A window without any reply means that peers hang, so the limit grows.
  *
- * A decider: `replica/requests/admission-gate.ts` measures. Simplification: reads and writes count alike.
+ * This file only decides; `replica/requests/admission-gate.ts` measures. Simplification: reads and writes count the same.
  */
 
 import { limits } from './limits.ts';
 
 export interface AdmissionWindow {
-  /** Average time of the requests that were served; undefined if none was. */
+  /** Average latency of the completed requests; undefined if none completed. */
   readonly averageMs: number | undefined;
-  /** The greatest number of requests under way at once. */
+  /** The peak number of requests in flight. */
   readonly inFlightMax: number;
 }
 
@@ -24,7 +23,7 @@ export interface AdmissionBounds {
   readonly start: number;
   readonly min: number;
   readonly max: number;
-  /** Least target. */
+  /** Minimum target latency. */
   readonly targetMsMin: number;
 }
 
@@ -35,16 +34,16 @@ export const admissionBounds: AdmissionBounds = {
   targetMsMin: limits.admissionTargetMsMin,
 };
 
-/** Requests may take this many times their usual time. Above that, too many are under way. */
+/** The target latency as a multiple of the baseline. */
 const targetFactor = 3;
-/** Greatest target, unless requests usually take longer. */
+/** Maximum target latency, unless the baseline is higher. */
 const targetMsCeiling = 250;
 const leastTargetFactor = 1.25;
 /** One window shrinks the limit by 30% at most, since its average may be a single pause. */
 const shrinkMin = 0.7;
-/** Growth of the limit while requests take less than half of the target (`far`), and above (`near`). */
+/** Growth factors of the limit while latency is below half of the target (`far`), and above that (`near`). */
 const growth = { far: 1.25, near: 1.1 };
-/** With few requests under way, a longer average changes the usual time slowly: the cause may be a pause. */
+/** The baseline rises slowly, since a higher average may come from a single pause. */
 const usualWeightUp = 0.1;
 
 export class AdmissionLimit {
@@ -57,24 +56,24 @@ export class AdmissionLimit {
     this.#value = bounds.start;
   }
 
-  /** Requests that may be under way. */
+  /** The number of requests allowed in flight. */
   get value(): number {
     return Math.floor(this.#value);
   }
 
-  /** Time that requests take while few are under way; undefined until it is measured. */
+  /** The baseline: latency with few requests in flight. Undefined until it is measured. */
   get usualMs(): number | undefined {
     return this.#usualMs;
   }
 
-  /** Average time that requests may take. */
+  /** The target for the average latency. */
   get targetMs(): number {
     const usualMs = this.#usualMs ?? 0;
     const ceilingMs = Math.max(targetMsCeiling, leastTargetFactor * usualMs);
     return Math.min(ceilingMs, Math.max(this.#bounds.targetMsMin, targetFactor * usualMs));
   }
 
-  /** Adapts the limit to the figures of one window. */
+  /** Adapts the limit to the measurements of one window. */
   endWindow({ averageMs, inFlightMax }: AdmissionWindow): void {
     const { min } = this.#bounds;
     const wasReached = inFlightMax >= this.value;
@@ -86,7 +85,7 @@ export class AdmissionLimit {
     this.#learnUsual(averageMs, areFew);
     const { targetMs } = this;
     if (averageMs > targetMs) {
-      // Few requests do not slow each other down. Their time is the usual one, so the limit stays.
+      // A few requests do not slow each other down. Their latency is the baseline, so the limit stays.
       if (!areFew) {
         this.#set(Math.min(this.#value, inFlightMax) * Math.max(shrinkMin, targetMs / averageMs));
       }

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import fc from 'fast-check';
 import { giveBack, takeBytes } from './byte-pool.ts';
 
-test('a piece has the length asked for, is zero, and shares no byte with another', () => {
+test('a piece has the requested length, is zeroed, and overlaps no other piece', () => {
   fc.assert(
     fc.property(fc.array(fc.nat(2_000), { maxLength: 100 }), (lengths) => {
       const pieces = lengths.map((length) => takeBytes(length));
@@ -19,13 +19,13 @@ test('a piece has the length asked for, is zero, and shares no byte with another
   );
 });
 
-test('short pieces share a slab, and a long one has its own', () => {
+test('small pieces share a slab, and a large piece has its own buffer', () => {
   const buffers = new Set(Array.from({ length: 1_000 }, () => takeBytes(100).buffer));
   assert.ok(buffers.size <= 1_000 / 100, `${buffers.size} slabs`);
   assert.equal(takeBytes(5_000).buffer.byteLength, 5_000);
 });
 
-test('the memory of a long array is given back only if all of it is the array', () => {
+test('a large array is freed early only if it spans its whole buffer', () => {
   const whole = new Uint8Array(100_000);
   giveBack(whole);
   assert.equal(whole.length, 0);

@@ -1,13 +1,13 @@
 /**
- * Short byte arrays, cut from shared slabs.
+ * A slab allocator for small byte arrays.
  *
- * An array of more than 64 bytes has its bytes outside the heap, and allocating and freeing them costs a microsecond or more. A
- * piece of a slab costs some 50 ns. Each piece is zeroed and belongs to its caller. A slab is freed with its last piece, so
- * long-lived arrays must not come from here: a single key would keep a whole slab.
+ * An array of more than 64 bytes lives outside the heap, and allocating and freeing it costs a microsecond or more. A piece of a
+ * slab costs about 50 ns. Each piece is zeroed and belongs to its caller. A slab is freed with its last piece, so long-lived
+ * arrays must not come from here: a single key would keep a whole slab alive.
  */
 
 const slabBytes = 16 * 1024;
-/** A longer array hides the cost of its allocation, and would waste the end of a slab. */
+/** For a larger array the allocation cost is negligible, and pooling would waste the end of a slab. */
 const pieceBytesMax = 1024;
 
 let slab = new ArrayBuffer(slabBytes);
@@ -26,12 +26,12 @@ export function takeBytes(length: number): Uint8Array {
   return piece;
 }
 
-/** Below this length, giving an array back costs more than it saves. */
+/** Below this size, freeing an array early costs more than it saves. */
 const givenBackBytesMin = 32 * 1024;
 
 /**
- * Frees the memory of a long array at once, if it has a buffer to itself; all views of that buffer become empty. Without this, a
- * few long values a second would keep the garbage collector busy.
+ * Frees the memory of a large array at once, if it has a buffer to itself; all views of that buffer become empty. Without this, a
+ * few large values a second would keep the garbage collector busy.
  */
 export function giveBack(bytes: Uint8Array | Uint32Array): void {
   const { buffer, byteLength } = bytes;

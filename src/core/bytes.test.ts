@@ -15,7 +15,7 @@ import {
 
 const bytes = fc.oneof(fc.uint8Array({ maxLength: 6 }), fc.uint8Array({ max: 1, maxLength: 6 }));
 
-test('byte strings are ordered as the runtime orders buffers, and equal when that finds no difference', () => {
+test("byte strings compare like Node's buffers", () => {
   fc.assert(
     fc.property(bytes, bytes, (left, right) => {
       const order = Buffer.compare(left, right);
@@ -35,7 +35,7 @@ test('a byte string is equal to its copy and less than itself with anything appe
   );
 });
 
-test('integers are big-endian, come back as they were written, and touch nothing beside them', () => {
+test('integers are big-endian, round-trip, and leave neighbouring bytes unchanged', () => {
   const integer = fc.record({
     value: fc.oneof(fc.maxSafeNat(), fc.constantFrom(0, 0x7fff_ffff, 0x8000_0000, 0xffff_ffff, 2 ** 48 - 1)),
     offset: fc.nat({ max: 9 }),
@@ -60,7 +60,7 @@ test('integers are big-endian, come back as they were written, and touch nothing
   );
 });
 
-test('items go together up to a number of bytes, and a first one that is longer goes alone', () => {
+test('items are batched up to a byte limit, and an oversized first item is a batch of its own', () => {
   const counts = [[], [4, 6], [4, 6, 1], [11, 1]].map((sizes) => countWithin(sizes, 10, (size) => size));
   assert.deepEqual(counts, [0, 2, 2, 1]);
 });

@@ -12,7 +12,7 @@ export function equalBytes(left: Uint8Array, right: Uint8Array): boolean {
   return true;
 }
 
-/** Compares `length` bytes from two places; both ranges lie within their arrays. */
+/** Compares `length` bytes at two offsets; both ranges lie within their arrays. */
 export function equalRanges(
   left: Uint8Array,
   leftStart: number,
@@ -106,7 +106,7 @@ export function writeUint48(bytes: Uint8Array, offset: number, value: number): v
   writeUint32(bytes, offset + 2, value >>> 0);
 }
 
-/** How many of the first items have at most `bytesMax` bytes together. A first one that is longer goes alone. */
+/** How many leading items fit into `bytesMax`. An oversized first item counts as 1. */
 export function countWithin<Item>(
   items: readonly Item[],
   bytesMax: number,

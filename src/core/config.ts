@@ -22,69 +22,66 @@ export interface Member {
   readonly id: NodeId;
   /** Share of the partitions relative to the other members; default 1. */
   readonly weight: number;
-  /** Failure domain: owners of a partition lie in distinct zones where there are enough. */
+  /** Failure domain: the replicas of a partition are in distinct zones, if there are enough zones. */
   readonly zone: string;
-  /** For a worker: the node of the nodes file to which it belongs. All workers of a node come and go together. */
+  /** For a worker: the node of the nodes file to which it belongs. All workers of a node join and leave together. */
   readonly node?: NodeId;
 }
 
 export type Durability =
-  /** Acknowledge after the sync. */
+  /** Acknowledge after the fsync. */
   | { readonly mode: 'always' }
-  /** Acknowledge after the write, sync at most this much later: a power cut may lose that much. */
+  /** Acknowledge after the write, and fsync within this interval. A power loss may lose the writes of one interval. */
   | { readonly mode: 'interval'; readonly intervalMs: number }
-  /** Leave syncing to the operating system. */
+  /** Never fsync; the operating system decides when to flush. */
   | { readonly mode: 'never' };
 
 export interface QuorumSettings {
   /** Replicas of each key. */
   readonly n: number;
-  /** Replicas that must answer a read. */
+  /** Replicas that must reply to a read. */
   readonly r: number;
-  /** Replicas that must have a write durable. */
+  /** Replicas that must have stored a write durably. */
   readonly w: number;
 }
 
 export interface Timing {
-  /** How long a client's request may take before it is answered as unknown or unavailable. */
+  /** Timeout of a client's request. After it, the reply is "unknown" or "unavailable". */
   readonly requestTimeoutMs: number;
-  /** A read asks a further replica when those asked have not answered by then. */
+  /** Delay of a hedged read: if the first replicas have not replied by then, the coordinator asks another replica. */
   readonly hedgeAfterMs: number;
-  /** How far ahead of the wall clock a version may be stamped before it is refused. */
+  /** How far a version's timestamp may be ahead of the wall clock before the version is refused. */
   readonly clockSkewMsMax: number;
   /** Interval of heartbeats to each peer. */
   readonly heartbeatMs: number;
   /** A peer not heard of for this long counts as down for routing. */
   readonly peerDownAfterMs: number;
-  /** First and longest pause between attempts to hand hints to an owner. */
+  /** Minimum and maximum backoff between attempts to deliver hints to a replica. */
   readonly hintRetryMsMin: number;
   readonly hintRetryMsMax: number;
-  /** Shortest pause between two rounds of anti-entropy with one owner. */
+  /** Minimum pause between two anti-entropy sessions with the same peer. */
   readonly antiEntropyMs: number;
-  /** How often the leader of a partition tries to raise its stability floor. */
+  /** How often the leader of a partition tries to raise its tombstone floor. */
   readonly floorMs: number;
   /** How far behind the wall clock the floor stays: a new write or hint that is older may be refused. */
   readonly floorLagMs: number;
-  /**
-   * How long a member that was removed may come back and hand over the records that only it has. Deletes are
-   * kept meanwhile.
-   */
+  /** How long a removed member may come back and hand over records that no other node has. Tombstones are kept meanwhile. */
   readonly awaitRemovedMs: number;
 }
 
 /**
- * Settings that all nodes share. They come from the nodes files until members agree on others at run time
+ * Settings that all nodes share. They come from the nodes files until they are changed at run time, by consensus
  * (`ring/cluster-record.ts`). A tenure's `config` has the settings in force.
  */
 export interface SharedSettings {
   /** Prefixes of the keys whose concurrent versions are all kept. */
   readonly siblings?: readonly SiblingPrefix[];
   /**
-   * Names of the groups whose keys change together (`groups/named-groups.ts`). Groups of a nodes file begin once the cluster
-   * record names them (`replica/groups/group-intake.ts`).
+   * Names of the key groups, whose keys are updated atomically together (`groups/named-groups.ts`). A group in a
+   * nodes file takes effect once the cluster record names it (`replica/groups/group-intake.ts`).
    */
   readonly groups?: readonly string[];
-  /** Groups that have taken in all of their keys. */
+  /** Groups into which all existing keys have been migrated. */
   readonly wholeGroups?: readonly string[];
 }
 
@@ -96,27 +93,24 @@ export interface NodeConfig extends SharedSettings {
   /** Number of partitions, a power of two, fixed when the cluster is created. */
   readonly partitions: number;
   /**
-   * The level at which the cluster is founded (`ring/cluster-level.ts`), equal on all nodes. The first level stands for an
-   * earlier release. If absent, a new cluster begins at the first level and rises at once.
+   * The compatibility level at which the cluster is founded (`ring/cluster-level.ts`), equal on all nodes. Level 1
+   * stands for an earlier release. If absent, a new cluster starts at level 1 and upgrades at once.
    */
   readonly foundingLevel?: number | undefined;
-  /** `manual`: the level rises when an operator says so. `automatic`: as soon as all members speak a later one. */
+  /** When the compatibility level rises. `manual`: on an operator's command. `automatic`: as soon as all members support a later level. */
   readonly upgrade?: 'automatic' | 'manual';
   readonly quorum: QuorumSettings;
   /** Whether writes kept by a fallback count toward W (`sloppy`, the default). */
   readonly quorumMode: 'sloppy' | 'strict';
   readonly valueBytesMax: number;
   readonly timing: Timing;
-  /** Whether owners compare their data and fetch missing records; true by default. */
+  /** Whether replicas compare their data and fetch missing records; true by default. */
   readonly antiEntropy?: boolean;
-  /**
-   * Whether nodes keep hints for owners that are away; true by default. Without hints, anti-entropy repairs
-   * these owners.
-   */
+  /** Whether nodes keep hints for unreachable replicas; true by default. Without hints, anti-entropy repairs those replicas. */
   readonly hintedHandoff?: boolean;
-  /** Length of the pages of long collections; `pageLimits` if absent. */
+  /** Page sizes of large collections; `pageLimits` if absent. */
   readonly pageLimits?: PageLimits;
-  /** Caches of the nodes file. They count until a command names others (replica/caches/cache-trimmer.ts). */
+  /** The caches in the nodes file. They apply until a command sets other caches (replica/caches/cache-trimmer.ts). */
   readonly caches?: readonly CacheLimit[];
   /** Interval at which a node reads its whole store to verify it; `defaultScrubMs` if absent, 0 for never. */
   readonly scrubMs?: number;
@@ -130,14 +124,13 @@ export const defaultTiming: Timing = {
   // NTP keeps machines within tens of milliseconds; 500 ms tolerates a bad day.
   clockSkewMsMax: 500,
   heartbeatMs: 500,
-  // Three missed heartbeats, since one lost packet or a garbage collection is no death.
+  // Three missed heartbeats, since one lost packet or a garbage collection pause does not mean that a node is dead.
   peerDownAfterMs: 1_600,
   hintRetryMsMin: 200,
   hintRetryMsMax: 10_000,
-  // Younger differences are writes under way, so more frequent rounds would find nothing more.
+  // More recent differences are writes in flight, so more frequent sessions would find nothing more.
   antiEntropyMs: 1_000,
-  // Forgetting deletes frees memory and disk, which is not urgent, and each comparison reads all stored
-  // versions.
+  // Collecting tombstones frees memory and disk, which is not urgent, and each comparison reads all stored versions.
   floorMs: 60_000,
   // Twice the longest request (a write, then its hint) and half a minute for clocks and queues.
   floorLagMs: 150_000,
@@ -151,7 +144,7 @@ export const defaultQuorum: QuorumSettings = { n: 3, r: 2, w: 2 };
 export const defaultVnodes = 64;
 export const defaultClusterName = 'mini-dynamo';
 
-/** The number of partitions: the next power of two that gives each founding node at least `vnodes`. */
+/** The number of partitions: the next power of two that gives each founding node at least `vnodes` partitions. */
 export function partitionsFor(nodes: number, vnodes: number): number {
   let partitions = 1;
   while (partitions < nodes * vnodes && partitions < limits.partitionsMax) partitions *= 2;

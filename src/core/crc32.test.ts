@@ -4,12 +4,12 @@ import * as zlib from 'node:zlib';
 import fc from 'fast-check';
 import { checksumOfRest, crc32, joinChecksums } from './crc32.ts';
 
-test('the check value of the CRC-32 catalogue comes out', () => {
+test('the checksum matches the check value of the CRC-32 catalogue', () => {
   assert.equal(crc32(new TextEncoder().encode('123456789')), 0xcbf43926);
   assert.equal(crc32(new Uint8Array(0)), 0);
 });
 
-test('it is the function that production takes from zlib, seeds included', () => {
+test("the checksum matches zlib's, also with a seed", () => {
   fc.assert(
     fc.property(fc.uint8Array({ maxLength: 300 }), fc.nat({ max: 0xffff_ffff }), (bytes, seed) => {
       assert.equal(crc32(bytes), zlib.crc32(bytes));
@@ -18,7 +18,7 @@ test('it is the function that production takes from zlib, seeds included', () =>
   );
 });
 
-test('an array that is summed again and again has the same checksum each time, wherever in its memory it begins', () => {
+test('an array has the same checksum on repeated calls, at any offset in its buffer', () => {
   fc.assert(
     fc.property(fc.uint8Array({ minLength: 50, maxLength: 300 }), fc.nat({ max: 17 }), (memory, start) => {
       const bytes = memory.subarray(start);
@@ -29,7 +29,7 @@ test('an array that is summed again and again has the same checksum each time, w
   );
 });
 
-test('the checksum of parts, each continuing the one before, is that of the whole', () => {
+test('chained checksums of parts equal the checksum of the whole', () => {
   fc.assert(
     fc.property(fc.uint8Array({ maxLength: 100 }), fc.nat({ max: 100 }), (bytes, at) => {
       assert.equal(crc32(bytes.subarray(at), crc32(bytes.subarray(0, at))), crc32(bytes));
@@ -39,7 +39,7 @@ test('the checksum of parts, each continuing the one before, is that of the whol
   );
 });
 
-test('the checksums of two pieces make that of both, and that of both and the first makes the second', () => {
+test('the checksums of two pieces can be combined, and the second can be recovered from the whole and the first', () => {
   const piece = fc.uint8Array({ maxLength: 2_000 });
   fc.assert(
     fc.property(piece, piece, (first, second) => {
@@ -58,7 +58,7 @@ test('pieces of any length are joined', () => {
   }
 });
 
-test('pieces of a length that comes again and again are joined like others', () => {
+test('pieces of a frequent length are joined correctly', () => {
   const second = new TextEncoder().encode('the value');
   for (let round = 0; round < 600; round++) {
     const first = Uint8Array.of(round, round >>> 8, 7 * round);

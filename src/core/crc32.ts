@@ -7,12 +7,12 @@
  */
 
 /**
- * Continues `seed`, the CRC of the bytes before, over `bytes` or its part from `start` to before `end`. A
- * view for each of many short parts would cost as much as its checksum. Unsigned 32-bit.
+ * The CRC of `bytes`, or of the range from `start` to before `end`, continuing from `seed`, the CRC of the preceding bytes.
+ * Unsigned 32-bit. It takes a range because a view of a short part would cost as much as its checksum.
  */
 export type Checksum = (bytes: Uint8Array, seed?: number, start?: number, end?: number) => number;
 
-/** Eight tables of 256 words: the n-th is the CRC of a byte with n zero bytes behind it. */
+/** Eight tables of 256 words: the n-th is the CRC of a byte followed by n zero bytes. */
 const tables = new Int32Array(8 * 256);
 for (let index = 0; index < 256; index++) {
   let remainder = index;
@@ -26,7 +26,7 @@ for (let index = 256; index < tables.length; index++) {
   tables[index] = (tables[before & 0xff] ?? 0) ^ (before >>> 8);
 }
 
-/** The table's word for a byte with `zeros` zero bytes behind it. */
+/** The table entry for a byte followed by `zeros` zero bytes. */
 function word(zeros: number, byte: number): number {
   return tables[(zeros << 8) | (byte & 0xff)] ?? 0;
 }
@@ -76,7 +76,7 @@ function fourBytes(bytes: Uint8Array, at: number): number {
 
 /** Shorter ranges are read byte by byte, since finding their view takes longer. */
 const viewedBytesMin = 32;
-/** The array that was summed last, and its view if it was summed twice in a row. */
+/** The array that was checksummed last, and its `DataView` if it came twice in a row. */
 let latest: Uint8Array | undefined;
 let latestView: DataView | undefined;
 
@@ -95,7 +95,8 @@ function viewOfRepeated(bytes: Uint8Array): DataView | undefined {
 
 /**
  * The CRC of two adjacent pieces, from the CRC of each and the length of the second; no byte is read. A CRC without its
- * complements is the remainder of a polynomial, and bytes behind it multiply that by a power of x (Mark Adler's `crc32_combine`
+ * complements is the remainder of a polynomial, and each appended byte multiplies the remainder by a
+ * power of x (Mark Adler's `crc32_combine`
  * of zlib).
  */
 export function joinChecksums(first: number, second: number, secondBytes: number): number {
@@ -118,7 +119,7 @@ for (let index = 0, power = 1 << 30; index < powers.length; index++) {
 }
 
 /**
- * Multiplies two polynomials modulo the polynomial of the CRC. It has no branches: the processor would
+ * Multiplies two polynomials modulo the polynomial of the CRC. It has no branches: the CPU would
  * mispredict half of them, which takes three times as long.
  */
 function product(left: number, right: number): number {
@@ -141,8 +142,8 @@ function timesX(polynomial: number): number {
 const factors = new Int32Array(4096);
 
 /**
- * Products with the factor of one length, by each byte of the other factor. Filling this table costs as much
- * as a hundred products, so every 256th product of a length without a table fills it.
+ * A table of the products of one length's factor with each byte of the other operand. Filling it costs as much as
+ * a hundred products, so it is refilled only on every 256th product that it does not cover.
  */
 const products = new Int32Array(4 * 256);
 let productsBytes = -1;

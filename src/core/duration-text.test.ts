@@ -3,7 +3,7 @@ import { test } from 'node:test';
 
 import { durationText, limitText } from './duration-text.ts';
 
-test('a duration is told in its largest unit', () => {
+test('a duration is formatted in its largest unit', () => {
   assert.deepEqual([0.4, 300.2, 999, 59_999, 60_000, 7_200_000, 90_000_000].map(durationText), [
     '0 ms',
     '300 ms',
@@ -15,7 +15,7 @@ test('a duration is told in its largest unit', () => {
   ]);
 });
 
-test('a remaining time is told in whole numbers', () => {
+test('a remaining time is formatted in whole numbers', () => {
   assert.deepEqual([1_999.970_746_000_064_5, 2_500, 40.4, 60_000].map(limitText), [
     '2 s',
     '2500 ms',

@@ -15,7 +15,7 @@ export function formatDuration(durationMs: number): string {
     .join(' ');
 }
 
-/** Rounds a duration to its greatest unit: `300 ms`, `3 s`, `12 min`, `4 h`, `9 d`. */
+/** Rounds a duration to its largest unit: `300 ms`, `3 s`, `12 min`, `4 h`, `9 d`. */
 export function durationText(ms: number): string {
   const units = [
     { name: 'd', ms: 86_400_000 },
@@ -27,7 +27,7 @@ export function durationText(ms: number): string {
   return `${Math.floor(ms / unit.ms)} ${unit.name}`;
 }
 
-/** A time limit, to the millisecond: `2 s`, `2500 ms`. The limit is often the remainder of a longer one. */
+/** Formats a timeout to the millisecond, since it is often the remainder of a longer timeout: `2 s`, `2500 ms`. */
 export function limitText(ms: number): string {
   const whole = Math.round(ms);
   return whole >= 1_000 && whole % 1_000 === 0 ? `${whole / 1_000} s` : `${whole} ms`;

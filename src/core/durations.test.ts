@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { durationBoundsMs, Durations } from './durations.ts';
 
-test('a duration counts in its bucket and in all above, and a bound belongs to the bucket that it ends', () => {
+test('histogram buckets are cumulative, and include their upper bound', () => {
   const durations = new Durations();
   assert.deepEqual(new Set(durations.cumulative), new Set([0]));
   for (const durationMs of [0, 0.5, 0.51, 100, 5_000, 5_000.1, 60_000]) durations.add(durationMs);

@@ -1,6 +1,6 @@
 /**
- * Counts durations in buckets, so that monitors can add up the buckets of many nodes. Every request calls `add`, which allocates
- * nothing.
+ * A latency histogram with fixed buckets, so that monitoring can add up the buckets of many nodes.
+ * Every request calls `add`, which allocates nothing.
  */
 
 /** Upper bounds of the buckets in milliseconds: from a read out of memory to the longest wait for a quorum. */
@@ -20,7 +20,7 @@ export class Durations {
     this.#figures[sum] = (this.#figures[sum] ?? 0) + durationMs;
   }
 
-  /** For each bound the number of durations up to it, then the number of all. */
+  /** Cumulative counts: for each bound the number of durations up to it, then the total. */
   get cumulative(): readonly number[] {
     let total = 0;
     return Array.from(this.#figures.subarray(0, -1), (count) => (total += count));

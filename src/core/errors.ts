@@ -2,7 +2,7 @@
  * Every error code, in one place.
  *
  * Outcomes that a caller must handle (a missed quorum, a superseded write) are values, not exceptions. A
- * `StoreError` ends an operation. Its `code` is stable and part of the public contract; its message says what
+ * `StoreError` aborts an operation. Its `code` is stable and part of the public contract; its message says what
  * happened, where, and what to do.
  */
 
@@ -98,7 +98,7 @@ export class StoreError extends Error {
   }
 }
 
-/** The refusal of an invalid request. */
+/** The error for an invalid request. */
 export function badRequest(message: string): StoreError {
   return new StoreError('BAD_REQUEST', message);
 }

@@ -12,7 +12,7 @@ import {
 } from './bytes.ts';
 import type { SharedTexts } from './record/shared-text.ts';
 
-/** Makes the error for invalid bytes, from a description of the fault. */
+/** Creates the error for invalid bytes, from a description of the fault. */
 export type InvalidBytes = (fault: string, bytes: Uint8Array) => Error;
 
 /** Reads fields, and throws when the bytes end too early. */
@@ -56,7 +56,7 @@ export class FieldReader {
     return words;
   }
 
-  /** The next 32 bits, without moving on: the length with which a record begins. */
+  /** Peeks at the next 32 bits, such as the length prefix of a record. */
   peekUint32(): number {
     const start = this.skip(4);
     this.#offset = start;
@@ -79,7 +79,7 @@ export class FieldReader {
   /** A text that many records or messages share. */
   text(texts: SharedTexts, length: number): string {
     const text = texts.read(this.#bytes, this.skip(length), length);
-    if (text === undefined) throw this.fault('has a text with characters that it cannot have');
+    if (text === undefined) throw this.fault('has a string with invalid characters');
     return text;
   }
 
@@ -88,7 +88,7 @@ export class FieldReader {
    */
   count(itemBytes: number, max: number): number {
     const count = this.restBytes / itemBytes;
-    if (!Number.isInteger(count)) throw this.fault('ends in the midst of an item');
+    if (!Number.isInteger(count)) throw this.fault('ends in the middle of an item');
     if (count > max) {
       throw this.fault(`has ${count} items; ${max} are allowed`);
     }

@@ -1,6 +1,6 @@
 /**
- * Describes the parts of messages, values and files once, for both writing and reading. The fields are in the order of their
- * bytes.
+ * Declarative binary codecs: each part of a message, value or file is described once, for both writing
+ * and reading. Fields are listed in byte order.
  */
 
 import { FieldWriter, type FieldReader } from './field-bytes.ts';
@@ -55,14 +55,14 @@ export const flag: Field<boolean> = {
   read: (reader) => reader.uint8() === 1,
 };
 
-/** Up to 255 ASCII characters, after a byte with their number. */
+/** Up to 255 ASCII characters, after a length byte. */
 export const shortText: Field<string> = {
   bytes: (text) => 1 + text.length,
   write: (writer, text) => writer.uint8(text.length).ascii(text),
   read: (reader) => reader.ascii(reader.uint8()),
 };
 
-/** Up to 255 bytes, after a byte with their number. They are read as a copy. */
+/** Up to 255 bytes, after a length byte. Reading copies them. */
 export const shortBytes: Field<Uint8Array> = {
   bytes: ({ length }) => 1 + length,
   write: (writer, bytes) => writer.uint8(bytes.length).bytes(bytes),
@@ -77,7 +77,7 @@ export function oneOf<Name>(names: readonly Name[]): Field<Name> {
     read: (reader) => {
       const index = reader.uint8();
       const name = names[index];
-      if (name === undefined) throw reader.fault(`has ${index}, which stands for nothing there`);
+      if (name === undefined) throw reader.fault(`has the unknown enum value ${index}`);
       return name;
     },
   };

@@ -7,7 +7,7 @@ import { disagreement, floorTarget, foreignHolder } from './floor-decision.ts';
 const [n1, n2, n3] = ['n1', 'n2', 'n3'].map((id) => id as NodeId) as [NodeId, NodeId, NodeId];
 
 describe('the floor may rise', () => {
-  test('up to the least promise', () => {
+  test('up to the lowest closed timestamp', () => {
     const target = floorTarget([
       { node: n1, promiseMs: 500, oldestHint: undefined, foreign: [] },
       { node: n2, promiseMs: 300, oldestHint: undefined, foreign: [] },
@@ -23,7 +23,7 @@ describe('the floor may rise', () => {
     assert.deepEqual(target, { kind: 'up-to', floorMs: 299, heldBackBy: 'a hint of n1 for n3' });
   });
 
-  test('not while any member says nothing', () => {
+  test('not while any member is silent', () => {
     const answer = { node: n1, promiseMs: 500, oldestHint: undefined, foreign: [] };
     const down = floorTarget([answer, { node: n3, promiseMs: undefined, silentMs: 4 * 3_600_000 }]);
     assert.deepEqual(down, { kind: 'blocked', reason: 'blocked by n3: down 4 h' });
@@ -41,16 +41,16 @@ test('a partition waits for a member that holds records of it and does not own i
   assert.equal(foreignHolder(answers, 7), 'blocked by n2: holds records that it does not own');
 });
 
-describe('owners', () => {
+describe('replicas', () => {
   const sum = { high: 1, low: 2, count: 3 };
   const complete = { isVouched: true, sum };
 
-  test('agree when all are complete and hold the same', () => {
+  test('are in sync when all vouch and hold the same versions', () => {
     const answers = [n1, n2, n3].map((node) => ({ node, state: complete }));
     assert.equal(disagreement(answers), '');
   });
 
-  test('do not agree when one is silent, lacks something, or holds something else', () => {
+  test('are not in sync when one is silent, lacks data, or holds different versions', () => {
     const withLast = (state: { isVouched: boolean; sum: typeof sum } | undefined): string =>
       disagreement([
         { node: n1, state: complete },

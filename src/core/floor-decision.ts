@@ -1,16 +1,16 @@
 /**
- * Decides how far a stability floor may rise, and names what holds it back. Pure.
+ * Decides how far a tombstone floor may rise, and reports what holds it back. Pure.
  *
- * Each member promises a time before which it stamps nothing new. Below the least promise, and below the
- * oldest hint, no node brings another version. If all owners hold the same versions up to there, and all have
- * kept their data, an older version can never appear.
+ * Each member reports a closed timestamp (`promiseMs`): it will issue no new version at or before that time. Below the lowest
+ * closed timestamp, and below the oldest hint, no node can bring another version. If all replicas hold the same versions up to
+ * that time, and none has lost data, an older version can never appear.
  */
 
 import type { NodeId } from './config.ts';
 import { durationText } from './duration-text.ts';
 import { equalSums, type VersionSum } from './tree/version-sum.ts';
 
-/** A member's answer, or its silence. */
+/** A member's reply, or the lack of a reply. */
 export type MemberAnswer =
   | {
       readonly node: NodeId;
@@ -52,7 +52,7 @@ export function floorTarget(answers: readonly MemberAnswer[]): FloorTarget {
   return { kind: 'up-to', floorMs: Math.max(0, floorMs), heldBackBy };
 }
 
-/** Names a member that holds records of a partition without owning it. The partition then waits, even if its owners agree. */
+/** Names a member that holds records of a partition without owning it. The partition then waits, even if its replicas are in sync. */
 export function foreignHolder(answers: readonly MemberAnswer[], partition: number): string {
   const holder = answers.find(
     (answer) => answer.promiseMs !== undefined && answer.foreign.includes(partition),
@@ -60,13 +60,13 @@ export function foreignHolder(answers: readonly MemberAnswer[], partition: numbe
   return holder === undefined ? '' : `blocked by ${holder.node}: holds records that it does not own`;
 }
 
-/** The versions that an owner holds up to the planned floor; undefined if it gave no answer. */
+/** A replica's summary of its versions up to the planned floor; undefined if it did not reply. */
 export interface OwnerAnswer {
   readonly node: NodeId;
   readonly state: { readonly isVouched: boolean; readonly sum: VersionSum } | undefined;
 }
 
-/** Tells why the owners of a partition disagree; empty if they agree. */
+/** Explains why the replicas of a partition are not in sync; empty if they are. */
 export function disagreement(answers: readonly OwnerAnswer[]): string {
   const first = answers[0]?.state;
   for (const { node, state } of answers) {

@@ -21,7 +21,7 @@ for (const [pattern, yes, no] of [
   ['[\\]]', [']'], ['\\']],
   ['a[bc', ['ab', 'ac'], ['a[bc']],
 ] as const) {
-  test(`${pattern} matches what it does in Redis`, () => {
+  test(`${pattern} matches the same keys as in Redis`, () => {
     for (const key of yes) assert.ok(matches(pattern, key), key);
     for (const key of no) assert.ok(!matches(pattern, key), key);
   });
@@ -39,6 +39,6 @@ test('stars and question marks agree with a regular expression', () => {
   );
 });
 
-test('a pattern of many stars is decided at once', () => {
+test('a pattern with many stars does not take exponential time', () => {
   assert.ok(!matches(`${'*a'.repeat(200)}b`, 'a'.repeat(4_096)));
 });

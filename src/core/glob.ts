@@ -1,9 +1,9 @@
 /**
- * Matches the patterns of Redis, such as those of `SCAN` and `PSUBSCRIBE`: `*`, `?`, `[abc]`, `[^a-z]`, and `\` before a literal
+ * Matches Redis glob patterns, such as those of `SCAN` and `PSUBSCRIBE`: `*`, `?`, `[abc]`, `[^a-z]`, and `\` before a literal
  * character.
  *
- * Keys and channels are bytes, so patterns match bytes. The search backtracks to the last star alone, so it takes at most the
- * length of the pattern times that of the key.
+ * Keys and channels are bytes, so patterns match bytes. The search backtracks only to the last star,
+ * so it takes O(pattern length × key length).
  */
 
 const star = 0x2a;
@@ -42,7 +42,7 @@ export function matchesGlob(pattern: Uint8Array, key: Uint8Array): boolean {
   return at >= pattern.length;
 }
 
-/** The literal bytes that begin every match of a pattern. */
+/** The literal prefix that every match of a pattern has. */
 export function literalStartOf(pattern: Uint8Array): Uint8Array {
   const start: number[] = [];
   for (let at = 0; at < pattern.length; at++) {

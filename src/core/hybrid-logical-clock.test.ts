@@ -13,7 +13,7 @@ type Event =
   | { readonly kind: 'mint'; readonly nowMs: number; readonly count: number }
   | { readonly kind: 'observe'; readonly seen: HlcTime; readonly nowMs: number };
 
-/** A wall clock that jumps either way, and readings from elsewhere. */
+/** A wall clock that jumps in both directions, and readings from other nodes. */
 const event: fc.Arbitrary<Event> = fc.oneof(
   fc.record({
     kind: fc.constant('mint'),
@@ -23,7 +23,7 @@ const event: fc.Arbitrary<Event> = fc.oneof(
   fc.record({ kind: fc.constant('observe'), seen: time, nowMs: fc.nat({ max: 3_000 }) }),
 );
 
-test('a minted reading is greater than all that were minted or taken in before, and never past the limit', () => {
+test('a minted reading is greater than all earlier minted or observed readings, and never past the limit', () => {
   fc.assert(
     fc.property(fc.array(event, { maxLength: 60 }), (events) => {
       const clock = new HybridLogicalClock();
@@ -57,7 +57,7 @@ test('a reading is refused exactly when it lies past the limit, and then changes
   );
 });
 
-test('readings follow the wall clock while it moves on, and count while it stands still or runs back', () => {
+test('readings follow the wall clock while it advances, and count up while it stalls or goes back', () => {
   const clock = new HybridLogicalClock();
   assert.deepEqual(clock.mint(1_000, 1_500), { wallMs: 1_000, counter: 0 });
   assert.deepEqual(clock.mint(1_000, 1_500), { wallMs: 1_000, counter: 1 });
@@ -70,7 +70,7 @@ test('a full counter carries into the next millisecond', () => {
   assert.deepEqual(clock.mint(1_000, 1_500), { wallMs: 1_001, counter: 0 });
 });
 
-test('no reading is minted past the limit, and the clock keeps its place', () => {
+test('no reading is minted past the limit, and the clock stays unchanged', () => {
   const clock = new HybridLogicalClock({ wallMs: 10_000, counter: 3 });
   assert.equal(clock.mint(9_499, 9_999), undefined);
   assert.deepEqual(clock.last, { wallMs: 10_000, counter: 3 });

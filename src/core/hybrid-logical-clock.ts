@@ -20,7 +20,7 @@ export interface HlcTime {
 export const zeroTime: HlcTime = { wallMs: 0, counter: 0 };
 
 export const hlcCounterMax = 0xffff;
-/** The greatest wall time that fits the 48 bits. */
+/** The maximum wall time that fits into 48 bits. */
 export const wallMsMax = 2 ** 48 - 1;
 
 /** Negative, zero or positive as `left` is before, equal to or after `right`. */
@@ -49,7 +49,7 @@ export class HybridLogicalClock {
   }
 
   /**
-   * Returns a reading greater than all before. For `count` readings it returns the first; the others continue its counter within
+   * Returns a reading greater than all earlier readings. For `count` readings it returns the first; the others continue its counter within
    * the same millisecond. Returns undefined and changes nothing if it would lie past `limitMs`, where peers refuse it.
    */
   mint(nowMs: number, limitMs: number, count = 1): HlcTime | undefined {
@@ -71,7 +71,7 @@ export class HybridLogicalClock {
     return true;
   }
 
-  /** The first of `count` readings after the last one; a millisecond has room for all of them. */
+  /** The first of `count` readings after `last`. All of them fit into one millisecond. */
   #successor(nowMs: number, count: number): HlcTime {
     if (nowMs > this.#wallMs) return { wallMs: nowMs, counter: 0 };
     if (this.#counter + count <= hlcCounterMax) return { wallMs: this.#wallMs, counter: this.#counter + 1 };

@@ -8,50 +8,45 @@ const kibibyte = 1024;
 const mebibyte = 1024 * kibibyte;
 
 export const limits = {
-  /** Longest key. With percent-encoding it still fits into a request line (16 KiB headers). */
+  /** Maximum key length. With percent-encoding a key still fits into a request line (16 KiB headers). */
   keyBytesMax: 4 * kibibyte,
-  /** Room in an internode frame beside the value: header, key, texts. */
+  /** Space in an internode frame in addition to the value: header, key, actor and content type. */
   frameOverheadBytes: 64 * kibibyte,
-  /** Longer frames are sent in pieces of this length, with other frames between them: a millisecond on a network of 1 Gbit/s. */
+  /** Larger frames are sent in pieces of this length, with other frames between them: a millisecond on a network of 1 Gbit/s. */
   peerPieceBytes: 128 * kibibyte,
-  /** Bytes of a new connection that tell its protocol: more than the longest command name, or the scheme of a URL. */
+  /** Bytes of a new connection that identify its protocol: more than the longest command name, or the scheme of a URL. */
   firstBytesMax: 64,
   /** A peer connection has this long to complete its handshake. */
   handshakeTimeoutMs: 5_000,
   /** A connected peer that was silent for this long may be dead: heartbeats come every 500 ms. */
   peerPresentMs: 3_000,
-  /** Client requests under way at once in a new node, before it has measured how long requests take. */
+  /** The initial limit on client requests in flight, before a node has measured their latency. */
   admissionLimitStart: 256,
-  /** Least number of client requests under way at once: enough to share a sync of a slow disk. */
+  /** Minimum limit on client requests in flight: enough to share one fsync of a slow disk. */
   admissionLimitMin: 32,
-  /** Greatest number of client requests under way at once. With `admissionQueueMax` it makes up `requestsInFlightMax`. */
+  /** Maximum limit on client requests in flight. Together with `admissionQueueMax` it makes up `requestsInFlightMax`. */
   admissionLimitMax: 4_096,
-  /**
-   * Average times below this are no sign of overload: a batch of writes, or other work of the machine, takes
-   * as long.
-   */
+  /** An average latency below this is no sign of overload: a batch of writes, or other work on the machine, takes as long. */
   admissionTargetMsMin: 40,
   /** Partitions of one cluster: the placement table is in memory and travels as one message. */
   partitionsMax: 1 << 16,
   /** Members of one cluster: with more, a connection for each pair would cost too much. */
   membersMax: 256,
-  /** Key prefixes with a home of their own: each record is compared with all of them. */
+  /** Key prefixes with their own home region: each record is compared with all of them. */
   homesMax: 64,
-  /**
-   * Bytes of one group commit: one write and one sync. A longer entry is written alone, so that short ones need not wait for it.
-   */
+  /** Bytes of one group commit: one write and one fsync. A larger entry is written alone, so that small entries need not wait for it. */
   batchBytesMax: 1 * mebibyte,
   /** Floors in one message: 10 KiB. */
   floorsPerMessage: 1_024,
-  /** Index slots that a sum over tokens reads before it lets other work run: about a millisecond. */
+  /** Index slots that a range sum reads per time slice: about a millisecond. */
   treeSlotsPerTurn: 16_384,
-  /** Versions in one list, apart from further ones with its last token: 28 bytes each on the wire. */
+  /** Versions in one list, not counting extra versions that share its last token: 28 bytes each on the wire. */
   treeVersionsMax: 4_096,
-  /** Hint bytes for one absent owner, and in total. Anti-entropy repairs the writes that get no hint. */
+  /** Hint bytes for one unreachable replica, and in total. Anti-entropy repairs the writes that get no hint. */
   hintBytesPerTargetMax: 256 * mebibyte,
   hintBytesMax: 1024 * mebibyte,
   hintReplayBatchMax: 1_024,
-  /** Replies up to this size measure the latency of a peer; longer ones measure the bandwidth. */
+  /** Replies up to this size measure the latency of a peer; larger replies measure its bandwidth. */
   sampledReplyBytesMax: 16 * kibibyte,
   /** Token ranges in one comparison of sums or versions: 4 KiB of request. */
   treeRangesPerRequest: 256,
@@ -60,15 +55,12 @@ export const limits = {
   /** Records that one request asks for by their tokens: 8 KiB of request. */
   treeTokensPerRequest: 1_024,
   /**
-   * Branches of keys whose names an index keeps, and the length of a name. Others are known by a hash. There is room for the
-   * thousand that the console shows, in several databases.
+   * How many key branches (key-branch.ts) an index keeps by name, and the maximum length of a name. Other branches are
+   * known only by a hash. This is enough for the thousand that the console shows, in several databases.
    */
   branchesMax: 4_096,
   branchBytesMax: 255,
-  /**
-   * Longest wait of a request in any queue of one key. It leaves time for a long command ahead of it; by then most clients have
-   * given up.
-   */
+  /** Maximum wait of a request in any per-key queue. It allows for a slow command ahead of it; by then most clients have given up. */
   queueWaitMsMax: 30_000,
   /** Keys in one message between nodes: a full pipeline, and about a tenth of a millisecond for the receiver. */
   keysAtOnceMax: 128,

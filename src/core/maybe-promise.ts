@@ -1,7 +1,4 @@
-/**
- * A value or a promise of one. Code that has the value at hand returns it directly, and saves the promise and the wait for a
- * microtask.
- */
+/** A value or a `Promise` of it. Code that already has the value returns it directly, which saves an allocation and a microtask. */
 import { isError } from './errors.ts';
 
 export type MaybePromise<Value> = Value | Promise<Value>;

@@ -26,48 +26,51 @@ function assertWelcome(claimed: LoggedLife): void {
   assert.equal(judgeLife(claimed, known, true), whilePresent, 'two lives are never there at once');
 }
 
-describe('a life that introduces itself', () => {
-  test('is welcome when nothing is known of the node', () => {
+describe('an incarnation that connects', () => {
+  test('is admitted if nothing is known about the node', () => {
     assert.equal(judgeLife(claim(1, 1, { entries: 0 }), undefined, false), 'welcome');
   });
 
-  test('is welcome when it is the known one, present or not, or a later one after that has ended', () => {
+  test('is admitted if it is the known incarnation, or a later incarnation after that has exited', () => {
     assertWelcome(known);
     assertWelcome(claim(8, 1));
     assertWelcome(claim(8, 1, { entries: 101 }));
   });
 
-  test('is welcome when it comes back to a peer that heard its log grow meanwhile', () => {
+  test('is admitted when it reconnects to a peer that saw its log grow meanwhile', () => {
     assertWelcome(claim(known.incarnation, known.life, { entries: 40 }));
   });
 
-  test('gives its disk away by an incarnation that was passed, or that another life had', () => {
+  test('reveals a rolled-back disk by an incarnation number that is old or already used', () => {
     assertRefused(claim(6, 5));
     assertRefused(claim(6, known.life));
     assertRefused(claim(7, 5));
     assertRefused(claim(7, 5, { since: 7, generation: 'x' }));
   });
 
-  test('gives its disk away by a log that is shorter than was heard, however late its incarnation', () => {
+  test('reveals a rolled-back disk by a log shorter than peers saw, however high its incarnation', () => {
     assertRefused(claim(8, 5, { entries: 99 }));
     assertRefused(claim(800, 5, { entries: 0 }));
   });
 
-  test('gives its disk away by the generation of another one that began no later', () => {
+  test('reveals a rolled-back disk by a different generation that is not newer', () => {
     assertRefused(claim(8, 5, { generation: 'other' }));
     assertRefused(claim(8, 5, { since: 2, entries: 1_000 }));
     assertRefused(claim(8, 5, { since: 0, generation: 'other', entries: 1_000 }));
   });
 
-  test('has its log counted anew once its generation began after the known one', () => {
+  test('has its log count reset if its generation began after the known generation', () => {
     assertWelcome(claim(8, 5, { since: 8, generation: 'other', entries: 0 }));
   });
 
-  test('is described with both numbers, and one that stands in the way for its log says so', () => {
+  test('is described by both numbers, and the description says if the log caused the refusal', () => {
     assert.equal(describeLife(known), 'incarnation 7 (life 1f3a09bc)');
     assert.equal(describeLife({ incarnation: 1, life: 10 }), 'incarnation 1 (life 0000000a)');
     assert.equal(describeKnownLife(known, claim(6, 1)), 'incarnation 7 (life 1f3a09bc)');
-    assert.match(describeKnownLife(known, claim(8, 1)), /7 \(life 1f3a09bc\), with a log that is not all/);
+    assert.match(
+      describeKnownLife(known, claim(8, 1)),
+      /7 \(life 1f3a09bc\), whose log has entries that this disk lacks/,
+    );
   });
 });
 

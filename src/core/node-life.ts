@@ -1,32 +1,29 @@
 /**
- * The lives of a node, and how a peer judges a node that introduces itself.
+ * Detects lost, rolled-back and cloned disks from a node's handshake.
  *
- * A *life* is one start of a node: its incarnation, which its disk counts, and a random number. Two starts
- * share an incarnation only if the second disk does not know of the first start. So an earlier incarnation,
- * or the same one with another random number, reveals a disk that was lost, set back to an older copy, or
- * copied to a second machine.
+ * A `NodeLife` identifies one start of a node: its incarnation, a counter on its disk, and a random nonce. Two starts share an
+ * incarnation only if the second disk does not know of the first start. So an earlier incarnation, or the same incarnation whose
+ * different nonce, reveals a disk that was lost, restored from an older copy, or cloned to a second machine.
  *
- * A copy made during the latest life has the next incarnation, like an ordinary restart. Its log reveals the
- * copy: the count of entries only grows, over restarts too, so a log that is shorter than peers have heard
- * lacks its end. The count belongs to a generation of the disk (`replica/peers/node-identity.ts`); a later
- * generation counts anew.
+ * A copy made since the latest start has the next incarnation, like an ordinary restart. Its log reveals it: the entry count only
+ * grows, even across restarts, so a log that is shorter than peers have seen has lost its tail. The count belongs to a generation
+ * of the disk (`replica/peers/node-identity.ts`); a later generation restarts the count.
  *
- * Such a disk may lack writes that the node has acknowledged, so the node vouches for nothing until it has
- * compared itself with other owners. Simplified: a copy that is written to, and started again, before it
- * meets any peer may pass their check.
+ * Such a disk may lack acknowledged writes, so the node vouches for nothing until it has synced with the other replicas.
+ * Limitation: a copy that is written to and restarted before it meets any peer may pass this check.
  */
 
 /** One start of a node. Both fields are unsigned 32-bit integers. */
 export interface NodeLife {
   /** Counts the starts of the node. The number is saved on its disk before it is used. */
   readonly incarnation: number;
-  /** Drawn at random for each start. */
+  /** A random nonce for each start. */
   readonly life: number;
 }
 
-/** How far the log of a node had come. */
+/** The position of a node's log. */
 export interface LogMark {
-  /** Names the disk whose entries are counted. A disk that was lost or set back gets another generation. See `isGeneration`. */
+  /** Names the disk whose entries are counted. A disk that was lost or rolled back gets a new generation. See `isGeneration`. */
   readonly generation: string;
   /** The node's incarnation, as a peer knew it, when this generation began; 0 for the first generation of a disk. */
   readonly since: number;
@@ -42,18 +39,20 @@ export interface LoggedLife extends NodeLife {
   readonly log: LogMark;
 }
 
-/** The greatest incarnation: a node that reaches it can't start again. */
+/** The maximum incarnation: a node that reaches it cannot start again. */
 export const incarnationMax = 0xffff_ffff;
 
 export type LifeVerdict =
-  /** The known life itself, or a later one after its end. */
+  /** The known incarnation, or a later incarnation after the known process has exited. */
   | 'welcome'
-  /** The node's disk lacks one of its lives, or a part of its log. */
+  /** The node's disk has lost a restart, or part of its log. */
   | 'rolled-back'
-  /** The known life is still running: two processes use one id. */
+  /** The known incarnation is still running: two processes use one id. */
   | 'id-in-use';
 
-/** Judges the life that a node claims by the latest known one. `isKnownPresent`: the known life was heard just now. */
+/**
+ * Checks the incarnation that a node presents against the latest known incarnation. `isKnownPresent`: the known process was heard recently.
+ */
 export function judgeLife(
   claimed: LoggedLife,
   known: LoggedLife | undefined,
@@ -87,11 +86,8 @@ export function describeLife({ incarnation, life }: NodeLife): string {
   return `incarnation ${incarnation} (life ${life.toString(16).padStart(8, '0')})`;
 }
 
-/**
- * Describes the known life that caused the refusal of a claimed one: `incarnation 7 (life 1f3a09bc), with a
- * log that …`.
- */
+/** Describes the known incarnation that caused the refusal of `claimed`: `incarnation 7 (life 1f3a09bc), whose log …`. */
 export function describeKnownLife(known: NodeLife, claimed: NodeLife): string {
   const isLog = claimed.incarnation > known.incarnation;
-  return describeLife(known) + (isLog ? ', with a log that is not all in this one' : '');
+  return describeLife(known) + (isLog ? ', whose log has entries that this disk lacks' : '');
 }

@@ -1,7 +1,7 @@
 /**
- * Splits long work into parts of some milliseconds, so that it doesn't hold up its process.
+ * Time slicing: splits long work into parts of a few milliseconds, so that it does not block the event loop.
  *
- * A generator does one part in each call of `next`, without a clock or an event loop. Its caller lets other work run between the
+ * A generator does one part per call of `next`, and needs no clock or event loop. Its caller lets other work run between the
  * parts, or stops calling.
  */
 
@@ -23,9 +23,8 @@ export function afterParts<Result, Next>(
 }
 
 /**
- * A generator function inside another function would be created at each call. The engine then makes a class of objects for it,
- * which keeps the variables of that call in memory until the next full garbage collection. A getter in an object literal has the
- * same effect.
+ * Declared at top level, because a nested generator function would be created on each call. V8 then creates a hidden class for it, which
+ * keeps that call's variables alive until the next full garbage collection. A getter in an object literal has the same effect.
  */
 function* partsBefore<Result, Next>(work: Parts<Result>, next: (result: Result) => Next): Parts<Next> {
   return next(yield* work);

@@ -15,12 +15,12 @@ function digest(wallMs: number, actor = 'a'): VersionDigest {
   return { dot: { wallMs, counter: 0, actor }, tombstone: false, expiresAtMs: 0, checksum: 7 };
 }
 
-/** The tally of a read without answers. */
+/** The tally of a read without replies. */
 function tallyOf(holders = standing, strict = false): ReadTally {
   return new ReadTally(2, holders, strict);
 }
 
-test('each request is met by its own quorum', () => {
+test('each request has its own quorum', () => {
   const tallies = new OwnerTallies(standing, 2, 2);
   tallies.add(inBoth, true);
   assert.equal(tallies.isMet(), false);
@@ -29,7 +29,7 @@ test('each request is met by its own quorum', () => {
   assert.deepEqual([tallies.agreed(0), tallies.agreed(1)], [2, 0]);
 });
 
-test('a request is over once every owner asked has answered, and goes on when another is asked', () => {
+test('a request is over once every replica asked has replied, and continues when another is asked', () => {
   const tallies = new OwnerTallies(standing, 2);
   for (const isYes of [true, false]) tallies.add(inBoth, isYes);
   assert.deepEqual([tallies.isSettled(), tallies.isOver()], [false, false]);
@@ -41,7 +41,7 @@ test('a request is over once every owner asked has answered, and goes on when an
   assert.equal(tallies.isMet(), true);
 });
 
-test('the quorum is met, or out of reach, exactly when the owners of each set say so', () => {
+test('the quorum is met, or unreachable, exactly when the replies of both replica sets imply it', () => {
   const owners = fc.subarray(nodes, { minLength: 1 });
   fc.assert(
     fc.property(
@@ -77,7 +77,7 @@ test('the quorum is met, or out of reach, exactly when the owners of each set sa
   );
 });
 
-test('hints for the owners count where these do', () => {
+test('a hint counts in the same sets as the replica that it is for', () => {
   const tallies = new OwnerTallies(moving, 2);
   for (const counts of [inBoth, inBefore]) tallies.add(counts, true);
   assert.deepEqual([tallies.isMet(), tallies.agreed()], [false, 1]);
@@ -90,7 +90,7 @@ test('hints for the owners count where these do', () => {
   assert.equal(tallies.isMet(), true);
 });
 
-test('an owner that has nothing and is not sure of it does not count toward R', () => {
+test('a replica that has no version and does not vouch does not count toward R', () => {
   const tally = tallyOf();
   assert.equal(tally.add({ from: a, isSure: true, digest: undefined }), true);
   assert.equal(tally.add({ from: x, isSure: false, digest: undefined }), false);
@@ -100,7 +100,7 @@ test('an owner that has nothing and is not sure of it does not count toward R', 
   assert.equal(tally.newest, undefined);
 });
 
-test('a node that stands in for an owner counts, unless the quorum is strict', () => {
+test('a fallback counts, unless the quorum is strict', () => {
   for (const strict of [false, true]) {
     const tally = tallyOf(standing, strict);
     for (const from of [a, x]) tally.add({ from, isSure: true, digest: digest(5) });
@@ -108,7 +108,7 @@ test('a node that stands in for an owner counts, unless the quorum is strict', (
   }
 });
 
-test('the newest version decides who holds it and who lags', () => {
+test('the newest version decides which replicas are current and which lag', () => {
   const tally = tallyOf();
   tally.add({ from: a, isSure: true, digest: digest(5) });
   tally.add({ from: b, isSure: true, digest: digest(9) });
@@ -117,7 +117,7 @@ test('the newest version decides who holds it and who lags', () => {
   assert.equal(tally.agreeing, 1);
 });
 
-test('a replica that answers again replaces its answer', () => {
+test('a second reply from a replica replaces its first', () => {
   const tally = tallyOf();
   tally.add({ from: a, isSure: true, digest: digest(5) });
   tally.add({ from: b, isSure: true, digest: digest(9) });
@@ -127,7 +127,7 @@ test('a replica that answers again replaces its answer', () => {
   assert.deepEqual(tally.laggards(), []);
 });
 
-test('an owner that holds the newest version but is not sure of its copies does not count as agreeing', () => {
+test('a replica that holds the newest version but does not vouch does not count as agreeing', () => {
   const tally = tallyOf();
   tally.add({ from: a, isSure: false, digest: digest(9) });
   tally.add({ from: b, isSure: true, digest: digest(5) });
@@ -136,7 +136,7 @@ test('an owner that holds the newest version but is not sure of its copies does 
   assert.equal(tally.agreeing, 0);
 });
 
-test('an acknowledged older version does not replace the newer one that the replica answered with meanwhile', () => {
+test('an acknowledged older version does not replace a newer version that the replica reported meanwhile', () => {
   const tally = tallyOf();
   tally.add({ from: a, isSure: true, digest: digest(1) });
   tally.add({ from: b, isSure: true, digest: digest(3) });
@@ -148,7 +148,7 @@ test('an acknowledged older version does not replace the newer one that the repl
   assert.equal(tally.agreeing, 2);
 });
 
-test('the version that a read shows of a moving key is held by enough of its future owners', () => {
+test('the version that a read returns for a moving key is held by enough of its future replicas', () => {
   const shown = digest(5);
   const tally = tallyOf(moving);
   for (const from of [a, x]) tally.add({ from, isSure: true, digest: shown });
@@ -160,7 +160,7 @@ test('the version that a read shows of a moving key is held by enough of its fut
   assert.equal(missing.agreeing, 2, 'nothing needs no holder');
 });
 
-test('an owner to be that takes a version stands in for no former owner', () => {
+test('a pending owner that stores a version does not count for a former owner', () => {
   const tally = tallyOf(jointOwners([a, b, c], [b, c, y]));
   tally.add({ from: a, isSure: true, digest: digest(4) });
   tally.add({ from: b, isSure: true, digest: digest(5) });

@@ -1,5 +1,5 @@
 /**
- * Decides when enough owners of a key agree: the arithmetic of all quorums.
+ * Quorum arithmetic: decides when enough replicas of a key have replied.
  *
  * A key has two sets of owners: those `before` its partition moves, and those `after`. Every quorum must be met in both sets
  * (joint consensus: Ongaro and Ousterhout 2014, §6). While nothing moves the two sets are equal, so callers need no other case.
@@ -30,8 +30,8 @@ export function jointOwners(before: readonly NodeId[], after = before): Holders 
 }
 
 /**
- * A count of nodes in each set, as one number: `before` in the low half, and `after` in the high one. Adding or subtracting two of
- * them does so in both sets, and allocates nothing, since every write counts its answers.
+ * Two node counts packed into one number: the set `before` in the low 16 bits, and `after` in the high 16. Adding or subtracting
+ * such numbers updates both counts without allocating, which matters because every write counts its replies.
  */
 export type BothCounts = number;
 
@@ -41,12 +41,12 @@ function countBefore(counts: BothCounts): number {
   return counts & 0xffff;
 }
 
-/** The count in the set with fewer nodes. A quorum is met in both sets if this is enough. */
+/** The smaller of the two counts. If it reaches the quorum, both sets have a quorum. */
 function fewest(counts: BothCounts): number {
   return Math.min(counts & 0xffff, counts >>> 16);
 }
 
-/** The sets in which a node counts. Unless `strict`, a node that owns nothing stands in for an owner of both. */
+/** The sets in which a node counts. Unless `strict`, a fallback counts in both sets. */
 export function countsOf({ owners, before, after }: Holders, node: NodeId, strict = true): BothCounts {
   if (!strict && !owners.includes(node)) return inBoth;
   return (before.includes(node) ? inBefore : 0) + (after.includes(node) ? inAfter : 0);
@@ -62,17 +62,17 @@ export class OwnerTallies {
   readonly #required: number;
   /** Plain lists, since making a typed array costs more than counting a usual, short batch. */
   readonly #agreed: BothCounts[];
-  /** Nodes without an answer yet. */
+  /** Nodes that have not replied yet. */
   readonly #open: BothCounts[];
 
-  /** All owners are asked, and `required` of each set must agree. */
+  /** All owners are asked, and `required` of each set must acknowledge. */
   constructor({ before, after }: Holders, required: number, requests = 1) {
     this.#required = required;
     this.#agreed = new Array<number>(requests).fill(0);
     this.#open = new Array<number>(requests).fill(before.length * inBefore + after.length * inAfter);
   }
 
-  /** Number of nodes that have agreed, in the set where fewer have. */
+  /** The number of acknowledgements, in the set that has fewer. */
   agreed(index = 0): number {
     return fewest(this.#agreed[index] ?? 0);
   }
@@ -82,7 +82,7 @@ export class OwnerTallies {
     this.#open[index] = (this.#open[index] ?? 0) + counts;
   }
 
-  /** Adds the answer of a node, or notes that it will never answer; `counts` are its sets. */
+  /** Adds a node's reply, or notes that it will never reply; `counts` are its sets. */
   add(counts: BothCounts, isYes: boolean, index = 0): void {
     this.#open[index] = (this.#open[index] ?? 0) - counts;
     if (isYes) this.#agreed[index] = (this.#agreed[index] ?? 0) + counts;
@@ -92,7 +92,7 @@ export class OwnerTallies {
     return this.agreed(index) >= this.#required;
   }
 
-  /** Whether the missing answers could still complete the quorum. */
+  /** Whether the missing replies could still complete the quorum. */
   canBeMet(index = 0): boolean {
     return fewest((this.#agreed[index] ?? 0) + (this.#open[index] ?? 0)) >= this.#required;
   }
@@ -102,13 +102,13 @@ export class OwnerTallies {
     return this.isMet(index) || !this.canBeMet(index);
   }
 
-  /** Whether all nodes have answered, so that `agreed` is final too. */
+  /** Whether all nodes have replied, so that `agreed` is final too. */
   isOver(index = 0): boolean {
     return this.#open[index] === 0;
   }
 }
 
-/** One node's answer to a read. `isSure`: the node vouches for it. `digest` is undefined if the node holds nothing. */
+/** One node's reply to a read. `isSure`: the node vouches for it. `digest` is undefined if the node holds nothing. */
 export interface ReadAnswer {
   readonly from: NodeId;
   readonly isSure: boolean;
@@ -116,9 +116,9 @@ export interface ReadAnswer {
 }
 
 /**
- * Tally of one read: R sure answers, the newest version among them, and the nodes that lag.
+ * Tally of one read: R vouched replies, the newest version among them, and the nodes that lag.
  *
- * Only the owners `before` can vouch for earlier writes. But R of the owners `after` must also hold the version that a read shows,
+ * Only the owners `before` can vouch for earlier writes. But R of the owners `after` must also hold the version that a read returns,
  * or a later read might not find it.
  */
 export class ReadTally {
@@ -135,7 +135,7 @@ export class ReadTally {
     this.#strict = strict;
   }
 
-  /** Number of sure answers. */
+  /** Number of vouched replies. */
   get answered(): number {
     return countBefore(this.#count([...this.#answers.values()]));
   }
@@ -144,26 +144,26 @@ export class ReadTally {
     return this.#newest;
   }
 
-  /** Adds an answer, or replaces the earlier one of this node. Returns whether it counts as sure. */
+  /** Adds a reply, replacing any earlier reply of this node. Returns whether it counts as vouched. */
   add(answer: ReadAnswer): boolean {
     this.#answers.set(answer.from, answer);
     if (answer.digest !== undefined) this.expect(answer.digest);
     return countBefore(this.#count([answer])) > 0;
   }
 
-  /** Notes a version that was joined from different answers. Perhaps no node holds it yet. */
+  /** Notes a version that was merged from different replies. Perhaps no node holds it yet. */
   expect(joined: VersionDigest): void {
     if (this.#newest === undefined || compareVersions(joined, this.#newest) > 0) this.#newest = joined;
   }
 
-  /** Notes that an owner has acknowledged a version. It now holds this version, or the newer one of its own answer. */
+  /** Notes that a replica has acknowledged a version. It now holds this version, unless it had reported a newer version. */
   confirm(from: NodeId, version: VersionDigest): void {
     const held = this.#answers.get(from)?.digest;
     const isNewer = held !== undefined && compareVersions(held, version) > 0;
     this.add({ from, isSure: true, digest: isNewer ? held : version });
   }
 
-  /** Forgets a version that an owner refused as below the stability floor. Nodes that hold it count as empty and unsure. */
+  /** Forgets a version that a replica refused as below the tombstone floor. Nodes that hold it count as empty and not vouching. */
   discard(version: VersionDigest): void {
     this.#newest = undefined;
     for (const answer of this.#answers.values()) {
@@ -176,18 +176,18 @@ export class ReadTally {
     return this.answered >= this.required;
   }
 
-  /** Number of sure answers with the newest version. If no node holds a version, all sure answers count. */
+  /** Number of vouched replies with the newest version. If no node holds a version, all vouched replies count. */
   get agreeing(): number {
     if (this.#newest === undefined) return this.answered;
     return fewest(this.#count([...this.#answers.values()].filter((answer) => this.#isNewest(answer))));
   }
 
-  /** Nodes that answered with an older version, or with none. */
+  /** Nodes that replied with an older version, or with none. */
   laggards(): NodeId[] {
     return [...this.#answers.values()].filter((answer) => !this.#isNewest(answer)).map(({ from }) => from);
   }
 
-  /** An unsure answer still counts among the owners `after`, for the version that it shows. */
+  /** An unvouched reply still counts in the set `after`, for the version that it holds. */
   #count(answers: readonly ReadAnswer[]): BothCounts {
     let sum = 0;
     for (const { from, isSure } of answers) {

@@ -5,7 +5,7 @@ import fc from 'fast-check';
 
 import { RenewedMap } from './renewed-map.ts';
 
-test('a renewed map holds what a Map holds, however many entries have come and gone', () => {
+test('a renewed map behaves like a Map, however many entries were added and deleted', () => {
   const step = fc.record({ key: fc.nat(100), value: fc.option(fc.nat()) });
   fc.assert(
     fc.property(fc.array(step, { maxLength: 1_000, size: 'max' }), (steps) => {

@@ -1,12 +1,12 @@
 /**
- * A map for a few entries that come and go all the time, such as the keys that are being changed.
+ * A map for a few short-lived entries, such as the keys with an update in flight.
  *
- * The engine keeps replacing the hash table of such a `Map`, and each old table refers to the next. Once one of them reaches the
- * old generation, all later entries stay in memory until the next full garbage collection, even deleted ones. So the present
- * entries move to a new `Map` before that.
+ * V8 keeps replacing the hash table of such a `Map`, and each old table refers to the next. Once one table reaches the old
+ * generation, all later entries stay in memory until the next full garbage collection, even after they are deleted. So this class
+ * moves the live entries to a new `Map` before that happens.
  */
 
-/** Additions between two moves: enough to keep moves cheap, and too few for a table to become old. */
+/** Additions between two moves: enough to keep moves cheap, and too few for a table to reach the old generation. */
 const additionsMin = 64;
 
 export class RenewedMap<Key, Value> implements Pick<Map<Key, Value>, 'get' | 'has' | 'delete' | 'size'> {

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 
 import { parseSize, roundedSize, sizeText } from './size-text.ts';
 
-test('a size is told exactly, in the largest unit that makes it a whole number', () => {
+test('a size is formatted exactly, in the largest unit that makes it a whole number', () => {
   assert.deepEqual([0, 2_001, 4_096, 8 << 20, (8 << 20) + 1].map(sizeText), [
     '0 bytes',
     '2001 bytes',

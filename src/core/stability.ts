@@ -1,16 +1,16 @@
 /**
- * Decides which versions the owners of a partition may forget.
+ * Tombstone garbage collection: decides which versions the replicas of a partition may drop.
  *
- * Below the stability floor all owners durably hold the same versions, and no node can bring another one
- * (docs/decisions/0012-deletes-need-no-timer.md). So a delete below the floor is no longer needed: each owner may drop it at any
- * time, and refuses versions from below the floor from then on.
+ * Below the tombstone floor, all replicas durably hold the same versions, and no node can bring another version
+ * (docs/decisions/0012-deletes-need-no-timer.md). So a tombstone below the floor is no longer needed: each replica may drop it at
+ * any time, and from then on refuses versions from below the floor.
  *
- * Expiry is decided against the floor, not against a wall clock. All owners then drop the same versions.
+ * Expiry is compared with the floor, not with a wall clock, so all replicas drop the same versions.
  */
 
 import type { VersionDigest } from './record/record.ts';
 
-/** The floor of a partition without one: all versions lie above it. */
+/** The initial floor: all versions lie above it. */
 export const noFloorMs = 0;
 
 /** Whether a version lies at or below a floor. */
@@ -18,7 +18,7 @@ export function isBelowFloor(version: Pick<VersionDigest, 'dot'>, floorMs: numbe
   return version.dot.wallMs <= floorMs;
 }
 
-/** Whether an owner can drop a version at or below the floor without changing any answer. */
+/** Whether a replica can drop a version at or below the floor without changing the result of any read. */
 export function isCollectable(
   version: Pick<VersionDigest, 'dot' | 'tombstone' | 'expiresAtMs'>,
   floorMs: number,

@@ -11,12 +11,12 @@ import {
 
 const offsetsMs = [-2_000, -240, 0, 240, 2_000];
 
-/** Every assignment of offsets to so many clocks. */
+/** Every assignment of offsets to `count` clocks. */
 function clockSets(count: number): number[][] {
   return count === 0 ? [[]] : clockSets(count - 1).flatMap((rest) => offsetsMs.map((ms) => [...rest, ms]));
 }
 
-/** The bounds of every node that could be, by the clocks that it has heard. Each reading is widened by a round trip. */
+/** The bounds of every possible node, for every subset of clocks that it may have heard. Each reading is widened by a round trip. */
 function boundsOfAllViews(clocks: readonly number[], roundTripMs = 0): ClockReading[] {
   const readings = clocks.map((ms, at) => {
     const earlyMs = (at % 2) * roundTripMs;
@@ -30,12 +30,12 @@ function boundsOfAllViews(clocks: readonly number[], roundTripMs = 0): ClockRead
   );
 }
 
-/** How much too early any taker can find a lease expired that any setter has set. */
+/** The worst case of how early a node can see a lease as expired that another node has set. */
 function earlyMs(setters: readonly ClockReading[], takers: readonly ClockReading[]): number {
   return Math.max(...takers.map(({ leastMs }) => leastMs)) - Math.min(...setters.map(({ mostMs }) => mostMs));
 }
 
-test('no lease ends early, whatever up to five clocks show and whichever of them setter and taker hear', () => {
+test('no lease expires early, for any offsets of up to five clocks and any subsets that both nodes hear', () => {
   for (const clocks of [1, 2, 3, 4, 5].flatMap(clockSets)) {
     for (const roundTripMs of [0, 300]) {
       const views = boundsOfAllViews(clocks, roundTripMs);
@@ -44,7 +44,7 @@ test('no lease ends early, whatever up to five clocks show and whichever of them
   }
 });
 
-test('nor if one clock has come or gone between them', () => {
+test('no lease expires early if one clock is added or removed in between', () => {
   for (const clocks of [2, 3, 4, 5].flatMap(clockSets)) {
     const [fewer, more] = [boundsOfAllViews(clocks.slice(1)), boundsOfAllViews(clocks)];
     assert.ok(earlyMs(fewer, more) <= 0 && earlyMs(more, fewer) <= 0, clocks.join());
@@ -60,7 +60,7 @@ test('a node that hears all of an odd number of clocks has their median as both 
 
 const time: TimeBounds = { nowMs: 10_000, earliestMs: 8_000, latestMs: 10_240, skewMsMax: 500 };
 
-test('a TTL counts from the latest time, and is never told longer than it was set', () => {
+test('a TTL counts from the latest bound, and is never reported as longer than it was set', () => {
   assert.equal(remainingTtlMs(ttlStartMs(time) + 3_000, time), 3_000);
   assert.equal(remainingTtlMs(10_100, time), 0);
   const unknown = { ...time, latestMs: Infinity };
@@ -68,7 +68,7 @@ test('a TTL counts from the latest time, and is never told longer than it was se
   assert.equal(remainingTtlMs(13_000, unknown), 3_000);
 });
 
-test('an expiry has passed at the earliest time, and is in doubt if this node passed it long ago', () => {
+test('an expiry is judged by the earliest bound, and is in doubt if only this node passed it long ago', () => {
   assert.deepEqual([hasPassed(8_000, time), hasPassed(9_501, time)], [true, false]);
   for (const atMs of [8_001, 9_500]) assert.throws(() => hasPassed(atMs, time), { code: 'NOT_READY' });
 });

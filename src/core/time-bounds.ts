@@ -1,11 +1,11 @@
 /**
- * The time by which atomic updates set expiries and judge them, so that a lease has one holder although clocks differ.
+ * The time bounds by which atomic updates set and check expiries, so that a lease has one holder despite clock skew.
  *
  * A TTL counts from a time that a majority of the clocks has not yet passed. A value has expired once a majority has passed
  * its expiry. Both majorities share a clock, and on that clock the whole TTL has elapsed. This is the interval of Spanner's
  * TrueTime (Corbett et al. 2012), with the median of the cluster's clocks in the place of true time.
  *
- * Plain reads and writes go by the clock of their node. `replica/peers/majority-clock.ts` collects the readings.
+ * Plain reads and writes use the clock of their node. `replica/peers/majority-clock.ts` collects the readings.
  */
 
 import { StoreError } from './errors.ts';
@@ -18,7 +18,7 @@ export interface TimeBounds {
   readonly earliestMs: number;
   /** A majority of the clocks has not passed this time; `Infinity` if too few are known. */
   readonly latestMs: number;
-  /** How far healthy clocks differ at most. */
+  /** The maximum skew between healthy clocks. */
   readonly skewMsMax: number;
 }
 
@@ -28,7 +28,7 @@ export interface ClockReading {
   readonly mostMs: number;
 }
 
-/** The bounds that follow from readings of some of `clocks` clocks. A side for which they are too few is infinite. */
+/** The bounds implied by readings from some of the `clocks` clocks. A bound is infinite if there are too few readings for it. */
 export function majorityBounds(readings: readonly ClockReading[], clocks: number): ClockReading {
   const majority = Math.floor(clocks / 2) + 1;
   if (readings.length < majority) return { leastMs: -Infinity, mostMs: Infinity };
@@ -37,7 +37,7 @@ export function majorityBounds(readings: readonly ClockReading[], clocks: number
   return { leastMs: least[majority - 1] ?? -Infinity, mostMs: most[majority - 1] ?? Infinity };
 }
 
-/** The bounds of work that goes by one clock. */
+/** The bounds for work that uses a single clock. */
 export function exactTime(nowMs: number): TimeBounds {
   return { nowMs, earliestMs: nowMs, latestMs: nowMs, skewMsMax: 0 };
 }
@@ -51,14 +51,14 @@ export function ttlStartMs({ latestMs }: TimeBounds): number {
   );
 }
 
-/** The TTL that is left at least, so never more than was set. */
+/** A lower bound on the remaining TTL, so never more than was set. */
 export function remainingTtlMs(expiresAtMs: number, { nowMs, latestMs }: TimeBounds): number {
   return Math.max(0, expiresAtMs - (latestMs < Infinity ? latestMs : nowMs));
 }
 
 /**
- * Whether a majority of the clocks has passed a time. Throws `NOT_READY` if none is known to have, although this node
- * passed it more than the clock skew ago: an update would build on a value that reads no longer show.
+ * Whether a majority of the clocks has passed a time. Throws `NOT_READY` if that is unconfirmed although this node passed the
+ * time more than the maximum skew ago: an update would build on a value that reads no longer return.
  */
 export function hasPassed(atMs: number, { nowMs, earliestMs, skewMsMax }: TimeBounds): boolean {
   if (atMs <= earliestMs) return true;

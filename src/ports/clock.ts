@@ -13,7 +13,7 @@ export interface Clock {
   monotonicNow(): number;
   /** Calls `callback` once, after at least `delayMs`. */
   startTimer(delayMs: number, callback: () => void): CancelTimer;
-  /** Calls `callback` in a later turn of the event loop, after everything that this turn has queued. */
+  /** Calls `callback` in a later tick of the event loop, after everything that this tick has queued. */
   nextTurn(callback: () => void): void;
 }
 

@@ -6,7 +6,7 @@
 
 import { StoreError } from '../core/errors.ts';
 
-/** Longest path, in characters. File systems allow 255 bytes for a name and 4096 for a path. */
+/** Maximum path length, in characters. File systems allow 255 bytes for a name and 4096 for a path. */
 const pathLengthMax = 1024;
 
 /** Returns the path unchanged, or throws `BAD_REQUEST`. The empty path is the data directory itself. */

@@ -3,7 +3,7 @@
  *
  * Durability follows POSIX: written bytes are durable after `DiskFile.sync`; a name that was created,
  * renamed, linked or removed is durable after `Disk.syncDirectory` of its folder.
- * After a failed sync any part of the data may be on the disk, and the sync must not be retried.
+ * After a failed fsync any part of the data may be on the disk, and the fsync must not be retried.
  *
  * Paths are relative to the data directory, with `/`. Every failure is a `StoreError`:
  * `DISK_FULL` (no space, quota, file size limit), `DISK_READ_FAILED`, `DISK_WRITE_FAILED`,
@@ -20,7 +20,7 @@ export interface DiskFile {
   readonly path: string;
   /** Current length in bytes. */
   size(): Promise<number>;
-  /** Whether the content has a second name, for example in a backup, which a write would change too. */
+  /** Whether the file has another hard link, for example in a backup, which a write would change too. */
   isShared(): Promise<boolean>;
   /**
    * Reads `target.length` bytes at `position` into `target`, or fewer at the end of the file. Resolves to
@@ -34,14 +34,14 @@ export interface DiskFile {
    * promise settles. After a rejection any part of the chunks may be in the file.
    */
   write(chunks: readonly Uint8Array[], position: number): Promise<void>;
-  /** Makes the content (and length) of this file durable. */
+  /** Makes the content and length of this file durable (fsync). */
   sync(): Promise<void>;
   truncate(length: number): Promise<void>;
   /** Later reads and writes fail; closing again does nothing. */
   close(): Promise<void>;
 }
 
-/** Gives up the lock on the data directory. */
+/** Releases the lock on the data directory. */
 export type ReleaseLock = () => Promise<void>;
 
 export interface Disk {
@@ -54,11 +54,11 @@ export interface Disk {
   makeDirectory(path: string): Promise<void>;
   /** Entries of a folder in no particular order; empty when it does not exist. */
   list(path: string): Promise<readonly DiskEntry[]>;
-  /** `create` makes an empty file to read and write, truncating an old one. Other modes need a file. */
+  /** `create` opens an empty file for reading and writing, truncating any existing file. The other modes require an existing file. */
   open(path: string, mode: 'create' | 'readwrite' | 'read'): Promise<DiskFile>;
   /** Replaces `to` if it exists, atomically. */
   rename(from: string, to: string): Promise<void>;
-  /** Gives the same content a second name. Backups use it. */
+  /** Creates a hard link. Backups use it. */
   link(from: string, to: string): Promise<void>;
   /** Removes a file; a missing one is fine. */
   remove(path: string): Promise<void>;

@@ -1,7 +1,7 @@
 /**
  * Log and metrics, as a port.
  *
- * Every message has an event name, a sentence for people, and fields for machines. Counters only grow.
+ * Every log entry has an event name, a sentence for people, and fields for machines. Counters only grow.
  * Gauges are read on request, so they need no port.
  */
 

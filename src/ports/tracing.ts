@@ -1,14 +1,14 @@
 /**
- * Spans of clients' requests, as a port: the duration of each part of a request, for a collector of traces.
+ * Distributed tracing, as a port: spans record the duration of each part of a client's request.
  *
- * Other processes know a span by its `traceparent` (W3C Trace Context), which only the port reads.
+ * Other processes know a span by its `traceparent` (W3C Trace Context), which only the port parses.
  */
 
 export type SpanFields = Readonly<Record<string, string | number>>;
 
 export interface Span {
   readonly traceparent: string;
-  /** Begins a question to another node, as a part of this span. */
+  /** Starts a child span for an RPC to another node. */
   ask(name: string, fields?: SpanFields): Span;
   /** `problem` is the reason of a failure. */
   end(result?: { readonly fields?: SpanFields; readonly problem?: string | undefined }): void;
@@ -16,8 +16,8 @@ export interface Span {
 
 export interface Tracing {
   /**
-   * Begins the work for a client or another node, as a part of their span if they name one. Undefined if this request is not
-   * traced.
+   * Starts the span of a request from a client or another node, as a child of the caller's span if it
+   * names one. Undefined if the request is not traced.
    */
   answer(
     name: string,

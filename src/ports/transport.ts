@@ -1,12 +1,11 @@
 /**
  * Messages between nodes, as a port. Frames are opaque bytes; `protocol/` gives them their meaning.
  *
- * A healthy connection delivers each frame at most once and in order, except that shorter frames may pass one of more than
- * `limits.peerPieceBytes`. Frames may get lost, and the simulator also doubles and reorders them.
+ * A healthy connection delivers each frame at most once and in order, except that smaller frames may overtake a frame larger than
+ * `limits.peerPieceBytes`. Frames may get lost, and the simulator also duplicates and reorders them.
  *
- * The transport keeps one connection per peer and reconnects by itself, with jittered backoff. It reports
- * a peer as connected after the handshake, which compares the name and the id of the cluster, the placement with
- * which it was founded, and the lives of both ends.
+ * The transport keeps one connection per peer and reconnects automatically, with jittered backoff. It reports a peer as connected
+ * after the handshake, which compares the cluster's name, id and founding placement, and the incarnations of both ends.
  */
 
 import type { NodeId } from '../core/config.ts';
@@ -14,8 +13,8 @@ import type { LoggedLife, NodeLife } from '../core/node-life.ts';
 import type { ClusterRecord, RecordHead } from '../core/ring/cluster-record.ts';
 
 /**
- * The peer at the other end, as named in its handshake. Every start has a new incarnation, which makes replies to an earlier one
- * void.
+ * The peer at the other end, as named in its handshake. Every start has a new incarnation, which
+ * invalidates replies to earlier incarnations.
  */
 export interface PeerIdentity extends NodeLife {
   readonly id: NodeId;
@@ -26,12 +25,12 @@ export interface PeerIdentity extends NodeLife {
   readonly founding?: number;
 }
 
-/** A node's own part of the handshake. Its log position dates from the start of this life. */
+/** A node's own part of the handshake. Its log position is from the start of this incarnation. */
 export interface Introduction extends PeerIdentity, LoggedLife {}
 
-/** Refuses a life, because another known life of the same node is as new, or had written more. */
+/** Refuses an incarnation, because another known incarnation of the same node is at least as new, or had a longer log. */
 export interface LifeRefusal {
-  /** `ID_IN_USE`: the known life is connected to the refusing node, which has heard it lately. */
+  /** `ID_IN_USE`: the known incarnation is connected to the refusing node, which has heard it recently. */
   readonly code: 'ROLLED_BACK' | 'ID_IN_USE';
   readonly known: NodeLife;
 }
@@ -52,31 +51,31 @@ export interface ClusterAdmission {
   hasMet(peer: Introduction): boolean;
   /**
    * A member has shown its id, on a connection that it dialled (`inbound`) or that this node dialled. Returns true if this node
-   * had no id and adopts this one. The transport must then close its connections, which were made without an id.
+   * had no id and adopts the offered id. The transport must then close its connections, which were made without an id.
    */
   consider(peer: NodeId, offer: ClusterOffer, direction: 'inbound' | 'outbound'): boolean;
 }
 
 /**
- * Decides which lives of peers may connect, and hears how peers receive this node's own life. Both ends ask
- * before a connection opens; a connection carries frames only if both accept it.
+ * Decides which incarnations of peers may connect, and learns whether peers accept this node's incarnation. Both
+ * ends check before a connection opens; a connection carries frames only if both accept it.
  */
 export interface Admission {
   /** Without it, this node has no cluster id and adopts none. */
   readonly cluster?: ClusterAdmission | undefined;
   /**
-   * The reason to refuse `peer`, or undefined to admit it. `isPresent` tells whether a life is connected here
-   * and was heard lately.
+   * The reason to refuse `peer`, or undefined to admit it. `isPresent` returns whether an incarnation is connected here
+   * and was heard recently.
    */
   judge(peer: Introduction, isPresent: (known: NodeLife) => boolean): LifeRefusal | undefined;
   /**
-   * Stores the life of an admitted peer. The connection opens when the promise resolves; it never rejects.
-   * Undefined if the life is stored already.
+   * Persists the incarnation of an admitted peer. The connection opens when the promise resolves; it
+   * never rejects. Undefined if the incarnation is already stored.
    */
   remember(peer: Introduction): Promise<void> | undefined;
-  /** A connection to the peer has opened: the peer accepted this node's life as the latest. */
+  /** A connection to the peer has opened: the peer accepted this node's incarnation as the latest. */
   welcomedBy(peer: NodeId): void;
-  /** The peer refused this node's life. This may be called at every attempt to connect. */
+  /** The peer refused this node's incarnation. This may be called at every attempt to connect. */
   refusedBy(peer: NodeId, refusal: LifeRefusal): void;
 }
 
@@ -86,13 +85,13 @@ export interface TransportHandler {
   onConnected(peer: PeerIdentity): void;
   onDisconnected(peer: PeerIdentity, reason: string): void;
   /**
-   * A peer refuses this node as a stranger. It tells the version of its cluster record, or the version since which it has given
-   * up the region of this node. This may be called at every attempt to connect.
+   * A peer refuses this node as unknown. It reports the version of its cluster record, or the version in
+   * which it dropped this node's region. This may be called at every attempt to connect.
    */
   onUnknown(by: NodeId, recordVersion: number): void;
   /**
    * For how long a peer has been silent since it was probed; 0 if it was not. In a large cluster a healthy connection may be idle for
-   * many seconds, so only such silence shows that it is dead. Without this method any silence does.
+   * many seconds, so only such silence shows that it is dead. Without this method, any silence counts.
    */
   unansweredMs?(peer: PeerIdentity): number;
 }
@@ -113,28 +112,26 @@ export interface Transport {
   /** Starts connecting to every other member and accepting their connections. */
   start(handler: TransportHandler): Promise<void>;
   /**
-   * Changes the other members. Connections to former ones are closed. Only members, and nodes that have joined another region
-   * since, are let in. `record` is the cluster record that names the members: strangers learn its version, and all nodes must
-   * speak its level.
+   * Sets the peers, and closes connections to former peers. Only members, and nodes that have since joined
+   * another region, are admitted. `record` is the cluster record that lists the members: unknown nodes are
+   * told its version, and all nodes must support its compatibility level.
    */
   setPeers(peers: readonly PeerPlace[], record: PeersRecord): void;
   /**
-   * Queues one frame. Frames of one turn of the event loop leave in one write, except long ones, which others may pass. Never
+   * Queues one frame. The frames of one event loop tick are sent in one write, except large frames, which may be overtaken. Never
    * blocks, never throws. Returns false if the frame was dropped, because the peer is not connected or its queue is full.
    *
-   * `tail` holds the end of the frame if it lies in other memory, which saves copying a long value behind its
-   * head. Neither part may change afterwards.
+   * `tail` holds the end of the frame if it is in separate memory, which saves copying a large value. Neither part may change afterwards.
    */
   send(to: NodeId, frame: Uint8Array, tail?: Uint8Array): boolean;
   /**
-   * Runs `work`, then sends the queued frames immediately. For the last work of a turn, whose frames would otherwise wait for the
-   * end of the next one.
+   * Runs `work`, then sends the queued frames immediately. For the last work of a tick, whose frames
+   * would otherwise wait for the end of the next tick.
    */
   flushAfter(work: () => void): void;
   isConnected(peer: NodeId): boolean;
   /**
-   * The latest level of a cluster (`core/ring/cluster-level.ts`) that both this node and a peer speak; undefined without a
-   * connection.
+   * The highest compatibility level (`core/ring/cluster-level.ts`) that both this node and a peer support; undefined without a connection.
    */
   levelWith(peer: NodeId): number | undefined;
   /**

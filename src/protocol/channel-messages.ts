@@ -1,5 +1,5 @@
 /**
- * Messages that clients publish for subscribers at other nodes, and questions about subscribers. They belong to no epoch, so
+ * The pub/sub RPCs: forwarding published messages, and counting subscribers. They belong to no epoch, so
  * their header has epoch 0. They are only sent to nodes whose condition says `takesMessages`.
  *
  *   32 publish        u32 stream · u32 number · u8 1 if sharded, 3 for nodes · u16 length of the channel · channel · content
@@ -15,7 +15,7 @@ import { formsOf, jsonIn, type MessageForm } from './message-form.ts';
 import { beginFrame, bodyReader, invalidFrame } from './message-frame.ts';
 import { uint32 } from '../core/fields.ts';
 
-/** A message as its publisher sent it. */
+/** A pub/sub message as its publisher sent it. */
 export interface ChannelMessage {
   readonly channel: Uint8Array;
   readonly content: Uint8Array;
@@ -76,7 +76,7 @@ export const everyEpoch = 0;
 const kinds = { publish: 32, ask: 33, subscriptions: 161 } as const;
 const encoder = new TextEncoder();
 
-/** The content of a long message. The frame leaves it out, and the transport sends it behind the frame. */
+/** The content of a large pub/sub message. The frame omits it, and the transport sends it after the frame. */
 export function longContentOf({ content }: ChannelMessage): Uint8Array | undefined {
   return content.length > limits.peerPieceBytes ? content : undefined;
 }
@@ -122,7 +122,7 @@ export const subscriptionsRequest: MessageForm<SubscriptionsRequest> = {
     const timeoutMs = reader.uint32();
     const { of, names, matching } = jsonIn(reader);
     if (of !== 'channels' && of !== 'patterns' && of !== 'shards') {
-      throw invalidFrame('a question about subscriptions of no known kind');
+      throw invalidFrame('a subscriptions request of an unknown kind');
     }
     return {
       kind: 'subscriptions',

@@ -1,8 +1,8 @@
 /**
- * The messages by which nodes raise stability floors.
+ * The RPCs that raise tombstone floors.
  *
- * The leader of some partitions asks every member for its promise, and compares the owners up to the lowest
- * promise (`partition-sums` of healing-messages.ts). Then it tells all members the new floors.
+ * The leader of some partitions asks every member for its closed timestamp, and compares the replicas up to the lowest of these
+ * (`partition-sums` in healing-messages.ts). Then it sends the new floors to all members.
  */
 
 import type { NodeId } from '../core/config.ts';
@@ -23,11 +23,11 @@ export type FloorRequest =
 export interface FloorReport {
   readonly kind: 'floor-report';
   /**
-   * A promise for this life and all later ones: the sender coordinates no more writes with stamps up to this time, and accepts no
-   * new writes or hints with such stamps.
+   * The sender's closed timestamp, which holds across restarts: it will coordinate no more writes with
+   * timestamps up to this time, and accepts no new writes or hints with such timestamps.
    */
   readonly promiseMs: number;
-  /** The hint with the earliest stamp that the sender keeps. */
+  /** The hint with the earliest timestamp that the sender keeps. */
   readonly oldestHint: { readonly target: NodeId; readonly wallMs: number } | undefined;
   /** Partitions of which the sender holds records without owning them. These records may have any age. */
   readonly foreign: readonly number[];

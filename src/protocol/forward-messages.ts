@@ -1,5 +1,5 @@
 /**
- * Requests of clients that are sent to another region, the home of their keys (replica/regions/home-requests.ts). They belong to
+ * RPCs that forward a client's request to the home region of its keys (replica/regions/home-requests.ts). They belong to
  * no epoch, and are exchanged only by regions that know each other.
  *
  *   48 forward      u32 timeout ms · u32 number · u8 length of the service · service · content
@@ -15,14 +15,14 @@ import { formsOf, timeoutMs } from './message-form.ts';
 export interface ForwardRequest {
   readonly kind: 'forward';
   readonly timeoutMs: number;
-  /** Counts the requests of the sender to this receiver, from 1 in each life. A repeated number is ignored. */
+  /** Counts the requests of the sender to this receiver, from 1 in each incarnation. A repeated number is ignored. */
   readonly number: number;
   /** The frontend that reads the content. */
   readonly service: string;
   readonly content: Uint8Array;
 }
 
-/** Tells that the client of a request has gone. */
+/** Reports that the client of a request has disconnected. */
 export interface ForwardEnd {
   readonly kind: 'forward-end';
   readonly number: number;
@@ -30,7 +30,7 @@ export interface ForwardEnd {
 
 export interface ForwardedReply {
   readonly kind: 'forwarded';
-  /** Empty if the request failed on the way. */
+  /** Empty if the request failed in transit. */
   readonly content: Uint8Array;
 }
 

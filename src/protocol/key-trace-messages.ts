@@ -1,4 +1,4 @@
-/** An operator's question to every member about its copy of a key, and how the copy arrived. */
+/** The RPC by which an operator asks every member for its copy of a key, and how that copy arrived. */
 
 import type { NodeId } from '../core/config.ts';
 import { isErrorCode, type ErrorCode } from '../core/errors.ts';
@@ -9,7 +9,7 @@ import { beginFrame, bodyReader, invalidFrame } from './message-frame.ts';
 import { lengthOf, group, items, shortText, type Field } from '../core/fields.ts';
 
 /**
- * The way on which a version came to a node.
+ * How a version reached a node.
  * - `write`: from the coordinator of a client's write.
  * - `read`: a read found that the node lagged (read repair, write-back).
  * - `handoff`: another node handed it over, as a hint or because it doesn't own the key.
@@ -50,7 +50,7 @@ export interface KeyTraceReply {
   /** The error on reading the copy, such as `RECORD_CORRUPT`. */
   readonly failure: ErrorCode | undefined;
   readonly copy: TracedCopy | undefined;
-  /** Hints that the sender keeps for owners that missed the key. */
+  /** Hints that the sender keeps for replicas that missed a write of the key. */
   readonly hints: readonly { readonly target: NodeId; readonly copy: TracedCopy }[];
 }
 
@@ -88,7 +88,7 @@ const version: Field<TracedVersion> = {
     const actor = shortText.read(reader);
     if (!/^[\x20-\x7e]+$/.test(actor)) throw invalidFrame('the actor of a copy is not printable ASCII');
     const path = arrivalPaths[pathNumber - 1];
-    if (pathNumber > 0 && path === undefined) throw invalidFrame(`${pathNumber} stands for no path`);
+    if (pathNumber > 0 && path === undefined) throw invalidFrame(`unknown arrival path ${pathNumber}`);
     return {
       digest: { dot: { ...time, actor }, expiresAtMs, tombstone, checksum },
       valueBytes,

@@ -1,6 +1,6 @@
 /**
- * Describes the fields of messages once for both ends. They are in the order of their bytes behind the header, big-endian. Puts,
- * gets and their answers have faster code of their own (request-codec.ts), since every client waits for them.
+ * Declarative message codecs: the fields of each message are described once for both ends, in byte order after the header,
+ * big-endian. Puts, gets and their replies have faster, specialized code (request-codec.ts), since every client waits for them.
  *
  * Each length is checked before use, and a list may fill the rest of the frame.
  */
@@ -14,7 +14,7 @@ import type { FieldReader } from '../core/field-bytes.ts';
 import { lengthOf, group, uint32, type Field, type FieldsOf } from '../core/fields.ts';
 import { beginFrame, bodyReader, invalidFrame, headerBytes, type MessageHeader } from './message-frame.ts';
 
-/** All messages of one kind. */
+/** The codec for one kind of message. */
 export interface MessageForm<Message extends { readonly kind: string }> {
   readonly kind: Message['kind'];
   /** The number of the kind in the header. */
@@ -24,7 +24,7 @@ export interface MessageForm<Message extends { readonly kind: string }> {
   decode(frame: Uint8Array): Message;
 }
 
-/** The form of messages with code of their own. */
+/** The codec for a message with custom encoding functions. */
 export function formOf<Message extends { readonly kind: string }>(
   kind: Message['kind'],
   number: number,
@@ -34,7 +34,7 @@ export function formOf<Message extends { readonly kind: string }>(
   return { kind, number, encode, decode };
 }
 
-/** Finds the form of a message by its kind, and the form of a frame by its number. */
+/** Looks up a codec by message kind, or by the kind number in a frame. */
 export class FormTable<Message extends { readonly kind: string }> {
   readonly #byKind: ReadonlyMap<string, MessageForm<Message>>;
   readonly #byNumber: readonly (MessageForm<Message> | undefined)[];
@@ -58,7 +58,7 @@ export class FormTable<Message extends { readonly kind: string }> {
   }
 }
 
-/** Messages that consist of their fields only. */
+/** The codec for a message that consists only of declared fields. */
 export interface FieldForm<Message extends { readonly kind: string }> extends MessageForm<Message> {
   frameBytes(message: Message): number;
 }
@@ -70,7 +70,7 @@ type FieldsOfKind<Message, Kind> = Message extends { readonly kind: infer Known 
     : never
   : never;
 
-/** The forms of several kinds: the number of each, and its fields. */
+/** The codecs of several kinds: the number of each, and its fields. */
 export function formsOf<Message extends { readonly kind: string }>(table: {
   readonly [Kind in Message['kind']]: readonly [number: number, fields: FieldsOfKind<Message, Kind>];
 }): readonly FieldForm<Message>[] {
@@ -99,7 +99,7 @@ export function frameBytes<Message extends { readonly kind: string }>(
   return forms.find(({ kind }) => kind === message.kind)?.frameBytes(message) ?? 0;
 }
 
-/** Time that the asker waits, in whole milliseconds. */
+/** The requester's timeout, in whole milliseconds. */
 export const timeoutMs: Field<number> = {
   ...uint32,
   write: (writer, value) => writer.uint32(Math.ceil(value)),
@@ -122,7 +122,7 @@ export const key: Field<Uint8Array> = {
   bytes: ({ length }) => length,
   write: (writer, value) => writer.bytes(value),
   read: (reader) => {
-    if (reader.restBytes === 0) throw invalidFrame('a message without the key that it is about');
+    if (reader.restBytes === 0) throw invalidFrame('a message without its key');
     return reader.bytes(reader.restBytes);
   },
 };
@@ -146,7 +146,7 @@ export function jsonIn(reader: FieldReader): Readonly<Partial<Record<string, unk
     const value: unknown = JSON.parse(new TextDecoder().decode(reader.bytes(reader.restBytes)));
     if (typeof value === 'object' && value !== null) return Object.fromEntries(Object.entries(value));
   } catch {
-    // Reported below, like JSON that is no object.
+    // Reported below, like JSON that is not an object.
   }
-  throw invalidFrame('a message that is no JSON object');
+  throw invalidFrame('a message that is not a JSON object');
 }

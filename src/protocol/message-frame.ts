@@ -1,6 +1,6 @@
 /**
- * The 24 bytes that begin every internode message, drawn in message-codec.ts, and a reader and a writer for
- * the fields behind them. The reader checks every length before use.
+ * The 24-byte header of every internode message, described in message-codec.ts, and a reader and a
+ * writer for the fields after it. The reader checks every length before use.
  */
 
 import { readUint16, readUint32, readUint48, writeUint16, writeUint32, writeUint48 } from '../core/bytes.ts';
@@ -14,16 +14,16 @@ export const headerBytes = 24;
 
 export interface MessageHeader {
   readonly epoch: number;
-  /** The asker's incarnation, in a request and in its reply. */
+  /** The requester's incarnation, in a request and in its reply. */
   readonly incarnation: number;
   readonly sequence: number;
-  /** The asker's monotonic time, 16 bits, from which the receiver computes the travel time of a request. */
+  /** The requester's monotonic time, 16 bits, from which the receiver computes the travel time of a request. */
   readonly sentTick: number;
   /** The sender's greatest clock reading. */
   readonly clock: HlcTime;
 }
 
-/** Makes a frame with its header, and room for its fields. */
+/** Makes a frame with its header, and space for its fields. */
 export function newFrame(header: MessageHeader, kind: number, fieldBytes: number): Uint8Array {
   const bytes = takeBytes(headerBytes + fieldBytes);
   bytes[0] = protocolVersion;
@@ -59,7 +59,7 @@ export function invalidFrame(message: string): StoreError {
   return new StoreError('FRAME_INVALID', message);
 }
 
-/** Reads the fields behind the header. */
+/** Reads the fields after the header. */
 export function bodyReader(frame: Uint8Array): FieldReader {
   return new FieldReader(frame, headerBytes, invalidFields);
 }

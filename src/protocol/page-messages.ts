@@ -28,7 +28,7 @@ const tree: Field<TreeName> = {
   ...shortText,
   read: (reader) => {
     const text = shortText.read(reader);
-    if (!isTreeName(text)) throw invalidFrame('pages of something that is no tree');
+    if (!isTreeName(text)) throw invalidFrame('a page request with an invalid tree name');
     return text;
   },
 };

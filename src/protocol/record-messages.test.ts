@@ -7,7 +7,7 @@ import { decodeMessage, encodeRequest } from './message-codec.ts';
 const founder = { id: 'n1' as NodeId, weight: 1, zone: '', address: 'n1:1', clients: 'n1:2' };
 const header = { epoch: 1, incarnation: 1, sequence: 1, sentTick: 0, clock: { wallMs: 1, counter: 0 } };
 
-test('a record of a later level arrives whole, and releases that know of no levels refuse its message', () => {
+test('a record of a later compatibility level arrives whole, and level 1 releases refuse its message', () => {
   const first = foundingRecord([founder], { partitions: 1, replicas: 1 });
   for (const record of [first, { ...first, version: 2, level: 2 }]) {
     const request = { kind: 'record', timeoutMs: 9, step: 'tell', record } as const;

@@ -17,7 +17,7 @@ import { isNodeId } from '../core/config.ts';
 import { formOf, jsonIn } from './message-form.ts';
 import { beginFrame, bodyReader, invalidFrame, type MessageHeader } from './message-frame.ts';
 
-/** `ask` requests the newest record, `tell` sends it. The other two are the phases of a vote on `version`. */
+/** `ask` requests the newest record, `tell` sends it. `prepare` and `accept` are the Paxos phases for `version`. */
 export type RecordStep =
   | { readonly step: 'ask' }
   | { readonly step: 'tell'; readonly record: ClusterRecord }
@@ -28,17 +28,17 @@ export type RecordRequest = RecordStep & { readonly kind: 'record'; readonly tim
 
 export interface RecordReply extends Omit<Voter, 'id'> {
   readonly kind: 'record';
-  /** The sender's record, if the asker's may be older. */
+  /** The sender's record, if the requester's may be older. */
   readonly record?: ClusterRecord;
   /** Whether the promise was given, or the proposal accepted. */
   readonly isTaken: boolean;
-  /** The members that the sender hears. */
+  /** The members that the sender can reach. */
   readonly hears: readonly NodeId[];
   /** The release of the sender's program; earlier releases leave it out. */
   readonly program?: string | undefined;
-  /** Whether the operator decides when the level rises. */
+  /** Whether the operator decides when the compatibility level rises. */
   readonly awaitsOperator?: boolean;
-  /** The latest ballot that has the sender's promise. */
+  /** The highest ballot that the sender has promised. */
   readonly promised?: Ballot;
   /** The proposal that the sender accepted before. */
   readonly accepted?: Proposal;
@@ -69,7 +69,7 @@ function decodeRecordRequest(bytes: Uint8Array): RecordRequest {
   if (step === 'prepare') return { ...base, step, version, ballot: ballotIn(ballot) };
   if (step === 'accept')
     return { ...base, step, version, ballot: ballotIn(ballot), record: recordIn(record) };
-  throw invalidFrame('a step that is unknown');
+  throw invalidFrame('an unknown kind of cluster record request');
 }
 
 function encodeRecordReply(header: MessageHeader, reply: RecordReply): Uint8Array {

@@ -20,7 +20,7 @@ export function isTraced(kind: number): boolean {
 
 /** Adds a span to a frame. Throws `FRAME_INVALID` for an invalid `traceparent`. */
 export function withTraceparent(frame: Uint8Array, traceparent: string): Uint8Array {
-  if (!traceparentForm.test(traceparent)) throw invalidFrame('a span has another form of traceparent');
+  if (!traceparentForm.test(traceparent)) throw invalidFrame('a span has an invalid traceparent');
   const traced = new Uint8Array(frame.length + traceparentBytes);
   traced.set(frame.subarray(0, headerBytes));
   traced[1] = (frame[1] ?? 0) | tracedBit;

@@ -1,6 +1,6 @@
 /**
- * A node whose clients wait for changes of a key sends this question to an owner. The owner answers with its fingerprint as soon
- * as it holds another version than the known one. The question belongs to no epoch, like messages of clients.
+ * The watch RPC, a long poll. A node whose clients wait for a key to change sends it to a replica, which replies with its
+ * fingerprint as soon as that differs from the known fingerprint. Like pub/sub RPCs, it belongs to no epoch.
  */
 
 import { Fingerprints, fingerprintWords } from '../core/record/fingerprint.ts';
@@ -9,7 +9,7 @@ import { formsOf, timeoutMs, token } from './message-form.ts';
 
 export interface WatchRequest {
   readonly kind: 'watch';
-  /** After this time without a change, the owner answers with the known version. */
+  /** After this time without a change, the replica replies with the known version. */
   readonly timeoutMs: number;
   readonly token: Token;
   /** The fingerprint of one version. */

@@ -126,6 +126,6 @@ test('a copy that was made while the node ran the last time is noticed by what i
   const log = await serveUntilNoticed(incarnation + 2);
   assert.match(
     log,
-    /set back to an older copy: this is incarnation \d+ \(life \w{8}\), but n\d has met incarnation \d+ \(life \w{8}\), with a log that is not all in this one/,
+    /set back to an older copy: this is incarnation \d+ \(life \w{8}\), but n\d has met incarnation \d+ \(life \w{8}\), whose log has entries that this disk lacks/,
   );
 });

@@ -2,7 +2,7 @@
  * Searches a model from the command line, and exits 1 if a guarantee fails although all rules hold.
  *
  *   node test/model/check.ts                                     the configurations of the test, with their numbers of states
- *   node test/model/check.ts 3 consensus DEL+hint+round EXPIRE+round INCR+fast      any other (configurations.ts)
+ *   node test/model/check.ts 3 consensus DEL+hint+round EXPIRE+round INCR+fast      a custom configuration (configurations.ts)
  *   node test/model/check.ts xy:xy xy:xy xy:                     transactions
  *   node test/model/check.ts --without W3                        the shortest counter-examples without a rule
  */

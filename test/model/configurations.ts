@@ -1,5 +1,5 @@
 /**
- * The configurations that the test searches completely, in the notation that `check.ts` takes for larger ones.
+ * The configurations that the test searches completely, in the notation that `check.ts` takes for larger configurations.
  *
  * A register: the number of replicas, what they hold at first (`nothing`, `plain` or `consensus`), any of `crashes`, `evicts`,
  * `sharesHintSlot` and `forgetsHistory`, and the clients. A client is a command with what it may do:
@@ -8,7 +8,7 @@
  *   +fast   begin on the fast path
  *   +hint   leave a hint, whose holder may run one round; twice for two
  *
- * Transactions: for each client the keys that it reads, a colon, and those of them that it writes.
+ * Transactions: for each client the keys that it reads, a colon, and the subset that it writes.
  */
 
 import { registerModel } from './register-model.ts';

@@ -12,7 +12,7 @@ export interface Operation {
   readonly apply: (value: string) => string | undefined;
 }
 
-/** Whether some order of the operations leads from the first value to the last. Undefined stands for one that has not begun. */
+/** Whether some order of the operations leads from the first value to the last. Undefined stands for an operation that has not begun. */
 export function isLinearizable(
   operations: readonly (Operation | undefined)[],
   { first, last }: { readonly first: string; readonly last: string },

@@ -1,4 +1,6 @@
-/** The rules of docs/consensus.md keep its guarantees in every state of each small configuration, and none of them can be left out. */
+/**
+ * Checks that the rules of docs/consensus.md keep its guarantees in every state of each small configuration, and that each rule is needed.
+ */
 
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
@@ -26,7 +28,7 @@ describe('without a rule, the search finds a violation', () => {
     });
   }
 
-  it('which is tried for every rule of the specification', () => {
+  it('every rule of the specification is removed once', () => {
     const specification = readFileSync(new URL('../../docs/consensus.md', import.meta.url), 'utf8');
     const specified = [...specification.matchAll(/^\| ([APFWCT]\d) \|/gm)].map(([, id]) => id);
     assert.deepEqual([...new Set(removals.map(({ fault }) => fault.slice(0, 2)))], specified);

@@ -1,8 +1,9 @@
 /**
  * The guarantees of docs/consensus.md, checked in every state of the register model.
  *
- * They speak of what clients see. In any state a new round could run alone at any prepare quorum, and would answer with the highest
- * version there. So that version has to fit all answers so far.
+ * They are stated in terms of what clients see. In any state, a new round could run alone at any
+ * prepare quorum, and would return the highest
+ * version there. So that version must be consistent with all replies so far.
  */
 
 import { isLinearizable, maskOf, type Operation } from './linearizable.ts';
@@ -52,7 +53,10 @@ function baseAt(quorum: readonly Replica[], rules: Rules): Version | undefined {
   return base !== undefined && rules.isEvicted(base, cutoffMs) ? undefined : base;
 }
 
-/** G1. A write that only its hint has acknowledged counts as unanswered. Once there is a cutoff, an eviction may come anywhere. */
+/**
+ * G1. A write that only its hint has acknowledged counts as unanswered. Once there is a cutoff, an
+ * eviction may occur at any point in the order.
+ */
 function wrongOrder(
   { actors, cutoffMs }: State,
   values: { first: string; last: string },
@@ -79,7 +83,7 @@ function operationOf(
   return { after, isAnswered, apply };
 }
 
-/** What a command does to a value. */
+/** The value after a command is applied. */
 export function valueAfter({ name, command }: Pick<Actor, 'name' | 'command'>, value: string): string {
   if (command === 'SET') return name;
   if (command === 'DEL') return '';
@@ -100,7 +104,7 @@ function lostWrite(
     if (later.some(({ holdsHint }) => holdsHint)) continue;
     if (found.changedAt < write.wallMs)
       return `The acknowledged ${command} of ${name} is lost to an earlier write (G2).`;
-    // A later write that has taken the slot of a DEL may lose to an EXPIRE in its turn.
+    // A later write that has replaced the hint of a DEL may itself lose to an EXPIRE.
     const isReplaced = later.some((other) => other.write !== write && other.command === 'SET');
     if (command === 'DEL' && !isReplaced && found.value !== '' && found.valueChangedAt < write.wallMs)
       return `The acknowledged DEL of ${name} is lost to an EXPIRE (G3).`;

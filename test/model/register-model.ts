@@ -1,13 +1,14 @@
 /**
- * One key under Paxos, the fast path, plain writes, hints, reads, repair and eviction (docs/consensus.md).
+ * The register model: one key under Paxos, the fast path, plain writes, hints, reads, repair and eviction (docs/consensus.md).
  *
- * A step is one message at one replica, with its reply. No step is ever forced, so every message may be lost and every actor may die
+ * A step (state transition) is one message at one replica, with its reply. No step is ever forced, so
+ * every message may be lost and every actor may die
  * or time out anywhere. These reductions keep the search small, and hide no violation:
  *
- * - A refusal is no step: it changes nothing, and an actor may go on as if it had been refused.
+ * - A refusal is no step: it changes nothing, and an actor may continue as if it had been refused.
  * - A promise whose reply is lost is left out, since a higher promise only makes a replica refuse more.
  * - A command begins with its first delivered message, and is answered with its last: the shortest interval is the strictest.
- * - A hint is stored when its write begins, and deleted as soon as that is allowed. Its holder may run its round all the same.
+ * - A hint is stored when its write begins, and deleted as soon as that is allowed. Its holder may run its round anyway.
  */
 
 import type { Dot } from '../../src/core/record/dot.ts';
@@ -138,7 +139,7 @@ class Steps {
     else if (phase !== 'done' && rounds > 0) this.#beginRound(who, to);
   }
 
-  /** One draft for each place that the actor's next timestamp can have in the order of all. Its own timestamps rise. */
+  /** One draft for each position that the actor's next timestamp can have among all timestamps. An actor's own timestamps increase. */
   #mint(who: number, aboveMs: number): readonly { readonly draft: Draft; readonly ballot: Dot }[] {
     const { times, cutoffMs, actors } = this.#state;
     const actor = at(actors, who);
@@ -276,7 +277,7 @@ class Steps {
     const holder = actors.findIndex(({ holdsFor }) => holdsFor === who);
     // The first step is the same for each replica.
     if (to > 0) return;
-    // Below the first version, if that is plain, a write just loses to it.
+    // If the initial version is plain, a write below it would simply lose.
     const aboveMs = this.#configuration.initial === 'plain' ? firstTime : 0;
     for (const { draft, ballot } of this.#mint(who, aboveMs)) {
       const write = plainVersion(ballot.wallMs, valueAfter(actor, ''));

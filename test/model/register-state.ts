@@ -1,7 +1,7 @@
 /**
  * The state of the register model: one key, its replicas, the versions on the network, and a few actors.
  *
- * All that refers to a replica is stored in that replica. So the fingerprint can ignore their order, which is the symmetry reduction.
+ * Everything that refers to a replica is stored in that replica, so the fingerprint can ignore replica order (symmetry reduction).
  */
 
 import type { AcceptorState } from '../../src/core/consensus/acceptor.ts';
@@ -18,9 +18,9 @@ export type Command = 'SET' | 'DEL' | 'INCR' | 'EXPIRE' | 'REWRITE' | 'GET';
 
 export interface Client {
   readonly command: Command;
-  /** The prepared rounds that it may run: first tries, retries, or rounds that finish a refused plain write. */
+  /** The prepared rounds that the client may run: first tries, retries, or rounds that finish a refused plain write. */
   readonly rounds: number;
-  /** It begins on the fast path, at any replica. */
+  /** The client starts on the fast path, at any replica. */
   readonly isFast?: boolean;
   /** The plain write is hinted, and the hint's holder may run this many rounds. */
   readonly holderRounds?: number;
@@ -37,7 +37,7 @@ export interface Configuration {
   readonly evicts?: boolean;
   /** All hints are for one target at one holder, so they share a slot. */
   readonly sharesHintSlot?: boolean;
-  /** Versions have no room for ancestors, as if many updates lay between any two of them. */
+  /** Versions have no space for ancestors, as if many updates lay between any two of them. */
   readonly forgetsHistory?: boolean;
 }
 
@@ -45,13 +45,13 @@ export interface Replica extends AcceptorState {
   readonly held: Version | undefined;
   /** The promise that survives a crash. `promised` is higher while a fast-path promise is in memory. */
   readonly promisedOnDisk: Dot | undefined;
-  /** Masks of actors. It has granted their present prepare or accept, or answered their read. */
+  /** This field and the next three are bit masks of actors. Actors whose current prepare, accept or read this replica has granted. */
   readonly granted: number;
-  /** It has taken their plain write, or holds the version that they have read. */
+  /** Actors whose plain write this replica has taken, or whose read result it holds. */
   readonly took: number;
-  /** It has refused their plain write as below its cutoff. */
+  /** Actors whose plain write this replica has refused as below its cutoff. */
   readonly evicted: number;
-  /** They took the fast path from here. */
+  /** Actors that took the fast path from this replica. */
   readonly hosts: number;
 }
 
@@ -78,13 +78,13 @@ export interface Actor extends Client {
   /** For a hint's holder, the position of the writer. */
   readonly holdsFor: number | undefined;
   readonly phase: 'idle' | 'plain' | 'read' | 'prepare' | 'accept' | 'fast' | 'done';
-  /** Its latest timestamp. */
+  /** The actor's latest timestamp. */
   readonly ballot: Dot | undefined;
   /** The highest version and cutoff in the replies so far. */
   readonly base: Version | undefined;
   readonly cutoffMs: number;
   readonly attempts: readonly Attempt[];
-  /** The answer once the present accept succeeds; undefined for `unknown`. */
+  /** The answer once the current accept succeeds; undefined for `unknown`. */
   readonly outcome: string | undefined;
   /** The plain write that it coordinates, or whose hint it was given. */
   readonly write: Version | undefined;
@@ -93,7 +93,7 @@ export interface Actor extends Client {
   readonly after: number | undefined;
   /** The value that an update or a read saw. A plain write has '' once a quorum or a round has taken it. */
   readonly answer: string | undefined;
-  /** A plain write may have been acknowledged with less: by its hint. */
+  /** Whether a plain write was acknowledged, possibly by its hint alone. */
   readonly isAcknowledged: boolean;
 }
 
@@ -106,7 +106,7 @@ export interface State {
   readonly times: readonly number[];
   /** The cache's cutoff, which replicas learn one by one; 0 before it is set. */
   readonly cutoffMs: number;
-  /** The highest `changedAt` behind any answer so far. */
+  /** The highest `changedAt` of any version returned to a client so far. */
   readonly shownAt: number;
 }
 

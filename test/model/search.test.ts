@@ -24,7 +24,7 @@ describe('the search', () => {
     assert.deepEqual(search(counter(100_000)), { states: 100_001, counterExample: undefined });
   });
 
-  it('shows a shortest way to a violation', () => {
+  it('reports a shortest trace to a violation', () => {
     const expected = [' 1. add 1', ' 2. add 10', ' 3. add 10', 'Violation: the count is 21'];
     assert.equal(search(counter(100, 21)).counterExample, expected.join('\n'));
   });
@@ -40,7 +40,7 @@ describe('linearizability', () => {
   const results = (...operations: Operation[]): string[] =>
     ['', 'a', 'b', 'ab', 'ba', 'aab'].filter((last) => isLinearizable(operations, { first: '', last }));
 
-  it('puts concurrent operations in any order, and others in that of real time', () => {
+  it('puts concurrent operations in any order, and all others in real-time order', () => {
     assert.deepEqual(results(append('a'), append('b')), ['ab', 'ba']);
     assert.deepEqual(results(append('a'), append('b', { after: 0b01 })), ['ab']);
   });
@@ -49,7 +49,7 @@ describe('linearizability', () => {
     assert.deepEqual(results(append('a', { isAnswered: false }), append('b')), ['b', 'ab', 'ba']);
   });
 
-  it('leaves out a write that yields only if the later one takes effect', () => {
+  it('omits a superseded write only if the later write takes effect', () => {
     assert.deepEqual(results(append('a', { yieldsTo: 0b10 }), append('b', { isAnswered: false })), [
       'a',
       'b',
@@ -76,7 +76,7 @@ describe('the notation of configurations', () => {
     ]);
   });
 
-  it('is refused where the model would search something else', () => {
+  it('is refused if the model cannot search what it describes', () => {
     const clients = [
       'INCR',
       'SET+fast',

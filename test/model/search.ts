@@ -16,7 +16,7 @@ export interface Model<State> {
 
 export interface Step<State> {
   readonly next: State;
-  /** One line of a counter-example that ends in `last`. */
+  /** One line of a counter-example whose final state is `last`. */
   readonly describe: (last: State) => string;
 }
 

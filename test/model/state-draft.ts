@@ -6,7 +6,7 @@ import type { Actor, Mark, Message, Replica, State } from './register-state.ts';
 import type { Step } from './search.ts';
 import type { Version } from './versions.ts';
 
-/** Its methods replace parts of the state, and never change them: other states share these parts. */
+/** A state under construction. Its methods replace parts of the state and never mutate them, because other states share these parts. */
 export class Draft implements State {
   replicas: readonly Replica[];
   actors: readonly Actor[];
@@ -78,7 +78,7 @@ export class Draft implements State {
     return this.say((show) => `${name} sends ${show.version(version)}`);
   }
 
-  /** The higher version wins, and ends the promises that it has reached. */
+  /** The higher version wins, and clears promises up to its ballot. */
   store(to: number, version: Version): this {
     const { held, promised, promisedOnDisk, cutoffMs } = at(this.replicas, to);
     if (version.wallMs <= Math.max(held?.wallMs ?? 0, cutoffMs)) return this;
@@ -123,7 +123,7 @@ export class Draft implements State {
       if (write !== undefined && write.wallMs < latestMs) this.deleteHint(who);
   }
 
-  /** The step so far, for an actor that times out and may retry. The draft can go on. */
+  /** The step so far, for an actor that times out and may retry. The draft remains usable. */
   stepWithoutReply(): Step<State> {
     const copy = new Draft(this);
     copy.#phrases = [...this.#phrases, () => 'the reply is lost'];

@@ -1,6 +1,6 @@
 /**
  * In the register model, time is only an order. A new timestamp may fall into any gap between the existing ones, so the search covers
- * every clock skew. The low bits of a timestamp are its name: they tell who minted it, however the gaps were filled.
+ * every clock skew. The low bits of a timestamp are its name: they identify the actor that minted it, however the gaps were filled.
  */
 
 import type { Dot } from '../../src/core/record/dot.ts';

@@ -18,7 +18,7 @@ const keyNames = ['x', 'y'] as const;
 /** An update appends its name to the keys that it writes. Every client is answered with the values that it has read. */
 export interface TransactionClient {
   readonly reads: readonly Key[];
-  /** Without any, the client runs no round. */
+  /** If empty, the client is read-only and runs no round. */
   readonly writes: readonly Key[];
 }
 
@@ -40,11 +40,11 @@ interface Client extends TransactionClient {
   /** Undefined until it begins. See `Operation.after`. */
   readonly after: number | undefined;
   readonly phase: 'reading' | 'writing' | 'committed' | 'ended';
-  /** What it has read, by key. An intent there is yet to be resolved. */
+  /** The cells that the client has read, by key. An intent there is yet to be resolved. */
   readonly read: readonly (Cell | undefined)[];
   /** The keys that have accepted its intents. */
   readonly accepted: number;
-  /** A reader found no record for the intent on these keys. */
+  /** The keys on which a reader found an intent without a transaction record. */
   readonly rereads: number;
   /** The values of a reader's last pass. */
   readonly pass: string | undefined;
@@ -199,7 +199,7 @@ class ClientSteps {
       this.#add('removes its record', { record: undefined });
   }
 
-  /** The coordinator, its next life or a recovery round resolves the intents. T5: a commit stays in the record until then. */
+  /** The coordinator, its next incarnation or a recovery round resolves the intents. T5: a commit stays in the record until then. */
   #cleanUp(): void {
     const { phase, record } = this.#client;
     const keys = ([0, 1] as const).filter((key) => this.#state.cells[key].intent?.of === this.#at);
@@ -248,7 +248,7 @@ function violation(state: State): string | undefined {
   return `no order of the transactions explains their answers and x,y = ${last}`;
 }
 
-/** A transaction takes effect with its answer, so one without an answer must leave no trace. */
+/** A transaction takes effect with its answer, so a transaction without an answer must leave no trace. */
 function operationOf({ name, reads, writes, after, answer }: Client): Operation | undefined {
   if (after === undefined || answer === undefined) return undefined;
   const apply = (both: string): string | undefined => {
@@ -282,7 +282,7 @@ function fingerprint({ cells, clients }: State): number {
     if (phase === 'committed' || phase === 'ended') continue;
     hash.add(accepted).add(rereads).addText(pass);
     read.forEach((cell, key) => {
-      // All that matters of a version is whether an accept can still succeed on it.
+      // A version number matters only for whether an accept can still succeed on it.
       hash.add(cell === undefined ? 0 : writes.length > 0 && cell.version === cells[key]?.version ? 1 : 2);
       if (cell !== undefined) addCell(cell);
     });

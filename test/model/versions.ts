@@ -15,7 +15,7 @@ import type { Grant } from '../../src/replica/agreement/owner-rounds.ts';
 import { Fingerprint } from './search.ts';
 import { dotAt, nameOf } from './timestamps.ts';
 
-/** When clients really wrote what a version holds, whatever its record says. */
+/** When clients really wrote a version's content, regardless of what its record says. */
 export interface TrueTimes {
   /** The latest timestamp of a client's write. */
   readonly changedAt: number;
@@ -28,11 +28,11 @@ export interface Version extends TrueTimes, HeldVersion, VersionWithHistory {
   /** Empty for a tombstone. */
   readonly value: string;
   readonly writtenMs: number;
-  /** Of the content, with timestamps by their names. */
+  /** A hash of the content, with timestamps replaced by their names. */
   readonly hash: number;
-  /** The mask of these names. */
+  /** The bit mask of the timestamp names in the content. */
   readonly timeNames: number;
-  /** Versions that were made from this one. A search asks for the same ones again and again. */
+  /** A memo of the versions built on this version, since a search asks for the same successors repeatedly. */
   readonly successors: Map<string, Version>;
 }
 
@@ -70,7 +70,7 @@ export function update(
   });
 }
 
-/** The base again, under the round's ballot. */
+/** The base, rewritten under the round's ballot. */
 export function rewrite(round: Round): Version {
   const { ballot, base, cutoffMs } = round;
   return remembered(base, `rewrite ${ballot.wallMs} ${cutoffMs}`, () =>
@@ -94,7 +94,7 @@ export function adopt(round: Round, late: Version): Version | undefined {
   });
 }
 
-/** The version with other metadata, which the product would not have given it. */
+/** A copy of the version with altered history, which the product would not have produced. */
 export function withHistory(version: Version, changes: Partial<History>, dot = version.dot): Version {
   const history = { ancestors: [], isWhole: false, repeats: false, ...version.history, ...changes };
   return remembered(version, JSON.stringify([history, dot]), () =>

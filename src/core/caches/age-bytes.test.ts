@@ -21,7 +21,7 @@ function bytesWithin(entries: readonly Entry[], ageMs: number): number {
   return entries.reduce((sum, each) => sum + (each.ageMs < ageMs ? each.bytes : 0), 0);
 }
 
-test('no more stays than may, and nearly as much', () => {
+test('the bytes kept are at most the limit, and close to it', () => {
   const age = fc.oneof(fc.nat(100), fc.nat(2 ** 31), fc.double({ min: 0, max: 2 ** 47, noNaN: true }));
   const entries = fc.array(fc.record({ ageMs: age, bytes: fc.integer({ min: 1, max: 1_000 }) }));
   fc.assert(
@@ -48,7 +48,7 @@ test('no more stays than may, and nearly as much', () => {
   );
 });
 
-test('a cache that was filled at once long ago does not go at once', () => {
+test('a cache that was filled in one burst long ago is not evicted all at once', () => {
   const day = 86_400_000;
   const entries = Array.from({ length: 10_000 }, (_, index) => ({ ageMs: day + 30 * index, bytes: 1 }));
   const from = ageToKeep(piecesOf(entries), 9_000) ?? 0;
@@ -56,7 +56,7 @@ test('a cache that was filled at once long ago does not go at once', () => {
   assert.ok(kept > 8_800 && kept <= 9_000, `${kept} stay`);
 });
 
-test('few numbers tell of many bytes', () => {
+test('the histogram stays small however many bytes it counts', () => {
   const entries = Array.from({ length: 100_000 }, (_, index) => ({ ageMs: 10 * index, bytes: 100 }));
   assert.ok(piecesOf(entries).length <= 512);
   assert.deepEqual(piecesOf([{ ageMs: -3, bytes: 1 }]), [[0, 1]]);

@@ -1,9 +1,8 @@
 /**
- * Counts the bytes of a cache by the time since their last use, and finds the age at which they are evicted.
- * Pure.
+ * A histogram of a cache's bytes by age (time since last use), from which the eviction age is chosen. Pure.
  *
- * Ages are counted in steps, 256 for each doubling. A day after a cache was filled within minutes, nearly all of its bytes lie in
- * one step, and would all go together. So full steps are counted again, in 256 parts each.
+ * Buckets (`steps`) are logarithmic, 256 per doubling. A day after a cache was filled within minutes, nearly all of its bytes lie
+ * in one bucket, and would be evicted together. So a second pass splits each full bucket into 256 parts.
  */
 
 /** The bytes from one age up to the age of the next piece. */
@@ -11,23 +10,23 @@ export type AgePiece = readonly [ageMs: number, bytes: number];
 
 const stepBits = 8;
 const steps = 2 ** stepBits;
-/** Ages of 2^48 milliseconds, more than stamps can have. */
+/** Enough buckets for ages of 2^48 milliseconds, the range of timestamps. */
 const stepsMax = steps * (48 - stepBits + 1);
-/** A step with more than this share of all bytes is full, and is counted again in parts. */
+/** A bucket with more than this share of all bytes is full, and is split in the second pass. */
 const shareMax = 1 / 128;
 /** Each piece but the last has at least this share of all bytes. */
 const shareMin = 1 / 512;
 
 export class AgeBytes {
   readonly #bytes = new Float64Array(stepsMax);
-  /** The first and the last step that have bytes. */
+  /** The first and the last non-empty bucket. */
   #first = stepsMax;
   #last = -1;
   #total = 0;
-  /** The parts of full steps. */
+  /** The parts of full buckets. */
   readonly #parts = new Map<number, Float64Array>();
 
-  /** A negative age, from the stamp of another clock, counts as 0. */
+  /** A negative age, caused by clock skew, counts as 0. */
   add(ageMs: number, bytes: number): void {
     const step = stepOf(ageMs);
     this.#bytes[step] = (this.#bytes[step] ?? 0) + bytes;
@@ -36,7 +35,7 @@ export class AgeBytes {
     if (step > this.#last) this.#last = step;
   }
 
-  /** Whether some steps are full. Then the caller counts everything once more, with `addPart`. */
+  /** Whether some buckets are full. If so, the caller makes a second pass with `addPart`. */
   hasFullSteps(): boolean {
     const most = this.#total * shareMax;
     for (let step = this.#first; step <= this.#last; step++) {
@@ -85,7 +84,7 @@ export function bytesOfPieces(pieces: readonly AgePiece[]): number {
   return pieces.reduce((sum, [, bytes]) => sum + bytes, 0);
 }
 
-/** The least age at which keys must be evicted to leave at most `bytesMax`; undefined if all may stay. */
+/** The age from which keys must be evicted to leave at most `bytesMax`; undefined if all keys fit. */
 export function ageToKeep(pieces: readonly AgePiece[], bytesMax: number): number | undefined {
   let kept = 0;
   for (const [ageMs, bytes] of pieces) {
@@ -95,7 +94,7 @@ export function ageToKeep(pieces: readonly AgePiece[], bytesMax: number): number
   return undefined;
 }
 
-/** The step of an age: ages up to 255 ms have their own. */
+/** The bucket of an age. Each age up to 255 ms has its own bucket. */
 function stepOf(ageMs: number): number {
   if (ageMs < steps) return Math.max(0, Math.floor(ageMs));
   // Bitwise operators work on 32 bits.
@@ -104,7 +103,7 @@ function stepOf(ageMs: number): number {
   return steps * doublings + (ageMs >>> doublings);
 }
 
-/** The least age of a step. */
+/** The lowest age in a bucket. */
 function startOf(step: number): number {
   return step < steps ? step : (steps + (step % steps)) * widthOf(step);
 }

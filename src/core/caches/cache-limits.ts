@@ -1,6 +1,6 @@
 /**
- * A cache is a key prefix with a limit on the bytes that its keys take in the cluster. The keys that were used longest ago go
- * first (docs/decisions/0044-a-cache-forgets-by-one-time.md).
+ * Cache settings. A cache is a key prefix with a cluster-wide size limit. Its least recently used keys are evicted first
+ * (docs/decisions/0044-a-cache-forgets-by-one-time.md).
  */
 
 import type { SiblingPrefix } from '../siblings/sibling-keys.ts';
@@ -24,10 +24,7 @@ export function compareSettings(left: CacheSettings, right: CacheSettings): numb
   return left.setAtMs - right.setAtMs || (one < other ? -1 : Number(one > other));
 }
 
-/**
- * The time up to which a cache has evicted its keys: a version stamped then or earlier reads as an absent
- * key.
- */
+/** The eviction cutoff of a cache: a version with this timestamp or an earlier one reads as an absent key. */
 export interface CacheCut {
   readonly prefix: string;
   /** Wall milliseconds; 0 if no key was evicted. */
@@ -39,7 +36,7 @@ export interface CacheCut {
 const cachesMax = 16;
 const prefixLengthMax = 256;
 
-/** The reason why these can't be the caches of a cluster; undefined if they can. */
+/** Why these cache settings are invalid; undefined if they are valid. */
 export function problemWithCaches(
   caches: readonly CacheLimit[],
   others: { readonly siblings?: readonly SiblingPrefix[]; readonly groups?: readonly string[] } = {},
@@ -49,17 +46,16 @@ export function problemWithCaches(
   for (const [index, { prefix, bytes }] of caches.entries()) {
     const name = JSON.stringify(prefix);
     if (prefix.length > prefixLengthMax || !prefix.isWellFormed())
-      return `the beginning of a key has at most ${prefixLengthMax} characters`;
+      return `a key prefix has at most ${prefixLengthMax} characters`;
     if (!Number.isSafeInteger(bytes) || bytes < 1) return `${name} must have a size above 0`;
     const other = caches.find((each, at) => at !== index && prefix.startsWith(each.prefix));
-    if (other !== undefined)
-      return `${name} has keys that ${JSON.stringify(other.prefix)} has already: leave one of them out`;
+    if (other !== undefined) return `${name} overlaps ${JSON.stringify(other.prefix)}: leave one of them out`;
     const sibling = siblings.find((each) => overlap(prefix, each.prefix));
     if (sibling !== undefined)
       return `${name} has keys under ${JSON.stringify(sibling.prefix)}, which keep siblings: these must not get lost`;
     const group = groups.find((each) => each !== '{}' && prefix.startsWith(each));
     if (group !== undefined)
-      return `${name} has keys of the group ${JSON.stringify(group)}, which is one value: only all of them could go`;
+      return `${name} has keys of the group ${JSON.stringify(group)}, which is stored as one value: its keys cannot be evicted separately`;
   }
   return undefined;
 }

@@ -5,7 +5,7 @@
  * Each key is a CASPaxos register (Rystsov 2018) whose ballots are timestamps. Plain writes share the register: a replica takes
  * them, last write wins, until it has promised or accepted something. Every rule orders versions by their ballots alone.
  *
- * All functions are pure. Each returns the refusal, or undefined if the replica may go ahead.
+ * All functions are pure. Each returns a nack, or undefined if the replica may go ahead.
  */
 
 import { hlcCounterMax } from '../hybrid-logical-clock.ts';
@@ -26,14 +26,14 @@ export interface HeldVersion extends BallotVersion {
   readonly isOpen: boolean;
 }
 
-/** What one replica knows about one key. It includes what is still on its way to the disk. */
+/** One replica's state for one key, including writes that are not yet on disk. */
 export interface AcceptorState {
   readonly held: HeldVersion | undefined;
   /** The highest ballot promised, on disk or in memory. */
   readonly promised: Dot | undefined;
   /** Before its last crash the replica may have promised any ballot up to this time, in memory. 0 if it has promised none. */
   readonly lostPromisesMs: number;
-  /** The stability floor: promises up to it have expired, and deletes up to it may be forgotten. */
+  /** The tombstone floor: promises up to it have expired, and tombstones up to it may have been collected. */
   readonly floorMs: number;
   /** The eviction cutoff of the key's cache: versions up to it are evicted. 0 outside of caches. */
   readonly cutoffMs: number;
@@ -42,11 +42,11 @@ export interface AcceptorState {
 }
 
 export interface Nack {
-  /** `CLAIMED`: a higher ballot or another version stands. `AGREED`: the key takes no plain writes. */
+  /** `CLAIMED`: a higher promise or a conflicting version exists. `AGREED`: the key is under consensus, and accepts no plain writes. */
   readonly code: 'CLAIMED' | 'AGREED';
   /** The ballot that the next attempt has to exceed. */
   readonly dot: Dot;
-  /** The replica stores a promise of `dot`, so that a recovery round makes the replicas equal. */
+  /** The replica stores a promise of `dot`, which triggers a recovery round that brings the replicas in sync. */
   readonly needsRound?: true;
 }
 
@@ -58,7 +58,7 @@ export interface FastProposal {
   readonly mayKeepAbsent?: boolean;
 }
 
-/** Phase 1: a ballot is promised if it is higher than the held version, and than every promise but its own duplicate. */
+/** Phase 1 (prepare): a ballot is promised only if it is above the held version and every other promise. A duplicate prepare succeeds. */
 export function judgePrepare(state: AcceptorState, ballot: Dot): Nack | undefined {
   const { held, promised } = state;
   if (held !== undefined && compareDots(ballot, held.dot) <= 0) return claimed(held.dot);
@@ -76,8 +76,8 @@ export function judgeAccept(state: AcceptorState, ballot: Dot): Nack | undefined
 }
 
 /**
- * The fast path, which is both phases in one message. The proposer made its version from `base`, its own copy. So this replica must
- * have nothing that a prepare would have shown it: no later version, no other promise, and no later delete that it has forgotten.
+ * The fast path: both phases in one message. The proposer built its version on `base`, its own copy. So this replica must have nothing that
+ * a prepare would have revealed: no later version, no other promise, and no later tombstone that it has collected.
  */
 export function judgeFastAccept(
   state: AcceptorState,
@@ -104,10 +104,10 @@ export function judgePlainWrite(state: AcceptorState): Nack | undefined {
 }
 
 /**
- * Repair carries a version that another replica holds. It acts like an accept of that version's ballot, with two exceptions that
- * only a round can decide: a later plain version over a consensus one, on which a proposer may be building, and a version that
- * this replica may have promised to refuse before it crashed. A replica that is being rebuilt makes no exception: the round
- * might need its vote, which it gets only once it has these versions.
+ * Repair carries a version that another replica holds. It acts like an accept of that version's ballot, except in two cases
+ * that only a round can decide: a later plain version over a consensus version, on which a proposer may be building, and a
+ * version that this replica may have promised to refuse before it crashed. A rebuilding replica accepts both, because the
+ * round might need its vote, and it can vote only once it has these versions.
  */
 export function judgeRepair(state: AcceptorState, version: BallotVersion): Nack | undefined {
   const { held, floorMs } = state;
@@ -122,7 +122,7 @@ export function judgeRepair(state: AcceptorState, version: BallotVersion): Nack 
   return belowPromise(state, dot);
 }
 
-/** The write-back of a read is a repair whose answer counts toward a quorum. */
+/** The write-back of a read is a repair whose reply counts toward a quorum. */
 export function judgeWriteBack(state: AcceptorState, version: BallotVersion): Nack | undefined {
   return judgeRepair(state, version) ?? belowHeld(state, version);
 }
@@ -136,9 +136,12 @@ export function mayProposeFast({ held, promised }: AcceptorState, base: Dot | un
 
 /** Whether a replica takes part in consensus on a partition. */
 export interface Standing {
-  /** It has lost nothing there, or has been rebuilt since. By then, every ballot that it may have promised has timed out. */
+  /**
+   * The replica has lost no data in the partition, or has been rebuilt since. By then, every ballot that
+   * it may have promised has timed out.
+   */
   readonly vouches: boolean;
-  /** It is a pending replica. It needs no memory: until it vouches, a quorum of the present replicas must agree as well. */
+  /** The replica is pending. It need not remember past promises: until it vouches, a quorum of the current replicas is required too. */
   readonly isPending: boolean;
 }
 
@@ -146,7 +149,7 @@ export function mayVote({ vouches, isPending }: Standing): boolean {
   return vouches || isPending;
 }
 
-/** The lowest ballot above a version. A replica promises it when it stores an intent, so that a recovery round resolves that. */
+/** The lowest ballot above a version. A replica promises it when it stores an intent, so that a recovery round resolves the intent. */
 export function dotBehind(dot: Dot): Dot {
   return { ...dot, counter: Math.min(hlcCounterMax, dot.counter + 1) };
 }
@@ -165,7 +168,9 @@ function belowPromise(state: AcceptorState, dot: Dot): Nack | undefined {
   return promise !== undefined && !isHeld && compareDots(dot, promise) < 0 ? claimed(promise) : undefined;
 }
 
-/** Only among plain versions does a later one stand in for an earlier one. A later consensus version may not include it. */
+/**
+ * A later version can stand in for an earlier version only if both are plain. A later consensus version may not include the earlier write.
+ */
 function belowHeld({ held }: AcceptorState, { dot, agreed }: BallotVersion): Nack | undefined {
   const isBelow = held !== undefined && compareDots(dot, held.dot) < 0;
   return isBelow && (agreed || held.agreed) ? claimed(held.dot) : undefined;
@@ -183,7 +188,7 @@ function lostPromise({ lostPromisesMs }: AcceptorState): Nack {
   return claimed({ wallMs: lostPromisesMs, counter: 0, actor: '' });
 }
 
-/** Whether a version is evicted, or was replaced by a delete that this replica has forgotten. */
+/** Whether a version is evicted, or was replaced by a tombstone that this replica has collected. */
 function mayBeForgotten({ held, floorMs, cutoffMs }: AcceptorState, { wallMs }: Ancestor): boolean {
   return wallMs <= cutoffMs || (held === undefined && wallMs <= floorMs);
 }

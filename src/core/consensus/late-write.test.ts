@@ -28,7 +28,7 @@ test('a late write is compared with the last write of a client, not with the bal
   );
 });
 
-test('an adopted write keeps its time, and its coordinator finds it among the earlier attempts', () => {
+test('an adopted write keeps its timestamp, and its coordinator finds it in the history', () => {
   const chosen = after(adopt(rewritten, 20), 40, true);
   assert.equal(writtenOf(chosen).wallMs, 20);
   assert.equal(adopt(chosen, 20), undefined);
@@ -38,7 +38,7 @@ test('an adopted write keeps its time, and its coordinator finds it among the ea
   );
 });
 
-test('a write below the floor is never adopted, and one below the cutoff only over a version that is still there', () => {
+test('a write below the floor is never adopted, and a write below the cutoff only over a version that is not evicted', () => {
   assert.equal(adopt(rewritten, 20, { floorMs: 20 }), undefined);
   assert.equal(adopt(undefined, 20, { cutoffMs: 20 }), undefined);
   assert.equal(adopt(undefined, 21, { cutoffMs: 20 })?.wallMs, 21);

@@ -25,11 +25,11 @@ export interface LateWrite {
   readonly tombstone: boolean;
 }
 
-/** What the promises of a prepare quorum show. */
+/** The combined promises of a prepare quorum. */
 export interface Prepared {
   /** The version with the highest ballot; undefined if the key is absent or evicted. */
   readonly base: VersionWithHistory | undefined;
-  /** The highest stability floor. A hint holds the floor back, so a write below it comes from a disk that was set back. */
+  /** The highest tombstone floor. A hint holds the floor back, so a write below it comes from a disk that was rolled back. */
   readonly floorMs: number;
   /** The highest eviction cutoff. An absent key may have been written at any time up to it. */
   readonly cutoffMs: number;

@@ -20,7 +20,7 @@ function groupsOf(
   };
 }
 
-test('keys with one tag are a group, and so are those with one beginning', () => {
+test('keys with the same hash tag form a group, and so do keys with the same group prefix', () => {
   const groupOf = groupsOf(['{}', 'bull:']);
   for (const [key, group] of [
     ['{shop}:stock', '{shop}'],
@@ -42,12 +42,12 @@ test('keys with one tag are a group, and so are those with one beginning', () =>
   }
 });
 
-test('without a group for tags a brace is a character like any other', () => {
+test('without the hash tag group, a brace is an ordinary character', () => {
   const groupOf = groupsOf(['bull:']);
   assert.deepEqual(['{shop}:a', 'bull:{mail}'].map(groupOf), [undefined, 'bull:']);
 });
 
-test('one group may have all other keys', () => {
+test('one group may hold all remaining keys', () => {
   const groupOf = groupsOf(['', 'bull:', '{}']);
   assert.deepEqual(['cart', 'bull:a', '{x}a', '{}', '{}a'].map(groupOf), ['{}', 'bull:', '{x}', '{}', '{}']);
 });
@@ -60,12 +60,12 @@ test('a group has the keys of all databases', () => {
   );
 });
 
-test('keys that keep siblings are in no group, nor are others whose group would lie among them', () => {
+test('a key is in no group if it, or the record of its group, keeps siblings', () => {
   const groupOf = groupsOf(['{}', ''], ['cart/', '{a']);
   assert.deepEqual(['cart/{b}', 'x{ab}', 'x{b}', 'x'].map(groupOf), [undefined, undefined, '{b}', '{}']);
 });
 
-test('the key of a record with a group is in that group itself', () => {
+test("the key of a group's record belongs to that group", () => {
   const names = fc.uniqueArray(fc.constantFrom('{}', '', 'bull:', 'a', 'ab', 'queue}'), { maxLength: 6 });
   const part = fc.constantFrom('{', '}', 'a', 'bull:', '@db1/', 'queue}');
   const key = fc.array(part, { minLength: 1, maxLength: 6 }).map((parts) => parts.join(''));

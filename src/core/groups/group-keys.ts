@@ -1,17 +1,19 @@
-/** Tells which keys change together: the keys of one group (named-groups.ts). A key that keeps siblings is in no group. */
+/**
+ * Maps keys to their key groups (named-groups.ts), whose keys are updated atomically together. A key that keeps siblings is in no group.
+ */
 
 import type { KeyFilter } from '../key-branch.ts';
 import { keyBytes, type KeyBytes } from '../record/key-bytes.ts';
 import type { SiblingKeys } from '../siblings/sibling-keys.ts';
 import { NamedGroups } from './named-groups.ts';
 
-/** The groups of a node. They change between two tenures (replica/tenure.ts), while no request is under way. */
+/** The key groups as a node knows them. They change only between tenures (replica/tenure.ts), while no request is in flight. */
 export class GroupKeys {
   readonly #siblings: Pick<SiblingKeys, 'has'>;
   #groups = new NamedGroups([]);
-  /** Whether all keys lie in their groups. A key that is older than its group lies outside until the group takes it in. */
+  /** Whether all keys are stored in their groups. A key that is older than its group stays outside until it is migrated. */
   isWhole = true;
-  /** Whether a new cluster has still to begin: its groups are known, but clients have no access to their keys yet. */
+  /** Whether a new cluster is still starting: its groups are known, but clients cannot access their keys yet. */
   areAwaited = false;
 
   constructor(siblings: Pick<SiblingKeys, 'has'>, names: readonly string[] = []) {
@@ -19,7 +21,7 @@ export class GroupKeys {
     this.follow(names);
   }
 
-  /** `whole` names the groups that have taken in all of their keys. */
+  /** `whole` names the groups whose migration is complete. */
   follow(names: readonly string[], whole = names, areAwaited = false): void {
     this.areAwaited = areAwaited;
     this.isWhole = names.every((name) => whole.includes(name));

@@ -6,7 +6,7 @@ import { keyBytes } from '../record/key-bytes.ts';
 import { GroupKeys } from './group-keys.ts';
 import { problemWithChange, problemWithNames } from './group-names.ts';
 
-test('names that mean something else are refused', () => {
+test('ambiguous or reserved group names are refused', () => {
   assert.equal(problemWithNames(['{}', 'bull:', 'queue', '']), undefined);
   for (const names of [
     ['bull:', 'bull:'],
@@ -20,7 +20,7 @@ test('names that mean something else are refused', () => {
   }
 });
 
-test('no key goes from one group to another, whatever names are added', () => {
+test('adding group names never moves a key from one group to another', () => {
   const names = fc.uniqueArray(fc.constantFrom('{}', '', 'a', 'b', 'bull:'), { maxLength: 4 });
   const key = fc.constantFrom('a', '{a}', 'a{b}', 'b', 'bull:{x}', 'bull:x', 'c', '{', '@db1/a');
   fc.assert(

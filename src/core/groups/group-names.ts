@@ -1,11 +1,11 @@
-/** Checks the names of groups, and their changes: every key stays in its group. */
+/** Validates the names of key groups, and changes to them: no change may move a key out of its group. */
 
 import { byTag } from './named-groups.ts';
 
 const namesMax = 16;
 const nameLengthMax = 64;
 
-/** The reason why groups can't have these names; undefined if they can. */
+/** Why these group names are invalid; undefined if they are valid. */
 export function problemWithNames(names: readonly string[]): string | undefined {
   if (names.length > namesMax) return `has ${names.length} names, and at most ${namesMax} are allowed`;
   for (const [index, name] of names.entries()) {
@@ -24,13 +24,13 @@ export function problemWithNames(names: readonly string[]): string | undefined {
   return undefined;
 }
 
-/** The reason why the names of groups can't change in this way; undefined if they can. */
+/** Why this change of group names is not allowed; undefined if it is. */
 export function problemWithChange(before: readonly string[], after: readonly string[]): string | undefined {
   const gone = before.find((name) => !after.includes(name));
   if (gone !== undefined) return `${JSON.stringify(gone)} has to stay, since there may be keys in this group`;
   const added = after.filter((name) => !before.includes(name));
   if (added.length === 0 || before.length === 0) return undefined;
-  if (before.includes('')) return 'the group "" has all other keys already';
+  if (before.includes('')) return 'the group "" already covers all other keys';
   return added.includes(byTag)
     ? `"${byTag}" has to come first, since keys with a {tag} may be in another group`
     : undefined;

@@ -1,12 +1,12 @@
 /**
- * The names of groups, and the keys for which they stand:
+ * The names of key groups, and the keys that each name covers:
  *
- *   {}       one group for each tag: `{shop}:stock` and `{shop}:sold` are in the group `{shop}`, as in a Redis Cluster
- *   bull:    one group of all keys that begin so and have no such tag
+ *   {}       one group for each hash tag: `{shop}:stock` and `{shop}:sold` are in the group `{shop}`, as in a Redis Cluster
+ *   bull:    one group of all keys with this prefix and no hash tag
  *   ''       one group of all other keys
  *
  * A group is stored in one record, whose key is the name of the group. This key is itself in the group, so no
- * other value can lie there. Databases of `SELECT` are prefixes and don't count: `@db1/{shop}:stock` is in
+ * other value can be stored under it. Databases of `SELECT` are prefixes and don't count: `@db1/{shop}:stock` is in
  * `{shop}`.
  */
 
@@ -15,11 +15,11 @@ import { beginsWith, keyBytes, type KeyBytes } from '../record/key-bytes.ts';
 import { tokenOf } from '../ring/token.ts';
 import { isLedger } from '../steps/ledger.ts';
 
-/** The name that makes a group of each tag. */
+/** The name that creates a group for each hash tag. */
 export const byTag = '{}';
 
 const [open, close, at] = [0x7b, 0x7d, 0x40];
-/** Length of the longest beginning such as `@db15/`. */
+/** Length of the longest database prefix, such as `@db15/`. */
 const databaseBytesMax = 6;
 
 export class NamedGroups {
@@ -49,7 +49,7 @@ export class NamedGroups {
     return this.#isByTag;
   }
 
-  /** The keys of the records of all groups but those of tags. */
+  /** The record keys of all groups except hash tag groups. */
   get namedRecords(): readonly Uint8Array[] {
     return this.#named.map(({ record }) => record);
   }
@@ -84,7 +84,7 @@ function tagOf({ source, keyStart, keyLength }: KeyBytes): Uint8Array | undefine
   return last < end && last > start + 1 ? source.subarray(start, last + 1) : undefined;
 }
 
-/** Length of a beginning such as `@db1/`; 0 for a key of the first database. */
+/** Length of a database prefix such as `@db1/`; 0 for a key of database 0. */
 function databaseBytes({ source, keyStart, keyLength }: KeyBytes): number {
   if (source[keyStart] !== at) return 0;
   const text = String.fromCharCode(

@@ -1,4 +1,4 @@
-/** Cuts pages that have grown too long, and joins neighbours that have become short. */
+/** Splits B+tree pages that have grown too large, and merges neighbours that have become small. */
 
 import {
   branchBytes,
@@ -12,18 +12,15 @@ import {
 } from './page.ts';
 
 export interface PageLimits {
-  /** A page is cut above this length, unless a single entry fills it. */
+  /** A page is split above this size, unless a single entry fills it. */
   readonly pageBytesMax: number;
-  /** Longer values have a page of their own, so that a change beside them need not write them again. */
+  /** A larger value gets its own page, so that an edit of a neighbouring entry need not rewrite it. */
   readonly inlineBytesMax: number;
-  /**
-   * Up to this length, all entries lie in the uppermost page with their values. If absent, the uppermost page is cut like any
-   * other.
-   */
+  /** Up to this size, the root page holds all entries with their values. If absent, the root is split like any other page. */
   readonly rootBytesMax?: number;
 }
 
-/** A page shorter than this share of the limit joins its neighbour, if both together fill at most `joinedShareMax`. */
+/** A page smaller than this share of the limit is merged with its neighbour, if together they fill at most `joinedShareMax`. */
 const shortShare = 1 / 4;
 const joinedShareMax = 3 / 4;
 /** With a single branch in each page, a level would have as many pages as the one below. */
@@ -39,7 +36,7 @@ function pageLength(page: TreePage, { inlineBytesMax }: Pick<PageLimits, 'inline
   return length;
 }
 
-/** Cuts a page into pages within the limit; returns none for an empty page. */
+/** Splits a page into pages within the size limit; returns no pages for an empty page. */
 export function cutPage(page: TreePage, limits: PageLimits, growsAt: GrowsAt): TreePage[] {
   if (page.kind === 'leaf') {
     const { entries } = page;
@@ -102,7 +99,7 @@ function cut<Item>(
   return parts;
 }
 
-/** The branches that lead to these pages. `key` is that of the place where they lie. */
+/** The branches that point to these pages. `key` is the separator key of the first. */
 export function branchesOf(pages: readonly TreePage[], key: Uint8Array, limits: PageLimits): Branch[] {
   return pages.map((page, index) => {
     const before = pages[index - 1];
@@ -110,20 +107,18 @@ export function branchesOf(pages: readonly TreePage[], key: Uint8Array, limits: 
   });
 }
 
-/**
- * Length of the longest value that stays in the uppermost page of a tree: any length, if that page is short enough as a whole.
- */
+/** The maximum size of an inline value in the root page: unlimited, if the whole page is small enough. */
 export function inlineMaxOfRoot(root: TreePage, { inlineBytesMax, rootBytesMax }: PageLimits): number {
   if (root.kind !== 'leaf' || rootBytesMax === undefined) return inlineBytesMax;
   return pageLength(root, { inlineBytesMax: Infinity }) <= rootBytesMax ? Infinity : inlineBytesMax;
 }
 
-/** Number of pages below the uppermost one of a tree. */
+/** Number of pages below the root. */
 export function pagesBelow(root: TreePage, limits: PageLimits): number {
   return branchOf(root, new Uint8Array(0), limits, inlineMaxOfRoot(root, limits)).pages - 1;
 }
 
-/** Number of pages that the value of an entry fills; 0 if it lies in the entry. */
+/** Number of pages that the value of an entry fills; 0 if it is inline. */
 function pagesOfEntry(entry: Entry, limits: PageLimits, inlineMax: number): number {
   if (!needsPage(entry, inlineMax)) return partPages(entry);
   const { value } = entry;
@@ -159,7 +154,7 @@ export function leastExpiry(page: TreePage): number {
   return least === Infinity ? 0 : least;
 }
 
-/** Wall milliseconds at which the last entry below a page expires; 0 if one never does, or if there are no entries. */
+/** Wall milliseconds at which the last entry below a page expires; 0 if some entry never expires, or if there are no entries. */
 export function greatestExpiry(page: TreePage): number {
   let greatest = 0;
   for (const item of page.kind === 'leaf' ? page.entries : page.branches) {
@@ -180,9 +175,7 @@ function keyBetween(before: TreePage, page: TreePage): Uint8Array {
   return first.slice(0, shared + 1);
 }
 
-/**
- * Joins the branch at an index to a neighbour if its page has become short. `load` gives the page below a branch.
- */
+/** Merges the branch at an index with a neighbour if its page has become small. `load` returns the page of a branch. */
 export function joinShort(
   branches: Branch[],
   index: number,

@@ -20,7 +20,7 @@ import type { Dot } from '../record/dot.ts';
 export type PageName = Uint8Array;
 
 export const nameBytes = 14;
-/** Length of the part of a name that tells the version. */
+/** Length of the part of a name that identifies the version. */
 export const versionNameBytes = 12;
 const pagesMax = 0x1_0000;
 
@@ -35,7 +35,7 @@ export function versionName({ wallMs, counter, actor }: Dot): Uint8Array {
   return name;
 }
 
-/** Whether the name at an offset belongs to a version from this time on. */
+/** Whether the name at an offset belongs to a version at or after this time. */
 export function isNamedFrom(bytes: Uint8Array, at: number, { wallMs, counter }: HlcTime): boolean {
   const namedMs = readUint48(bytes, at);
   return namedMs === wallMs ? readUint16(bytes, at + 6) >= counter : namedMs > wallMs;
@@ -73,7 +73,7 @@ export class NewPages {
     if (number === pagesMax) {
       throw new StoreError(
         'VALUE_TOO_LARGE',
-        `one change writes at most ${pagesMax} pages; change less at once`,
+        `one update may write at most ${pagesMax} pages; split it into smaller updates`,
       );
     }
     const name = new Uint8Array(nameBytes);

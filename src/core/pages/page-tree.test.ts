@@ -12,7 +12,7 @@ import { keyOfName } from './tree-keys.ts';
 
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();
-/** Deep trees with few entries. */
+/** Produces deep trees from few entries. */
 const smallPages: PageLimits = { pageBytesMax: 96, inlineBytesMax: 12 };
 
 function entryOf(name: string, value: string, expiresAtMs = 0): Entry {
@@ -41,7 +41,7 @@ const keyedStep = fc.oneof(
   { weight: 2, arbitrary: fc.record({ do: fc.constant('commit' as const) }) },
 );
 
-test('a tree by key is a sorted map: it finds, ranks and lists what a map has', () => {
+test('a tree ordered by key finds, ranks and lists like a sorted map', () => {
   fc.assert(
     fc.property(fc.array(keyedStep, { minLength: 1, maxLength: 300 }), (steps) => {
       const stored = new StoredPages(smallPages);
@@ -122,7 +122,7 @@ const positionStep = fc.oneof(
   { weight: 1, arbitrary: fc.record({ do: fc.constant('commit' as const) }) },
 );
 
-test('a tree by position is an array: items go in and out anywhere', () => {
+test('a tree ordered by position inserts and removes anywhere, like an array', () => {
   fc.assert(
     fc.property(fc.array(positionStep, { minLength: 1, maxLength: 120 }), (steps) => {
       const stored = new StoredPages(smallPages);
@@ -159,7 +159,7 @@ test('a tree by position is an array: items go in and out anywhere', () => {
   );
 });
 
-test('an edit leaves earlier trees as they were', () => {
+test('an edit leaves earlier trees unchanged', () => {
   const stored = new StoredPages(smallPages);
   const numbers = Array.from({ length: 200 }, (_, number) => entryOf(String(number + 1_000), 'old'));
   const { tree: before } = stored.commit(PageTree.of(numbers, stored, smallPages));
@@ -172,7 +172,7 @@ test('an edit leaves earlier trees as they were', () => {
   assert.deepEqual([...values], ['old']);
 });
 
-/** Pages that come only when they are fetched. */
+/** Pages that are available only after they are fetched. */
 class DistantPages implements PageSource {
   readonly #stored: StoredPages;
   readonly #fetched = new Set<string>();
@@ -186,7 +186,7 @@ class DistantPages implements PageSource {
     return this.#fetched.has(textOfName(name)) ? this.#stored.page(name) : undefined;
   }
 
-  /** Runs a step until all pages that it needs are there. */
+  /** Retries an operation until all pages that it needs are loaded. */
   run<Result>(step: () => Result): Result {
     for (;;) {
       try {
@@ -204,7 +204,7 @@ class DistantPages implements PageSource {
   }
 }
 
-test('a read names the pages that it lacks, all of a level at once', () => {
+test('a read reports the missing pages of a level all at once', () => {
   const stored = new StoredPages(smallPages);
   const entries = Array.from({ length: 500 }, (_, number) =>
     entryOf(String(number + 1_000), `a long value ${number}`),
@@ -225,7 +225,7 @@ test('a read names the pages that it lacks, all of a level at once', () => {
   assert.ok(others.fetches <= 8, `${others.fetches} times`);
 });
 
-test('a range is removed without the pages that lie in it', () => {
+test('a range is removed without loading the pages inside it', () => {
   const stored = new StoredPages(smallPages);
   const entries = Array.from({ length: 2_000 }, (_, number) => entryOf(String(number + 1_000), ''));
   const { root } = stored.commit(PageTree.of(entries, stored, smallPages)).tree;
@@ -258,7 +258,7 @@ test('a change of one entry among 100,000 writes one page of each level', () => 
   }
 });
 
-test('a queue leaves full pages behind, and none when it is empty', () => {
+test('a queue keeps its pages full, and has no pages when it is empty', () => {
   const stored = new StoredPages(pageLimits);
   let tree = PageTree.of([], stored);
   for (let number = 0; number < 5_000; number++) tree = tree.insertAt(0, [entryOf('', `job ${number}`)]);
@@ -270,7 +270,7 @@ test('a queue leaves full pages behind, and none when it is empty', () => {
   assert.equal(tree.pages, 0);
 });
 
-test('keys that come back after most were removed are found, wherever pages were joined', () => {
+test('keys that are inserted again after most were removed are found, wherever pages were merged', () => {
   const removed = fc.array(fc.record({ from: fc.nat(999), count: fc.nat(120) }), {
     minLength: 5,
     maxLength: 20,
@@ -343,7 +343,7 @@ test('an entry may have trees of its own, which keep their pages when it moves',
   });
 });
 
-test('a short tree is one page, also with long values, until it has grown', () => {
+test('a small tree is a single page, even with large values, until it grows', () => {
   const limits = { ...smallPages, rootBytesMax: 400 };
   const stored = new StoredPages(limits);
   let tree = PageTree.of([], stored, limits);
@@ -360,7 +360,7 @@ test('a short tree is one page, also with long values, until it has grown', () =
   );
 });
 
-test('a tree that moves to another record is copied whole, with the trees and long values in it', () => {
+test('a tree that moves to another record is copied whole, with its nested trees and large values', () => {
   const [here, there] = [new StoredPages(smallPages), new StoredPages(smallPages)];
   const items = Array.from({ length: 90 }, (_, number) =>
     entryOf(String(number + 100), `a long item ${number}`),

@@ -1,11 +1,10 @@
 /**
- * A counted tree over pages that never change: entries ordered by their keys, or by position alone.
+ * A counted, copy-on-write B+tree. Entries are ordered by key, or by position alone.
  *
- * An edit gives another tree, which shares all pages that it did not touch, so earlier trees stay as they are. New
- * pages get their names when a version is written (`write`). Each branch has the number of entries below it, which
- * gives positions and ranks.
+ * An edit returns a new tree that shares all untouched pages, so earlier trees stay valid. New pages get their names when a
+ * version is written (`write`). Each branch stores the number of entries below it, which gives positions and ranks.
  *
- * Simplified: a short page is joined to one neighbour, and entries do not move between pages otherwise.
+ * Simplification: a small page is merged with one neighbour; entries are not otherwise rebalanced between pages.
  */
 
 import { compareBytes } from '../bytes.ts';
@@ -50,20 +49,20 @@ export interface PageSource {
 /** The source of a tree that was never written. */
 export const noPages: PageSource = { page: () => undefined };
 
-/** Thrown by a read or an edit that needs further pages. It can begin again once they are in memory. */
+/** Thrown by a read or an edit that needs pages that are not in memory. The caller loads them and retries. */
 export class MissingPages extends Error {
   readonly names: readonly PageName[];
 
   constructor(names: readonly PageName[]) {
-    super(`${names.length} pages of a tree are not at hand`);
+    super(`${names.length} pages of a tree are not loaded`);
     this.names = names;
   }
 }
 
-/** A read names at most this many missing pages at once, since all of them are in memory when it begins again. */
+/** A read reports at most this many missing pages at once, since all of them must be in memory for the retry. */
 const missingMax = 1_024;
 
-/** A change writes one page of each level, which together are about as long as a page of a disk. */
+/** An edit writes one page per level; together they are about the size of a disk page. */
 export const pageLimits: PageLimits = { pageBytesMax: 1_024, inlineBytesMax: 256, rootBytesMax: 8_192 };
 
 const noBytes = new Uint8Array(0);
@@ -75,7 +74,7 @@ export interface KeyEdit {
   readonly entry?: Entry | undefined;
 }
 
-/** An entry's own trees. */
+/** The nested trees of an entry. */
 export interface EntryTrees {
   readonly head: Uint8Array;
   readonly trees: readonly PageTree[];
@@ -138,8 +137,8 @@ export class PageTree {
   }
 
   /**
-   * Finds the entries of several keys, and reads each page once. If pages are missing, the error names all that are needed for
-   * the next steps of these searches.
+   * Finds the entries of several keys, and reads each page once. If pages are missing, the error names
+   * all that are needed for the next level of these searches.
    */
   findEach(keys: readonly Uint8Array[]): (Entry | undefined)[] {
     const sorted = keys.map((key, index) => ({ key, index }));
@@ -195,7 +194,7 @@ export class PageTree {
     return values;
   }
 
-  /** Number of entries with lesser keys. */
+  /** Number of entries with smaller keys. */
   rankOf(key: Uint8Array): number {
     let page = this.root;
     let rank = 0;
@@ -212,8 +211,8 @@ export class PageTree {
   }
 
   /**
-   * The entries from `start` to before `end`. `ahead` announces that the caller will ask for the entries behind them too: if
-   * pages are missing, the error names those as well.
+   * The entries from `start` to before `end`. `ahead` requests read-ahead: if pages are missing, the
+   * error also names the pages after the range.
    */
   slice(start: number, end: number, ahead?: 'ahead'): Entry[] {
     const entries: Entry[] = [];
@@ -287,15 +286,15 @@ export class PageTree {
     return this.#withRoots(pages, growsAt);
   }
 
-  /** Removes the entries from `start` to before `end`. The pages between both need not be in memory. */
+  /** Removes the entries from `start` to before `end`. Pages entirely inside the range need not be in memory. */
   removeRange(start: number, end: number): PageTree {
     if (end <= start) return this;
     return this.#withRoots(this.#without(this.root, { start, end }), 'within');
   }
 
   /**
-   * Prepares the tree for a value whose stored pages are those of `home`, or undefined if it has none yet. A tree with pages from
-   * elsewhere is copied as a whole.
+   * Prepares the tree to be stored in the value whose current tree is `home`, or undefined for a new
+   * value. A tree whose pages belong to another value is copied whole.
    */
   within(home: PageTree | undefined): PageTree {
     const source = home === undefined ? noPages : home.#source;
@@ -363,7 +362,7 @@ export class PageTree {
     return { kind: 'inner', branches };
   }
 
-  /** Makes edits in order of their keys below a page. */
+  /** Applies edits, sorted by key, to the subtree of a page. */
   #edited(page: TreePage, edits: readonly KeyEdit[], { isFirst, isLast }: Edges): EditedPages {
     if (page.kind === 'leaf') {
       const { entries } = page;
@@ -451,7 +450,7 @@ export class PageTree {
     joinShort(branches, index, { limits: this.#limits, load: (branch) => this.#below(branch) });
   }
 
-  /** A tree over pages of one level, which replace the uppermost page. */
+  /** Builds a tree over pages of one level, which replace the root. */
   #withRoots(level: readonly TreePage[], growsAt: GrowsAt): PageTree {
     if (this.root.kind === 'leaf') {
       const entries = level.flatMap((page) => (page.kind === 'leaf' ? page.entries : []));
@@ -514,11 +513,11 @@ class MissingNames {
 }
 
 function misplaced(): StoreError {
-  return new StoreError('RECORD_INVALID', 'a tree has a page of another kind in this place');
+  return new StoreError('RECORD_INVALID', 'a tree has a page of an unexpected kind');
 }
 
 function miscounted(): StoreError {
-  return new StoreError('RECORD_INVALID', 'a tree has a page with another number of entries in this place');
+  return new StoreError('RECORD_INVALID', 'a tree has a page with an unexpected number of entries');
 }
 
 function countOf(page: TreePage): number {
@@ -562,7 +561,7 @@ function entryIn(leaf: Leaf, key: Uint8Array): Entry | undefined {
   return entry !== undefined && compareKey(entry, key) === 0 ? entry : undefined;
 }
 
-/** The branch that leads to a position, and the rest of the position below it. */
+/** The branch that contains a position, and the position relative to that branch. */
 function stepTo(
   branches: readonly Branch[],
   position: number,

@@ -69,7 +69,7 @@ function branchFields({ key, below, entries, pages, expiresAtMs, endsAtMs }: Bra
   return { key, below, entries, pages, expiresAtMs, endsAtMs };
 }
 
-test('a page is read back as it was written, and written again as it was read', () => {
+test('a page round-trips through encoding and decoding', () => {
   fc.assert(
     fc.property(page, (page) => {
       const bytes = encodePage(page);
@@ -80,7 +80,7 @@ test('a page is read back as it was written, and written again as it was read', 
   );
 });
 
-test('a stored leaf finds its entries, and tells whether it refers to others', () => {
+test('a stored leaf finds its entries, and reports whether it refers to other pages', () => {
   const entries = fc.uniqueArray(entry, { selector: ({ key }) => textOfBytes(key) });
   fc.assert(
     fc.property(entries, bytes, (unordered, other) => {
@@ -101,7 +101,7 @@ test('a stored leaf finds its entries, and tells whether it refers to others', (
   );
 });
 
-test('bytes that are no page are refused', () => {
+test('an invalid page is refused', () => {
   const refuses = (read: () => unknown): void => {
     try {
       read();
@@ -121,7 +121,7 @@ test('bytes that are no page are refused', () => {
   assert.throws(() => decodePage(new Uint8Array(0)), { code: 'RECORD_INVALID' });
 });
 
-test('the value of a tree has its roots, and names the pages below them', () => {
+test('a tree value holds its roots, and names the pages below them', () => {
   const pages = new NewPages({ wallMs: 7, counter: 1, actor: 'n1.a' });
   const below = pages.add(encodePage({ kind: 'leaf', entries: [] }));
   const inner = {

@@ -1,16 +1,16 @@
 /**
- * The pages of a tree, and their bytes. Pages never change: an edit makes new ones (page-tree.ts).
+ * B+tree pages and their encoding. Pages are immutable: an edit makes new pages (page-tree.ts).
  *
- *   page    0  u8  kind: 0 leaf, 1 inner, 2 long value, 3 trees of an entry
+ *   page    0  u8  kind: 0 leaf, 1 inner, 2 large value, 3 trees of an entry
  *           1      entries, branches, the value, or the trees
- *   entry      key length, key, (length of the value) × 4 + 1 if that has a page of its own + 2 if it expires,
+ *   entry      key length, key, (length of the value) × 4 + 1 if the value has its own page + 2 if it expires,
  *              u48 expiry if it has one, the value, or the name of its page and the number of pages from there down
  *   branch     name of a page, (entries below) × 4 + 1 if one of them expires + 2 if all do, pages from there down,
- *              u48 least expiry and u48 greatest if there are such, key length, key
- *   trees      length of the head, head, and for each tree the length of its uppermost page, and that page
+ *              u48 earliest and u48 latest expiry if flagged, key length, key
+ *   trees      length of the head, head, and for each tree the length of its root page, and that page
  *
- * Lengths and counts have 7 bits a byte, lowest first; the top bit says that another byte follows. The key of a branch
- * is greater than all keys before it, and not greater than those below it: as few bytes as tell them apart (Bayer &
+ * Lengths and counts are varints: 7 bits a byte, lowest first; the top bit says that another byte follows. The key of a branch
+ * is greater than all keys before it, and not greater than those below it: the shortest such separator (Bayer &
  * Unterauer, "Prefix B-trees", 1977).
  */
 
@@ -27,7 +27,7 @@ export interface LongValue {
   readonly pages: number;
 }
 
-/** Trees inside an entry: for example a long list that is one of many keys in a group. */
+/** Trees nested in an entry, such as a large list that is one of many keys in a key group. */
 export interface TreesPage {
   readonly kind: 'trees';
   /** Bytes that the writer keeps beside the trees. */
@@ -50,9 +50,9 @@ export interface Branch {
   readonly below: TreePage | PageName;
   readonly entries: number;
   readonly pages: number;
-  /** The least expiry below this branch; 0 if nothing expires. */
+  /** The earliest expiry below this branch; 0 if nothing expires. */
   readonly expiresAtMs: number;
-  /** The greatest expiry below this branch; 0 unless everything expires. */
+  /** The latest expiry below this branch; 0 unless everything expires. */
   readonly endsAtMs: number;
 }
 
@@ -83,7 +83,7 @@ export function isInnerPage(page: Uint8Array): boolean {
   return page[0] === kinds.indexOf('inner');
 }
 
-/** Whether a page belongs to the levels of a tree. */
+/** Whether a page is a leaf or an inner page. */
 export function isTreePage(page: Page): page is TreePage {
   return page.kind === 'leaf' || page.kind === 'inner';
 }
@@ -99,7 +99,7 @@ export function newPageBelow(branch: Branch): TreePage | undefined {
   return isNamed(below) ? undefined : below;
 }
 
-/** A page to which another one refers, and the number of pages from it down. */
+/** A referenced page, and the number of pages in its subtree. */
 export interface PagePart {
   readonly name: PageName;
   readonly pages: number;
@@ -124,7 +124,7 @@ export function namesIn(page: Page): PageName[] {
   return partsIn(page).map(({ name }) => name);
 }
 
-/** The names in an encoded page, without decoding the rest. With `from`, only names of versions from that time on. */
+/** The names in an encoded page, without decoding the rest. With `from`, only names of versions at or after that time. */
 export function namesInBytes(page: Uint8Array, from?: HlcTime): PageName[] {
   const kind = kinds[page[0] ?? kinds.length];
   const names: PageName[] = [];
@@ -148,20 +148,20 @@ export function isLong(value: Entry['value']): value is LongValue {
   return 'name' in value;
 }
 
-/** Whether a value needs a page of its own. `inlineMax` is the length of the longest value without one. */
+/** Whether a value needs its own page. `inlineMax` is the maximum size of an inline value. */
 export function needsPage(entry: Entry, inlineMax: number): boolean {
   if (entry instanceof StoredEntry) return entry.pages === undefined && entry.length > inlineMax;
   const { value } = entry;
   return value instanceof Uint8Array ? value.length > inlineMax : !isLong(value);
 }
 
-/** Number of stored pages that the value of an entry fills; 0 if it lies in the entry. */
+/** Number of stored pages that the value of an entry fills; 0 if it is inline. */
 export function partPages(entry: Entry): number {
   if (entry instanceof StoredEntry) return entry.pages ?? 0;
   return isLong(entry.value) ? entry.value.pages : 0;
 }
 
-/** Length of an entry in a page. `inlineMax` is the length of the longest value without a page of its own. */
+/** The encoded size of an entry. `inlineMax` is the maximum size of an inline value. */
 export function entryBytes(entry: Entry, inlineMax: number): number {
   if (entry instanceof StoredEntry && (entry.pages !== undefined || entry.length <= inlineMax))
     return entry.bytes;
@@ -173,7 +173,7 @@ export function entryBytes(entry: Entry, inlineMax: number): number {
   return textBytes(key.length) + numberBytes(length * 4) + expiry + place;
 }
 
-/** Compares the key of an entry or a branch with another. */
+/** Compares the key of an entry or a branch with `key`. */
 export function compareKey(item: Entry | Branch, key: Uint8Array): number {
   const isHere = item instanceof StoredEntry || item instanceof StoredBranch;
   return isHere ? item.compareKey(key) : compareBytes(item.key, key);
@@ -279,7 +279,7 @@ class StoredEntry implements Entry {
   readonly expiresAtMs: number;
   /** Length of the value; 0 for trees. */
   readonly length: number;
-  /** Number of pages that the value fills; undefined if it lies in the entry. */
+  /** Number of pages that the value fills; undefined if it is inline. */
   readonly pages: number | undefined;
   readonly page: Uint8Array;
   readonly start: number;
@@ -425,7 +425,7 @@ class PageWriter {
     this.text(key);
   }
 
-  /** Extends the range that is to be copied, or begins another one. */
+  /** Extends the pending range, or copies it and starts a new range. */
   #copy(source: Uint8Array, start: number, end: number): void {
     if (source !== this.#source || start !== this.#end) {
       const length = this.#end - this.#start;
@@ -500,7 +500,7 @@ class PageReader {
     return at;
   }
 
-  /** Compares the text at this position with another one, without moving on. */
+  /** Compares the bytes at this position with `other`, without advancing. */
   compareText(other: Uint8Array): number {
     const place = this.at;
     const length = this.number();

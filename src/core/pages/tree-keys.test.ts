@@ -31,7 +31,7 @@ test('members are ordered by score, and those of one score by their bytes', () =
   );
 });
 
-test('the key of a name has the name, behind a hash at which a scan can go on', () => {
+test("a name's key is a hash, from which a scan can resume, followed by the name", () => {
   fc.assert(
     fc.property(member, (name) => {
       const key = keyOfName(name);

@@ -1,14 +1,14 @@
 /**
- * The keys that order trees. Comparing their bytes compares their meaning.
+ * The sort keys of trees, encoded so that byte order equals logical order.
  *
- *   by name    u32 hash of the name, name. The hash scatters elements that were added together, and lets a scan go on without state
+ *   by name    u32 hash of the name, name. The hash scatters elements that were added together, and lets a scan resume without state
  *   by score   8 bytes of the score, member
  */
 
 import { readUint32, writeUint32 } from '../bytes.ts';
 import { tokenOf } from '../ring/token.ts';
 
-/** Offset of the name behind its hash, and of the member behind its score. */
+/** Offset of the name after its hash, and of the member after its score. */
 export const [hashBytes, scoreBytes] = [4, 8];
 const signBit = 0x8000_0000;
 /** Shared by all calls: a new view for each would take longer than everything else. */
@@ -21,7 +21,7 @@ export function keyOfName(name: Uint8Array): Uint8Array {
   return key;
 }
 
-/** The least key with a hash. */
+/** The smallest key with this hash. */
 export function keyOfHash(hash: number): Uint8Array {
   const key = new Uint8Array(hashBytes);
   writeUint32(key, 0, hash);
@@ -38,7 +38,7 @@ export function keyOfScore(score: number, member: Uint8Array = new Uint8Array(0)
   // Adding zero turns -0 into 0, which equals it.
   scoreView.setFloat64(0, score + 0);
   const [high, low] = [scoreView.getUint32(0), scoreView.getUint32(4)];
-  // A greater negative number has lesser bytes, so its bits are inverted.
+  // Negative numbers sort in reverse byte order, so their bits are inverted.
   const isNegative = (high & signBit) !== 0;
   writeUint32(key, 0, isNegative ? ~high : high ^ signBit);
   writeUint32(key, 4, isNegative ? ~low : low);

@@ -1,6 +1,6 @@
 /**
- * The name of a tree has the token of its key and the version with which it began. So a later tree of the same key has another
- * name.
+ * The name of a tree consists of the token of its key and the version that created it. So a later tree
+ * of the same key has a different name.
  *
  *   .tree <16 hexadecimal digits of the token> <24 of the version>
  *

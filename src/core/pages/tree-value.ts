@@ -1,14 +1,14 @@
 /**
- * The value of a version that is a tree: its uppermost pages. All other pages lie beside the records, under their
+ * The value of a version that is a tree: its root pages. All other pages are stored beside the records, under their
  * names (storage/store.ts).
  *
  *   0  u8   format, 1
  *   1  u8   number of roots
  *   2  u16  zero
- *   4       version with which the tree began (12 bytes, page-name.ts)
+ *   4       version that created the tree (12 bytes, page-name.ts)
  *  16       roots: u32 length, page
  *
- * A sorted set has two roots, one by name and one by score. A former value of the key began with another version, so its pages
+ * A sorted set has two roots, one by name and one by score. An earlier value of the key was created by another version, so its pages
  * don't belong to this tree.
  */
 
@@ -25,7 +25,7 @@ const lengthBytes = 4;
 const usualPageBytes = 900;
 
 export interface TreeValue {
-  /** The version with which the tree began, as in the names of its pages. */
+  /** The version that created the tree, encoded as in page names. */
   readonly began: Uint8Array;
   readonly roots: readonly TreePage[];
 }
@@ -82,7 +82,7 @@ export function splitTreeValue(bytes: Uint8Array): {
 
 /** Number of pages below the roots. */
 export function pagesOf({ roots }: TreeValue): number {
-  // Stored trees have no long values inside their pages.
+  // Stored trees have no large values inline.
   return roots.reduce(
     (sum, root) => sum + pagesBelow(root, { pageBytesMax: 0, inlineBytesMax: Infinity }),
     0,

@@ -1,15 +1,15 @@
 /**
- * compat(level 3): at that level, an agreed version also claims the dots right behind it for its writer, which then uses them
- * without asking first. So owners grant these dots to no other writer.
+ * compat(level 3): at that level, a consensus version also reserves the ballots right after it for its proposer, which then uses
+ * them without a prepare. So replicas promise these ballots to no other proposer.
  */
 
 import { hlcCounterMax } from '../hybrid-logical-clock.ts';
 import { compareDots, type Dot } from './dot.ts';
 
-/** Number of dots that a version claims. */
+/** Number of ballots that a version reserves. */
 export const dotsClaimed = 1_024;
 
-/** The last dot that an agreed version claims, if the stamp of another writer lies among them. */
+/** The last ballot that a consensus version reserves, if `stamp` is another proposer's ballot in the reserved range. */
 export function claimAgainst(stamp: Dot, { wallMs, counter, actor }: Dot): Dot | undefined {
   const isWithin = stamp.wallMs === wallMs && stamp.counter <= counter + dotsClaimed;
   if (!isWithin || stamp.actor === actor || compareDots(stamp, { wallMs, counter, actor }) < 0)

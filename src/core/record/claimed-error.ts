@@ -1,15 +1,15 @@
-/** Refuses a record because the owners of its key are agreeing, or have agreed, on another one. */
+/** The Paxos nack as an error: a replica refuses a record because it has promised or accepted a conflicting ballot. */
 
 import { StoreError } from '../errors.ts';
 import type { Dot } from './dot.ts';
 
 export class ClaimedError extends StoreError {
-  /** The dot that the next attempt has to exceed. */
+  /** The ballot that the next attempt has to exceed. */
   readonly dot: Dot;
 
-  /** `CLAIMED`: a later claim or version stands. `AGREED`: the key takes no plain writes. */
+  /** `CLAIMED`: a higher promise or version exists. `AGREED`: the key is under consensus, and accepts no plain writes. */
   constructor(code: 'CLAIMED' | 'AGREED', { wallMs, counter, actor }: Dot) {
-    const why = code === 'CLAIMED' ? 'a later attempt to change the key' : 'changes that the owners agree on';
+    const why = code === 'CLAIMED' ? 'a later attempt to update the key' : 'the key is under consensus';
     super(code, `${why}: ${wallMs}-${counter}-${actor}`, { retryable: true });
     this.name = 'ClaimedError';
     this.dot = { wallMs, counter, actor };

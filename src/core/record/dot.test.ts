@@ -37,7 +37,7 @@ test('the text of a dot reads back as the dot', () => {
   fc.assert(fc.property(anyDot, (dot) => assert.deepEqual(parseDot(formatDot(dot)), { ...dot })));
 });
 
-test('text that is no dot is refused', () => {
+test('invalid text is not parsed as a dot', () => {
   const refused = [
     '',
     '1-2',
@@ -60,7 +60,7 @@ test('text that is no dot is refused', () => {
   });
 });
 
-test('the node of an actor is what stands before the first dot', () => {
+test('the node of an actor is the part before the first period', () => {
   assert.equal(nodeOfActor('n1.k3f9xa'), 'n1');
   assert.equal(nodeOfActor('n1.a.b'), 'n1');
   assert.equal(nodeOfActor('n1'), 'n1');

@@ -2,7 +2,7 @@
  * Dot = (time, actor): the unique name of one written version (Preguiça et al. 2010).
  *
  * The time is a hybrid logical clock reading, the actor names the coordinator that minted it and
- * the life of its disk, as `<node id>.<generation>`: a node whose disk was lost or rolled back
+ * the generation of its disk, as `<node id>.<generation>`: a node whose disk was lost or rolled back
  * comes back as a new actor and can never mint a dot that exists already.
  */
 
@@ -13,7 +13,7 @@ export interface Dot extends HlcTime {
   readonly actor: string;
 }
 
-/** Stands where there is no version. It is earlier than all. */
+/** Stands for "no version". It is earlier than every other dot. */
 export const noDot: Dot = { wallMs: 0, counter: 0, actor: '' };
 
 /** The total order that decides which of two versions wins: time first, then actor. */
@@ -34,7 +34,7 @@ export function formatDot(dot: Dot): string {
   return `${dot.wallMs}-${dot.counter}-${dot.actor}`;
 }
 
-/** Reads the form of `formatDot`; undefined when it is not one. */
+/** Parses the form of `formatDot`; undefined for invalid text. */
 export function parseDot(text: string): Dot | undefined {
   const match = /^(\d{1,15})-(\d{1,5})-([\x21\x23-\x7e]{1,255})$/.exec(text);
   if (match === null) return undefined;

@@ -28,7 +28,7 @@ const records: fc.Arbitrary<readonly StoredRecord[]> = fc.array(
   { maxLength: 12 },
 );
 
-test('a run is read back as the records that it was made of, wherever in a message it begins', () => {
+test('a run decodes to its original records, at any offset in a message', () => {
   fc.assert(
     fc.property(records, fc.nat(9), (written, before) => {
       const run = runOf(written);
@@ -84,7 +84,7 @@ function wordsOf(records: readonly StoredRecord[]): readonly unknown[] {
   });
 }
 
-test('bytes that are no run are refused, and never read past their end', () => {
+test('an invalid run is refused, and never read past its end', () => {
   fc.assert(
     fc.property(records, fc.nat(), fc.nat(255), fc.nat(), (written, at, byte, cut) => {
       const { source, checksum } = runOf(written);
@@ -99,7 +99,7 @@ test('bytes that are no run are refused, and never read past their end', () => {
   );
 });
 
-test('an entry whose length is not that of its record is refused', () => {
+test('an entry whose length does not match its record is refused', () => {
   const fields = { key: Uint8Array.of(1), dot: { wallMs: 1, counter: 0, actor: 'n1.x' } };
   const { source, checksum } = runOf([encodeRecord(fields, crc32)]);
   const longer = Uint8Array.from([...source, 0]);

@@ -14,7 +14,7 @@ const versions = fc.record({
   checksum: fc.oneof(fc.constantFrom(0, 1, 2 ** 31, 2 ** 32 - 1), fc.integer({ min: 0, max: 2 ** 32 - 1 })),
 });
 
-test('two fingerprints are the same exactly when time and checksum are, and the time is read back', () => {
+test('two fingerprints are equal exactly when their times and checksums are, and the time can be read back', () => {
   fc.assert(
     fc.property(versions, versions, fc.boolean(), (one, another, isSame) => {
       const left = new Fingerprints();
@@ -31,7 +31,7 @@ test('two fingerprints are the same exactly when time and checksum are, and the 
   );
 });
 
-test('the newest time of many is that of the version that was written last', () => {
+test('the newest time in a list is the time of the version that was written last', () => {
   fc.assert(
     fc.property(fc.array(fc.option(versions), { minLength: 1, maxLength: 6 }), (held) => {
       const fingerprints = Fingerprints.of(held.length);
@@ -50,7 +50,7 @@ test('the newest time of many is that of the version that was written last', () 
   );
 });
 
-test('an owner without the key agrees only with others without it, and tells if it is not sure', () => {
+test('a replica without the key matches only other replicas without it, and reports if it is unsure', () => {
   const held = new Fingerprints();
   held.addNothing();
   held.addUnsure();

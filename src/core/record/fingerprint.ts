@@ -6,11 +6,10 @@
  *
  *   0 wall ms >>> 16   1 (wall ms & 0xffff) << 16 | counter   2 checksum
  *
- * These are the words by which anti-entropy tells versions apart (version-sum.ts): the checksum covers the key, actor, expiry and
- * flags. No version has the time 0. It marks a replica without an answer, and the last word tells why: it holds nothing, or is
- * unsure.
+ * These are the words by which anti-entropy distinguishes versions (version-sum.ts): the checksum covers the key, actor, expiry and
+ * flags. No version has the time 0. That time marks a missing version, and the last word says why: the replica holds nothing, or is unsure.
  *
- * Words are signed, in lists of tokens too: the engine would keep greater numbers on its heap.
+ * Words are signed, in lists of tokens too: V8 would allocate larger numbers on the heap.
  */
 
 import type { HlcTime } from '../hybrid-logical-clock.ts';
@@ -50,7 +49,7 @@ export class Fingerprints {
     this.#end = words.length;
   }
 
-  /** Makes a list with room for `count` fingerprints; each must be added. */
+  /** Makes a list with space for `count` fingerprints; each must be added. */
   static of(count: number): Fingerprints {
     const fingerprints = new Fingerprints(new Array<number>(fingerprintWords * count));
     fingerprints.#end = 0;
@@ -77,7 +76,7 @@ export class Fingerprints {
     this.#add(0, 0, nothing);
   }
 
-  /** Adds "unsure": the replica can't vouch for its version, or several keys have this token. The asker must ask for the key. */
+  /** Adds "unsure": the replica can't vouch for its version, or several keys have this token. The coordinator must then read by key. */
   addUnsure(): void {
     this.#add(0, 0, unsure);
   }

@@ -12,7 +12,7 @@ const dotAt = (wallMs: number, counter = 0): Dot => ({ wallMs, counter, actor: '
 const writeAgain = (written: Dot, held?: Dot, beforeMs = nowMs - 4_500): Dot =>
   formerDot(written, { held, beforeMs, actor: 'n1.target' });
 
-test('a version that is written again is known as itself, and newer and older ones as such', () => {
+test('an imported version compares as equal to its original, and correctly to newer and older versions', () => {
   const writtenMs = fc.integer({ min: 0, max: nowMs });
   fc.assert(
     fc.property(writtenMs, fc.integer({ min: 1, max: nowMs }), (wallMs, laterByMs) => {
@@ -29,7 +29,7 @@ test('a version that is written again is known as itself, and newer and older on
       const later = dotAt(wallMs + laterByMs + Math.ceil(ageMs / 2 ** 21));
       assert.ok(compareWritten(again, later) < 0);
       assert.ok(compareWritten(writeAgain(later), written) > 0);
-      // A version whose time can't be told from that of the held one still replaces it.
+      // A version whose time cannot be distinguished from the held version's still replaces it.
       assert.ok(compareDots(writeAgain(written, again), again) > 0);
       if (later.wallMs > nowMs) return;
       // Written again at once, and by a coordinator whose clock is behind.
@@ -43,7 +43,7 @@ test('a version that is written again is known as itself, and newer and older on
   );
 });
 
-test('ages are told apart to 41 ms after a day, and to 15 s after a year', () => {
+test('ages have a resolution of 41 ms after a day, and of 15 s after a year', () => {
   for (const [days, exactToMs] of [
     [0.04, 1],
     [1, 42],

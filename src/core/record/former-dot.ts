@@ -1,16 +1,16 @@
 /**
- * The dot of a version that is written again, for example from a backup or an export.
+ * The dot of a version that is imported, for example from a backup or an export.
  *
- * It can't keep its old dot, since owners refuse new versions with old stamps. So it is stamped as of some seconds ago, and the
- * last 26 bits of its time tell the age of the value. A later import compares values by this age:
+ * It cannot keep its old dot, since replicas refuse new versions with old timestamps. So its timestamp is a few seconds ago, and the
+ * last 26 bits of the timestamp encode the age of the value. A later import compares values by this age:
  *
- *   actor    that of the coordinator, followed by ~
+ *   actor    the coordinator's actor, followed by ~
  *   wallMs   begins with a block of 1,024 ms; its last 10 bits and the counter are 2^26 - 1 - age
  *   age      from the first write of the value to the end of the block, as a short floating-point number: exact up to
  *            an hour, to 41 ms after a day and to 15 s after a year
  *
- * Within a block, the dot of a value that was written later is greater. Times of the first hour of 1970 are written by people
- * only, and are kept unchanged.
+ * Within a block, the dot of a value that was written later is greater. Times of the first hour of
+ * 1970 only occur in hand-written files, and are kept unchanged.
  */
 
 import type { Timing } from '../config.ts';
@@ -26,19 +26,19 @@ const earlyMs = 2 ** 22;
 /** No actor of a node ends with this mark: a generation has only letters and digits. */
 const mark = '~';
 
-/** Writes that may still be under way have stamps younger than this. A version that is written again must not replace them. */
+/** Writes that may still be in flight have timestamps younger than this. An imported version must not replace them. */
 export function underWayMs({ requestTimeoutMs, clockSkewMsMax }: Timing): number {
   return 2 * requestTimeoutMs + clockSkewMsMax;
 }
 
-/** Greatest age of a stamp at which a version that is written again may still arrive. */
+/** The maximum age of an imported version's timestamp when it arrives at a replica. */
 export function formerMsMax(timing: Timing): number {
   return underWayMs(timing) + 2 * blockMs + timing.requestTimeoutMs;
 }
 
 /**
- * The dot for writing a version again that was first written as `written`. It is greater than `held`, whose value is older;
- * otherwise it lies up to two seconds before `beforeMs`. A younger value keeps its time.
+ * The dot for importing a version that was first written as `written`. It is greater than `held`, whose value is
+ * older, and otherwise up to two seconds before `beforeMs`. A more recent value keeps its timestamp.
  */
 export function formerDot(
   written: Dot,
@@ -56,9 +56,7 @@ export function formerDot(
   return { ...(isGreater ? place : successorOf(held)), actor: actor + mark };
 }
 
-/**
- * Compares the times at which two values were first written, as far as their dots tell: negative if that of `held` is earlier.
- */
+/** Compares the times at which two values were first written, to the precision of their dots: negative if `held` is earlier. */
 export function compareWritten(held: Dot, written: Dot): number {
   const time = writtenTime(written);
   if (!isFormer(held)) return compareTimes(held, time);
@@ -67,7 +65,7 @@ export function compareWritten(held: Dot, written: Dot): number {
   return compareTimes(held, timeInBlock(blockStartMs, time.wallMs));
 }
 
-/** The time at which a value was first written, as far as its dot tells. */
+/** The time at which a value was first written, to the precision of its dot. */
 export function writtenTime(dot: Dot): HlcTime {
   if (!isFormer(dot)) return { wallMs: dot.wallMs, counter: dot.counter };
   const blockStartMs = blockOf(dot.wallMs);

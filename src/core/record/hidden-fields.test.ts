@@ -49,7 +49,7 @@ test('hidden fields displace the oldest ancestors', () => {
   );
 });
 
-test('the time of an import counts for no version that a node of level 1 has made of it', () => {
+test('the time of an import does not apply to a version that a level 1 node has built on it', () => {
   for (const held of [first, undefined]) {
     const { ancestors, isWhole } = hideFields({ ...historyAfter(held), written }, ancestorsMax);
     // Such a node lists all entries after the version that it changes.

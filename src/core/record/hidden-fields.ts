@@ -1,17 +1,17 @@
 /**
- * compat(level 4): before records had tagged fields, two of them were stored as false ancestors. Such records are read for ever,
- * and written until the cluster has level 5.
+ * compat(level 4): before records had tagged fields, two fields were stored as fake ancestors. Such records are read forever,
+ * and written until the cluster reaches compatibility level 5.
  *
- * The time of a false ancestor counts back from the greatest time, so it is later than any attempt. In place of an actor's
- * checksum, `lastTransaction` has a constant, and `written` a checksum of the newest true ancestor: nodes of level 1 take it for an
- * ancestor, and pass it on to versions to which it doesn't apply.
+ * The time of a fake ancestor counts back from the maximum time, so it is later than any attempt. In place of the actor's
+ * checksum, `lastTransaction` has a constant. `written` has a checksum of the newest real ancestor, because level 1 nodes treat
+ * the entry as an ancestor, and copy it to later versions to which it does not apply.
  */
 
 import { crc32 } from '../crc32.ts';
 import { compareTimes, wallMsMax, type HlcTime } from '../hybrid-logical-clock.ts';
 import type { Ancestor, History } from './history.ts';
 
-/** Stored on disk. */
+/** Stored on disk, so it must never change; hidden-fields.test.ts pins it. */
 const transactionMark = 0xb64c3d5f;
 const attemptMsMax = wallMsMax / 2;
 const encoder = new TextEncoder();
@@ -32,7 +32,7 @@ export function hideFields(history: History, countMax: number): History {
   return { ancestors: ancestors.slice(0, countMax), isWhole, repeats };
 }
 
-/** Turns the false ancestors of a stored history into fields. */
+/** Turns the fake ancestors of a stored history into fields. */
 export function revealFields(history: History): History {
   if (history.ancestors.every(isTrue)) return history;
   const ancestors = history.ancestors.filter(isTrue);
@@ -57,7 +57,7 @@ function markOf(newest: Ancestor | undefined): number {
   return crc32(encoder.encode(JSON.stringify(named ?? {})));
 }
 
-/** Counts a time back from the greatest one; applied twice, it restores the time. */
+/** Counts a time back from the maximum time; applied twice, it restores the time. */
 function fromTheEnd({ wallMs, counter }: HlcTime): HlcTime {
   return { wallMs: wallMsMax - wallMs, counter };
 }

@@ -20,7 +20,7 @@ function dotAt(wallMs: number, actor = 'n1.a'): Dot {
   return { wallMs, counter: 0, actor };
 }
 
-/** Makes versions from one another, the first from `held`; returns the newest. */
+/** Builds a chain of versions on `held`, and returns the newest. */
 function line(stamps: readonly number[], held?: StoredRecord): StoredRecord | undefined {
   return stamps.reduce<StoredRecord | undefined>(
     (before, wallMs) => encodeRecord({ key, dot: dotAt(wallMs), history: historyAfter(before) }, crc32),
@@ -28,7 +28,7 @@ function line(stamps: readonly number[], held?: StoredRecord): StoredRecord | un
   );
 }
 
-test('an attempt is on the line of versions, or never took effect', () => {
+test('an attempt is either in the chain of versions, or never took effect', () => {
   const held = line([10, 20, 30, 40]);
   const fates = [5, 10, 15, 30, 35, 40, 45].map((wallMs) => fateOf(dotAt(wallMs), held, 0));
   assert.deepEqual(fates, ['never', 'took-effect', 'never', 'took-effect', 'never', 'took-effect', 'never']);
@@ -36,7 +36,7 @@ test('an attempt is on the line of versions, or never took effect', () => {
   assert.equal(fateOf(dotAt(30, 'n2.b'), held, 0), 'never');
 });
 
-test('the fate of a version older than all listed ones is unknown', () => {
+test('the fate of an attempt older than all listed ancestors is unknown', () => {
   const stamps = Array.from({ length: ancestorsMax + 3 }, (_, index) => 100 + index);
   const held = line(stamps);
   assert.equal(held?.history?.ancestors.length, ancestorsMax);
@@ -48,7 +48,7 @@ test('the fate of a version older than all listed ones is unknown', () => {
   assert.equal(fateOf(dotAt(55), line([60], plain), 0), 'never');
 });
 
-test('a value that was written plainly can be told until a conditional change', () => {
+test('a value from a plain write is recognizable as such until an atomic update', () => {
   const plain = encodeRecord({ key, dot: dotAt(50) }, crc32);
   const repeated = [60, 70].reduce(
     (held, wallMs) => encodeRecord({ key, dot: dotAt(wallMs), history: historyAfter(held, true) }, crc32),
@@ -63,7 +63,7 @@ test('a value that was written plainly can be told until a conditional change', 
   assert.deepEqual([changed, changedAndRepeated].map(isPlainValue), [false, false]);
 });
 
-test('a tree lists more, and is read back with them', () => {
+test('a tree lists more ancestors, and they survive encoding', () => {
   const stamps = Array.from({ length: treeAncestorsMax + 3 }, (_, index) => 100 + index);
   const held = stamps.reduce<StoredRecord | undefined>((before, wallMs) => {
     const history = historyAfter(before, false, treeAncestorsMax);
@@ -75,14 +75,14 @@ test('a tree lists more, and is read back with them', () => {
   );
 });
 
-test('below the floor, where keys are forgotten, nothing is known', () => {
+test('the fate of an attempt below the tombstone floor is unknown', () => {
   assert.equal(fateOf(dotAt(10), undefined, 0), 'never');
   assert.equal(fateOf(dotAt(10), undefined, 10), 'unknown');
   assert.equal(fateOf(dotAt(10), line([20]), 10), 'unknown');
   assert.equal(fateOf(dotAt(15), line([20]), 10), 'never');
 });
 
-/** The record after it was repeated under each of these stamps. */
+/** The record after a rewrite under each of these ballots. */
 function repeated(held: StoredRecord | undefined, stamps: readonly number[]): StoredRecord {
   const last = stamps.reduce<StoredRecord | undefined>(
     (before, wallMs) => encodeRecord({ key, dot: dotAt(wallMs), history: historyAfter(before, true) }, crc32),
@@ -91,7 +91,7 @@ function repeated(held: StoredRecord | undefined, stamps: readonly number[]): St
   return last ?? assert.fail();
 }
 
-test('a repeated value is that of the version that was seen, however often it is repeated', () => {
+test('a rewritten value still matches the version that a client saw, however often it is rewritten', () => {
   const first = line([10, 20]);
   for (const stamps of [[30], [30, 40], [30, 40, 50, 60, 70, 80, 90]]) {
     const held = repeated(first, stamps);
@@ -108,17 +108,17 @@ test('a repeated value is that of the version that was seen, however often it is
   }
 });
 
-test('a value that was read under the dot of a repetition is still known after the next ones', () => {
+test('a value that was read under the dot of a rewrite still matches after further rewrites', () => {
   const held = repeated(line([10, 20]), [30, 40, 50, 60, 70]);
   for (const wallMs of [20, 30, 40, 50, 60, 70]) assert.equal(isValueOf(held, dotAt(wallMs)), true);
-  // These attempts were passed over by the owners, and never shown as this value.
+  // The replicas skipped these attempts, so no client ever saw this value under their dots.
   for (const wallMs of [15, 25, 35, 65]) {
     assert.equal(isValueOf(held, dotAt(wallMs)), false);
     assert.equal(fateOf(dotAt(wallMs), held, 0), 'never');
   }
 });
 
-test('repetitions leave half of the places to the versions before', () => {
+test('rewrites leave half of the history for earlier versions', () => {
   const stamps = Array.from({ length: ancestorsMax }, (_, index) => 10 + index);
   const held = repeated(line(stamps), [30, 40, 50, 60, 70, 80, 90]);
   assert.equal(held.history?.ancestors.length, ancestorsMax);
@@ -128,7 +128,7 @@ test('repetitions leave half of the places to the versions before', () => {
   );
 });
 
-test('a value that was brought in tells when it was first written, until it is changed', () => {
+test('an imported value reports when it was first written, until it is updated', () => {
   const written = { wallMs: 5, counter: 3 };
   for (const held of [line([10, 20]), undefined]) {
     const history = { ...historyAfter(held), written };
@@ -145,7 +145,7 @@ test('a value that was brought in tells when it was first written, until it is c
   }
 });
 
-test('a value names the last step over several keys on which it rests, however many changes follow', () => {
+test('a value names the last multi-key transaction that it depends on, however many updates follow', () => {
   const step = { wallMs: 20, counter: 3 };
   const first = line([10]);
   const history = { ...historyAfter(first), lastTransaction: step };

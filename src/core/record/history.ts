@@ -1,9 +1,9 @@
 /**
- * The history of an agreed version: the last versions from which it was made, newest first.
+ * The history of a consensus version: its most recent ancestors, newest first.
  *
- * With it, a coordinator that got no answer to a write finds out whether the write took effect. Every agreed version is made from
- * the newest one that a majority of the owners holds. So the versions that took effect form one line, and an attempt that a later
- * version passed over never joins it.
+ * A coordinator that got no reply to a write uses the history to find out whether the write took effect. Every consensus version
+ * is built on the newest version that a prepare quorum holds. So the versions that took effect form one chain, and an attempt
+ * that a later version has skipped never joins that chain.
  */
 
 import { crc32 } from '../crc32.ts';
@@ -12,39 +12,39 @@ import { compareDots, type Dot } from './dot.ts';
 import { writtenTime } from './former-dot.ts';
 import type { TaggedFields } from './tagged-fields.ts';
 
-/** The dot of a version, with a CRC-32 of its actor to save room. */
+/** The dot of a version, with a CRC-32 of its actor to save space. */
 export interface Ancestor extends HlcTime {
   readonly actorSum: number;
 }
 
 export interface History extends TaggedFields {
   /**
-   * At most `ancestorsMax`, or `treeAncestorsMax` for a tree. A version that repeats its value lists earlier repetitions behind
-   * the first ancestor, newest first: a client may have read the value under any of their dots. They are later than the first
-   * ancestor, which tells them from the steps before it.
+   * At most `ancestorsMax`, or `treeAncestorsMax` for a tree. A rewrite lists earlier rewrites after the first
+   * ancestor, newest first, because a client may have read the value under any of their dots. They are later
+   * than the first ancestor, which distinguishes them from older ancestors.
    */
   readonly ancestors: readonly Ancestor[];
-  /** Whether the list is complete: the last ancestor was made from nothing. */
+  /** Whether the list is complete: the last ancestor had no predecessor. */
   readonly isWhole: boolean;
   /**
-   * The version repeats the value of its newest ancestor under a later dot, for a condition that did not hold. It is no step of
-   * its own: a client that has seen the ancestor has seen this value.
+   * The version is a rewrite: it repeats the value of its newest ancestor under a later ballot, for example after a failed
+   * condition. It is not a new link in the chain: a client that has seen the ancestor has seen this value.
    */
   readonly repeats: boolean;
 }
 
-/** A version; it has a history if the owners agreed on it. */
+/** A version. Only a consensus version has a history. */
 export interface VersionWithHistory extends Dot {
   readonly history: History | undefined;
 }
 
 export const ancestorsMax = 8;
 /**
- * Limit for a tree. A tree may be a group, whose keys many clients change through all nodes. So more versions may follow before a
- * coordinator asks for the fate of its own.
+ * The limit for a tree. A tree may be a key group that many clients update through all nodes, so more
+ * versions may follow before a coordinator checks the fate of its attempt.
  */
 export const treeAncestorsMax = 64;
-/** Further repetitions would displace ancestors, which tell the fate of writes. */
+/** More rewrites would displace the ancestors that record the fate of writes. */
 const repetitionsMax = 4;
 
 const encoder = new TextEncoder();
@@ -74,8 +74,8 @@ export function writtenOf(version: VersionWithHistory): HlcTime {
 }
 
 /**
- * The history of a version that is made from `held`, or repeats it. One that replaces an unreadable version begins an incomplete
- * history.
+ * The history of a version that is built on `held`, or is a rewrite of it. A version that replaces an
+ * unreadable version starts an incomplete history.
  */
 export function historyAfter(
   held: VersionWithHistory | 'unreadable' | undefined,
@@ -107,7 +107,7 @@ export function historyAfter(
   };
 }
 
-/** Separates the steps of the line from repetitions of the last step. */
+/** Separates the links of the chain (`steps`) from the rewrites of its newest link (`repetitions`). */
 function partsOf(history: History | undefined): Record<'repetitions' | 'steps', readonly Ancestor[]> {
   if (history === undefined) return { repetitions: [], steps: [] };
   const { ancestors, repeats } = history;
@@ -117,27 +117,27 @@ function partsOf(history: History | undefined): Record<'repetitions' | 'steps', 
   return { repetitions: ancestors.filter((dot) => !isStep(dot)), steps: ancestors.filter(isStep) };
 }
 
-/** The version from which this one was made, or which it repeats; undefined if there was none. */
+/** The version that this version was built on, or rewrites; undefined if there was none. */
 export function baseOf({ history }: VersionWithHistory): Ancestor | undefined {
   const { repetitions, steps } = partsOf(history);
   return repetitions[0] ?? steps[0];
 }
 
-/** Whether `held` is the version from which another one was made, or an earlier one. */
+/** Whether `held` is `base` or an earlier version. */
 export function isUpToBase(held: Dot, base: Ancestor | undefined): boolean {
   if (base === undefined) return false;
   const order = compareTimes(held, base);
   return order < 0 || (order === 0 && isNamed(ancestorOf(held), base));
 }
 
-/** Whether a value was written without reading the one before, and was only repeated since. */
+/** Whether a value comes from a plain write, followed by nothing but rewrites. */
 export function isPlainValue({ history }: VersionWithHistory): boolean {
   return (
     history === undefined || (history.repeats && !history.isWhole && partsOf(history).steps.length === 1)
   );
 }
 
-/** The stamp with which the value was first decided, even if its owners have repeated it since. */
+/** The timestamp at which the value was first written, ignoring later rewrites. */
 export function valueTime(held: VersionWithHistory): HlcTime {
   const [first] = held.history?.repeats === true ? partsOf(held.history).steps : [];
   return first ?? held;
@@ -156,12 +156,12 @@ function isNamed(left: Ancestor, right: Ancestor): boolean {
   return compareTimes(left, right) === 0 && left.actorSum === right.actorSum;
 }
 
-/** The fate of a write without an answer. */
+/** The fate of a write that got no reply. */
 export type Fate = 'took-effect' | 'never' | 'unknown';
 
 /**
- * Looks for an attempt in the version that the owners hold. They have granted a later claim, so the attempt can't arrive any
- * more. `floorMs` is the greatest floor of these owners: below it, keys may have been forgotten.
+ * Looks for an attempt in the history of the held version. The replicas have promised a higher ballot, so the attempt can no longer
+ * be accepted. `floorMs` is their highest tombstone floor: below it, deleted keys may have been collected.
  */
 export function fateOf(attempt: Dot, held: VersionWithHistory | undefined, floorMs: number): Fate {
   const beforeAll: Fate = attempt.wallMs > floorMs ? 'never' : 'unknown';

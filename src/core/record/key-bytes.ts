@@ -14,7 +14,7 @@ export interface TokenKey extends KeyBytes {
   readonly token: Token;
 }
 
-/** The key that fills a whole array. */
+/** A key that spans a whole array. */
 export function keyBytes(key: Uint8Array): KeyBytes {
   return { source: key, keyStart: 0, keyLength: key.length };
 }
@@ -39,7 +39,7 @@ export function keyOf({ source, keyStart, keyLength }: KeyBytes): Uint8Array {
   return keyLength === source.length ? source : source.subarray(keyStart, keyStart + keyLength);
 }
 
-/** Copies a key that is kept. `slice` would share memory if the array is a `Buffer`. */
+/** Copies a key for long-term use. `slice` would share memory if the array is a `Buffer`. */
 export function copyOf(key: Uint8Array): Uint8Array {
   return new Uint8Array(key);
 }

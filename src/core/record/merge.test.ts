@@ -70,7 +70,7 @@ test('replicas that merge the same records in any order, any number of times, en
   );
 });
 
-test('a replica that decides by digests keeps what merging keeps, unless digests are all equal', () => {
+test('merging by digests keeps the same version as a full merge, unless the digests are equal', () => {
   fc.assert(
     fc.property(anyRecord, anyRecord, (held, incoming) => {
       const isNews = supersedes(incoming.version, held.version);
@@ -81,7 +81,7 @@ test('a replica that decides by digests keeps what merging keeps, unless digests
   );
 });
 
-test('anything is news to a replica that holds nothing, and nothing is news twice', () => {
+test('any version supersedes an absent key, and no version supersedes itself', () => {
   fc.assert(
     fc.property(anyRecord, (record) => {
       assert.equal(supersedes(record.version, undefined), true);
@@ -107,7 +107,7 @@ test('a tombstone wins over an older value, and a newer value over a tombstone',
   assert.equal(mergeRecords(tombstone, newer), newer);
 });
 
-test('should a value and a tombstone ever carry one dot, the tombstone wins, whatever their checksums', () => {
+test('if a value and a tombstone have the same dot, the tombstone wins, whatever their checksums', () => {
   const tombstone = recordAt(1, { tombstone: true });
   const orders = new Set<number>();
   for (let number = 0; number < 20; number++) {

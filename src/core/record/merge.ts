@@ -2,7 +2,7 @@
  * Resolves all conflicts, except for keys that keep siblings (siblings/sibling-state.ts).
  *
  * `mergeRecords` is commutative, associative and idempotent, so put, read repair, hinted handoff, anti-entropy, snapshot load and
- * log replay are all the same act: carry a record to a replica and merge it there. Last write wins keeps the version that is
+ * log replay are all the same operation: carry a record to a replica and merge it there. Last write wins keeps the version that is
  * greater in a total order: dot first; if a fault gives one dot to two versions, tombstone, checksum, expiry and finally the
  * bytes decide, so that all replicas still converge.
  */
@@ -12,7 +12,7 @@ import { compareDots } from './dot.ts';
 import { assert } from '../errors.ts';
 import type { StoredRecord, VersionDigest } from './record.ts';
 
-/** The order of merge, as far as digests tell; zero for equal digests. */
+/** The merge order of two versions by their digests; zero for equal digests. */
 export function compareVersions(left: VersionDigest, right: VersionDigest): number {
   return (
     compareDots(left.dot, right.dot) ||

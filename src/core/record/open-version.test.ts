@@ -12,7 +12,7 @@ const ledger = bytes('@db0/steps/n1/0');
 const before = encodeRecord({ key, dot: { ...dot, wallMs: 3 }, value: bytes('old'), expiresAtMs: 77 }, crc32);
 const behind = encodeRecord({ key, dot, tombstone: true }, crc32);
 
-test('an open version has both records whole, and the ledger that decides between them', () => {
+test('an intent holds both images in full, and the key of the ledger that decides between them', () => {
   for (const [held, next] of [
     [before, behind],
     [before, before],

@@ -1,16 +1,15 @@
 /**
- * An open version holds the record of a key from before a step over several keys, and the record from after it. Each key of a
- * step has one. The version names a ledger, which tells the record that counts (steps/ledger.ts). So all keys change at the
- * moment in which the ledger names the step.
+ * A write intent (`OpenVersion`) holds the before image and the after image of one key in a multi-key transaction. It names the ledger with
+ * the transaction record (steps/ledger.ts), which decides which image counts. So all keys change at the moment of the commit.
  *
  *   value  0  u8   format, 1
  *          1  u8   length of the key of the ledger
  *          2       that key
- *             u32  length of the record from before; 0 if there was none
- *                  that record, and the one from after the step if that changes the key
+ *             u32  length of the before image; 0 if there was none
+ *                  the before image, then the after image if the transaction writes the key
  *
- * Both are whole records, with their history, expiry or tombstone. The open version itself is agreed on, and is never a tombstone
- * or expired, so no owner forgets it.
+ * Both images are whole records, with history, expiry or tombstone. The intent itself is a consensus version, and is never a tombstone
+ * or expired, so no replica collects it.
  */
 
 import type { Checksum } from '../crc32.ts';
@@ -24,15 +23,15 @@ const format = 1;
 const headBytes = 6;
 
 export interface OpenVersion {
-  /** The key of the ledger that tells whether the step took effect. */
+  /** The key of the ledger that holds the transaction record. */
   readonly ledger: Uint8Array;
-  /** Undefined for a key that had no record. */
+  /** The before image; undefined if the key had no record. */
   readonly before: StoredRecord | undefined;
-  /** The record from after the step; equals `before` if the step only read the key. */
+  /** The after image; equals `before` if the transaction only read the key. */
   readonly behind: StoredRecord | undefined;
 }
 
-/** Names the record of an open version that counts. */
+/** Which image of an intent counts: `before`, or the after image (`behind`). */
 export type CountingRecord = 'before' | 'behind';
 
 export function encodeOpenVersion(
@@ -47,7 +46,7 @@ export function encodeOpenVersion(
   writer.uint32(beforeBytes);
   if (before !== undefined) writer.bytes(before.bytes);
   if (isChanged) writer.bytes(behind.bytes);
-  // The history names only the version that this one replaces; its records have the rest.
+  // The history names only the version that the intent replaces; its images hold the rest.
   const { ancestors } = historyAfter(before && { ...before.version.dot, history: undefined });
   const history = { ancestors, isWhole: false, repeats: false };
   return encodeRecord({ key, dot, value: writer.frame, history, isOpen: true }, checksum);
@@ -56,7 +55,7 @@ export function encodeOpenVersion(
 /** Throws `FORMAT_UNSUPPORTED` for another format, and `RECORD_INVALID` for invalid bytes. */
 export function openVersionOf({ token, version: { value } }: StoredRecord): OpenVersion {
   if (value[0] !== format)
-    throw new StoreError('FORMAT_UNSUPPORTED', `an open version of format ${value[0]}; this one reads 1`);
+    throw new StoreError('FORMAT_UNSUPPORTED', `a write intent of format ${value[0]}; this version reads 1`);
   const reader = new FieldReader(
     value,
     1,
@@ -69,7 +68,7 @@ export function openVersionOf({ token, version: { value } }: StoredRecord): Open
   return { ledger, before, behind: recordIn(reader.restBytes) ?? before };
 }
 
-/** The record itself, or both records of an open version. */
+/** The record itself, or both images of an intent. */
 export function possibleRecords(record: StoredRecord): readonly StoredRecord[] {
   if (!record.isOpen) return [record];
   const { before, behind } = openVersionOf(record);

@@ -16,11 +16,11 @@ export interface VersionFields {
   readonly contentType?: string | undefined;
   readonly tombstone?: boolean;
   readonly expiresAtMs?: number | undefined;
-  /** Only for a version on which the owners agree. */
+  /** Only for a consensus version. */
   readonly history?: History | undefined;
   /** The value is the root of a tree; needs a history. */
   readonly isTree?: boolean | undefined;
-  /** The value is that of an open version (open-version.ts); needs a history. */
+  /** The value is a write intent (open-version.ts); needs a history. */
   readonly isOpen?: boolean | undefined;
 }
 
@@ -40,7 +40,7 @@ export function checkFields({ key, dot, contentType, expiresAtMs }: VersionField
   checkExtras(contentType, expiresAtMs);
 }
 
-/** Checks the fields that a writer may give beside the value. */
+/** Checks the optional fields that a writer may set. */
 export function checkExtras(contentType = '', expiresAtMs = 0): void {
   checkContentType(contentType);
   if (!isWithin(expiresAtMs, wallMsMax)) {

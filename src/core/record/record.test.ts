@@ -43,7 +43,7 @@ const history = fc
     isWhole,
     repeats,
   }));
-// Only an agreed version can be a tree.
+// Only a consensus version can be a tree.
 const anyFields: fc.Arbitrary<Required<VersionFields>> = fc
   .record({
     key: fc.uint8Array({ minLength: 1, maxLength: 40 }),
@@ -117,7 +117,7 @@ function checkFields(record: StoredRecord, fields: Required<VersionFields>): voi
   assert.deepEqual(record.token, tokenOf(fields.key));
 }
 
-test('a record decodes to what was encoded, and its bytes are what travels', () => {
+test('a record decodes to what was encoded, and its bytes are its wire format', () => {
   fc.assert(
     fc.property(anyFields, (fields) => {
       const encoded = encodeRecord(fields, checksum);
@@ -156,7 +156,7 @@ test('a record without optional fields has an empty value without type that neve
   checkFields(record, { ...some, ...empty });
 });
 
-test('the largest sizes fit the bytes promised for them', () => {
+test('a record with the largest fields fits into recordBytesMax', () => {
   const key = new Uint8Array(limits.keyBytesMax);
   const record = encodeRecord(
     {
@@ -179,7 +179,7 @@ test('the largest sizes fit the bytes promised for them', () => {
   assert.equal(record.bytes.length, recordBytesMax({ keyBytes: key.length, valueBytes: some.value.length }));
 });
 
-test('a record with any one bit changed is not believed', () => {
+test('a record with any one bit flipped is refused', () => {
   fc.assert(
     fc.property(anyFields, (fields) => {
       const { bytes } = encodeRecord(fields, checksum);
@@ -193,7 +193,7 @@ test('a record with any one bit changed is not believed', () => {
   );
 });
 
-test('a record with any byte replaced, cut short or made longer is not believed', () => {
+test('a record with any byte replaced, or a truncated or extended record, is refused', () => {
   const { bytes } = encodeRecord(some, checksum);
   for (let offset = 0; offset < bytes.length; offset++) {
     for (let byte = 0; byte < 256; byte++) {
@@ -207,7 +207,7 @@ test('a record with any byte replaced, cut short or made longer is not believed'
   assert.equal(disbelief(Uint8Array.of(...bytes, 0)), 'RECORD_INVALID');
 });
 
-test('lengths that a forger made fit each other badly are refused before they are used', () => {
+test('inconsistent lengths are refused before they are used, even with a valid checksum', () => {
   const cases: readonly ((bytes: Uint8Array) => void)[] = [
     (bytes) => writeUint32(bytes, 0, 0xffff_ffff),
     (bytes) => writeUint32(bytes, 0, 0),
@@ -257,14 +257,14 @@ test('text that would break out of a header is refused, from a writer and from t
   }
 });
 
-test('random bytes are refused, never a crash', () => {
+test('random bytes are refused without a crash', () => {
   fc.assert(
     fc.property(fc.uint8Array({ maxLength: 120 }), (bytes) => assert.notEqual(disbelief(bytes), undefined)),
     { numRuns: 500 },
   );
 });
 
-test('fields out of range are refused instead of being cut', () => {
+test('fields out of range are refused instead of being truncated', () => {
   const cases: readonly Partial<VersionFields>[] = [
     { key: new Uint8Array(0) },
     { key: new Uint8Array(0x1_0000) },

@@ -5,7 +5,7 @@ import { SharedTexts } from './shared-text.ts';
 
 const isDigit = (code: number): boolean => code >= 0x30 && code <= 0x39;
 
-test('texts are read as their bytes say, whatever was read before', () => {
+test('an interned string always matches its bytes, whatever was read before', () => {
   const texts = new SharedTexts(isDigit);
   const digits = fc.array(fc.integer({ min: 0x30, max: 0x33 }), { maxLength: 6 });
   fc.assert(
@@ -19,7 +19,7 @@ test('texts are read as their bytes say, whatever was read before', () => {
   );
 });
 
-test('a byte that is not allowed is noticed, also where a text of that length was read before', () => {
+test('a forbidden byte is detected, even if a string of the same length was read before', () => {
   const texts = new SharedTexts(isDigit);
   const bytes = new TextEncoder().encode('123456');
   assert.equal(texts.read(bytes, 0, 6), '123456');

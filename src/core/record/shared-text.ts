@@ -1,7 +1,6 @@
 /**
- * Short texts that nearly all records share, such as actors and content types. Each is made once, and found again by its bytes.
- * Otherwise, making strings would be most of the work of decoding a short record. Two equal strings also compare faster if they
- * are one object.
+ * Interns the short strings that nearly all records share, such as actors and content types. Without this, creating strings
+ * would be most of the work of decoding a small record. Equal strings also compare faster if they are the same object.
  */
 
 type IsAllowed = (code: number) => boolean;
@@ -10,10 +9,10 @@ const places = 256;
 
 export class SharedTexts {
   readonly #isAllowed: IsAllowed;
-  /** The text that was read last for each place. */
+  /** The last string read for each hash slot. */
   readonly #texts = new Array<string>(places).fill('');
 
-  /** `isAllowed` tells the character codes that a text may have. */
+  /** `isAllowed` selects the valid character codes. */
   constructor(isAllowed: IsAllowed) {
     this.#isAllowed = isAllowed;
   }

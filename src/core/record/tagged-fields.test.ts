@@ -24,7 +24,7 @@ test('fields are read back as they were written, whatever unknown fields lie bef
   );
 });
 
-test('the tags are those on disk', () => {
+test('the tag numbers match the stored format', () => {
   const bytes = new Uint8Array(33);
   const at = (wallMs: number): { wallMs: number; counter: number } => ({ wallMs, counter: 9 });
   writeTagged({ written: at(0x0a), valueWritten: at(0x0b), lastTransaction: at(0x0c) }, bytes, 0);
@@ -32,7 +32,7 @@ test('the tags are those on disk', () => {
   assert.equal(Buffer.from(bytes).toString('hex'), hex);
 });
 
-test('any bytes are read or refused, and a field that is cut short is refused', () => {
+test('arbitrary bytes are decoded or refused, and a truncated field is refused', () => {
   fc.assert(
     fc.property(fc.uint8Array({ max: 9, maxLength: 24 }), (bytes) => {
       try {

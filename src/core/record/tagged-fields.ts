@@ -10,8 +10,8 @@
  *   2    valueWritten     the same
  *   3    lastTransaction  the same
  *
- * A reader skips tags that it doesn't know, so a later release can add a field that earlier ones may ignore. One that they must
- * not ignore needs a new level.
+ * A reader skips tags that it doesn't know, so a later release can add a field that earlier releases
+ * may ignore. A field that they must not ignore needs a new compatibility level.
  */
 
 import { readUint16, readUint48, writeUint16, writeUint48 } from '../bytes.ts';
@@ -24,8 +24,8 @@ export interface TaggedFields {
   /** When a client last wrote the value itself, if only its expiry has been updated since. */
   readonly valueWritten?: HlcTime | undefined;
   /**
-   * The ballot of the last multi-key transaction on which the value rests. By it, a region that lacks a part of the transaction
-   * refuses the rest (ring/homes.ts).
+   * The ballot of the last multi-key transaction that the value depends on. With it, a region that lacks
+   * part of the transaction can refuse the rest (ring/homes.ts).
    */
   readonly lastTransaction?: HlcTime | undefined;
 }
@@ -35,7 +35,7 @@ const names = ['written', 'valueWritten', 'lastTransaction'] as const;
 const headBytes = 3;
 const timeBytes = 8;
 
-/** The most that this release writes. */
+/** The maximum size of the fields that this release writes. */
 export const taggedBytesMax = names.length * (headBytes + timeBytes);
 
 export function taggedBytes({ written, valueWritten, lastTransaction }: TaggedFields): number {

@@ -1,18 +1,18 @@
 /**
- * Compares the version lists of two owners for the same tokens, and finds the tokens that one has to fetch from the other.
+ * Compares the version lists of two replicas for the same tokens, and finds the tokens to fetch from the peer.
  *
- * Lists have no keys and no actors, so they cannot tell which version wins. Every version that is neither identical nor provably
- * older at the other owner is fetched, and merge decides. Two keys may share a token; their versions are then compared as a set.
- * (If each side holds one of the two, the side with the older version fetches the newer one first, and the other side finds the
- * difference in its next round.)
+ * The lists have no keys and no actors, so they cannot show which version wins. Every peer version that is neither identical nor
+ * provably older is fetched, and the merge decides. Two keys may share a token; their versions are then compared as a set.
+ * (If each side holds only one of the two keys, the side with the older version fetches first, and its peer finds the remaining
+ * difference in its next session.)
  */
 
 import { compareTokens, type Token } from '../ring/token.ts';
 import type { SummedVersion } from '../tree/version-sum.ts';
 
 /**
- * The tokens to fetch, ascending. Both lists are in token order and complete for the same tokens. Versions in `theirs` with
- * stamps later than `upToMs` are ignored, since most of them are still on their way here.
+ * The tokens to fetch, ascending. Both lists are in token order and complete for the same tokens. Versions in
+ * `theirs` with timestamps later than `upToMs` are ignored, since most of them are still in flight.
  */
 export function tokensToFetch(lists: {
   readonly own: readonly SummedVersion[];
@@ -49,7 +49,7 @@ function endOfToken(versions: readonly SummedVersion[], index: number, token: To
 
 function lacksAny(own: readonly SummedVersion[], theirs: readonly SummedVersion[]): boolean {
   const [only] = own;
-  // If both sides have one version, an older one there was replaced here, unless the key keeps siblings.
+  // If each side has one version, the peer's older version was replaced here, unless the key keeps siblings.
   if (only !== undefined && own.length === 1 && theirs.length === 1) {
     return theirs.some(
       (version) => !isSame(only, version) && (only.joins === true || !isOlder(version, only)),

@@ -32,13 +32,13 @@ const voter = (number: number, disk: string, isFirstDisk = true): Voter => ({
 });
 const voters = [1, 2, 3, 4].map(id);
 
-test('more than half of the voters decide', () => {
+test('a majority of the voters decides', () => {
   const record = recordWith(['a', 'b', 'c', 'd']);
   assert.equal(isMajority(record, voters, [voter(1, 'a'), voter(2, 'b')]), false);
   assert.equal(isMajority(record, voters, [voter(1, 'a'), voter(2, 'b'), voter(4, 'd')]), true);
 });
 
-test('a replaced disk has no vote until a record names it, unless all answer', () => {
+test('a replaced disk has no vote until a record names it, unless all voters reply', () => {
   const [one, two, another] = [voter(1, 'a'), voter(2, 'b'), voter(3, 'z', false)];
   for (const record of [recordWith(['a', 'b', 'c', 'd']), recordWith(['', '', '', ''])]) {
     assert.equal(isMajority(record, voters, [one, two, another]), false);
@@ -47,7 +47,7 @@ test('a replaced disk has no vote until a record names it, unless all answer', (
   assert.equal(isMajority(recordWith(['a', 'b', 'z', 'd']), voters, [one, two, another]), true);
 });
 
-test('a vote is promised to later ballots only, and goes to none below the promise', () => {
+test('a voter promises only higher ballots, and accepts no ballot below its promise', () => {
   const ballots: Ballot[] = [
     { round: 1, node: id(2), incarnation: 9 },
     { round: 2, node: id(1), incarnation: 1 },

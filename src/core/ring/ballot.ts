@@ -14,7 +14,7 @@ export interface Ballot {
   readonly incarnation: number;
 }
 
-/** A node's vote on the record that follows its present one. */
+/** A node's vote on the record that follows its current record. */
 export interface Vote {
   /** The node accepts no proposal below this ballot. */
   readonly promised: Ballot;
@@ -31,19 +31,19 @@ export function isBelow(one: Ballot, other: Ballot): boolean {
   return one.node === other.node ? one.incarnation < other.incarnation : one.node < other.node;
 }
 
-/** The vote after a promise to `ballot`; undefined if a later ballot has its promise. */
+/** The vote after a promise to `ballot`; undefined if a higher ballot was already promised. */
 export function promisedTo(vote: Vote | undefined, ballot: Ballot): Vote | undefined {
   if (vote !== undefined && !isBelow(vote.promised, ballot)) return undefined;
   return { ...vote, promised: ballot };
 }
 
-/** The vote after accepting a proposal; undefined if a later ballot has its promise. */
+/** The vote after accepting a proposal; undefined if a higher ballot was already promised. */
 export function acceptedIn(vote: Vote | undefined, proposal: Proposal): Vote | undefined {
   if (vote !== undefined && isBelow(proposal.ballot, vote.promised)) return undefined;
   return { promised: proposal.ballot, accepted: proposal };
 }
 
-/** A voter that answers a proposer, and the disk that stores its vote. */
+/** A voter that replies to a proposer, and the disk that stores its vote. */
 export interface Voter {
   readonly id: NodeId;
   /** The generation of its disk. */

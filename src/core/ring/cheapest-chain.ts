@@ -1,9 +1,9 @@
 /**
- * The cheapest way to pass one unit from a member that has too many to one that has too few, over members
- * in between: the augmenting path of min-cost flow (Ford & Fulkerson 1962), found by label correction.
+ * Finds the cheapest chain of transfers that moves one unit from a member with too many to a member with too few: the
+ * augmenting path of min-cost flow (Ford & Fulkerson 1962), found by label correction.
  *
- * A step may have a negative cost, where it undoes a dearer one, but a circle of steps must not. Among
- * equally cheap chains the shortest wins, so a chain never makes conflicting changes to one partition.
+ * An edge may have a negative cost, if it undoes a more expensive edge, but there must be no negative cycle. Among equally
+ * cheap chains the shortest wins, so a chain never makes conflicting changes to one partition.
  */
 
 /** In `partition`, `to` replaces `from`. */
@@ -18,10 +18,10 @@ export interface Chain {
   readonly steps: readonly ChainStep[];
 }
 
-/** Receives one possible step of the member under consideration. */
+/** Receives one outgoing edge of the member under consideration. */
 export type OfferStep = (to: number, partition: number, cost: number) => void;
 
-/** Greater than any number of steps, so that a lower cost wins over a shorter chain. */
+/** Greater than any number of edges, so that a lower cost wins over a shorter chain. */
 const costWeight = 1 << 12;
 
 export function cheapestChain(options: {
@@ -29,7 +29,7 @@ export function cheapestChain(options: {
   readonly members: number;
   readonly sources: readonly number[];
   readonly isTarget: (member: number) => boolean;
-  /** Offers each step that the member can take. */
+  /** Offers each outgoing edge of the member. */
   readonly offerSteps: (from: number, offer: OfferStep) => void;
 }): Chain | undefined {
   const { members, sources, isTarget, offerSteps } = options;

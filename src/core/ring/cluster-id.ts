@@ -1,14 +1,13 @@
 /**
- * The id of a cluster: 128 random bits, which tell apart clusters that were made from the same nodes file.
+ * The cluster id: 128 random bits that distinguish clusters created from the same nodes file.
  *
- * The members agree on it in the cluster record, at the first moment at which all of them are connected and speak
- * `levelFor.clusterIds`. A majority would not do: nodes with empty disks would give themselves a second id, and shut out the
- * members that have the data.
+ * The members store it in the cluster record as soon as all of them are connected and support `levelFor.clusterIds`. A majority
+ * would not be enough: nodes with empty disks could choose a second id, and shut out the members that have the data.
  */
 
 import type { OtherRegion } from './regions.ts';
 
-/** The id of clusters that are founded at a level with ids (`NodeConfig.foundingLevel`), as only simulated ones are. */
+/** The id of a cluster that is founded at a compatibility level with ids (`NodeConfig.foundingLevel`). Only simulated clusters are. */
 export const presetClusterId = '0'.repeat(32);
 
 /** 32 hexadecimal digits. `below` is `Random.below`. */
@@ -22,8 +21,8 @@ export function isClusterId(text: string): boolean {
 }
 
 /**
- * Whether a peer has the cluster id that it must have: that of its region, or else this node's own. Two nodes without an id pass,
- * and so does any node of a region whose id is not known yet.
+ * Whether a peer has the expected cluster id: the id of its region, or else this node's id. Two nodes
+ * without an id pass, and so does any node of a region whose id is not known yet.
  */
 export function isExpectedCluster(
   claimed: string | undefined,

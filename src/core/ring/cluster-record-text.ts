@@ -1,6 +1,5 @@
 /**
- * The cluster record as JSON, for disks, for other nodes and for people. Owners are numbers: the places of
- * members in the list, separated by blanks.
+ * The cluster record as JSON, for disks, for other nodes and for people. Owners are indexes into the member list, separated by spaces.
  *
  *   {"version":7,"founding":2771390862,"members":[{"id":"n1",…},…],"owners":["0 1 2","1 2 0",…],
  *    "next":{"owners":[…],"acceptLoss":false},"removed":[{"id":"n9",…}],
@@ -62,12 +61,12 @@ export function recordText(record: ClusterRecord): string {
   });
 }
 
-/** Commands of all releases that are still in use read records up to this level. */
+/** The CLI of every release that is still in use can read records up to this compatibility level. */
 const levelOfCommands = 2;
 
 /**
- * compat(level 2): the record for commands of operators. A command of an earlier release refuses a record with a later level than its
- * own, although it needs only the members. So the level is told beside the record.
+ * compat(level 2): the record as sent to the CLI. The CLI of an earlier release refuses a record with a later
+ * compatibility level, although it needs only the members. So the real level is sent separately.
  */
 export function recordForCommands(record: ClusterRecord): unknown {
   return JSON.parse(recordText({ ...record, level: Math.min(record.level, levelOfCommands) }));
@@ -118,8 +117,9 @@ function inOrder({ id, weight, zone, address, clients, disk, node, wish }: Clust
 export function parseRecord(text: string): ClusterRecord {
   const fields = fieldMap(parseJson(text));
   const members = listIn(fields, 'members').map(memberOf);
-  if (members.length === 0 || members.length > limits.membersMax) throw invalid('its number of members');
-  if (new Set(members.map(({ id }) => id)).size < members.length) throw invalid('a member that comes twice');
+  if (members.length === 0 || members.length > limits.membersMax)
+    throw invalid('an invalid number of members');
+  if (new Set(members.map(({ id }) => id)).size < members.length) throw invalid('a duplicate member');
   const ids = members.map(({ id }) => id);
   const owners = listIn(fields, 'owners').map((owning) => ownersIn(owning, ids));
   const { length } = owners;
@@ -128,7 +128,8 @@ export function parseRecord(text: string): ClusterRecord {
   }
   const next = fields.get('next') === undefined ? undefined : fieldMap(fields.get('next'));
   const nextOwners = next && listIn(next, 'owners').map((owning) => ownersIn(owning, ids));
-  if (nextOwners !== undefined && nextOwners.length !== length) throw invalid('another number of partitions');
+  if (nextOwners !== undefined && nextOwners.length !== length)
+    throw invalid('inconsistent numbers of partitions');
   const removed = fields.get('removed') === undefined ? [] : listIn(fields, 'removed').map(memberOf);
   const version = wholeIn(fields, 'version');
   return {
@@ -254,7 +255,7 @@ function clusterIdIn(fields: Fields): { readonly id?: string } {
 function levelIn(fields: Fields): number {
   const level = fields.get('level') === undefined ? firstLevel : wholeIn(fields, 'level');
   if (level <= latestLevel) return level;
-  const message = `the cluster has level ${level}, and this version speaks up to ${latestLevel}: install a newer one`;
+  const message = `the cluster has compatibility level ${level}, but this version supports up to ${latestLevel}: install a newer version`;
   throw new StoreError('FORMAT_UNSUPPORTED', message);
 }
 

@@ -81,8 +81,8 @@ describe('a member that joins', () => {
   });
 });
 
-describe('a member that goes', () => {
-  test('stays in the record until it has left, and a dead one does not', () => {
+describe('a member that leaves', () => {
+  test('stays in the record until it has handed over its data, unless it is dead', () => {
     const leaving = finished(apply(wishing(founded(4), 1, { go: 'leave' })));
     assert.deepEqual(owning(leaving), [0, 64, 64, 64]);
     assert.equal(left(leaving, id(1)).members.length, 3);
@@ -93,7 +93,7 @@ describe('a member that goes', () => {
     );
   });
 
-  test('is replaced by another one without any other copy moving', () => {
+  test('is replaced by another member without any other copy moving', () => {
     const record = wishing(joined(founded(5), [member(6)]), 2, { go: 'remove', replacedBy: id(6) });
     const { owners, moving } = planOf(record, rules);
     assert.equal(moving, ownedBy(record.owners, id(2)));
@@ -112,7 +112,7 @@ describe('a member that goes', () => {
   });
 });
 
-test('members that go together may have acknowledged writes alone, if quorums are sloppy', () => {
+test('under sloppy quorums, members that are removed together may hold the only copies of acknowledged writes', () => {
   const inDanger = (numbers: readonly number[], quorumMode: 'sloppy' | 'strict'): number => {
     const known = withDisks(joined(founded(6), [member(7)]), (each) => (each === id(7) ? '' : 'known'));
     const wishes = new Map(numbers.map((number) => [id(number), { go: 'remove' as const }]));
@@ -124,7 +124,7 @@ test('members that go together may have acknowledged writes alone, if quorums ar
   assert.equal(inDanger([6, 7], 'sloppy'), 0, 'n7 has never been here');
 });
 
-test('where a member has gone and none has come, each owner may have the only copy of a write', () => {
+test('after a member is removed without a replacement, each owner may have the only copy of a write', () => {
   const two = apply(wishing(founded(3), 3, { go: 'remove' }));
   assert.deepEqual(owning(two), [64, 64]);
   const inDanger = (record: ClusterRecord): number => planOf(record, rules).endangered.length;
@@ -139,7 +139,7 @@ describe('a member that was removed', () => {
   const removed = finished(apply(wishing(known(5), 5, { go: 'remove' })));
   const awaited = (record: ClusterRecord): readonly string[] => (record.removed ?? []).map((each) => each.id);
 
-  test('is awaited until it has handed over what it has, joins again, or is removed again', () => {
+  test('is awaited until it has handed over its records, joins again, or is removed again', () => {
     assert.deepEqual([awaited(removed), removed.members.length], [['n5'], 4]);
     assert.equal(removed.removed?.[0]?.wish, undefined);
     assert.deepEqual(awaited(apply(wishing(removed, 4, { weight: 2 }))), ['n5'], 'through other changes');
@@ -154,7 +154,7 @@ describe('a member that was removed', () => {
     );
   });
 
-  test('is not awaited before every member can read so', () => {
+  test('is not awaited below the compatibility level that records removed members', () => {
     const first = { ...known(5), level: 1 };
     assert.equal(finished(apply(wishing(first, 5, { go: 'remove' }))).removed, undefined);
   });
@@ -164,7 +164,7 @@ describe('a member that was removed', () => {
     assert.deepEqual([never.members.length, never.removed], [3, undefined]);
   });
 
-  test('may have acknowledged writes with others that are gone, if quorums are sloppy', () => {
+  test('may share the only copies of acknowledged writes with other removed members, if quorums are sloppy', () => {
     const inDanger = (record: ClusterRecord, quorumMode: 'sloppy' | 'strict'): number =>
       planOf(record, { quorum, quorumMode }).endangered.length;
     const one = wishing(known(6), 6, { go: 'remove' });
@@ -179,7 +179,7 @@ describe('a member that was removed', () => {
   });
 });
 
-test('the level is part of a record, and the first one leaves no trace in its text', () => {
+test('the compatibility level is part of a record, and level 1 is omitted from its text', () => {
   const first = { ...founded(3), level: 1 };
   assert.doesNotMatch(recordText(first), /level/);
   const later = { ...first, level: 2 };
@@ -187,7 +187,7 @@ test('the level is part of a record, and the first one leaves no trace in its te
   assert.equal(placementOfRecord(apply(joined(later, [member(4)])), replicas).level, 2);
 });
 
-test('commands of releases that know no later level than 2 can read a record of any', () => {
+test('the CLI of a level 2 release can read a record of any compatibility level', () => {
   const shown = (level: number): unknown =>
     parseRecord(JSON.stringify(recordForCommands({ ...founded(3), level })));
   assert.deepEqual(
@@ -217,7 +217,7 @@ test('a plan is refused once the cluster has changed', () => {
   );
 });
 
-test('while owners change there is no second change, and cancelling goes back', () => {
+test('while owners change, a second change is refused, and cancelling restores the old owners', () => {
   const record = wishing(joined(founded(3), [member(4)]), 1, { weight: 2 });
   const moving = apply(record);
   for (const change of [
@@ -236,7 +236,7 @@ test('while owners change there is no second change, and cancelling goes back', 
   assert.throws(() => cancelled(back), /nothing to cancel/);
 });
 
-test('a record is the same after any way through its text, and damaged text is refused', () => {
+test('a record round-trips through its text, and corrupt text is refused', () => {
   const wishes: readonly MemberWish[] = [{ go: 'leave' }, { weight: 2.5, zone: 'b' }, { go: 'remove' }];
   fc.assert(
     fc.property(
@@ -261,7 +261,7 @@ test('a record is the same after any way through its text, and damaged text is r
   );
 });
 
-test('shared settings stay through every change, and wait for their level', () => {
+test('shared settings survive every change, and require their compatibility level', () => {
   const siblings = [
     { prefix: 'cart/', redis: 'newest', sinceMs: 1_797_764_919_169 },
     { prefix: '"ü', redis: 'refuse' },
@@ -278,7 +278,7 @@ test('shared settings stay through every change, and wait for their level', () =
   assert.throws(() => withSettings({ ...founded(3), level: 1 }, { siblings }), /once all members run/);
 });
 
-test('the record of a region has all that it knows of other regions, former ones included', () => {
+test("a region's record keeps what it knows about other regions, including former regions", () => {
   const open = { prefix: 'order:', home: 'us', state: 'open', sinceMs: 50, term: 1 } as const;
   const record = withRegions(risen(founded(3), latestLevel), {
     here: 'us',
@@ -301,7 +301,7 @@ test('the record of a region has all that it knows of other regions, former ones
   assert.deepEqual(parseRecord(recordText(alone)), alone);
 });
 
-test('a removed member is awaited only from the level on at which all members keep that field', () => {
+test('a removed member is awaited only from the compatibility level at which all members keep that field', () => {
   const removedAt = (level: number): readonly NodeId[] | undefined => {
     const record = founded(4);
     const members = record.members.map((each) => ({ ...each, disk: 'k3f9xa' }));
@@ -313,7 +313,7 @@ test('a removed member is awaited only from the level on at which all members ke
   assert.deepEqual(removedAt(levelFor.removedMembers), [id(4)]);
 });
 
-test('members that go are remembered while keys are decided here that another region has, too', () => {
+test('departed members are remembered while this region is the home of keys that another region also has', () => {
   const others = [{ name: 'eu', founding: 7, nodes: [] }];
   const home = { prefix: 'order:', home: 'us', from: 'us', state: 'open', sinceMs: 5, term: 1 } as const;
   const before = withRegions(risen(founded(3), latestLevel), { here: 'us', home: 'eu', others });

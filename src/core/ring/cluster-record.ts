@@ -1,19 +1,19 @@
 /**
- * The cluster record names the members and the owners of each partition. Members agree on each version of it.
+ * The cluster record is the ring configuration: the members, and the owners of each partition. Each version is chosen by consensus.
  *
- * The nodes file founds a cluster: version 1 follows from it alone. Every later version is made from the one before by a function
- * of this file. Until a version changes the members, they are still those of the nodes file, and can be changed there while all
- * nodes are stopped.
+ * The nodes file founds a cluster: version 1 is derived from it alone. Every later version is made from its predecessor by a
+ * function in this file. Until a version changes the members, the nodes file still defines them, and they can be edited there
+ * while all nodes are stopped.
  *
- * A change of owners takes two versions. The first names the next owners beside the present ones. While the
- * new ones fetch the records that they lack, every request needs both sets (`Holders`). The second version
- * leaves only the next owners.
+ * A change of owners takes two versions (joint consensus). The first lists the next owners beside the current owners. While the
+ * pending owners fetch their records, every request needs a quorum in both sets (`Holders`). The second version keeps only the
+ * next owners.
  *
- * Wishes for members are noted first. `planOf` shows the moves that they need, and `applied` begins exactly
- * these moves.
+ * Membership changes are staged first, as wishes (`MemberWish`). `planOf` previews the moves that they need, and `applied` starts
+ * exactly these moves.
  *
  * A removed member may only have been cut off, and may have the only copy of acknowledged writes. So the record keeps its name
- * for a while. If it comes back, it is let in, hands over its records, and ends.
+ * for a while. If it comes back, it is admitted, hands over its records, and exits.
  */
 
 import { badRequest, StoreError } from '../errors.ts';
@@ -23,9 +23,9 @@ import { firstLevel, levelFor } from './cluster-level.ts';
 import { computePlacement, placementFingerprint, placementOf, type PlacementTable } from './placement.ts';
 import type { PrefixHome, Regions } from './regions.ts';
 
-/** A member's part in the next change of owners. */
+/** A staged change to a member, which takes effect with the next change of owners. */
 export interface MemberWish {
-  /** `leave`: the member hands over its records, and then goes. `remove`: it has gone already. */
+  /** `leave`: the member hands over its records, and then leaves. `remove`: it is already gone. */
   readonly go?: 'leave' | 'remove';
   /** The member that takes over exactly the partitions of this one. */
   readonly replacedBy?: NodeId;
@@ -52,16 +52,16 @@ export interface ClusterRecord {
   readonly version: number;
   /** See `cluster-id.ts`; absent until all members have been connected at a level with ids. */
   readonly id?: string;
-  /** The fingerprint of the placement at the foundation. Clusters from equal nodes files have the same. */
+  /** The fingerprint of the founding placement. Clusters from equal nodes files have the same fingerprint. */
   readonly founding: number;
-  /** The level of its messages and stored formats, see `cluster-level.ts`. */
+  /** The compatibility level; see `cluster-level.ts`. */
   readonly level: number;
   /** Whether the nodes file still determines the members and owners. */
   readonly followsFile: boolean;
   readonly members: readonly ClusterMember[];
   /** The owners of each partition, in preference order. */
   readonly owners: Owners;
-  /** The next owners, while a change is under way. */
+  /** The next owners, while a change is in progress. */
   readonly next?: {
     readonly owners: Owners;
     /** The new owners don't wait for members that are down, although these may have the only copy of a write. */
@@ -71,25 +71,25 @@ export interface ClusterRecord {
   readonly removed?: readonly ClusterMember[];
   /** Settings that a command has changed. They override the nodes files. */
   readonly settings?: SharedSettings;
-  /** Other regions, and the homes of keys; absent if this cluster is the only region. */
+  /** Other regions, and the home regions of keys; absent if this cluster is the only region. */
   readonly regions?: Regions;
-  /** Kept after the cluster has given up all other regions: its free keys, and the regions that must still be told. */
+  /** Kept after the cluster has dropped all other regions: its active-active keys, and the regions that must still be notified. */
   readonly lastRegions?: Regions;
 }
 
-/** The version of every new cluster, until its members agree on another one. */
+/** The version of every new cluster's first record. */
 export const foundingVersion = 1;
 
 /** The part of a record that doesn't come from the nodes file. */
 export type RecordHead = Pick<ClusterRecord, 'version' | 'id' | 'level' | 'settings'>;
 
-/** Greater than the number of changes that members could make while others are cut off. */
+/** Greater than the number of versions that members could choose during a network partition. */
 const versionsAhead = 1_024;
 
 /** Greater than the number of nodes in a cluster, several times over. */
 const formerNodesMax = 1_024;
 
-/** Greatest number of partitions that a message names. */
+/** Maximum number of partitions listed in an error message. */
 const partitionsNamed = 8;
 
 /** A preview of the change that `applied` would begin. */
@@ -109,7 +109,7 @@ export interface Plan {
   readonly endangered: readonly number[];
 }
 
-/** The number of nodes that must store a write, and whether others may stand in for its owners. */
+/** The number of nodes that must store a write, and whether fallbacks may stand in for its owners. */
 export type WriteRules = Pick<NodeConfig, 'quorum' | 'quorumMode'>;
 
 /** The record that follows from a nodes file. Nodes with equal files make equal records. */
@@ -149,13 +149,13 @@ export function votersOf({ owners }: Pick<ClusterRecord, 'owners'>): readonly No
   return [...new Set(owners.flat())].toSorted();
 }
 
-/** Whether a majority could still decide if these members owned everything. */
+/** Whether a majority of the voters is up. */
 export function canDecide(record: Pick<ClusterRecord, 'owners'>, isUp: (id: NodeId) => boolean): boolean {
   const voters = votersOf(record);
   return voters.filter(isUp).length > voters.length / 2;
 }
 
-/** Adds members that own nothing yet. A node may ask again: present members only get a new address. */
+/** Adds members that own nothing yet. A node may ask again: existing members only get a new address. */
 export function joined(record: ClusterRecord, joining: readonly ClusterMember[]): ClusterRecord {
   const added = joining.filter(({ id }) => !record.members.some((member) => member.id === id));
   if (added.length === 0) {
@@ -176,7 +176,8 @@ export function joined(record: ClusterRecord, joining: readonly ClusterMember[])
 }
 
 /**
- * Notes wishes; each replaces the earlier wish of the member. A removed member that is removed again is no longer awaited. Throws
+ * Stages membership changes; each replaces the member's earlier staged change. A removed member that
+ * is removed again is no longer awaited. Throws
  * `UNKNOWN_NODE` or `BAD_REQUEST`.
  */
 export function wished(
@@ -215,7 +216,7 @@ export function wished(
   );
 }
 
-/** The moves that the wishes need. The record stays unchanged. */
+/** The moves that the staged changes need. The record stays unchanged. */
 export function planOf(record: ClusterRecord, rules: WriteRules): Plan {
   const replicas = rules.quorum.n;
   const { version, members, owners: present } = record;
@@ -293,9 +294,8 @@ export function namedPartitions(partitions: readonly number[]): string {
 }
 
 /**
- * The number of former owners that together have every acknowledged write, every version that a read has
- * shown, and every agreed change. With fewer than n owners, there may still have been n when these were
- * written.
+ * How many former owners a pending owner must fetch from to get every acknowledged write, every version that a read has returned, and
+ * every chosen consensus version. Even with fewer than n owners now, there may have been n when these were written.
  */
 export function sourcesNeeded(owners: number, { n, r, w }: QuorumSettings): number {
   return Math.min(owners, n - Math.min(r, w, Math.floor(n / 2) + 1) + 1);
@@ -316,13 +316,13 @@ export function applied(
   }
   const { owners, moving } = planOf(record, rules);
   const next = { owners, acceptLoss: options.acceptLoss };
-  // If no records have to move, the wishes take effect at once.
+  // If no records have to move, the staged changes take effect at once.
   return moving === 0
     ? finished({ ...record, next })
     : { ...withNextVersion(record), followsFile: false, next };
 }
 
-/** Goes back to the owners from before the change, and forgets all wishes. */
+/** Restores the owners from before the change, and drops all staged changes. */
 export function cancelled(record: ClusterRecord): ClusterRecord {
   const { next, ...rest } = record;
   if (next === undefined && record.members.every(({ wish }) => wish === undefined)) {
@@ -332,9 +332,9 @@ export function cancelled(record: ClusterRecord): ClusterRecord {
 }
 
 /**
- * Continues without members that are lost for good, if the others are too few for a majority. The others own
- * everything at once, and writes that only the lost members had are lost. The version is far ahead of any on
- * which the lost members may have agreed.
+ * Forced recovery: continues without members that are permanently lost, when the survivors are not a
+ * majority. The survivors own everything at once, and writes that only the lost members had are lost. The
+ * new version number is far ahead of any that the lost members may have chosen.
  */
 export function withoutLost(record: ClusterRecord, lost: readonly NodeId[], replicas: number): ClusterRecord {
   for (const id of lost) memberOf(record, id);
@@ -348,10 +348,10 @@ export function withoutLost(record: ClusterRecord, lost: readonly NodeId[], repl
   return { ...others, version, followsFile: false, members, owners };
 }
 
-/** Ends the change: the new owners have everything, and are now the only ones. */
+/** Completes the change: the next owners have all their data, and become the only owners. */
 export function finished(record: ClusterRecord): ClusterRecord {
   const { next, ...rest } = record;
-  if (next === undefined) throw new StoreError('INTERNAL', 'no change of owners is under way');
+  if (next === undefined) throw new StoreError('INTERNAL', 'no change of owners is in progress');
   const isRemoved = ({ wish }: ClusterMember): boolean => wish?.go === 'remove';
   const members = record.members
     .filter((member) => !isRemoved(member))
@@ -379,7 +379,7 @@ function withRemoved(record: ClusterRecord, isAwaited: (member: ClusterMember) =
   return awaited.length === 0 ? rest : { ...rest, removed: awaited };
 }
 
-/** Takes out a member that has left: it owns nothing, and has nothing more to hand over. */
+/** Removes a member that has left: it owns nothing, and has nothing more to hand over. */
 export function left(record: ClusterRecord, id: NodeId): ClusterRecord {
   if (!hasLeft(record, memberOf(record, id))) throw new StoreError('INTERNAL', `${id} has not left`);
   return withMembers(
@@ -393,13 +393,13 @@ export function hasLeft({ owners, next }: ClusterRecord, member: ClusterMember):
   return isGoing(member) && next === undefined && ownedBy(owners, member.id) === 0;
 }
 
-/** Raises the level. All members must speak it. */
+/** Raises the compatibility level. All members must support it. */
 export function risen(record: ClusterRecord, level: number): ClusterRecord {
   refuseWhileMoving(record);
   return level <= record.level ? record : { ...withNextVersion(record), level };
 }
 
-/** Whether the cluster has a level with ids, and no id yet. */
+/** Whether the compatibility level supports a cluster id, but the cluster has none yet. */
 export function lacksId({ id, level }: ClusterRecord): boolean {
   return id === undefined && level >= levelFor.clusterIds;
 }
@@ -409,7 +409,7 @@ export function withSettings(record: ClusterRecord, settings: SharedSettings): C
   refuseWhileMoving(record);
   if (record.level < levelFor.sharedSettings) {
     const message =
-      'settings can be changed once all members run this version and the upgrade has ended: "mini-dynamo members" says ' +
+      'settings can be changed once all members run this version and the upgrade has finished: "mini-dynamo members" says ' +
       'what it waits for';
     throw new StoreError('BAD_REQUEST', message, { retryable: true });
   }
@@ -417,7 +417,7 @@ export function withSettings(record: ClusterRecord, settings: SharedSettings): C
 }
 
 /**
- * Sets or removes the other regions. `settings` are common to all regions. From now on the nodes file no longer tells the
+ * Sets or removes the other regions. `settings` are common to all regions. From now on the nodes file no longer defines the
  * members.
  */
 export function withRegions(
@@ -428,7 +428,7 @@ export function withRegions(
   refuseWhileMoving(record);
   if (record.level < levelFor.regions) {
     const message =
-      'regions need the latest level of the cluster: "mini-dynamo members" says what the upgrade waits for';
+      'regions need the latest compatibility level: "mini-dynamo members" says what the upgrade waits for';
     throw new StoreError('BAD_REQUEST', message, { retryable: true });
   }
   const { regions: _, lastRegions: _last, ...others } = record;
@@ -440,12 +440,12 @@ export function withRegions(
   };
 }
 
-/** The record of a cluster that is no region any more. `lastRegions` stays for later regions. */
+/** The record of a cluster that stops being a region. `lastRegions` is kept in case regions are added later. */
 export function withoutRegions(record: ClusterRecord, lastRegions: Regions): ClusterRecord {
   return { ...withRegions(record, undefined), lastRegions };
 }
 
-/** The regions of a cluster, or `lastRegions` after it has given them up. */
+/** The regions of a cluster, or `lastRegions` after it has dropped them. */
 export function knownRegions({
   regions,
   lastRegions,
@@ -453,13 +453,13 @@ export function knownRegions({
   return regions ?? lastRegions;
 }
 
-/** Changes the homes of keys, even while owners change. */
+/** Changes the home regions of keys, even while owners change. */
 export function withHomes(record: ClusterRecord, homes: readonly PrefixHome[]): ClusterRecord {
   const { regions } = record;
   return regions === undefined ? record : { ...withNextVersion(record), regions: { ...regions, homes } };
 }
 
-/** Ends a region that another one has given up, even while its owners change. */
+/** Marks this region as dropped by another region, even while its owners change. */
 export function givenUp(record: ClusterRecord, by: string): ClusterRecord {
   const { regions } = record;
   if (regions === undefined) return record;
@@ -468,7 +468,7 @@ export function givenUp(record: ClusterRecord, by: string): ClusterRecord {
 
 /**
  * Keeps the names of leaving members: other regions may still send back records that these members wrote for
- * keys with their home here.
+ * keys whose home region is this one.
  */
 export function withFormerNodes(before: ClusterRecord, record: ClusterRecord): ClusterRecord {
   const { regions } = record;
@@ -485,12 +485,12 @@ export function knownIn({ members, removed = [] }: ClusterRecord): readonly Node
   return [...members, ...removed].map(({ id }) => id);
 }
 
-/** Makes an unchanged version, which can name other disks. */
+/** The next version with unchanged content, in which new disks can be recorded. */
 export function withNextVersion(record: ClusterRecord): ClusterRecord {
   return { ...record, version: record.version + 1 };
 }
 
-/** Names the present disks of members, where they are known. A nodes file names no disks. */
+/** Names the current disks of members, where they are known. A nodes file names no disks. */
 export function withDisks(record: ClusterRecord, diskOf: (id: NodeId) => string | undefined): ClusterRecord {
   if (record.followsFile) return record;
   const members = record.members.map((member) => ({ ...member, disk: diskOf(member.id) ?? member.disk }));

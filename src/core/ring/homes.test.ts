@@ -26,7 +26,7 @@ function homeOf(key: Uint8Array | string): Home {
   return known.of(keyBytes(typeof key === 'string' ? new TextEncoder().encode(key) : key));
 }
 
-test('the longest beginning tells the home of a key', () => {
+test('the longest matching prefix determines the home region of a key', () => {
   assert.deepEqual(homeOf('order-us:7'), { kind: 'here' });
   assert.deepEqual(homeOf('order-us'), { kind: 'away', region: 'eu' });
   assert.deepEqual(homeOf('user:7'), { kind: 'away', region: 'eu' });
@@ -36,16 +36,16 @@ test('the longest beginning tells the home of a key', () => {
   assert.deepEqual(homeOf('stock:7'), { kind: 'moving', isEnding: true });
 });
 
-test('a ledger is at home where its node is', () => {
+test('the home region of a ledger is the region of its node', () => {
   assert.deepEqual(homeOf(ledgerKey('u1', 3)), { kind: 'here' });
   assert.deepEqual(homeOf(ledgerKey('e1', 3)), { kind: 'away', region: 'eu' });
 });
 
-test('without other regions all keys are at home', () => {
+test('without other regions, all keys are decided locally', () => {
   assert.deepEqual(new Homes().of(keyBytes(new Uint8Array(1))), { kind: 'here' });
 });
 
-test('a region that gets keys is busy until it has fetched what their former home had', () => {
+test('a region that takes over keys is busy until it has fetched them from their former home region', () => {
   const known = new Homes();
   const regions = { here: 'us', home: 'eu', others };
   known.follow({ ...regions, homes: [{ ...open, prefix: 'cart:', home: 'us', state: 'filling' }] });
@@ -70,13 +70,13 @@ function versionOf(
   return { ...keyBytes(new TextEncoder().encode(key)), wallMs, counter: 0, actor, isOpen: false, history };
 }
 
-test('a version is late if another region has stamped it after the key had come here', () => {
+test('a version is late if another region wrote it after the key had moved here', () => {
   const known = new Homes();
   const regions = { here: 'us', home: 'eu', others, formerNodes: ['u9' as NodeId] };
   known.follow({ ...regions, homes: [{ ...open, prefix: 'order:', home: 'us' }] }, ['u1' as NodeId]);
   const late = { sinceMs: 5, isPartOfStep: false };
   assert.deepEqual(known.lateVersion(versionOf('order:7', 6)), late);
-  // No node here knows its writer, which came and went while its region was cut off.
+  // No node here knows its writer, which joined and left while its region was cut off.
   assert.deepEqual(known.lateVersion(versionOf('order:7', 6, { actor: 'e9.abc' })), late);
   assert.equal(known.lateVersion(versionOf('order:7', 5)), undefined);
   assert.equal(known.lateVersion(versionOf('order:7', 6, { actor: 'u1.abc' })), undefined);
@@ -84,7 +84,7 @@ test('a version is late if another region has stamped it after the key had come 
   assert.equal(known.lateVersion(versionOf('user:7', 6)), undefined);
 });
 
-test('a version rests on a step that may be here by halves if that came before the keys were taken by force', () => {
+test('a version from a transaction before a forced takeover is marked as possibly incomplete', () => {
   const known = new Homes();
   const taken = { ...open, prefix: 'order:', home: 'us', from: 'us', sinceMs: 50, hadUpToMs: 20 };
   known.follow({ here: 'us', home: 'eu', others, homes: [taken] });

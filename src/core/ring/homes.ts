@@ -1,9 +1,8 @@
 /**
- * Tells where changes of a key are decided: by its owners here, or in another region that is its home. No region decides on free
- * keys (regions.ts).
+ * Maps a key to its home region, which runs the key's atomic updates. Active-active keys have no home region (regions.ts).
  *
- * The store and the requests of a node share one instance. It changes between two tenures (replica/tenure.ts), while no request
- * is under way.
+ * The store and the request handlers of a node share one instance. It changes only between tenures (replica/tenure.ts), while
+ * no request is in flight.
  */
 
 import type { NodeId } from '../config.ts';
@@ -15,15 +14,14 @@ import { anyRegion } from './prefix-homes.ts';
 import type { PrefixHome, Regions } from './regions.ts';
 
 export type Home =
-  /** The key's owners in this region decide, as for all keys of a cluster without other regions. */
+  /** This region is the home region, as for all keys of a single-region cluster. */
   | { readonly kind: 'here' }
-  /** Another region decides, and this one makes no version of the key. */
+  /** Another region is the home region, and this region creates no versions of the key. */
   | { readonly kind: 'away'; readonly region: string }
-  /** Each region takes plain writes by itself. Changes that depend on the held value are impossible. */
+  /** Active-active: each region accepts plain writes independently. Atomic updates are impossible. */
   | { readonly kind: 'free' }
   /**
-   * The key gets another home, and no region decides for a moment. `isEnding`: its owners here still end the changes that they
-   * had begun.
+   * The key is moving to another home region, and briefly has none. `isEnding`: its replicas here are still finishing updates in flight.
    */
   | { readonly kind: 'moving'; readonly isEnding: boolean };
 
@@ -38,12 +36,9 @@ type EntryHome = Pick<PrefixHome, 'sinceMs' | 'hadUpToMs'> & {
 };
 
 export interface LateVersion {
-  /** Wall milliseconds at which the key came here. */
+  /** Wall milliseconds at which this region became the key's home region. */
   readonly sinceMs: number;
-  /**
-   * The version belongs to a step over several keys, and other keys of the step may have changed here. So no
-   * part of the step is accepted.
-   */
+  /** The version belongs to a multi-key transaction, whose other keys may have changed here. So no part of the transaction is accepted. */
   readonly isPartOfStep: boolean;
 }
 
@@ -51,15 +46,15 @@ export class Homes {
   #regions: Regions | undefined;
   /** All nodes that may have written in this region. */
   #ownNodes: ReadonlySet<string> = new Set();
-  /** The home of all keys outside the prefixes. */
+  /** The home region of all keys that match no prefix. */
   #ofOthers: Home = here;
   /** In order of length, longest first. */
   #prefixes: readonly EntryHome[] = [];
   #hasToEnd = false;
-  /** Whether keys move from here to another region, which must find all acknowledged changes at the owners. */
+  /** Whether keys are moving from here to another region, which must find all acknowledged updates on their replicas. */
   isGivingKeys = false;
   #hasToFetch = false;
-  /** Regions whose keys come here, each with the latest stamp of these keys. */
+  /** Regions whose keys are moving here, each with the latest timestamp of these keys. */
   formerHomes: ReadonlyMap<string, number> = new Map();
 
   /** `members` are the members of this region, including removed ones. */
@@ -93,13 +88,13 @@ export class Homes {
     this.#hasToFetch = coming.length > 0;
   }
 
-  /** The home of a record. A key of a group has the home of the record that holds its group. */
+  /** The home region of a record. A key in a key group has the home region of the group's record. */
   of(key: KeyBytes): Home {
     const regions = this.#regions;
-    // Every record and request comes here, and most clusters are the only region.
+    // A hot path, and most clusters have a single region.
     if (regions === undefined) return here;
     const node = ledgerNodeOf(key);
-    // The ledgers of a node belong to the steps of its region.
+    // A ledger's home region is the region of its node.
     if (node !== undefined) {
       const other = regions.others.find(({ nodes }) => nodes.some(({ id }) => id === node));
       return other === undefined ? here : { kind: 'away', region: other.name };
@@ -113,16 +108,15 @@ export class Homes {
   }
 
   /**
-   * Recognises a version that another region has written for a key with its home here, before it heard of this home. Undefined
-   * for any other version.
+   * Detects a late version: one that another region wrote before it learned that the key's home region
+   * had moved here. Undefined for any other version.
    */
   lateVersion(
     version: KeyBytes & Pick<StoredRecord, 'wallMs' | 'actor' | 'isOpen' | 'history' | 'counter'>,
   ): LateVersion | undefined {
     if (this.#prefixes.length === 0 || this.of(version) !== here || isOfStore(version)) return undefined;
     const entry = this.#entryOf(version);
-    // Any writer from outside this region counts, even an unknown one: it may have come and gone while its region was
-    // cut off.
+    // Any writer from outside this region counts, even an unknown writer: it may have joined and left while its region was cut off.
     if (entry === undefined || this.#ownNodes.has(nodeOfActor(version.actor))) return undefined;
     const { sinceMs, hadUpToMs = sinceMs } = entry;
     const isPartOfStep = version.isOpen || (version.history?.lastTransaction?.wallMs ?? 0) > hadUpToMs;
@@ -130,38 +124,38 @@ export class Homes {
     return isLate ? { sinceMs, isPartOfStep } : undefined;
   }
 
-  /** Whether the owners here agree on changes of a key, and have to keep their promises for it. */
+  /** Whether the replicas in this region run consensus for a key, and so must keep their promises for it. */
   isAgreedHere(key: KeyBytes): boolean {
     const home = this.of(key);
     return home === here || home === ending;
   }
 
-  /** Whether this node still has to do something before keys can change their home. */
+  /** Whether this node still has work to do before keys can change their home region. */
   get isBusy(): boolean {
     return this.#hasToEnd || this.#hasToFetch;
   }
 
-  /** Whether this node may still hold claims on keys that move away. */
+  /** Whether this node may still hold promises for keys that are moving away. */
   get hasToEnd(): boolean {
     return this.#hasToEnd;
   }
 
-  /** Notes that this node has ended all claims on keys that move away. */
+  /** Notes that this node has resolved all promises for keys that are moving away. */
   hasEnded(): void {
     this.#hasToEnd = false;
   }
 
-  /** Whether this node may still lack versions of keys that come here. */
+  /** Whether this node may still lack versions of keys that are moving here. */
   get hasToFetch(): boolean {
     return this.#hasToFetch;
   }
 
-  /** Notes that this node has all versions that enough owners of the former homes had. */
+  /** Notes that this node has fetched all versions from enough replicas in the former home regions. */
   hasFetched(): void {
     this.#hasToFetch = false;
   }
 
-  /** The other region that decides on all keys without a home of their own; undefined if this one does. */
+  /** The default home region, if it is another region; undefined if it is this region. */
   get away(): string | undefined {
     return this.#ofOthers.kind === 'away' ? this.#ofOthers.region : undefined;
   }

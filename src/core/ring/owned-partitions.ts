@@ -12,7 +12,7 @@ export interface OwnedPartition {
   /** Number of owners; while the partition moves, the number of former owners. */
   readonly owners: number;
   readonly isMoving: boolean;
-  /** True if the node becomes an owner by the present move. */
+  /** True if the node becomes an owner through the current move. */
   readonly isNew: boolean;
 }
 
@@ -34,7 +34,7 @@ export function ownedPartitions(placement: PlacementTable, self: NodeId): OwnedP
 }
 
 /**
- * For each other owner, present or future, the partitions that the node owns too. Nodes are in order of their ids, partitions
+ * For each other owner, current or pending, the partitions that the node owns too. Nodes are in order of their ids, partitions
  * ascending.
  */
 export function sharedPartitions(placement: PlacementTable, self: NodeId): Map<NodeId, number[]> {

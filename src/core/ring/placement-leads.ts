@@ -1,9 +1,9 @@
 /**
- * Chooses the first owner of each partition, to which clients' requests are best sent. A member leads one in `replicas` of the
+ * Chooses the first owner of each partition, to which clients' requests are best sent. A member leads 1/`replicas` of the
  * partitions it owns, rounded down or up.
  *
- * This is always possible. Fractions of leads would give every owner its exact share, and a flow with whole bounds that has a
- * fractional solution also has a whole one. Leads move along chains of co-owners until each member has its share. No data moves
+ * This is always possible. Fractional leads would give every owner its exact share, and a flow with integer bounds that has a fractional
+ * solution also has an integer solution. Leads move along chains of co-owners until each member has its share. No data moves
  * with them.
  */
 

@@ -4,7 +4,7 @@
  * A min-cost flow: keeping a previous owner costs nothing, a new one costs one move. It starts from the
  * previous owners and moves slots from members with too many (and vacant slots) to members with too few, each
  * time along the cheapest chain of exchanges. By the theory of successive shortest paths the result has the
- * fewest moves possible. Nearly all chains are one step long, and those are taken in a single pass over the
+ * fewest moves possible. Nearly all chains are one edge long, and those are taken in a single pass over the
  * partitions.
  *
  * Any shares of at most `partitions` slots a member, and of at most a zone's limit a zone, can be met: lay
@@ -31,7 +31,7 @@ export interface OwnersOptions {
 /** The owners of each partition, in no particular order. */
 export function assignOwners(options: OwnersOptions): number[][] {
   const assignment = new OwnerAssignment(options);
-  // Owners that had to go may come back at no cost. This must precede any exchange that costs a move.
+  // Previous owners that were dropped may return at no cost. This must precede any exchange that costs a move.
   if (assignment.keepPrevious()) assignment.balance(0);
   assignment.moveDirectly();
   assignment.balance(Number.POSITIVE_INFINITY);
@@ -61,7 +61,7 @@ class OwnerAssignment {
     options.previous.forEach((_, partition) => this.#noteVacancy(partition));
   }
 
-  /** Takes over the previous owners. Returns true if some had to go for lack of room. */
+  /** Keeps the previous owners. Returns true if some had to be dropped for lack of slots. */
   keepPrevious(): boolean {
     let isCrowded = false;
     this.#options.previous.forEach((previous, partition) => {
@@ -78,7 +78,7 @@ class OwnerAssignment {
     return isCrowded;
   }
 
-  /** Fills vacant slots, and moves slots away from members with too many, wherever a single step is enough. */
+  /** Fills vacant slots, and moves slots away from members with too many, wherever a single transfer is enough. */
   moveDirectly(): void {
     for (const partition of this.#options.order) {
       const owners = this.owners[partition] ?? [];

@@ -54,7 +54,7 @@ test('fair shares give out all slots, no member more than all partitions, no zon
   );
 });
 
-test('a member has less for its weight than another only where a limit holds it back', () => {
+test('a member gets less than its weighted share only because of a limit', () => {
   fc.assert(
     fc.property(cluster, ({ members, partitions, replicas }) => {
       const shares = fairShares({ members, partitions, replicas });
@@ -76,7 +76,7 @@ test('a member has less for its weight than another only where a limit holds it 
   );
 });
 
-test('whole shares are the fair ones rounded down or up, and keep to the limits', () => {
+test('integer shares are the fair shares rounded down or up, and respect the limits', () => {
   fc.assert(
     fc.property(cluster, ({ members, partitions, replicas, held }) => {
       const options = { members, partitions, replicas };
@@ -102,7 +102,7 @@ test('whole shares are the fair ones rounded down or up, and keep to the limits'
   );
 });
 
-test('who holds more than its share is rounded up', () => {
+test('a member that holds more than its share is rounded up', () => {
   const members = ['a', 'b', 'c'].map((id) => member(id));
   const options = { members, partitions: 4, replicas: 1 };
   assert.deepEqual(wholeShares(options, [1, 2, 1]), [1, 2, 1]);

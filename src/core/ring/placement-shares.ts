@@ -3,7 +3,7 @@
  *
  * There are partitions × replicas slots to give. A member's *fair share* is proportional to its weight, under two limits: no
  * member owns a partition twice (at most `partitions` slots), and a zone owns no more replicas of a partition than it must. That
- * zone limit is the least number that lets every partition have all its replicas: one where there are as many zones as replicas,
+ * zone limit is the smallest number that lets every partition have all its replicas: one where there are as many zones as replicas,
  * more where there are fewer (a zone with fewer members than that is limited by its members). The excess over a limit goes to the
  * others in proportion to their weights. So zones take precedence over weights, and where no zone's weight exceeds its limit the
  * fair share is the plain weighted one.
@@ -53,7 +53,7 @@ export function fairShares(options: ShareOptions): number[] {
   const shares = members.map(() => 0);
   let slotsLeft = partitions * replicas;
   let open = zones.replicasMax.map((_, zone) => zone);
-  // A zone over its limit gets exactly its limit. The rest is shared anew, which only raises the shares of others.
+  // A zone over its limit gets exactly its limit. The rest is shared again, which only raises the shares of others.
   for (;;) {
     const inOpen = indexesWhere(zones.of, (zone) => open.includes(zone));
     fill({ chosen: inOpen, weights, each: partitions, total: slotsLeft, into: shares });
@@ -75,7 +75,7 @@ export function fairShares(options: ShareOptions): number[] {
   }
 }
 
-/** Rounds the fair share of each member down or up. `held` are their present slots. */
+/** Rounds the fair share of each member down or up. `held` are their current slots. */
 export function wholeShares(options: ShareOptions, held: readonly number[]): number[] {
   const zones = zonesOf(options.members, options.replicas);
   const shares = fairShares(options);

@@ -41,7 +41,7 @@ function movesBetween(before: PlacementTable, after: PlacementTable): number {
   return moves;
 }
 
-/** Checks all promises that hold for a single table. */
+/** Checks all guarantees that hold for a single table. */
 function checkTable(table: PlacementTable, members: readonly Member[]): void {
   const { partitions } = table;
   const replicas = Math.min(table.replicas, members.length);
@@ -142,7 +142,7 @@ class Cluster {
   }
 }
 
-test('every table on the way of any cluster keeps all promises', () => {
+test('every table in any sequence of membership changes keeps all guarantees', () => {
   const start = fc.record({
     count: fc.integer({ min: 1, max: 32 }),
     zones: fc.integer({ min: 1, max: 6 }),
@@ -199,7 +199,7 @@ test('no other table with the same shares moves fewer replicas', () => {
   );
 });
 
-test('a joining node takes its share and little else moves; a leaving one gives up its own and little else', () => {
+test('a joining node takes its share, a leaving node gives up its share, and little else moves', () => {
   const sizes = fc.record({
     count: fc.integer({ min: 1, max: 31 }),
     replicas: fc.integer({ min: 1, max: 5 }),
@@ -310,7 +310,7 @@ test('three nodes with 64 vnodes each own equal shares, and so do sequential key
     assert.ok(Math.abs(count / keys - 1 / 3) < 0.01, `${count} of ${keys} keys`);
 });
 
-test('the load of a node that is down falls on all others alike', () => {
+test('the load of a node that is down spreads evenly over the other nodes', () => {
   const members = equalMembers(9);
   const table = computePlacement({ members, partitions: 4_096, replicas: 3, epoch: 1 });
   for (const { id } of members) {
@@ -320,7 +320,7 @@ test('the load of a node that is down falls on all others alike', () => {
     for (const member of members) {
       if (member.id === id) continue;
       const count = standIns.get(member.id) ?? 0;
-      // About 171 each by lot, with a standard deviation of 12; five of them either way.
+      // About 171 each at random, with a standard deviation of 12; five of them either way.
       assert.ok(
         Math.abs(count - expected) < 62,
         `${member.id} stands in for ${id} in ${count} of ${expected}`,
@@ -366,7 +366,7 @@ test('the fingerprint differs when anything but the epoch does', () => {
   for (const other of different) assert.notEqual(placementFingerprint(other), placementFingerprint(table));
 });
 
-test('members that make no sense are refused by name', () => {
+test('invalid members are refused by name', () => {
   const [first, second] = equalMembers(2);
   assert.ok(first !== undefined && second !== undefined);
   const place = (members: readonly Member[], previous?: PlacementTable): PlacementTable =>
@@ -447,7 +447,7 @@ class PlainFlow {
   }
 }
 
-test('a table tells of zones where some members share one and others do not', () => {
+test('a table has zones only if some members share a zone and others do not', () => {
   const place = (zones: number): PlacementTable =>
     computePlacement({ members: equalMembers(4, zones), partitions: 8, replicas: 2, epoch: 1 });
   assert.deepEqual(

@@ -2,9 +2,9 @@
  * The placement table names the owners of each partition (DeCandia et al. 2007, §6.2, strategy 3).
  *
  * Partitions are fixed and equal, so only their owners change. The table is a pure function of the previous table and the members
- * in any order. It keeps these promises:
+ * in any order. It guarantees that:
  *
- * - every member owns its fair share of replicas (placement-shares.ts), rounded down or up, and comes first in one of
+ * - every member owns its fair share of replicas (placement-shares.ts), rounded down or up, and comes first in one in
  *   `replicas` of the partitions it owns, rounded down or up;
  * - owners of a partition are distinct, in distinct zones if there are as many zones as replicas, and
  *   otherwise in as many zones as that allows;
@@ -12,7 +12,7 @@
  * - with no more members than replicas every member owns everything.
  *
  * Order beyond the first owner, and of the fallbacks, is by a hash of partition and node (rendezvous hashing,
- * Thaler & Ravishankar 1998): the load of a node that is down falls on all others alike.
+ * Thaler & Ravishankar 1998): the load of a node that is down spreads evenly over the other nodes.
  */
 
 import type { Member, NodeId } from '../config.ts';
@@ -26,14 +26,14 @@ import { tokenOf } from './token.ts';
 
 export interface PlacementTable {
   readonly epoch: number;
-  /** The level of messages and stored formats in this epoch, see `cluster-level.ts`. */
+  /** The compatibility level in this epoch; see `cluster-level.ts`. */
   readonly level: number;
   readonly partitions: number;
   /** N as configured, even with fewer members. */
   readonly replicas: number;
   /**
    * The owners in preference order: N, or all members if there are fewer. While a partition moves, the next owners follow the
-   * present ones.
+   * current owners.
    */
   owners(partition: number): readonly NodeId[];
   /** The partitions that are moving; undefined without any. */
@@ -61,13 +61,13 @@ export function presentOwners(placement: PlacementTable, partition: number): rea
   return holdersIn(placement, partition).before;
 }
 
-/** The members that are present owners of any partition. */
+/** The members that are current owners of any partition. */
 export function owningMembers(placement: PlacementTable): readonly NodeId[] {
   const ofPartitions = Array.from({ length: placement.partitions }, (_, at) => presentOwners(placement, at));
   return [...new Set(ofPartitions.flat())];
 }
 
-/** Greatest number of computed fallbacks that are cached, to limit the memory. */
+/** Maximum number of computed fallbacks that are cached, to limit the memory. */
 const fallbacksKeptMax = 1 << 20;
 /** A rank is a hash followed by the number of the member, which makes ranks distinct. Member numbers are below this. */
 const ranksPerHash = 1 << 16;
@@ -120,7 +120,7 @@ export function computePlacement(options: {
   });
 }
 
-/** The table for known owners, such as those on which the members agreed. */
+/** Builds the table for known owners, such as those in the cluster record. */
 export function placementOf(parts: {
   readonly epoch: number;
   /** The first level by default. */

@@ -17,7 +17,7 @@ function give(
   return givenAway(regions, new Map([[prefix, home]]), groups);
 }
 
-test('keys get another home once the former one has ended what it had begun', () => {
+test('keys move to a new home region once the former home region has finished its updates in flight', () => {
   const homes = [...give(eu, 'session:', anyRegion), ...give(eu, 'order-us:', 'us')];
   assert.deepEqual(
     homes.map(({ state, from }) => [state, from]),
@@ -27,7 +27,7 @@ test('keys get another home once the former one has ended what it had begun', ()
     ],
   );
   const ended = movedOn({ ...eu, homes: movedOn({ ...eu, homes }, 1) }, 1_234);
-  // Free keys need no fetching: the later version wins.
+  // Active-active keys need no fetching: the later version wins.
   assert.deepEqual(
     ended.map(({ state, sinceMs }) => [state, sinceMs]),
     [
@@ -39,14 +39,14 @@ test('keys get another home once the former one has ended what it had begun', ()
   assert.deepEqual(laterOf(homes, ended)[0]?.state, 'filling', 'in the order of the prefixes');
 });
 
-test('only the home of keys gives them away, free ones stay free, and groups need a home', () => {
+test('only the home region gives keys away, active-active keys stay so, and key groups need a home region', () => {
   const free: Regions = {
     ...eu,
     homes: give(eu, 'session:', anyRegion).map((entry) => ({ ...entry, state: 'open' })),
   };
   assert.deepEqual(give(free, 'session:', anyRegion), []);
-  assert.throws(() => give(free, 'session:', 'eu'), /stay so/);
-  assert.throws(() => give(free, 'session:admin:', 'eu'), /stay so/);
+  assert.throws(() => give(free, 'session:', 'eu'), /is permanent/);
+  assert.throws(() => give(free, 'session:admin:', 'eu'), /is permanent/);
   assert.throws(() => give({ ...eu, here: 'us' }, 'a', 'us'), /eu decides on keys under "a"/);
   assert.throws(() => give(eu, 'a', 'asia'), /there is no region asia/);
   for (const prefix of ['bull:', 'bu', 'bull:7', '{', '']) {
@@ -55,13 +55,13 @@ test('only the home of keys gives them away, free ones stay free, and groups nee
   assert.equal(give(eu, '', 'us', ['{}']).length, 1);
 });
 
-test('a region that gives up the other one decides on all keys but those that are free, and stay so', () => {
+test('a region that drops its peer region becomes the home of all keys except active-active keys', () => {
   const open = { state: 'open', sinceMs: 5, term: 1 } as const;
   const free: PrefixHome = { ...open, prefix: 'cart:', home: anyRegion, from: 'us' };
   const homes: readonly PrefixHome[] = [
     { ...open, prefix: 'order:', home: 'us', from: 'eu' },
     free,
-    // The other region is lost, so its changes can't be ended.
+    // The other region is lost, so its updates cannot be finished.
     { ...free, prefix: 'late:', state: 'stopped' },
   ];
   const alone = withoutRegion({ ...eu, home: 'us', beganEmpty: true, homes }, 'us', 12);

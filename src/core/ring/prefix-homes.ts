@@ -1,18 +1,18 @@
 /**
- * The home of keys with a common prefix, and how it changes (homes.ts).
+ * The state machine that moves a key prefix to another home region (homes.ts).
  *
- * The former home stops before another one begins. An entry goes through these states:
+ * The former home region stops before the new home region starts. An entry goes through these states:
  *
- *   ending    the former home takes no new changes, and ends those that were begun
- *   stopped   its owners agree on no changes. Once enough of them know the entry, all earlier changes have ended
- *   filling   the new home fetches the versions of the former one. Free keys skip this state
- *   open      the new home decides, or the keys are free
+ *   ending    the former home region accepts no new updates, and finishes those in flight
+ *   stopped   its replicas run no consensus. Once enough of them know the entry, all earlier updates have finished
+ *   filling   the new home region fetches the versions from the former. Active-active keys skip this state
+ *   open      the new home region serves the keys, or they are active-active
  *
- * Only the home of keys can give them away. Until it has stopped, it can take that back. So the entries of a prefix follow one
- * another, and regions with different entries continue with the later one.
+ * Only the home region can give keys away, and it can cancel the move until it has stopped. So the entries of a prefix form one
+ * sequence, and regions with different entries continue with the later entry.
  *
- * If the home is lost, another region takes its keys by force. It has no former home to ask, so the entry names the new home as
- * the former one, too. Its term is far ahead of any that the lost region may have begun meanwhile.
+ * If the home region is lost, another region takes over its keys by force. There is nothing to fetch from, so the entry names the
+ * new home region as the former home too. Its term is far ahead of any that the lost region may have started meanwhile.
  */
 
 import { badRequest, StoreError } from '../errors.ts';
@@ -20,13 +20,13 @@ import { byTag } from '../groups/named-groups.ts';
 import { limits } from '../limits.ts';
 import type { FormerRegion, PrefixHome, Regions } from './regions.ts';
 
-/** The home of free keys. No region has this name. */
+/** The placeholder home region of active-active keys. No region has this name. */
 export const anyRegion = 'any';
 
 /** Greater than the number of terms that a region can begin while it is cut off. */
 const termsAhead = 1_000;
 
-/** Regions that were given up, and may have nodes that still have to learn it. */
+/** Maximum number of dropped regions to remember, since their nodes may not know yet. */
 const formerMax = 16;
 
 const states: readonly PrefixHome['state'][] = ['ending', 'stopped', 'filling', 'open'];
@@ -37,7 +37,7 @@ export function isHomeState(text: unknown): text is PrefixHome['state'] {
 
 /**
  * The entries with which this region takes keys by force from a lost region. This region had all versions of
- * the lost one up to `hadUpToMs`. Throws `BAD_REQUEST` for keys that it can't take.
+ * the lost region up to `hadUpToMs`. Throws `BAD_REQUEST` for keys that it can't take.
  */
 export function takenByForce(
   regions: Regions,
@@ -48,7 +48,7 @@ export function takenByForce(
   return prefixes.flatMap((prefix): PrefixHome | readonly [] => {
     const present = homeOfAll(regions, prefix);
     const holder = present?.home ?? regions.home;
-    if (holder === anyRegion) throw badRequest(`${named(prefix)} are free, and stay so`);
+    if (holder === anyRegion) throw badRequest(`${named(prefix)} are active-active, which is permanent`);
     if (holder === here && present?.state !== 'filling') return [];
     const term = termsAhead + termOf(regions, prefix);
     return { prefix, home: here, from: here, state: 'filling', sinceMs: 0, hadUpToMs, term };
@@ -56,7 +56,7 @@ export function takenByForce(
 }
 
 /**
- * The entries with which this region begins to give keys away. Throws `BAD_REQUEST` for keys that can't get this home, and
+ * The entries with which this region begins to give keys away. Throws `BAD_REQUEST` for keys that cannot get this home region, and
  * `HOME_AWAY` if another region must give them away.
  */
 export function givenAway(
@@ -76,19 +76,19 @@ export function givenAway(
       if (present.prefix === prefix && present.home === home) return [];
       const isOwn = present.prefix === prefix && present.from === regions.here && isBeingGiven(present);
       if (isOwn && home === regions.here) return { ...present, home, state: 'open', term };
-      const message = `${keys} are on their way to ${present.home}: wait for that`;
+      const message = `${keys} are moving to ${present.home}: wait until the move has finished`;
       throw new StoreError('BAD_REQUEST', message, { retryable: true });
     }
     const holder = present?.home ?? regions.home;
     if (holder === home) return [];
-    if (holder === anyRegion) throw badRequest(`${keys} are free, and stay so`);
+    if (holder === anyRegion) throw badRequest(`${keys} are active-active, which is permanent`);
     if (holder !== regions.here) {
       throw new StoreError('HOME_AWAY', `${holder} decides on ${keys}: send this to one of its nodes`);
     }
     const group = home === anyRegion ? groups.find((name) => overlaps(name, prefix)) : undefined;
     if (group !== undefined) {
       throw badRequest(
-        `${keys} can't be free: some are in the group ${JSON.stringify(group)}, which needs a home`,
+        `${keys} can't be active-active: some are in the group ${JSON.stringify(group)}, which needs a home region`,
       );
     }
     return { prefix, home, from: regions.here, state: 'ending', sinceMs: 0, term };
@@ -96,13 +96,13 @@ export function givenAway(
   if (laterOf(regions.homes, given).length <= limits.homesMax) return given;
   throw new StoreError(
     'LIMIT_EXCEEDED',
-    `at most ${limits.homesMax} beginnings of keys have a home of their own`,
+    `at most ${limits.homesMax} key prefixes can have their own home region`,
   );
 }
 
 /**
- * The entries after the next step of this region, for all keys that it gives away or gets. Changes that were begun at a stopped
- * home have stamps up to `sinceMs`.
+ * Advances every entry that is waiting for this region to its next state. Updates that a stopped home
+ * region had started have timestamps up to `sinceMs`.
  */
 export function movedOn({ here, homes = [] }: Regions, sinceMs: number): readonly PrefixHome[] {
   return homes.map((entry): PrefixHome => {
@@ -115,8 +115,8 @@ export function movedOn({ here, homes = [] }: Regions, sinceMs: number): readonl
 }
 
 /**
- * The regions after this one has given up another, with version `since` of its record. This region becomes
- * the home of all keys except free ones. Free keys stay free, since a later region may write them too.
+ * The regions after this region has dropped another region, in version `since` of its record. This region becomes the home of
+ * all keys except active-active keys. Those stay active-active, since a later region may write them too.
  */
 export function withoutRegion(
   { here, homes = [], others, former = [] }: Regions,
@@ -137,19 +137,19 @@ export function withoutRegion(
   };
 }
 
-/** A prefix of free keys that overlaps one of these groups; undefined if there is none. */
+/** A prefix of active-active keys that overlaps one of these groups; undefined if there is none. */
 export function freeKeysIn(regions: Regions | undefined, groups: readonly string[]): string | undefined {
   const isIn = ({ home, prefix }: PrefixHome): boolean =>
     home === anyRegion && groups.some((group) => overlaps(group, prefix));
   return regions?.homes?.find(isIn)?.prefix;
 }
 
-/** Whether it is this region's turn to take the next step of an entry. */
+/** Whether this region must advance an entry to its next state. */
 export function isDueIn(entry: PrefixHome, region: string): boolean {
   return isBeingGiven(entry) ? entry.from === region : entry.state === 'filling' && entry.home === region;
 }
 
-/** Whether the former home still has something to do. */
+/** Whether the former home region still has work to do. */
 export function isBeingGiven({ state }: PrefixHome): boolean {
   return state === 'ending' || state === 'stopped';
 }
@@ -182,10 +182,10 @@ function termOf({ homes = [] }: Regions, prefix: string): number {
 }
 
 function named(prefix: string): string {
-  return prefix === '' ? 'the keys without a home of their own' : `keys under ${JSON.stringify(prefix)}`;
+  return prefix === '' ? 'the keys without their own home region' : `keys under ${JSON.stringify(prefix)}`;
 }
 
-/** Whether a region is the home of some keys, or is becoming their home. */
+/** Whether a region is, or is becoming, the home region of some keys. */
 export function isHomeOfSome({ home, homes = [] }: Regions, region: string): boolean {
   const others = homes.find(({ prefix }) => prefix === '');
   return (others === undefined && home === region) || homes.some((entry) => entry.home === region);

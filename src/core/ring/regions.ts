@@ -1,12 +1,12 @@
 /**
- * Regions: clusters far from each other that hold the same keys. Each has members, owners, votes and clocks of its own, and
- * its cluster record names the nodes of the others.
+ * Multi-region configuration. Regions are distant clusters that hold the same keys. Each has its own members, owners, votes and
+ * clocks, and its cluster record lists the nodes of the other regions.
  *
- * Each key has a home: the region whose owners decide on its changes, while the others follow. At first one region is the home of
- * all keys. Keys may get another home, or be free: then each region writes them by itself (prefix-homes.ts).
+ * Each key has a home region, which orders its updates; the other regions replicate them. At first, one region is the home of all
+ * keys. A prefix may move to another home region, or become active-active, so that each region writes it (prefix-homes.ts).
  *
- * Regions exchange records only while they agree on the treatment of keys. So each question carries a mark of the other region's
- * cluster record, as the asker knows it. A node answers only if its own record has this mark.
+ * Regions exchange records only while they treat keys the same way. So each request carries a checksum (`exchangeMark`) of the
+ * receiving region's cluster record, as the sender knows it. A node replies only if its own record has that checksum.
  */
 
 import type { NodeId, QuorumSettings, SharedSettings } from '../config.ts';
@@ -21,58 +21,58 @@ export interface RegionNode {
 
 export interface OtherRegion {
   readonly name: string;
-  /** The id of the region's cluster; absent until both regions have a level with ids. */
+  /** The id of the region's cluster; absent until both regions have a compatibility level with ids. */
   readonly id?: string;
   /** See `ClusterRecord.founding`. */
   readonly founding: number;
   /** Its members, including removed ones that may come back. */
   readonly nodes: readonly RegionNode[];
-  /** The version of that region's record when it met this one; 0 by default. */
+  /** The version of that region's record when it was linked to this region; 0 by default. */
   readonly metAt?: number;
 }
 
-/** A region that this one has given up. Its nodes may come back, and must learn that. */
+/** A region that this region has dropped. Its nodes may come back, and must then learn that they were dropped. */
 export interface FormerRegion {
   readonly founding: number;
-  /** The version of this region's record that gave up the other region. */
+  /** The version of this region's record that dropped the other region. */
   readonly since: number;
 }
 
-/** Keys with a common prefix and a home of their own. See prefix-homes.ts for its changes. */
+/** A key prefix with its own home region. See prefix-homes.ts for its states. */
 export interface PrefixHome {
   readonly prefix: string;
   /** A region, or `any`. */
   readonly home: string;
-  /** The region that was the home before. */
+  /** The former home region. */
   readonly from: string;
   readonly state: 'ending' | 'stopped' | 'filling' | 'open';
-  /** Changes that the former home had begun have stamps up to this time (wall ms); 0 before it has stopped. */
+  /** Updates that the former home region had started have timestamps up to this time (wall ms); 0 until it has stopped. */
   readonly sinceMs: number;
-  /** Set for keys that were taken by force: this region had all versions of the lost one with stamps up to then (wall ms). */
+  /** Set for keys that were taken by force: this region had all versions of the lost region with timestamps up to this time (wall ms). */
   readonly hadUpToMs?: number;
-  /** One more than the term of the entry before. */
+  /** The previous entry's term plus one. */
   readonly term: number;
 }
 
-/** The regions as one of them knows them. */
+/** One region's view of all regions. */
 export interface Regions {
   /** The name of this region. */
   readonly here: string;
-  /** The home of all keys without one of their own. */
+  /** The default home region. */
   readonly home: string;
-  /** Keys with a home of their own, in order of their prefixes. */
+  /** Prefixes with their own home region, sorted by prefix. */
   readonly homes?: readonly PrefixHome[];
-  /** Whether this region was empty when it met the others, and got their data. */
+  /** Whether this region was empty when it was linked to the other regions, and got their data. */
   readonly beganEmpty?: boolean;
   readonly others: readonly OtherRegion[];
   readonly former?: readonly FormerRegion[];
   /** Members that have left since this region took keys by force. Their writes still count as its own. */
   readonly formerNodes?: readonly NodeId[];
-  /** The region that has given up this one: all nodes here must end. */
+  /** The region that has dropped this region. All nodes here must then exit. */
   readonly givenUpBy?: string;
 }
 
-/** The answer to a node that is no peer. */
+/** The reply to a stranger: a node that the cluster record does not list as a peer. */
 export interface StrangerTerms {
   /** The stranger's region, if it has joined one of the other regions since. */
   readonly region?: OtherRegion;
@@ -80,7 +80,7 @@ export interface StrangerTerms {
   readonly since?: number;
 }
 
-/** The answer of a cluster to a node whose cluster its record doesn't name. */
+/** The reply to a node from a cluster that this cluster's record does not name. */
 export function strangerTerms(regions: Regions | undefined, founding: number): StrangerTerms {
   const region = regions?.others.find((other) => other.founding === founding);
   if (region !== undefined) return { region };
@@ -88,7 +88,7 @@ export function strangerTerms(regions: Regions | undefined, founding: number): S
   return former === undefined ? {} : { since: former.since };
 }
 
-/** How a cluster introduces itself to one that is to become another region. */
+/** How a cluster introduces itself to a cluster that is to become another region. */
 export interface RegionOffer {
   readonly id?: string;
   readonly founding: number;
@@ -101,7 +101,7 @@ export interface RegionOffer {
   readonly settings: Required<SharedSettings>;
 }
 
-/** The reason why two clusters can't become regions of one another; undefined if they can. */
+/** Why two clusters cannot be linked as regions; undefined if they can. */
 export function problemBetween(here: RegionOffer, other: RegionOffer): string | undefined {
   const same = here.nodes.filter(({ id }) => other.nodes.some((node) => node.id === id));
   if (same.length > 0) {
@@ -127,7 +127,7 @@ export interface RegionTerms {
   readonly regions?: Regions;
 }
 
-/** Greatest number of regions. With a third one, their lists would differ while it is added. */
+/** Maximum number of regions. With a third region, the regions' lists would differ while it is being added. */
 export const regionsMax = 2;
 
 /** Regions with equal texts may exchange records. */
@@ -137,7 +137,7 @@ export function sharedTerms({ settings = {}, regions }: Omit<RegionTerms, 'versi
   return JSON.stringify([names, regions?.home, siblings, groups, wholeGroups, regions?.homes ?? []]);
 }
 
-/** The epoch of questions between regions with this record; never 0. */
+/** The checksum that takes the place of the epoch in requests between regions; never 0. */
 export function exchangeMark(terms: RegionTerms): number {
   return crc32(new TextEncoder().encode(`${terms.version} ${sharedTerms(terms)}`)) || 1;
 }

@@ -95,7 +95,7 @@ test('the token of a key is the first half of its MurmurHash3_x86_128 with seed 
   }
 });
 
-test('tokens stay what they were when clusters were created: keys would be lost otherwise', () => {
+test('tokens never change, since existing clusters would lose their keys', () => {
   const hex = (text: string): string => {
     const { high, low } = tokenOf(new TextEncoder().encode(text));
     return `${high.toString(16).padStart(8, '0')} ${low.toString(16).padStart(8, '0')}`;

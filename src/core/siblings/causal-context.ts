@@ -1,12 +1,12 @@
 /**
- * A causal context tells which versions of a key a client has read. The client sends this text back with its
+ * A causal context records which versions of a key a client has read. The client sends this text back with its
  * write.
  *
  * The text begins with a checksum over the key and the rest: a context of another key would hide versions
  * that its writer never saw.
  *
- * A context is sent in a header, so it has at most `contextSpansMax` spans. A shortened context claims less,
- * and so hides no version. An owner that has missed a replacement may show the replaced version until it has
+ * A context is sent in a header, so it has at most `contextSpansMax` spans. A truncated context covers fewer versions, so it
+ * never hides a version. A replica that has missed a replacement may show the replaced version until it has
  * caught up.
  */
 
@@ -20,10 +20,10 @@ import type { Sibling } from './sibling-state.ts';
 
 const checksumBytes = 4;
 
-/** Greatest number of spans in a context: 3 KiB of text, while headers may have 16 KiB. */
+/** Maximum number of spans in a context: 3 KiB of text, while headers may have 16 KiB. */
 const contextSpansMax = 128;
 
-/** `siblings` are the versions that the client is shown. Their spans are kept first, then the latest. */
+/** `siblings` are the versions that the client is shown. Their spans are kept first, then the most recent spans. */
 export function contextOf(
   key: Uint8Array,
   seen: Seen,
@@ -40,7 +40,7 @@ export function contextOf(
     .replaceAll('/', '_');
 }
 
-/** Reads a context; undefined for a text that is no context of this key. */
+/** Parses a context; undefined if the text is not a context of this key. */
 export function seenOf(key: Uint8Array, context: string, checksum: Checksum): Seen | undefined {
   if (!/^[\w-]+$/.test(context) || context.length % 4 === 1) return undefined;
   const text = atob(context.replaceAll('-', '+').replaceAll('_', '/'));

@@ -1,13 +1,13 @@
 /**
  * The versions of a key that a writer has seen: the causal context of a sibling write.
  *
- * A vector with the greatest time of each actor would be shorter, but claims too much: a coordinator that doesn't hold the key
- * may not have seen its own former writes. So there are spans: all versions of an actor with times in a span have been seen. A
- * coordinator that remembers its last write of a key adds that there was none in between (`after`), which joins the spans of one
- * actor.
+ * A version vector with the latest time of each actor would be shorter, but would cover too much: a coordinator that is not a
+ * replica of the key may not have seen its own earlier writes. So the context has spans: all versions of an actor with times in a
+ * span have been seen. A coordinator that remembers its last write of a key states that it wrote none in between (`after`), which
+ * joins the spans of that actor.
  *
- * Plain versions, from before a key kept siblings, form one line: a writer that has seen one of them has seen all before it,
- * whichever node stamped them. So the newest gets a span from the beginning of time, which is filed under `~` and its actor.
+ * Plain versions, from before a key kept siblings, are totally ordered: a writer that has seen one plain version has seen all
+ * earlier ones, whichever node wrote them. So the newest gets a span from time zero, filed under `~` followed by its actor.
  * Earlier releases pass such spans on.
  */
 
@@ -69,7 +69,7 @@ export function coversAny(actor: string, span: Span, versions: readonly { readon
   );
 }
 
-/** Keeps the spans that `isKept` accepts. The result claims less, which hides no version. */
+/** Keeps the spans that `isKept` accepts. The result covers fewer versions, which is always safe. */
 export function partOfSeen(seen: Seen, isKept: (span: Span, actor: string) => boolean): Seen {
   const part = new Map<string, readonly Span[]>();
   for (const [actor, spans] of seen) {

@@ -29,7 +29,7 @@ import type { Sibling, SiblingState } from './sibling-state.ts';
 
 export const siblingsType = 'application/vnd.mini-dynamo.siblings';
 
-/** Greatest number of siblings that the format can count. */
+/** Maximum number of siblings that the format can count. */
 export const siblingsCountMax = 0xffff;
 
 const format = 1;

@@ -10,7 +10,7 @@ function keeps(prefixes: readonly SiblingPrefix[], key: string): boolean {
   return new SiblingKeys(prefixes).has(keyBytes(Buffer.from(key)));
 }
 
-test('keys of groups that there were before a prefix stay in them, and keep no siblings', () => {
+test('keys in groups that existed before a sibling prefix stay in their groups, and keep no siblings', () => {
   const begun = beginningAt(9, [cart], [], ['{}', 'cart/bull:']);
   assert.deepEqual(
     ['cart/1', 'cart/{1}', 'cart/bull:1'].map((key) => keeps(begun, key)),
@@ -20,7 +20,7 @@ test('keys of groups that there were before a prefix stay in them, and keep no s
   assert.deepEqual(narrower[0]?.groups, ['{}', 'cart/bull:'], 'groups that came later have none of its keys');
 });
 
-test('a prefix that there was before the groups keeps the siblings of all its keys', () => {
+test('a sibling prefix that existed before the groups keeps the siblings of all its keys', () => {
   const kept = beginningAt(9, [cart], [cart], ['{}']);
   assert.deepEqual(kept, [cart]);
   assert.ok(keeps(kept, 'cart/{1}'));

@@ -1,4 +1,4 @@
-/** Tells which keys keep siblings: those under the prefixes of the cluster's settings. */
+/** Decides which keys keep siblings: the keys under the sibling prefixes in the cluster's settings. */
 
 import { NamedGroups } from '../groups/named-groups.ts';
 import { beginsWith, type KeyBytes } from '../record/key-bytes.ts';
@@ -6,21 +6,18 @@ import { isLedger } from '../steps/ledger.ts';
 
 export interface SiblingPrefix {
   readonly prefix: string;
-  /** The answer of Redis' `GET` for several values: an error, or the newest value. */
+  /** What Redis `GET` returns for a key with several values: an error, or the newest value. */
   readonly redis: 'refuse' | 'newest';
   /**
    * The time (wall ms) of the command that set this prefix, if nodes were running. Siblings from this period
-   * are stamped at this time or later.
+   * have timestamps at or after this time.
    */
   readonly sinceMs?: number;
   /** Names of groups that existed before. Their keys stay in them, and keep no siblings. */
   readonly groups?: readonly string[];
 }
 
-/**
- * Adds the time since which each prefix keeps siblings. Keys that were under a prefix before have kept
- * siblings since then, even if their prefix is another one now.
- */
+/** Sets `sinceMs` for each prefix. Keys that already kept siblings keep their earlier time, even if a different prefix covers them now. */
 export function beginningAt(
   nowMs: number,
   prefixes: readonly SiblingPrefix[],
@@ -44,8 +41,8 @@ export function beginningAt(
 }
 
 /**
- * The store and the requests of a node share one instance. It changes between two tenures (replica/tenure.ts), while no request
- * is under way.
+ * The store and the request handlers of a node share one instance. It changes only between tenures
+ * (replica/tenure.ts), while no request is in flight.
  */
 export class SiblingKeys {
   #prefixes: readonly SiblingPrefix[] = [];
@@ -61,14 +58,14 @@ export class SiblingKeys {
   }
 
   /**
-   * Grows when this node may have made plain writes of keys that keep siblings. Its memory of earlier sibling
-   * writes is then void.
+   * A counter that grows whenever this node may have made a plain write to a key that keeps siblings.
+   * That invalidates the node's memory of its earlier sibling writes.
    */
   get plainTimes(): number {
     return this.#plainTimes;
   }
 
-  /** Notes a plain write that was under way when its key began to keep siblings. */
+  /** Notes a plain write that was in flight when its key began to keep siblings. */
   writtenPlainly(): void {
     this.#plainTimes++;
   }
@@ -93,8 +90,8 @@ export class SiblingKeys {
   }
 
   /**
-   * Siblings with earlier stamps give way to a later plain version. For a key that keeps no siblings now,
-   * this applies to all siblings: a new period would begin later.
+   * Siblings with timestamps before this time lose to a later plain version. If the key keeps no siblings
+   * now, that applies to all its siblings, since a new sibling period would start later.
    */
   plainUntilMs(key: KeyBytes): number {
     const prefix = this.prefixOf(key);
@@ -103,7 +100,7 @@ export class SiblingKeys {
 
   /** The prefix of a key that keeps siblings; undefined for a plain key. */
   prefixOf(key: KeyBytes): SiblingPrefix | undefined {
-    // Every record and request comes here, and most clusters have no such keys.
+    // A hot path, and most clusters have no such keys.
     if (this.#parts.length === 0 || isLedger(key)) return undefined;
     const at = this.#parts.findIndex(
       ({ bytes, groups }) => beginsWith(key, bytes) && groups.recordOf(key) === undefined,

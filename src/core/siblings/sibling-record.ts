@@ -1,10 +1,9 @@
 /**
- * Records of keys that keep siblings. They are sent and stored like all others, and merged by joining their siblings.
+ * Records of keys that keep siblings. They are sent and stored like other records, but merged by joining their siblings.
  *
- * A joined record gets a later dot than both records that it was made from, unless it equals the later of
- * them. So an index, a replayed log or a hash tree, which compare dots alone, keep the record that knows
- * more. Usually the dot follows from the content, so owners that joined the same writes in another order hold
- * equal records. Otherwise anti-entropy makes them equal.
+ * A joined record gets a later dot than both of its inputs, unless it equals the later input. So the index, log replay and the
+ * Merkle tree, which compare only dots, keep the more complete record. Usually the dot follows from the content, so replicas that
+ * joined the same writes in a different order hold equal records. Otherwise anti-entropy makes them equal.
  */
 
 import { equalBytes } from '../bytes.ts';
@@ -53,7 +52,7 @@ export function plainRecordOf(record: StoredRecord, nowMs: number, checksum: Che
 /** The siblings of a record. A plain value, from before its key kept siblings, is one sibling. */
 export function siblingsOf(record: StoredRecord): SiblingState {
   if (record.isOpen) {
-    // The key began to keep siblings during a step. The step may have been acknowledged, so its result must stay.
+    // The key began to keep siblings during a transaction. The transaction may have been acknowledged, so its after image must stay.
     const { behind } = openVersionOf(record);
     return behind === undefined ? { siblings: [], seen: seenPlain(record.version.dot) } : siblingsOf(behind);
   }
@@ -72,7 +71,7 @@ export function siblingsOf(record: StoredRecord): SiblingState {
 
 /**
  * Merges two records of one key. If the key keeps siblings, they are joined; otherwise the later record wins, but siblings are
- * still joined with siblings. Without `keys`, the rule is unknown, and nothing may be lost.
+ * still joined with siblings. Without `keys`, the key is assumed to keep siblings, so that nothing is lost.
  */
 export function mergeHeld(
   left: StoredRecord,
@@ -134,7 +133,7 @@ export function dotOf({ siblings, seen }: SiblingState, after: Dot | undefined):
   return nextDot(after);
 }
 
-/** The first dot of a joined record that is later than another dot. */
+/** The first dot of a joined record that is later than `after`. */
 export function nextDot(after: HlcTime): Dot {
   return { ...countedOn(after, 1), actor: joinedActor };
 }

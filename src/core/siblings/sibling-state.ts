@@ -6,8 +6,8 @@
  * if the other side has seen it and no longer has it. So a write with the context of a read replaces the
  * versions of that read, and keeps concurrent ones.
  *
- * Plain versions come from before the key kept siblings. Only the newest of them may stay, since it has replaced the others
- * without a context. Siblings from an earlier period also give way to a plain version from after it.
+ * Plain versions come from before the key kept siblings. Only the newest plain version stays, since it replaced the earlier ones
+ * without a context. Siblings from an earlier sibling period also lose to a plain version written after that period.
  */
 
 import { compareDots, type Dot } from '../record/dot.ts';
@@ -53,9 +53,9 @@ function holds({ siblings }: SiblingState, dot: Dot): boolean {
 }
 
 /**
- * Forgets that replaced versions up to `floorMs` were seen. `versions` are the versions that an owner may
- * still hold. Only for states below the stability floor: there all owners hold the same versions and older
- * ones can't arrive, so this memory is no longer needed.
+ * Prunes the causal context of replaced versions up to `floorMs`. `versions` are the versions that a
+ * replica may still hold. Only for states below the tombstone floor: there, all replicas hold the same
+ * versions and no older version can arrive, so that context is no longer needed.
  */
 export function forgetReplaced(
   { siblings, seen }: SiblingState,

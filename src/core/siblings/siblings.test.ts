@@ -24,7 +24,7 @@ const key = new TextEncoder().encode('cart/1');
 const nothing: SiblingState = { siblings: [], seen: nothingSeen };
 const noDot = { wallMs: 0, counter: 0, actor: '' };
 
-/** A write as its coordinator sends it to the owners. */
+/** A write as its coordinator sends it to the replicas. */
 function writeOf(
   { value, seen }: { readonly value: number | undefined; readonly seen: Seen },
   dot: { readonly wallMs: number; readonly counter: number; readonly actor: string },
@@ -70,7 +70,7 @@ test('joining is commutative, associative and idempotent', () => {
         const dot = { wallMs: at + 1, counter: 0, actor };
         records.push(isPlain ? plainOf(at, dot) : writeOf({ value: at, seen }, dot));
       }
-      // However records are joined, the last one wins when dots are compared.
+      // In any order of joins, the joined record has the highest dot.
       records.toReversed().reduce((held, record) => {
         const joined = joinRecords(held, record, crc32);
         assert.ok(joined === held || compareDots(joined.version.dot, held.version.dot) > 0);
@@ -95,7 +95,7 @@ test('joining is commutative, associative and idempotent', () => {
   );
 });
 
-test('records joined in any order hold the same, and each is later than those it was made from', () => {
+test('records joined in any order hold the same siblings, and each is later than its inputs', () => {
   fc.assert(
     fc.property(fc.shuffledSubarray([0, 1, 2, 3], { minLength: 4 }), (order) => {
       const writes = order.map((value) =>
@@ -110,7 +110,7 @@ test('records joined in any order hold the same, and each is later than those it
         assert.equal(joinRecords(held, joined, crc32), joined);
         held = joined;
       }
-      // The order in which owners got the writes doesn't matter for the bytes.
+      // The order in which replicas got the writes doesn't matter for the bytes.
       assert.deepEqual([held.wallMs, held.counter, held.actor], [13, 3, '~siblings']);
       assert.deepEqual(valuesOf(siblingsOf(held)), [0, 1, 2, 3]);
     }),
@@ -143,7 +143,7 @@ test('encoded siblings are decoded, and other bytes are refused', () => {
 test('a context from before a coordinator lost its disk hides none of its new writes', () => {
   const before = { wallMs: 50, counter: 0, actor: 'n1.a' };
   const read = siblingsOf(writeOf({ value: 1, seen: nothingSeen }, before));
-  // The clock of the new disk is behind, so the new write has an earlier stamp than writes of n1 that others have seen.
+  // The clock of the new disk is behind, so the new write has an earlier timestamp than writes of n1 that clients have seen.
   const written = siblingsOf(
     writeOf({ value: 2, seen: nothingSeen }, { ...before, wallMs: 40, actor: 'n1.b' }),
   );
@@ -155,8 +155,8 @@ test('a context from before a coordinator lost its disk hides none of its new wr
 });
 
 /**
- * Clients read and write a key through any node, even one that doesn't hold it, while messages to owners and disks get lost.
- * Owners and coordinators use the code of the store; only the network is missing.
+ * Clients read and write a key through any node, even a non-replica, while messages and disks get
+ * lost. Replicas and coordinators use the production code, without a network.
  */
 class Interleaving {
   readonly #next: () => number;
@@ -193,7 +193,7 @@ class Interleaving {
     return this.#next() < share;
   }
 
-  /** Reads two of the three owners. */
+  /** Reads two of the three replicas. */
   read(): SiblingState {
     const first = this.below(3);
     const state = joinStates(this.owners[first] ?? nothing, this.owners[(first + 1) % 3] ?? nothing);
@@ -201,7 +201,7 @@ class Interleaving {
     return state;
   }
 
-  /** Writes at two owners or at all of them; `mayMiss` is the number of owners that may miss it. */
+  /** Writes to two replicas or to all; `mayMiss` is the number of replicas that may miss the write. */
   write(read: SiblingState, mayMiss: number): void {
     const at = this.below(4);
     const node = this.#nodes[at];
@@ -222,7 +222,7 @@ class Interleaving {
     for (const owner of [0, 1, 2]) if (!missing.has(owner)) this.#deliver(owner, written);
   }
 
-  /** One owner joins the record of another. */
+  /** One replica merges the record of another replica. */
   heal(): void {
     this.#deliver(this.below(3), this.owners[this.below(3)] ?? nothing);
   }
@@ -266,13 +266,13 @@ class Interleaving {
   }
 }
 
-/** The context that a client gets, sometimes cut to the versions that it was shown. */
+/** The context that a client gets, sometimes truncated to the versions that it was shown. */
 function shortOf({ siblings, seen }: SiblingState, isCut: boolean): SiblingState {
   if (!isCut) return { siblings, seen };
   return { siblings, seen: partOfSeen(seen, (span, actor) => coversAny(actor, span, siblings)) };
 }
 
-test('a context never outgrows a header, and covers what it was shown with', () => {
+test('a context always fits into a header, and covers the versions that were returned with it', () => {
   const dots = Array.from({ length: 900 }, (_, at) => ({ wallMs: 10 * (at + 1), counter: 0, actor: 'n1.a' }));
   const seen = dots.map((dot) => seenOne(dot)).reduce(joinSeen);
   const [oldest = noDot] = dots;
@@ -327,17 +327,17 @@ test('k concurrent writers never see more than k siblings: 1,000 interleavings',
   }
 });
 
-test('a write that has read the newest plain value brings none from before back', () => {
+test('a write that has read the newest plain value resurrects no earlier value', () => {
   const old = plainOf(1, { wallMs: 1, counter: 0, actor: 'n1.a' });
   const newest = plainOf(2, { wallMs: 2, counter: 0, actor: 'n2.a' });
   const context = contextOf(key, siblingsOf(newest).seen, crc32, siblingsOf(newest).siblings);
   const seen = seenOf(key, context, crc32) ?? nothingSeen;
   const written = writeOf({ value: 4, seen }, { wallMs: 3, counter: 0, actor: 'n3.a' });
-  // One owner has missed the newest plain value, and the other has only the write.
+  // One replica has missed the newest plain value, and the second has only the write.
   assert.deepEqual(valuesOf(siblingsOf(joinRecords(old, written, crc32))), [4]);
 });
 
-test('a key that keeps siblings no more has one value: the newest, or a later plain one', () => {
+test('a key that no longer keeps siblings has one value: the newest sibling, or a later plain value', () => {
   const write = (value: number, wallMs: number): StoredRecord =>
     writeOf({ value, seen: nothingSeen }, { wallMs, counter: 0, actor: `n${value}.a` });
   const both = joinRecords(write(1, 10), write(2, 20), crc32);
@@ -348,7 +348,7 @@ test('a key that keeps siblings no more has one value: the newest, or a later pl
   assert.deepEqual(shownVersion(joined.version, 0).value, Uint8Array.of(2));
   const plain = plainOf(4, { wallMs: 30, counter: 0, actor: 'n1.a' });
   assert.equal(mergeHeld(joined, plain, crc32, ended), plain);
-  // When the key keeps siblings again, an owner that has missed the plain value must not bring them back.
+  // When the key keeps siblings again, a replica that has missed the plain value must not resurrect the old siblings.
   const again = new SiblingKeys([{ prefix: 'cart/', redis: 'refuse', sinceMs: 40 }]);
   assert.deepEqual(valuesOf(siblingsOf(mergeHeld(joined, plain, crc32, again))), [4]);
   const present = mergeHeld(
@@ -361,7 +361,7 @@ test('a key that keeps siblings no more has one value: the newest, or a later pl
   assert.deepEqual(valuesOf(siblingsOf(mergeHeld(joined, plain, crc32, kept))), [1, 2, 3, 4]);
 });
 
-test('a sibling that a plain write has replaced stays away, also if an owner brings it while the key is plain', () => {
+test('a sibling replaced by a plain write stays replaced, even if a replica sends it while the key is plain', () => {
   const old = writeOf({ value: 1, seen: nothingSeen }, { wallMs: 10, counter: 0, actor: 'n1.a' });
   const plain = plainOf(4, { wallMs: 30, counter: 0, actor: 'n2.a' });
   // The key keeps siblings again, and the writer has read the plain value.

@@ -18,7 +18,7 @@ const entry = fc.record({
   keys: fc.array(fc.uint8Array({ minLength: 1, maxLength: 20 }), { maxLength: 4 }),
 });
 
-test('a ledger comes back as it was written, and a damaged one is refused', () => {
+test('a ledger round-trips, and a corrupt ledger is refused', () => {
   fc.assert(
     fc.property(fc.array(entry, { maxLength: 5 }), (entries) => {
       const bytes = encodeLedger(entries);
@@ -37,7 +37,7 @@ test('a ledger comes back as it was written, and a damaged one is refused', () =
   assert.throws(() => decodeLedger(new Uint8Array([2])), { code: 'FORMAT_UNSUPPORTED' });
 });
 
-test('a ledger is in no group and keeps no siblings, whatever the settings say of other keys', () => {
+test('a ledger is in no key group and keeps no siblings, whatever the settings', () => {
   const [ledger, other] = [keyBytes(ledgerKey('n1', 7)), keyBytes(new TextEncoder().encode('@db0/other'))];
   assert.deepEqual([isLedger(ledger), isLedger(other)], [true, false]);
   const siblings = new SiblingKeys([{ prefix: '', redis: 'refuse' }]);

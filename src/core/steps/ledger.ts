@@ -1,16 +1,15 @@
 /**
- * A ledger lists steps over several keys that have taken effect, and steps that never will. Each node has
- * some ledgers for the steps that it coordinates. A ledger is the value of a key, and the owners agree on its
- * changes as for any other key.
+ * A ledger holds transaction records: each entry marks a multi-key transaction as committed or aborted. Each node has several ledgers for
+ * the transactions that it coordinates. A ledger is the value of a key, and is updated by consensus like any other key.
  *
  *   value  0  u8   format, 1
  *          1       entries
- *   entry  0  u48  dot of the step: wall milliseconds
+ *   entry  0  u48  ballot of the transaction: wall milliseconds
  *          6  u16  counter
  *          8  u8   length of the actor
  *          9       actor
- *             u8   0 ended without effect, 1 took effect
- *             u16  records of a step that took effect; for each the length of its key (u16) and the key
+ *             u8   0 aborted, 1 committed
+ *             u16  records of a committed transaction; for each the length of its key (u16) and the key
  *
  * Its key is `@db0/steps/`, the node, `/` and a number. It is in no group, and keeps no siblings.
  */
@@ -24,7 +23,7 @@ import { beginsWith, type KeyBytes } from '../record/key-bytes.ts';
 export interface LedgerEntry {
   readonly dot: Dot;
   readonly tookEffect: boolean;
-  /** The keys of the step's records that still have open versions. */
+  /** The keys that still hold unresolved intents of the transaction. */
   readonly keys: readonly Uint8Array[];
 }
 
@@ -32,14 +31,14 @@ const format = 1;
 const encoder = new TextEncoder();
 const storePrefix = encoder.encode('@db0/');
 const prefix = encoder.encode('@db0/steps/');
-/** Greatest number of steps in a ledger: far more than a node has under way at once. */
+/** Maximum number of transaction records in a ledger: far more than a node has in flight. */
 const entriesMax = 100_000;
 
 export function ledgerKey(node: string, number: number): Uint8Array {
   return encoder.encode(`@db0/steps/${node}/${number}`);
 }
 
-/** Whether nodes use a key for themselves. Clients write the keys of the first database without the prefix `@db0/`. */
+/** Whether a key is internal. Client keys of database 0 are stored without the prefix `@db0/`, so they cannot collide. */
 export function isOfStore(key: KeyBytes): boolean {
   return beginsWith(key, storePrefix);
 }
@@ -48,7 +47,7 @@ export function isLedger(key: KeyBytes): boolean {
   return key.keyLength > prefix.length && beginsWith(key, prefix);
 }
 
-/** The node whose steps a ledger names; undefined if the key is no ledger. */
+/** The node that a ledger belongs to; undefined if the key is not a ledger. */
 export function ledgerNodeOf(key: KeyBytes): string | undefined {
   if (!isLedger(key)) return undefined;
   const { source, keyStart, keyLength } = key;

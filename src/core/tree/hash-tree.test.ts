@@ -23,7 +23,7 @@ test('the root covers exactly the tokens of its partition', () => {
   );
 });
 
-test('a token lies in the range of its node at every depth, and the node is of its partition', () => {
+test('at every depth, a token lies in the range of its tree node, and that node is in its partition', () => {
   fc.assert(
     fc.property(token, partitions, depth, (token, partitions, depth) => {
       const node = treeNodeOf(token, { depth, partitions });
@@ -56,12 +56,12 @@ test('the children of a node cover its tokens without gap or overlap, in token o
   );
 });
 
-test('there is nothing below the greatest depth', () => {
+test('a node at the maximum depth has no children', () => {
   const node = treeNodeOf({ high: 7, low: 9 }, { depth: treeDepthMax, partitions: 256 });
   assert.deepEqual(treeChildren(node), []);
 });
 
-test('a node that a peer made up is told apart', () => {
+test('an invalid tree node from a peer is detected', () => {
   const { partition, depth, prefix } = treeNodeOf({ high: 2 ** 31, low: 0 }, { depth: 2, partitions: 16 });
   assert.ok(isTreeNode({ partition, depth, prefix }, 16));
   for (const wrong of [

@@ -1,5 +1,5 @@
 /**
- * The hash tree over the versions of one partition, as an address space: it tells the tokens that each node covers.
+ * The shape of a partition's Merkle tree: which tokens each tree node covers.
  *
  * The root (depth 0) covers the whole partition, and each node has 16 children, by the next four bits of the
  * token (Merkle 1987; DeCandia et al. 2007, §4.7). A store keeps only the sum of the root. It computes the
@@ -18,7 +18,7 @@ export interface TreeNode {
   readonly prefix: number;
 }
 
-/** Number of children of a node. With 16 of them, one difference among 16 million versions is found in six exchanges. */
+/** Number of children of a node. With 16 of them, one difference among 16 million versions is found in six round trips. */
 export const treeFanOut = 16;
 /** At this depth the prefix has 32 bits. With four billion leaves in a partition, a leaf rarely covers two tokens. */
 export const treeDepthMax = 8;

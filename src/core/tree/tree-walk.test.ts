@@ -14,7 +14,7 @@ interface Held extends SummedVersion {
   readonly key: number;
 }
 
-/** An owner in memory: its versions by key, in token order. */
+/** A replica in memory: its versions by key, in token order. */
 class Owner {
   readonly #versions = new Map<number, Held>();
 
@@ -62,7 +62,7 @@ interface Travelled {
   ownListed: number;
 }
 
-/** `own` heals itself from `theirs`; lists and records come in pages of `page`. */
+/** `own` repairs itself from `theirs`; lists and records come in pages of `page`. */
 function pull(own: Owner, theirs: Owner, options: { page?: number; upToMs?: number } = {}): Travelled {
   const { page = 1_000, upToMs = everything } = options;
   const travelled: Travelled = { byToken: [], byRange: [], questions: 0, ownListed: 0 };
@@ -156,7 +156,7 @@ const versions = fc
       ),
   );
 
-test('two owners hold the same once each has pulled from the other', () => {
+test('two replicas are in sync once each has pulled from its peer', () => {
   fc.assert(
     fc.property(versions, fc.integer({ min: 1, max: 40 }), (entries, page) => {
       const heldBy = (side: string): Owner =>
@@ -164,7 +164,7 @@ test('two owners hold the same once each has pulled from the other', () => {
       const [left, right] = [heldBy('right'), heldBy('left')];
       pull(left, right, { page });
       pull(right, left, { page });
-      // A difference is left only where each side held another one of two keys with the same token.
+      // A difference remains only if each side held a different one of two keys with the same token.
       pull(left, right, { page });
       assert.deepEqual(left.all(), right.all());
     }),
@@ -172,7 +172,7 @@ test('two owners hold the same once each has pulled from the other', () => {
   );
 });
 
-test('only keys that differ travel by token', () => {
+test('only keys that differ are fetched by token', () => {
   fc.assert(
     fc.property(versions, (entries) => {
       const [left, right] = ['right', 'left'].map(
@@ -212,7 +212,7 @@ function crowd(count: number): Held[] {
   }));
 }
 
-test('one difference among many is found in a handful of questions and alone travels', () => {
+test('one difference among many versions is found in a few requests, and only it is transferred', () => {
   const all = crowd(3_000);
   const theirs = new Owner(all.map((version) => (version.key === 77 ? { ...version, wallMs: 2 } : version)));
   const { byToken, byRange, questions } = pull(new Owner(all), theirs);
@@ -224,25 +224,25 @@ test('one difference among many is found in a handful of questions and alone tra
   assert.ok(questions <= 5, `${questions} questions`);
 });
 
-test('an owner that holds nothing is sent everything, without lists', () => {
+test('an empty replica is sent everything, without version lists', () => {
   const { byToken, byRange, questions } = pull(new Owner([]), new Owner(crowd(3_000)), { page: 500 });
   assert.deepEqual([byToken.length, byRange.length], [0, 3_000]);
   assert.ok(questions <= 1 + 4 * 3, `${questions} questions`);
 });
 
-test('no question is asked about keys that only this side holds', () => {
+test('no request is made for keys that only this side holds', () => {
   const { questions } = pull(new Owner(crowd(1_000)), new Owner([]));
   assert.equal(questions, 1);
 });
 
-test('where the other side holds next to nothing this side looks up what that is, and lists nothing', () => {
+test("if the peer holds almost nothing, this side looks up the peer's tokens instead of listing its own", () => {
   const all = crowd(4_000);
   const few = all.filter(({ key }) => key % 100 === 0).map((version) => ({ ...version, wallMs: 2 }));
   const { byToken, byRange, ownListed } = pull(new Owner(all), new Owner(few), { page: 7 });
   assert.deepEqual([byToken.length, byRange.length, ownListed], [few.length, 0, few.length]);
 });
 
-test('a version stamped after the cutoff is still under way and is not fetched', () => {
+test('a version with a timestamp after the cutoff is still in flight, and is not fetched', () => {
   const all = crowd(500);
   const theirs = new Owner(
     all.map((version) => (version.key % 5 === 0 ? { ...version, wallMs: 9 } : version)),
@@ -258,7 +258,7 @@ const at = (wallMs: number, checksum = 0, low = 1): SummedVersion => ({
   checksum,
 });
 
-test('only what is provably older at the other owner is left there', () => {
+test('only provably older versions of the peer are not fetched', () => {
   const fetched = (own: SummedVersion[], theirs: SummedVersion[]): number =>
     tokensToFetch({ own, theirs, upToMs: everything }).length;
   assert.equal(fetched([at(2)], [at(1)]), 0);

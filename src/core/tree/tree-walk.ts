@@ -1,12 +1,12 @@
 /**
- * Finds and fetches the records that an owner holds and this node lacks (DeCandia et al. 2007, §4.7).
+ * The Merkle tree walk of anti-entropy: finds the records that a peer holds and this node lacks (DeCandia et al. 2007, §4.7).
  *
- * A decider without messages or timers. It starts at the roots of some partitions and goes down where the sums differ. Where few
- * versions are left, it compares lists. Where this side holds hardly any, it fetches everything. One question is open at a time:
- * `next` returns it, and one of the `on…` methods takes the answer.
+ * A pure state machine, without messages or timers. It starts at the roots of some partitions and descends where the sums differ.
+ * Where few versions are left, it compares version lists. Where this side holds almost nothing, it fetches everything. One request
+ * is in flight at a time: `next` returns it, and one of the `on…` methods takes the reply.
  *
- * Owners only fetch: the other owner finds its missing records by a walk of its own. Every answer makes the
- * remaining tree smaller, even a wrong one, so a walk ends.
+ * Repair only pulls: the peer finds its missing records by its own walk. Every reply shrinks the remaining tree, even a wrong
+ * reply, so a walk terminates.
  */
 
 import { assert } from '../errors.ts';
@@ -21,17 +21,17 @@ import { equalSums, type SummedVersion, type VersionSum } from './version-sum.ts
  */
 const listedVersionsMax = 64;
 /**
- * If the other side holds this many times more, fetching everything is cheaper than listing the versions that
+ * If the peer holds this many times more, fetching everything is cheaper than listing the versions that
  * are held already.
  */
 const fetchAllRatio = 8;
-/** If this side holds this many times more, looking up the other side's tokens is cheaper than listing everything here. */
+/** If this side holds this many times more, looking up the peer's tokens is cheaper than listing everything here. */
 const lookUpRatio = 4;
 
 export type WalkQuestion =
-  /** The sums of both sides. Ranges are disjoint and ascending, also in the other questions. */
+  /** The sums of both sides. Ranges are disjoint and ascending, also in the other requests. */
   | { readonly kind: 'sums'; readonly ranges: readonly TokenRange[] }
-  /** The versions of both sides. If `sparse`, this side lists only versions with tokens from the other list. */
+  /** The versions of both sides. If `sparse`, this side lists only versions with tokens from the peer's list. */
   | { readonly kind: 'versions'; readonly ranges: readonly TokenRange[]; readonly sparse: boolean }
   /** All records of a range. */
   | { readonly kind: 'range'; readonly range: TokenRange }
@@ -45,7 +45,7 @@ export class TreeWalk {
   readonly #nodes: TreeNode[];
   readonly #ranges: TokenRange[] = [];
   readonly #lists: TokenRange[] = [];
-  /** Ranges in which the other side holds hardly anything. */
+  /** Ranges in which the peer holds almost nothing. */
   readonly #sparseLists: TokenRange[] = [];
   readonly #tokens: Token[] = [];
   #asked: readonly TreeNode[] = [];
@@ -67,7 +67,7 @@ export class TreeWalk {
     return this.#differentRoots;
   }
 
-  /** The next question; undefined at the end of the walk. */
+  /** The next request; undefined at the end of the walk. */
   next(): WalkQuestion | undefined {
     if (this.#tokens.length >= limits.treeTokensPerRequest) return this.#askTokens();
     const range = this.#ranges.shift();
@@ -170,7 +170,7 @@ export function splitRanges(
   return { before, from };
 }
 
-/** The token before another one, which must not be the first. */
+/** The token before `token`, which must not be the first. */
 function tokenBefore(token: Token): Token {
   return token.low > 0
     ? { high: token.high, low: token.low - 1 }

@@ -29,7 +29,7 @@ function sumOf(versions: readonly SummedVersion[]): RunningSum {
 /** The 64-bit hash of a version is its sum alone. */
 const hashVersion = (version: SummedVersion): VersionSum => sumOf([version]).value();
 
-/** The sum in 64-bit arithmetic, as its definition has it. */
+/** The sum computed directly from its definition, in 64-bit arithmetic. */
 function sumByDefinition(versions: readonly SummedVersion[]): unknown {
   let sum = 0n;
   for (const each of versions) {
@@ -47,7 +47,7 @@ test('a sum is the sum of the hashes modulo 2^64', () => {
   );
 });
 
-test('the order in which versions come and go leaves no trace', () => {
+test('a sum does not depend on the order in which versions are added and removed', () => {
   fc.assert(
     fc.property(fc.array(version), fc.array(version), (kept, gone) => {
       const sum = new RunningSum();
@@ -71,7 +71,7 @@ test('sums of parts add up to the sum of the whole', () => {
   assert.deepEqual(new RunningSum().value(), emptySum);
 });
 
-test('a version goes in by its words just as by its fields', () => {
+test('adding a version by its words equals adding it by its fields', () => {
   fc.assert(
     fc.property(version, fc.nat({ max: 3 }), (version, before) => {
       const { token, wallMs, counter, checksum } = version;
@@ -90,7 +90,7 @@ test('a version goes in by its words just as by its fields', () => {
   );
 });
 
-test('one bit more or less anywhere in a version changes about half of the bits of both halves', () => {
+test('flipping any bit of a version changes about half of the bits of both halves', () => {
   const base = {
     token: { high: 0x1234_5678, low: 0x9abc_def0 },
     wallMs: 1_700_000_000_000,

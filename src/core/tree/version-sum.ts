@@ -1,16 +1,16 @@
 /**
  * The sum of a set of versions: their hashes added up modulo 2^64, and their number.
  *
- * Two owners whose sums are equal hold the same versions, up to chance (2^-64). A sum does not depend on the order in which its
- * versions came, so it is kept up to date by adding the new and subtracting the old: the incremental leaf of a hash tree (Merkle
- * 1987; AdHash, Bellare and Micciancio 1997). Chosen versions can make sums collide. Members trust each other, so a sum only has
+ * Two replicas whose sums are equal hold the same versions, up to chance (2^-64). A sum does not depend on the order in which its
+ * versions came, so it is kept up to date by adding the new and subtracting the old: the incremental leaf of a Merkle tree (Merkle
+ * 1987; AdHash, Bellare and Micciancio 1997). Crafted versions can make sums collide. Members trust each other, so a sum only has
  * to reveal faults.
  *
  * A version is added as five 32-bit words, with which its index slot begins, so nothing is allocated:
  *
  *   0 token high   1 token low   2 wall ms >>> 16   3 (wall ms & 0xffff) << 16 | counter   4 checksum
  *
- * The checksum covers the key, actor, expiry and flags, so the words need not.
+ * The checksum covers the key, actor, expiry and flags, so the words omit them.
  */
 
 import type { Token } from '../ring/token.ts';
@@ -36,7 +36,7 @@ export interface SummedVersion {
 
 /**
  * `hashWords` leaves its two halves here: a result object for each version would be garbage on the write path. They are signed,
- * here and in `RunningSum`, since the engine keeps numbers from 2^31 on its heap.
+ * here and in `RunningSum`, since V8 allocates numbers from 2^31 up on the heap.
  */
 let hashHigh = 0;
 let hashLow = 0;
@@ -67,7 +67,7 @@ export function equalSums(left: VersionSum, right: VersionSum): boolean {
   return left.low === right.low && left.high === right.high && left.count === right.count;
 }
 
-/** A sum that changes. */
+/** A mutable sum. */
 export class RunningSum implements VersionSum {
   /** Both halves are signed, so that changing them allocates nothing. */
   #high = 0;
@@ -121,7 +121,7 @@ export class RunningSum implements VersionSum {
     this.#count = 0;
   }
 
-  /** The present sum. */
+  /** The current sum. */
   value(): VersionSum {
     return { high: this.high, low: this.low, count: this.#count };
   }
