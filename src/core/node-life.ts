@@ -2,7 +2,7 @@
  * Detects lost, rolled-back and cloned disks from a node's handshake.
  *
  * A `NodeLife` identifies one start of a node: its incarnation, a counter on its disk, and a random nonce. Two starts share an
- * incarnation only if the second disk does not know of the first start. So an earlier incarnation, or the same incarnation whose
+ * incarnation only if the second disk does not know of the first start. So an earlier incarnation, or the same incarnation with a
  * different nonce, reveals a disk that was lost, restored from an older copy, or cloned to a second machine.
  *
  * A copy made since the latest start has the next incarnation, like an ordinary restart. Its log reveals it: the entry count only

@@ -27,7 +27,7 @@ import type { PrefixHome, Regions } from './regions.ts';
 export interface MemberWish {
   /** `leave`: the member hands over its records, and then leaves. `remove`: it is already gone. */
   readonly go?: 'leave' | 'remove';
-  /** The member that takes over exactly the partitions of this one. */
+  /** The member that takes over exactly the partitions of this member. */
   readonly replacedBy?: NodeId;
   readonly weight?: number;
   readonly zone?: string;
@@ -468,7 +468,7 @@ export function givenUp(record: ClusterRecord, by: string): ClusterRecord {
 
 /**
  * Keeps the names of leaving members: other regions may still send back records that these members wrote for
- * keys whose home region is this one.
+ * keys that have their home in this region.
  */
 export function withFormerNodes(before: ClusterRecord, record: ClusterRecord): ClusterRecord {
   const { regions } = record;
