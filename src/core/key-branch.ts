@@ -48,7 +48,7 @@ export function branchLengthOfPrefix(prefix: KeyBytes): number {
   return segmentEnd(prefix, databaseLength(prefix));
 }
 
-/** Position behind the first separator from `from` on; 0 if there is none. */
+/** The position after the first separator at or after `from`; 0 if there is none. */
 export function segmentEnd({ source, keyStart, keyLength }: KeyBytes, from: number): number {
   for (let at = from; at < keyLength; at++) {
     const byte = source[keyStart + at];

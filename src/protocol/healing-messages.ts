@@ -1,9 +1,9 @@
 /**
- * The messages with which owners find and fetch different versions (anti-entropy).
+ * The anti-entropy RPCs, by which replicas find and fetch differing versions.
  *
- * The node that heals itself asks all the questions. It compares sums, lists the versions of different
- * ranges, and fetches missing ones. The data of the other node stays unchanged, except for `compare-now`,
- * which asks it to heal itself. `limits.tree…` bound requests and replies, and the forms below check them.
+ * The node under repair sends all the requests. It compares sums, lists the versions in ranges that differ, and fetches the
+ * missing versions. The peer's data stays unchanged, except after `compare-now`, which asks the peer to repair itself.
+ * `limits.tree…` bound requests and replies, and the codecs below check these limits.
  */
 
 import { wallMsMax, type HlcTime } from '../core/hybrid-logical-clock.ts';
@@ -29,20 +29,20 @@ import {
 } from '../core/fields.ts';
 
 /**
- * Whether an owner vouches for a partition.
+ * Whether a replica vouches for a partition.
  * - `yes`: it holds everything that it ever acknowledged.
  * - `fresh`: it started on an empty disk, and no peer had known it before.
- * - `no`: it lacks something, and fetches it.
+ * - `no`: it lacks data, and is fetching it.
  */
 export type Vouched = 'yes' | 'fresh' | 'no';
 
-/** A partition and the sender's stability floor for it; 0 means none. */
+/** A partition and the sender's tombstone floor for it; 0 means none. */
 export interface PartitionFloor {
   readonly partition: number;
   readonly floorMs: number;
 }
 
-/** The state of one partition at one owner. */
+/** The state of one partition at one replica. */
 export interface PartitionState {
   readonly vouched: Vouched;
   readonly floorMs: number;
@@ -52,7 +52,7 @@ export interface PartitionState {
 export interface PartitionSumsRequest {
   readonly kind: 'partition-sums';
   readonly timeoutMs: number;
-  /** Counts only versions with stamps up to this time. Undefined counts all, which costs the receiver nothing. */
+  /** Counts only versions with timestamps up to this time. Undefined counts all, which costs the receiver nothing. */
   readonly upToMs: number | undefined;
   readonly partitions: readonly PartitionFloor[];
 }
@@ -90,7 +90,7 @@ export type HealingRequest =
       readonly tokens: readonly Token[];
     }
   /**
-   * Asks the receiver to heal itself from the sender now. Repeated with the same session, it asks for the
+   * Asks the receiver to repair itself from the sender now. Repeated with the same session, it asks for the
    * progress.
    */
   | {
@@ -101,7 +101,7 @@ export type HealingRequest =
       readonly partitions: readonly number[];
     }
   | {
-      /** Asks for the receiver's evidence on tokens for which the sender has an unreadable version. */
+      /** Asks what the receiver holds for tokens whose version is unreadable on the sender. */
       readonly kind: 'testify';
       readonly timeoutMs: number;
       /** Distinct and ascending. */
@@ -109,10 +109,10 @@ export type HealingRequest =
     }
   | TraceKeyRequest;
 
-/** The testimony of an owner about one token. */
+/** A replica's report on one token. */
 export interface Testimony {
   /**
-   * Whether the owner still has every write that it acknowledged in the partition, and can read all its
+   * Whether the replica still has every write that it acknowledged in the partition, and can read all its
    * versions of the token.
    */
   readonly vouches: boolean;
@@ -166,7 +166,7 @@ const upToMs: Field<number | undefined> = {
   },
 };
 const range = group<TokenRange>({ first: token, last: token });
-/** Whether a long answer continues, and if so the token at which it does. */
+/** Whether a paged reply continues, and if so the token at which it does. */
 const next: Field<Token | undefined> = {
   bytes: 9,
   write: (writer, value) =>

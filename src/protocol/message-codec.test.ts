@@ -358,7 +358,7 @@ function shape(value: unknown): string {
   });
 }
 
-test('every request is read back as it was sent', () => {
+test('every request round-trips', () => {
   fc.assert(
     fc.property(headers, requests, (header, request) => {
       const message = decodeMessage(encodeRequest(header, request));
@@ -392,7 +392,7 @@ test('a request keeps the span that it belongs to', () => {
   );
 });
 
-test('every reply is read back as it was sent', () => {
+test('every reply round-trips', () => {
   fc.assert(
     fc.property(headers, replies, (header, reply) => {
       const message = decodeMessage(encodeReply(header, reply));
@@ -401,7 +401,7 @@ test('every reply is read back as it was sent', () => {
   );
 });
 
-test('a frame cut short or filled with noise is read or refused, and nothing else', () => {
+test('a truncated or random frame is decoded or refused, and never crashes the decoder', () => {
   const check = (bytes: Uint8Array): void => {
     try {
       decodeMessage(bytes);
@@ -446,7 +446,7 @@ test('a digest whose actor is not printable is refused: it would end up in a hea
   assert.throws(() => decodeMessage(bytes), { code: 'FRAME_INVALID' });
 });
 
-test('lists that are longer than their limit are refused before anything is made of them', () => {
+test('lists that exceed their limit are refused before they are decoded', () => {
   const range = (index: number) => ({ first: { high: index, low: 0 }, last: { high: index, low: 9 } });
   const many = <Item>(count: number, item: (index: number) => Item): Item[] =>
     Array.from({ length: count }, (_, index) => item(index));
@@ -531,7 +531,7 @@ test('ranges and tokens that do not ascend are refused: they would be counted tw
   assert.throws(() => decodeMessage(frame), { code: 'FRAME_INVALID' });
 });
 
-test('a long record is sent from where it lies: frame and tail together are the message', () => {
+test('a large record is sent without a copy: frame and tail together are the message', () => {
   const header = { epoch: 1, incarnation: 2, sequence: 3, sentTick: 4, clock: { wallMs: 5, counter: 6 } };
   const dot = { wallMs: 1, counter: 0, actor: 'n1.abc123' };
   const recordOf = (valueBytes: number): StoredRecord =>

@@ -3,9 +3,9 @@
  *
  *   0  u8   protocol version, 1
  *   1  u8   kind; a traced request has 64 more (traced-frame.ts)
- *   2  u16  monotonic time of the asker when it asked, in ticks (peers/request-age.ts); a reply returns it
+ *   2  u16  monotonic time of the requester when it sent the request, in ticks (peers/request-age.ts); a reply returns it
  *   4  u32  placement epoch
- *   8  u32  incarnation of the asker
+ *   8  u32  incarnation of the requester
  *  12  u32  sequence
  *  16  u48  sender's clock, wall milliseconds
  *  22  u16  sender's clock, counter
@@ -70,7 +70,7 @@ const conditionBytes = 19;
 const regionLagBytes = 8;
 const confirmedBytes = 6;
 const namingFixedBytes = 8;
-/** Stands for a region that is still being filled. Longer times are cut to this value. */
+/** Stands for a region that is still being filled. Longer times are capped at this value. */
 const unknownLagMs = 0xffff_ffff;
 const kinds = { ping: 1, pong: 129, refused: 134 } as const;
 

@@ -1,5 +1,5 @@
 /**
- * The level of a cluster: which messages its nodes may send, and which formats they may store.
+ * The compatibility level of a cluster: which messages its nodes may send, and which formats they may store.
  *
  * Nodes of several releases serve together while a cluster is upgraded. So a new message or stored format has to wait until every
  * member can read it. The level is a part of the cluster record. A node serves one record at a time, so the features of a new
@@ -12,24 +12,24 @@
 
 export const firstLevel = 1;
 
-/** The latest level that this release speaks. */
+/** The latest level that this release supports. */
 export const latestLevel = 5;
 
 /** The first level with each feature that earlier releases can't read or answer. */
 export const levelFor = {
   /** The cluster record names removed members that may come back. */
   removedMembers: 2,
-  /** Long collections are trees, whose pages are stored beside the records. */
+  /** Large collections are trees, whose pages are stored beside the records. */
   trees: 2,
   /** A group of keys is stored in one record. */
   groups: 2,
   /** The cluster record has settings that all nodes share. */
   sharedSettings: 2,
-  /** A step changes several records. Their versions stay open until a ledger names the step. */
+  /** Multi-key transactions, with write intents and transaction records. */
   steps: 3,
   /** The cluster record names other regions. */
   regions: 3,
-  /** A change goes to the owners without a claim. They accept it only if they hold the version from which it was made. */
+  /** The fast path: an accept without a prepare, which replicas take only if they hold its base version. */
   quickChanges: 4,
   /** Records have tagged optional fields, such as the time at which their value was written. */
   recordFields: 5,
@@ -37,7 +37,7 @@ export const levelFor = {
   wideCheckpoints: 5,
   /** Replicas filter listings by prefix, and name the branches of their keys. */
   keyFilters: 5,
-  /** Hints of plain writes are replayed to a quorum, and promises tell the eviction cutoff. */
+  /** Hints of plain writes are replayed to a quorum, and promises carry the eviction cutoff. */
   lateWrites: 5,
   /** The cluster record has a random id, which nodes compare before anything else. */
   clusterIds: 5,
@@ -45,7 +45,7 @@ export const levelFor = {
   confirmedTimestamps: 5,
   /** Heartbeats carry the node that is named to Sentinel clients. */
   naming: 5,
-  /** One message asks a peer for the records of some keys and the fingerprints of others. */
+  /** One message asks a peer for the records of some keys and the fingerprints of other keys. */
   mixedReads: 5,
   /** Probes carry rumours, so a node need not probe all its peers at each heartbeat. */
   rumours: 5,
