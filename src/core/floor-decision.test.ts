@@ -12,7 +12,7 @@ describe('the floor may rise', () => {
       { node: n1, promiseMs: 500, oldestHint: undefined, foreign: [] },
       { node: n2, promiseMs: 300, oldestHint: undefined, foreign: [] },
     ]);
-    assert.deepEqual(target, { kind: 'up-to', floorMs: 300, heldBackBy: 'a write under way at n2' });
+    assert.deepEqual(target, { kind: 'up-to', floorMs: 300, heldBackBy: 'a write in flight at n2' });
   });
 
   test('to below the oldest hint that any member keeps', () => {

@@ -41,7 +41,7 @@ export function floorTarget(answers: readonly MemberAnswer[]): FloorTarget {
     }
     if (answer.promiseMs < floorMs) {
       floorMs = answer.promiseMs;
-      heldBackBy = `a write under way at ${answer.node}`;
+      heldBackBy = `a write in flight at ${answer.node}`;
     }
     const { oldestHint, node } = answer;
     if (oldestHint !== undefined && oldestHint.wallMs - 1 < floorMs) {

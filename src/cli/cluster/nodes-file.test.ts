@@ -251,7 +251,7 @@ const refusals: readonly (readonly [name: string, content: string | object, mess
   [
     'groups of which one has the keys of another',
     { groups: ['bull:', 'bull:mail'] },
-    /groups is \["bull:","bull:mail"\], but it has "bull:mail", whose keys "bull:" has already/,
+    /groups is \["bull:","bull:mail"\], but it has "bull:mail", which overlaps "bull:"/,
   ],
   [
     'groups without a list',

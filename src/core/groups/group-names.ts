@@ -19,7 +19,7 @@ export function problemWithNames(names: readonly string[]): string | undefined {
       return `has ${JSON.stringify(name)}: leave out the database, since a group has the keys of all of them`;
     const other = names.find((each) => each !== '' && each !== name && name.startsWith(each));
     if (other !== undefined)
-      return `has ${JSON.stringify(name)}, whose keys ${JSON.stringify(other)} has already: leave one of them out`;
+      return `has ${JSON.stringify(name)}, which overlaps ${JSON.stringify(other)}: leave one of them out`;
   }
   return undefined;
 }

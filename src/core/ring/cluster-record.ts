@@ -207,7 +207,7 @@ export function wished(
   if (staying < needed) {
     throw badRequest(
       `${staying} members would stay, and requests need ${needed} (r = ${quorum.r}, w = ${quorum.w}): ` +
-        'let new ones join first',
+        'add new members first',
     );
   }
   return withMembers(
@@ -544,14 +544,17 @@ function withWish({ wish, ...member }: ClusterMember): ClusterMember {
 function memberOf({ members }: ClusterRecord, id: NodeId): ClusterMember {
   const member = members.find((each) => each.id === id);
   if (member !== undefined) return member;
-  throw new StoreError('UNKNOWN_NODE', `${id} is no member (${members.map((each) => each.id).join(', ')})`);
+  throw new StoreError(
+    'UNKNOWN_NODE',
+    `${id} is not a member (${members.map((each) => each.id).join(', ')})`,
+  );
 }
 
 function refuseWhileMoving({ next }: ClusterRecord): void {
   if (next === undefined) return;
   throw new StoreError(
     'CONDITION_FAILED',
-    'a change of owners is under way: wait until it is done, or cancel it',
+    'a change of owners is in progress: wait until it is done, or cancel it',
     { retryable: true },
   );
 }

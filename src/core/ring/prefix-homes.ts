@@ -83,7 +83,10 @@ export function givenAway(
     if (holder === home) return [];
     if (holder === anyRegion) throw badRequest(`${keys} are active-active, which is permanent`);
     if (holder !== regions.here) {
-      throw new StoreError('HOME_AWAY', `${holder} decides on ${keys}: send this to one of its nodes`);
+      throw new StoreError(
+        'HOME_AWAY',
+        `${holder} is the home region of ${keys}: send this to one of its nodes`,
+      );
     }
     const group = home === anyRegion ? groups.find((name) => overlaps(name, prefix)) : undefined;
     if (group !== undefined) {

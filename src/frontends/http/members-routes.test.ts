@@ -72,7 +72,7 @@ test('a member joins, the plan says what moves, and only this plan is applied', 
 
   const second = await ask(harness, 'POST', '/cluster/wishes', { wishes: [{ id: 'n1', go: 'leave' }] });
   assert.deepEqual([second.status, second.body.code], [409, 'CONDITION_FAILED']);
-  assert.match(second.body.message, /a change of owners is under way/);
+  assert.match(second.body.message, /a change of owners is in progress/);
   assert.equal((await ask(harness, 'POST', '/cluster/cancel')).status, 202);
   assert.equal((await ask(harness, 'POST', '/cluster/cancel', {})).status, 400);
 });
@@ -148,12 +148,12 @@ test('a body that is wrong is refused with its field, and other faults with thei
       /^wishes\.0\.go: must be equal to one of .*: leave, remove$/,
     ],
     ['wishes', wishes({ id: 'n1', weight: 0 }), /^wishes\.0\.weight: must be > 0$/],
-    ['wishes', wishes({ id: 'n9', go: 'leave' }), /^n9 is no member \(n1, n2, n3\)$/],
+    ['wishes', wishes({ id: 'n9', go: 'leave' }), /^n9 is not a member \(n1, n2, n3\)$/],
     ['wishes', wishes({ id: 'n1', replaced_by: 'n2' }), /n2 can't replace n1/],
     [
       'wishes',
       wishes({ id: 'n1', go: 'leave' }, { id: 'n2', go: 'leave' }),
-      /1 members would stay.*: let new ones join first$/,
+      /1 members would stay.*: add new members first$/,
     ],
     ['settings', {}, /must name a setting$/],
     ['settings', { siblings: ['cart/', 'cart/a'] }, /^siblings\.1: must not begin with siblings\[0\]/],

@@ -69,7 +69,10 @@ describe('a home', () => {
       assert.equal(await sumIn(us), 2);
       assert.equal(await sumIn(us, bytes('others')), 'HOME_AWAY');
       assert.equal(await sumIn(eu, bytes('others')), 1);
-      await assert.rejects(api.giveKeys(new Map([['order:', 'eu']])), /us decides on keys under "order:"/);
+      await assert.rejects(
+        api.giveKeys(new Map([['order:', 'eu']])),
+        /us is the home region of keys under "order:"/,
+      );
       // It looks first whether the other one lacks nothing.
       await world.sleep(5 * second);
       await first(us).members.regions.giveKeys(new Map([['order:', 'eu']]));
