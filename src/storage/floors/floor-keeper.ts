@@ -19,6 +19,7 @@ import type { LogIndex } from '../index/log-index.ts';
 import { publishFloors, StabilityFloors, type FloorRaise } from './stability-floors.ts';
 import { isCollectable, noFloorMs } from '../../core/stability.ts';
 import type { PartitionIndex } from '../index/partition-index.ts';
+import { skipLiving } from '../index/index-slot.ts';
 import { SlotWalk } from '../index/slot-walk.ts';
 
 export interface FloorKeeperOptions {
@@ -200,7 +201,7 @@ class FloorSweep {
   ): Promise<SweepResult> {
     let dropped = 0;
     let droppedBytes = 0;
-    await this.#walk.visit(table, signal, (slot) => {
+    const forget = (slot: number): boolean => {
       const wallMs = table.wallMsAt(slot);
       if (readsExpiries && wallMs <= floorMs && table.lacksExpiryAt(slot)) {
         this.#walk.countRead();
@@ -220,7 +221,8 @@ class FloorSweep {
       if (!version.tombstone) this.#expiredKeys++;
       droppedBytes += length;
       return true;
-    });
+    };
+    await this.#walk.visit(table, signal, forget, (from, to) => skipLiving(table.words, from, to, floorMs));
     return { dropped, droppedBytes };
   }
 }

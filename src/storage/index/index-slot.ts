@@ -268,6 +268,21 @@ export function findSelected(
   return -1;
 }
 
+/**
+ * The number of the first slot before `to` that may be a tombstone or have expired by a time; `to` if there is none. Both bounds
+ * count slots.
+ */
+export function skipLiving(words: Uint32Array, from: number, to: number, atMs: number): number {
+  const [end, latest] = [Math.min(to * slotWords, words.length), Math.floor(atMs / 0x1_0000)];
+  for (let at = from * slotWords; at < end; at += slotWords) {
+    const flags = words[at + 7] ?? 0;
+    // One branch, which is rarely taken.
+    const hasExpired = (flags & expiresFlag) * Number((words[at + 8] ?? 0) <= latest);
+    if (((flags & tombstoneFlag) | hasExpired) !== 0) return at / slotWords;
+  }
+  return to;
+}
+
 /** Whether packed slots are all occupied and in token order. */
 export function areSortedSlots(packed: Uint32Array): boolean {
   let high = 0;

@@ -20,8 +20,16 @@ export class SlotWalk {
     this.#slotsThisTurn += storageLimits.sweptSlotsPerRead;
   }
 
-  /** Visits all slots of a table; the signal ends it early. `visit` returns whether it has removed the slot. */
-  async visit(table: PartitionIndex, signal: AbortSignal, visit: (slot: number) => boolean): Promise<void> {
+  /**
+   * Visits the slots of a table; the signal ends it early. `visit` returns whether it has removed the slot. `skip` returns the
+   * first slot from `from` on that may need a visit, `to` at most, and is much cheaper than visiting each.
+   */
+  async visit(
+    table: PartitionIndex,
+    signal: AbortSignal,
+    visit: (slot: number) => boolean,
+    skip?: (from: number, to: number) => number,
+  ): Promise<void> {
     let slot = table.firstSlot();
     while (slot >= 0 && !signal.aborted) {
       if (this.#slotsThisTurn++ >= storageLimits.sweptSlotsPerTurn) {
@@ -31,8 +39,10 @@ export class SlotWalk {
         slot = table.seek(token);
         continue;
       }
+      const next = skip?.(slot, Math.min(table.slotCount, slot + storageLimits.sweptSlotsPerTurn)) ?? slot;
+      this.#slotsThisTurn += next - slot;
       // The entries behind a removed slot have moved up.
-      slot = table.slotAfter(visit(slot) ? slot - 1 : slot);
+      slot = table.slotAfter(next > slot || visit(slot) ? next - 1 : slot);
     }
   }
 }
