@@ -135,15 +135,17 @@ class Rows {
     await this.#cost('first commands', async () => {
       for (let count = 0; count < 500; count++) await this.#node.send([['INFO']]);
     });
-    const { cpuMs } = await this.#cost('INFO', async () => {
+    await this.#cost('INFO', async () => {
+      // Spread over ten seconds, so that a round of the floor does not meet them all.
       for (let count = 0; count < 200; count++) {
         const beganMs = performance.now();
         if ((await this.#node.send([['INFO']])) > 0) throw new Error('INFO failed');
         durations.push(performance.now() - beganMs);
+        await sleep(50);
       }
     });
-    const median = durations.toSorted((left, right) => left - right)[100] ?? Number.NaN;
-    return `median ${round(median, 2)} ms; ${round(cpuMs / 200, 2)} ms of CPU each`;
+    const sorted = durations.toSorted((left, right) => left - right).map((ms) => round(ms, 2));
+    return `median ${sorted[100]} ms, fastest tenth ${sorted[20]} ms`;
   }
 
   /** The reads and the CPU include the writes of the keys that expire. */

@@ -4,7 +4,12 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
 import { limits } from '../../src/core/limits.ts';
+import { levelFor } from '../../src/core/ring/cluster-level.ts';
 import type { NodeApi } from '../../src/replica/node-api.ts';
+import type { ScanOutcome, ScanPlace } from '../../src/replica/requests/request-outcomes.ts';
+import { inMacrotask } from '../../src/sim/kernel/drain.ts';
+import { runWorld, type World } from '../../src/sim/kernel/simulation.ts';
+import { ordinaryCluster } from '../../src/sim/ordinary-cluster.ts';
 import { storeWith } from '../../src/sim/store-with.ts';
 import type { Store } from '../../src/storage/store.ts';
 import { SimulatedRedis } from '../support/redis/simulated-redis.ts';
@@ -102,3 +107,71 @@ test('writes of one client that wait too long for their group are refused, and c
     assert.equal(stage.node(1).counters()['key-queue.timeouts'], refused.length);
     assert.equal((await stage.node(1).get({ key: bytes('{busy}:last') })).kind, 'missing');
   }));
+
+async function keysUnder(node: NodeApi, prefix: string): Promise<string[]> {
+  const keys: string[] = [];
+  for (let from: ScanPlace | undefined = { high: 0, low: 0 }; from !== undefined;) {
+    const page: ScanOutcome = await node.scan({ from, limit: 20, prefix: bytes(prefix) });
+    assert.ok(page.kind === 'page');
+    keys.push(
+      ...page.entries.flatMap(({ key, digest }) => (digest.tombstone ? [] : Buffer.from(key).toString())),
+    );
+    from = page.next;
+  }
+  return keys.filter((key) => key.startsWith(prefix)).toSorted();
+}
+
+/** Writes and deletes in rounds, each of which ends with a power loss. The level rises half way. */
+async function listThroughUpgrade(world: World): Promise<void> {
+  const cluster = ordinaryCluster(world, {
+    nodes: 5,
+    config: { foundingLevel: levelFor.keyFilters - 1, upgrade: 'manual', partitions: 16 },
+    store: {
+      segmentBytesMax: 2_000,
+      preallocatedBytes: 0,
+      checkpointAfterBytes: 1_000,
+      compactionDeadBytesMin: 0,
+    },
+  });
+  const random = world.random.fork('keys');
+  const anyNode = (): NodeApi => random.pick(cluster.nodes).api ?? assert.fail('a node is down');
+  const restart = async (): Promise<void> => {
+    cluster.powerLoss('lose');
+    assert.ok(await cluster.startAll(20 * second));
+    await world.sleep(3 * second);
+  };
+  const held = new Set<string>();
+  await restart();
+  for (let round = 0; round < 6; round++) {
+    if (round === 3) await anyNode().members.upgrade();
+    const keys = [
+      ...new Set(named(80, () => `${random.pick(['cart/', 'user:', 'flat'])}${random.below(60)}`)),
+    ];
+    await write(anyNode(), keys);
+    for (const key of keys) held.add(key);
+    for (const key of keys.slice(0, 10)) {
+      assert.equal((await anyNode().delete({ key: bytes(key) })).kind, 'stored');
+      held.delete(key);
+    }
+    await restart();
+    const formats = cluster.nodes.flatMap(({ disk }) =>
+      disk.paths().flatMap((path) => (path.endsWith('.ckpt') ? [disk.readNow(path)?.[5]] : [])),
+    );
+    assert.equal(formats.includes(3), round >= 3);
+    for (const prefix of ['cart/', 'user:1', 'fl']) {
+      assert.deepEqual(
+        await keysUnder(anyNode(), prefix),
+        [...held].filter((key) => key.startsWith(prefix)).toSorted(),
+      );
+    }
+  }
+  const { branches, isComplete } = await anyNode().branches();
+  assert.deepEqual(
+    [branches.map(({ name }) => Buffer.from(name).toString()).toSorted(), isComplete],
+    [['cart/', 'user:'], true],
+  );
+}
+
+test('listings stay whole through power losses, compactions and the upgrade of the index', async () => {
+  for (const seed of [1, 2]) await inMacrotask(() => runWorld({ seed }, listThroughUpgrade));
+});
