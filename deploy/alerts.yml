@@ -7,21 +7,21 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: '{{ $labels.instance }} does not hear every other member'
+          summary: '{{ $labels.instance }} cannot reach every other member'
           help: docs/operations.md#alerts
       - alert: MiniDynamoAllDown
         expr: absent(mini_dynamo_members)
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: 'No node answers Prometheus'
+          summary: 'Prometheus cannot scrape any node'
           help: docs/operations.md#alerts
       - alert: MiniDynamoNotReady
         expr: mini_dynamo_ready == 0
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: 'A {{ $labels.operation }} at {{ $labels.instance }} may find no quorum'
+          summary: '{{ $labels.instance }} has too few replicas for a {{ $labels.operation }} quorum'
           help: docs/operations.md#alerts
       - alert: MiniDynamoQuorumMisses
         expr: rate(mini_dynamo_quorum_misses_total[5m]) > 0.1
@@ -35,24 +35,24 @@ groups:
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: '{{ $labels.instance }} has a problem with its disk or clock, which its /health names'
+          summary: '{{ $labels.instance }} has a disk or clock problem: see its /health'
           help: docs/operations.md#alerts
       - alert: MiniDynamoOverloaded
         expr: rate(mini_dynamo_overload_refusals_total[5m]) > 1
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: '{{ $labels.instance }} refuses {{ $value | humanize }} requests a second'
+          summary: '{{ $labels.instance }} is overloaded and rejects {{ $value | humanize }} requests a second'
           help: docs/operations.md#alerts
       - alert: MiniDynamoStandsStill
-        # One delay is counted each second, so this is the share of seconds with a long one.
+        # One delay is counted each second, so this is the fraction of seconds with a delay above 250 ms.
         expr: >-
           rate(mini_dynamo_event_loop_delay_seconds_count[5m])
           - ignoring(le) rate(mini_dynamo_event_loop_delay_seconds_bucket{le="0.25"}[5m]) > 0.1
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: '{{ $labels.instance }} stands still for a quarter of a second again and again'
+          summary: '{{ $labels.instance }} repeatedly stalls for more than 250 ms'
           help: docs/operations.md#alerts
       - alert: MiniDynamoHintsStay
         expr: mini_dynamo_hint_age_seconds > 3600
@@ -66,29 +66,29 @@ groups:
         for: 1h
         labels: { severity: warning }
         annotations:
-          summary: '{{ $labels.instance }} has differed from other owners for an hour'
+          summary: '{{ $labels.instance }} has been out of sync with other replicas for an hour'
           help: docs/operations.md#alerts
       - alert: MiniDynamoUnreadableKeys
         expr: mini_dynamo_unreadable_keys > 0
         for: 15m
         labels: { severity: critical }
         annotations:
-          summary: '{{ $value }} keys at {{ $labels.instance }} are damaged, and no other owner has them intact'
+          summary: '{{ $value }} keys at {{ $labels.instance }} are corrupt, and no other replica has an intact copy'
           help: docs/operations.md#alerts
       - alert: MiniDynamoFloorStandsStill
         expr: mini_dynamo_floor_lag_seconds > 86400
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: 'Deletes of the last {{ $value | humanizeDuration }} still take space at {{ $labels.instance }}'
+          summary: 'Tombstones of the last {{ $value | humanizeDuration }} cannot be purged at {{ $labels.instance }}'
           help: docs/operations.md#alerts
       - alert: MiniDynamoRegionBehind
-        # One alert for each region, however many nodes tell it. A cut of a few minutes sets off none.
+        # One alert for each region, however many nodes report it. A network partition of a few minutes does not fire it.
         expr: max without (instance) (mini_dynamo_region_behind_seconds) > 300
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: 'Region {{ $labels.region }} lacks what was written in the other one in the last {{ $value | humanizeDuration }}'
+          summary: 'Region {{ $labels.region }} has a replication lag of {{ $value | humanizeDuration }}'
           help: docs/operations.md#alerts
       - alert: MiniDynamoDiskNearlyFull
         expr: mini_dynamo_disk_free_bytes < 0.1 * mini_dynamo_disk_size_bytes
@@ -98,7 +98,7 @@ groups:
           summary: '{{ $labels.instance }} has {{ $value | humanize1024 }}B of disk left'
           help: docs/operations.md#alerts
       - alert: MiniDynamoBackupOld
-        # One alert for the cluster, also if it never had a backup. A nightly one may take two hours longer than usual.
+        # One alert for the cluster, even if it never had a backup. A nightly backup may take two hours longer than usual.
         expr: time() - max by (job, namespace) (mini_dynamo_last_backup_timestamp_seconds) > 26 * 3600
         for: 1h
         labels: { severity: warning }
@@ -110,12 +110,12 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: 'Peers refuse the certificate of {{ $labels.instance }} in {{ $value | humanizeDuration }}'
+          summary: 'The peer certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}'
           help: docs/operations.md#alerts
       - alert: MiniDynamoClientCertificateExpires
         expr: mini_dynamo_client_certificate_expires_timestamp_seconds - time() < 14 * 86400
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: 'Clients refuse the certificate of {{ $labels.instance }} in {{ $value | humanizeDuration }}'
+          summary: 'The client-facing certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}'
           help: docs/operations.md#alerts

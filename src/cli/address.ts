@@ -16,11 +16,11 @@ export interface Address {
 
 /** Paths of PEM files for clients that connect to an address by TLS. */
 export interface AddressTls {
-  /** The authorities to trust; those of the system by default. */
+  /** The CA certificates to trust; the system's by default. */
   readonly ca?: string | undefined;
-  /** The certificate that this client shows to a node that asks for one, and its key. */
+  /** The certificate that this client presents to a node that asks for one, and its key. */
   readonly shown?: { readonly cert: string; readonly key: string } | undefined;
-  /** The host that the certificate of the node names, where the address has another. */
+  /** The host name to verify the node's certificate against, if it differs from `host`. */
   readonly name?: string | undefined;
 }
 
@@ -37,7 +37,7 @@ export function parseAddress(text: string): ParsedAddress {
   if (!parsed.ok) return parsed;
   const { host, port } = parsed.address;
   if (host === '' || host === '0.0.0.0' || host === '::') {
-    return refused('an address that the others can connect to (--listen sets the address to bind)');
+    return refused('an address that other nodes can connect to (--listen sets the address to bind)');
   }
   if (port === 0) return refused(`${addressForm}, with a port from 1 to 65535`);
   return parsed;
@@ -68,7 +68,7 @@ export function urlOf(address: Address): string {
   return `${address.tls === undefined ? 'http' : 'https'}://${formatAddress(address)}`;
 }
 
-/** The address that a node binds, with what its own machine needs to connect to it there. */
+/** The address that a node binds, with the TLS settings that a client on the same machine needs. */
 export function boundAddressOf(listen: Address, { host, tls }: Address): Address {
   return tls === undefined ? listen : { ...listen, tls: { ...tls, name: host } };
 }

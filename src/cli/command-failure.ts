@@ -1,6 +1,6 @@
 /**
- * Exit codes of commands: 0 for success, 1 for failure, 2 for wrong arguments, configuration or data. A script can
- * tell a missing key from a typing mistake by it, and a supervisor that a node would never start.
+ * Exit codes of commands: 0 for success, 1 for failure, 2 for wrong arguments, configuration or data. They let a script
+ * distinguish a missing key from a typo, and let a supervisor see that a restart will not help.
  */
 
 import { StoreError, type ErrorCode } from '../core/errors.ts';
@@ -9,11 +9,11 @@ export const exitCodes = {
   ok: 0,
   failed: 1,
   usage: 2,
-  /** Tells the main process of a node that this worker is no member any more. */
+  /** Tells the main process of a node that this worker is no longer a member. */
   workerGone: 3,
 } as const;
 
-/** Ends a command with exit code 1 and a message for its user. */
+/** Fails a command with exit code 1 and a message for its user. */
 export class CommandFailure extends Error {
   constructor(message: string, options?: ErrorOptions) {
     super(message, options);
@@ -21,7 +21,7 @@ export class CommandFailure extends Error {
   }
 }
 
-/** Ends a command with exit code 2: its arguments are wrong. */
+/** Fails a command with exit code 2: its arguments are wrong. */
 export class UsageFailure extends Error {
   constructor(message: string) {
     super(message);
@@ -29,7 +29,7 @@ export class UsageFailure extends Error {
   }
 }
 
-/** Errors that come again with each call, until a person has corrected something. */
+/** Permanent errors: they recur until an operator fixes the cause. */
 const lasting: ReadonlySet<ErrorCode> = new Set(['CONFIG_INVALID', 'FORMAT_UNSUPPORTED', 'LOG_CORRUPT']);
 
 export function exitCodeOf(error: unknown): number {

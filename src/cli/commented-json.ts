@@ -1,9 +1,9 @@
-/** JSON as people write it in an editor: with comments, and with a comma behind the last value. */
+/** JSON as people write it in an editor: with comments, and with trailing commas. */
 
 const comments = /"(?:[^"\\]|\\.)*"|\/\/.*|\/\*[^]*?\*\//g;
 const lastCommas = /"(?:[^"\\]|\\.)*"|(?<![[{,]\s*),(?=\s*[}\]])/g;
 
-/** The text with spaces in place of comments and last commas, so that errors name the right position. */
+/** The text with spaces in place of comments and trailing commas, so that errors name the right position. */
 export function plainJson(text: string): string {
   return withoutComments(text).replaceAll(lastCommas, blank);
 }

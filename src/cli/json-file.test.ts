@@ -47,7 +47,7 @@ test('an unreadable file is refused with its path and the reason', async () => {
   await assert.rejects(readJsonText(folder, ''), /cannot be read: it is a folder \(EISDIR\)/);
 });
 
-test('comments and commas behind the last values are as editors allow them, and text stays text', () => {
+test('comments and trailing commas are allowed, and strings are left unchanged', () => {
   const text = `// The cluster of "shop"
   { "url": "http://a//b, /* c */", /* two
      lines */ "list": [1, 2, ], // "list": 3

@@ -32,7 +32,8 @@ export async function readJsonText(
 }
 
 /**
- * Parses JSON, which may have comments and commas behind the last values; throws `CONFIG_INVALID` for other text and for repeated fields. `path` is only for messages.
+ * Parses JSON, which may have comments and trailing commas; throws `CONFIG_INVALID` for other text and for repeated fields. `path`
+ * is only for messages.
  */
 export function parseJson(written: string, path: string): unknown {
   const text = plainJson(written);

@@ -1,7 +1,4 @@
-/**
- * Commands that the program prints for people. Pasted into the same terminal, they work as promised and on
- * the right cluster.
- */
+/** Formats the commands that messages suggest. Pasted into the same terminal, such a command runs as is, on the same cluster. */
 
 import { basename, delimiter, dirname, relative } from 'node:path';
 

@@ -4,38 +4,35 @@ const kibibyte = 1024;
 const mebibyte = 1024 * kibibyte;
 
 export const programLimits = {
-  /** A connection is made anew after so many times `timing.peerDownAfterMs` without a byte: 6.4 s. */
+  /** A peer connection is reopened after this multiple of `timing.peerDownAfterMs` without a byte: 6.4 s. */
   peerSilenceFactor: 4,
-  /**
-   * Workers of one node: a machine with more cores has better things to do with them than heartbeats to each
-   * other.
-   */
+  /** Maximum workers per node. More workers would waste CPU on heartbeats to each other. */
   workersMax: 64,
-  /** Pauses before a worker that ended is started again: short at first, and longer for one that keeps ending. */
+  /** Backoff before a worker that exited is restarted: short at first, and longer if it keeps crashing. */
   workerRestartMsMin: 100,
   workerRestartMsMax: 10_000,
-  /** A worker that lived so long was fine: the pauses start from the shortest again. */
+  /** A worker that ran this long counts as stable, which resets its backoff. */
   workerStableMs: 30_000,
-  /** Longest `nodes.json` that is read: 256 members with every field take 60 KiB. */
+  /** Largest `nodes.json` that is read: 256 members with every field take 60 KiB. */
   nodesFileBytesMax: 1 * mebibyte,
-  /** The interval at which a node looks for changes of its users; a look costs 20 µs. */
+  /** The interval at which a node checks its users file for changes; a check costs 20 µs. */
   usersCheckMs: 2_000,
-  /** The interval at which a node checks for its log whether clients are served; a check costs 50 µs. */
+  /** The interval at which a node checks its readiness and failed requests, to log them; a check costs 50 µs. */
   serviceCheckMs: 1_000,
   /** The time that a node must be ready again before its log says so, and the time that it may take to become ready. */
   serviceSteadyMs: 10_000,
-  /** While requests fail, a line tells how many at most this often. */
+  /** Minimum interval between log lines that count failed requests. */
   failureLineMs: 60_000,
-  /** Longest answer that a command takes from a node: the longest value, with room to spare. */
+  /** Largest reply that a command accepts from a node: the largest value, plus a margin. */
   clientReplyBytesMax: 80 * mebibyte,
-  /** Longest line of an import: text of the longest value, with every character escaped, and a key. */
+  /** Longest line of an import: text of the largest value, with every character escaped, and a key. */
   importLineBytesMax: 129 * mebibyte,
-  /** An import names the lines that it cannot take, and stops after this many. */
+  /** An import names the lines that it cannot import, and stops after this many. */
   importFaultsMax: 20,
-  /** A `node.log` longer than this is set aside when its node starts; the one before is dropped. */
+  /** A `node.log` larger than this is rotated when its node starts; the previously rotated file is deleted. */
   nodeLogBytesMax: 16 * mebibyte,
-  /** Log lines in memory for a reader that does not take them; past it they are left out and counted. */
+  /** Maximum log output to buffer for a slow reader; further lines are dropped and counted. */
   unreadLogBytesMax: 1 * mebibyte,
-  /** Seeds that `simulate` runs unless it is told how many. */
+  /** The default number of seeds for `simulate`. */
   simulatedSeeds: 200,
 } as const;

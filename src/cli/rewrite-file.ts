@@ -1,9 +1,9 @@
 /**
- * Writes new text into a file that belongs to others too, such as `nodes.json`.
+ * Rewrites a shared file, such as `nodes.json`, in place.
  *
- * It stays the same file. So it keeps its owner, its group and its mode, and a container in which it is mounted alone
- * sees the change; a new file under its name would take all that away. The new text is first made durable beside it,
- * as `<file>.new`, where a power cut leaves it whole. That name also keeps out other commands meanwhile.
+ * The file keeps its inode, and so its owner, group and mode, and a container that bind-mounts it sees the change. Renaming a new
+ * file over it would lose these properties. The new text is first fsynced to `<file>.new`, so that a complete copy survives a
+ * power loss. That file also locks out other commands.
  */
 
 import { chmod, chown, open, readFile, realpath, rm, stat } from 'node:fs/promises';
@@ -13,13 +13,13 @@ import { errnoOf } from '../platform/disk/disk-error.ts';
 import { CommandFailure } from './command-failure.ts';
 import { reasonOf } from './system-error.ts';
 
-/** A change takes milliseconds; a copy that stays longer is what a power cut or a killed command has left. */
+/** A rewrite takes milliseconds, so a `.new` file that stays longer was left by a power loss or a killed command. */
 const waitMsMax = 10_000;
 const lookAgainMs = 50;
 
 /**
- * Replaces the text of a file by what `next` returns, which may read the file: no other command changes it meanwhile.
- * A missing file is made for those who may read `model`. Throws `CommandFailure`, with the file as it was.
+ * Replaces the text of a file by what `next` returns, which may read the file: no other command changes it meanwhile. A missing
+ * file is created with the permissions of `model`. Throws `CommandFailure`, with the file as it was.
  */
 export async function rewriteFile(
   path: string,
@@ -56,9 +56,12 @@ async function makeAlone(copy: string): Promise<void> {
     } catch (error) {
       if (errnoOf(error) !== 'EEXIST') throw error;
       if (waitedMs >= waitMsMax) {
-        throw new Error(`${copy} is left of a change that was cut off; compare the two, and delete it`, {
-          cause: error,
-        });
+        throw new Error(
+          `${copy} was left by an interrupted edit; compare it with the original, then delete it`,
+          {
+            cause: error,
+          },
+        );
       }
       await sleep(lookAgainMs);
     }
@@ -94,7 +97,7 @@ async function overwrite(path: string, bytes: Buffer): Promise<void> {
   const file = await open(path, 'r+');
   try {
     const { size } = await file.stat();
-    // Line ends cover the rest of a longer text, so that a node that reads at this moment finds whole JSON.
+    // Newlines overwrite the tail of a longer old text, so that a node that reads at this moment finds valid JSON.
     const rest = Buffer.alloc(Math.max(0, size - bytes.length), '\n');
     await file.writeFile(Buffer.concat([bytes, rest]));
     await file.truncate(bytes.length);

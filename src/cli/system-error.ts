@@ -16,8 +16,8 @@ const actions: Readonly<Record<string, string>> = {
   scandir: 'list the folder',
   rmdir: 'remove',
   unlink: 'remove',
-  lstat: 'look at',
-  stat: 'look at',
+  lstat: 'access',
+  stat: 'access',
 };
 
 const reasons: Readonly<Record<string, string>> = {
@@ -31,14 +31,14 @@ const reasons: Readonly<Record<string, string>> = {
   ENOSPC: 'the disk is full',
 };
 
-/** The sentence in which a command tells its user about an error that ended it. */
+/** The sentence with which a command reports a fatal error. */
 export function describeError(error: unknown): string {
   if (error instanceof CommandFailure || error instanceof UsageFailure || error instanceof StoreError) {
     return error.message;
   }
   const refused = describeSystemError(error);
   if (refused !== undefined) return refused;
-  // An unexpected error is a defect: its stack helps to report it.
+  // An unexpected error is a bug: its stack helps to report it.
   return isError(error) ? (error.stack ?? error.message) : errorMessageOf(error);
 }
 

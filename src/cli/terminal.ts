@@ -37,7 +37,7 @@ export function writeBytes(bytes: Uint8Array): Promise<void> {
 
 let hasReader = true;
 
-/** False once the reader of the results has gone, such as `head`. Commands that run until then should end. */
+/** False once the reader of the results has gone, such as `head`. Commands that run indefinitely should then exit. */
 export function isRead(): boolean {
   return hasReader;
 }

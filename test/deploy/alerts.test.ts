@@ -57,14 +57,14 @@ const faults: readonly Fault[] = [
   {
     alert: 'MemberDown',
     told: { peers_up: always(1) },
-    summary: 'n1 does not hear every other member',
+    summary: 'n1 cannot reach every other member',
   },
-  { alert: 'AllDown', told: undefined, labels: {}, summary: 'No node answers Prometheus' },
+  { alert: 'AllDown', told: undefined, labels: {}, summary: 'Prometheus cannot scrape any node' },
   {
     alert: 'NotReady',
     told: { 'ready{operation="write"}': always(0) },
     labels: { instance: 'n1', operation: 'write' },
-    summary: 'A write at n1 may find no quorum',
+    summary: 'n1 has too few replicas for a write quorum',
   },
   {
     alert: 'QuorumMisses',
@@ -75,17 +75,17 @@ const faults: readonly Fault[] = [
   {
     alert: 'Unhealthy',
     told: { healthy: always(0) },
-    summary: 'n1 has a problem with its disk or clock, which its /health names',
+    summary: 'n1 has a disk or clock problem: see its /health',
   },
   {
     alert: 'Overloaded',
     told: { overload_refusals_total: growing(120) },
-    summary: 'n1 refuses 2 requests a second',
+    summary: 'n1 is overloaded and rejects 2 requests a second',
   },
   {
     alert: 'StandsStill',
     told: { 'event_loop_delay_seconds_bucket{le="0.25"}': growing(48) },
-    summary: 'n1 stands still for a quarter of a second again and again',
+    summary: 'n1 repeatedly stalls for more than 250 ms',
   },
   {
     alert: 'HintsStay',
@@ -96,23 +96,23 @@ const faults: readonly Fault[] = [
   {
     alert: 'OwnersDiffer',
     told: { owners_different: always(1) },
-    summary: 'n1 has differed from other owners for an hour',
+    summary: 'n1 has been out of sync with other replicas for an hour',
   },
   {
     alert: 'UnreadableKeys',
     told: { unreadable_keys: always(2) },
-    summary: '2 keys at n1 are damaged, and no other owner has them intact',
+    summary: '2 keys at n1 are corrupt, and no other replica has an intact copy',
   },
   {
     alert: 'FloorStandsStill',
     told: { floor_lag_seconds: always(2 * day) },
-    summary: 'Deletes of the last 2d 0h 0m 0s still take space at n1',
+    summary: 'Tombstones of the last 2d 0h 0m 0s cannot be purged at n1',
   },
   {
     alert: 'RegionBehind',
     told: { 'region_behind_seconds{region="us"}': always(600) },
     labels: { region: 'us' },
-    summary: 'Region us lacks what was written in the other one in the last 10m 0s',
+    summary: 'Region us has a replication lag of 10m 0s',
   },
   { alert: 'DiskNearlyFull', told: { disk_free_bytes: always(9) }, summary: 'n1 has 9B of disk left' },
   {
@@ -124,12 +124,12 @@ const faults: readonly Fault[] = [
   {
     alert: 'CertificateExpires',
     told: { peer_certificate_expires_timestamp_seconds: always(10 * day) },
-    summary: 'Peers refuse the certificate of n1 in 9d 23h 50m 0s',
+    summary: 'The peer certificate of n1 expires in 9d 23h 50m 0s',
   },
   {
     alert: 'ClientCertificateExpires',
     told: { client_certificate_expires_timestamp_seconds: always(10 * day) },
-    summary: 'Clients refuse the certificate of n1 in 9d 23h 50m 0s',
+    summary: 'The client-facing certificate of n1 expires in 9d 23h 50m 0s',
   },
 ];
 

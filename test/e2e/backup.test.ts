@@ -116,7 +116,7 @@ test('a backup under load has every write that was acknowledged before its start
   isLoading = false;
   await Promise.all([load, moving]);
   assert.match(stdout, /is a backup of the whole cluster/);
-  assert.match(stdout, /linked, which takes no space/);
+  assert.match(stdout, /hard-linked, no extra space/);
   // The nodes keep no copy.
   assert.deepEqual(await readdir(join(first.dataDirectory('n1'), 'copies-for-backup')), []);
   assert.match((await command(first, 'backup', folder)).stderr, /is not empty/);
@@ -135,7 +135,7 @@ test('it goes into a running cluster of other nodes, and nothing newer is overwr
   await other.client('other0').delete(deleted);
   const folder = join(first.folder, 'backup');
   const { stdout } = await succeed(other, 'restore', folder, '--merge');
-  assert.match(stdout, /; 1 had this version or a newer one, .*\n1 key was deleted there since/);
+  assert.match(stdout, /; 1 had this version or a newer one, .*\n1 key was deleted in the cluster since/);
   assert.equal(await valueIn(other, kept), '1000000');
   assert.equal(await valueIn(other, deleted), undefined);
   await succeed(other, 'restore', folder, '--merge', '--overwrite');
@@ -148,7 +148,7 @@ test('it goes back to the stopped nodes, but not over their data unasked', async
   const isLocked = await command(first, 'restore', folder, '--replace', ...dataDir);
   assert.match(isLocked.stderr, /n1 is held by process/);
   await Promise.all(first.ids.map((id) => first.stop(id)));
-  assert.match((await command(first, 'restore', folder, ...dataDir)).stderr, /has data. With --replace/);
+  assert.match((await command(first, 'restore', folder, ...dataDir)).stderr, /has data. Add --replace/);
   const { stderr } = await succeed(first, 'restore', folder, '--replace', ...dataDir);
   assert.equal(stderr.match(/The former data is in /g)?.length, 3);
   await first.start();
@@ -170,7 +170,7 @@ test('an export has each key as a line, and becomes the same keys elsewhere', as
     /^\{"key":"export\/hash","hash":\{"name":"Ada"\},"expires_at_ms":\d+,"version":"[^"]+"\}$/m,
   );
   assert.match(text, /^\{"key":"export\/text","value":"hello","version":"[^"]+"\}$/m);
-  assert.match((await command(first, 'export', file)).stderr, /is there already/);
+  assert.match((await command(first, 'export', file)).stderr, /already exists/);
 
   const input = gzipSync(`\ufeff${text.replaceAll('\n', '\r\n')}`);
   const imported = await runCommand(['import', '--config', other.local.configPath], { input });
@@ -187,7 +187,7 @@ test('a backup of one node names those that it lacks, and is restored only on re
   for (const where of [['--merge'], ['--replace', '--data-dir', join(first.folder, 'nowhere')]]) {
     const refused = await command(first, 'restore', folder, ...where);
     assert.equal(refused.code, 1);
-    assert.match(refused.stderr, /The backup has n2, without n1, n3: .* With --partial /);
+    assert.match(refused.stderr, /The backup has n2, without n1, n3: .* Add --partial /);
   }
   await succeed(other, 'restore', folder, '--merge', '--partial');
 });
@@ -211,7 +211,10 @@ test('a backup that is damaged or incomplete is refused with the reason', async 
     assert.ok(incomplete.stderr.includes(`incomplete: ${path} is missing`), incomplete.stderr);
   }
   await rm(join(folder, 'backup.json'));
-  assert.match((await command(other, 'restore', folder)).stderr, /was not finished: it has no backup.json/);
+  assert.match(
+    (await command(other, 'restore', folder)).stderr,
+    /is an unfinished one: it has no backup.json/,
+  );
 });
 
 test('a backup is repeated while a node is busy with another one, and --keep removes old ones only after a success', async () => {

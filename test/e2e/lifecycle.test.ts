@@ -130,7 +130,7 @@ test('status has a line for each node with its figures', async () => {
   const [heading, ...lines] = (await succeeds('status')).trim().split('\n');
   assert.match(
     heading ?? '',
-    /^NODE +ADDRESS +UP +READY +KEYS +LOG +HINTS +PARTITIONS +PEERS +EQUAL +FLOOR +VOUCHES +SPARE$/,
+    /^NODE +ADDRESS +UP +READY +KEYS +LOG +HINTS +PARTITIONS +PEERS +IN-SYNC +FLOOR +VOUCHES +SPARE$/,
   );
   // Below the table are remarks, such as what holds a floor.
   const rows = lines.filter((line) => /^n\d +\d/.test(line));

@@ -58,7 +58,7 @@ function outputOf(words: readonly string[], { code, stdout, stderr }: CommandRes
 
 /** The version that a printed plan asks to apply. */
 function versionIn(plan: string): string {
-  const version = /^To do it: .* apply (\d+) /m.exec(plan)?.[1];
+  const version = /^To apply it: .* apply (\d+) /m.exec(plan)?.[1];
   assert.ok(version !== undefined, plan);
   return version;
 }
@@ -184,7 +184,7 @@ test('a node joins, one leaves, and a dead one is replaced, while clients go on'
   const leaving = await succeeds('leave', 'n1');
   await assertNamed('n3');
   await assertOnOwners(kept);
-  assert.match(await succeeds('apply', versionIn(leaving)), /^n1 has left: its process ends by itself/m);
+  assert.match(await succeeds('apply', versionIn(leaving)), /^n1 has left: its process exits automatically/m);
   await cluster.lookAgain();
   assert.deepEqual(cluster.ids, ['n2', 'n3', 'n4']);
   await assertNamed('n3');
@@ -200,7 +200,7 @@ test('a node joins, one leaves, and a dead one is replaced, while clients go on'
   interrupted.child.kill('SIGINT');
   const { code, stderr } = await interrupted.result;
   assert.equal(code, 1);
-  assert.match(stderr, /^The change goes on if it has begun: .* members /m);
+  assert.match(stderr, /^If the change has started, it continues: .* members /m);
   assert.ok(await waitUntil(async () => !(await clusterPage(clientOf('n2'))).changing, { boundMs }));
   await cluster.lookAgain();
   assert.deepEqual(cluster.ids, ['n2', 'n4', 'n5']);

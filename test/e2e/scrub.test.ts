@@ -33,16 +33,16 @@ test('a scrub finds a changed byte on the disk of one node, and the other owners
   }
   assert.match(
     await succeeds('scrub', 'n3'),
-    /^n3: 20 records, .* read; 0 damaged, 0 sums of partitions wrong$/m,
+    /^n3: 20 records, .* read; 0 corrupt, 0 partition hashes wrong$/m,
   );
   assert.equal(await damageValue(cluster.dataDirectory('n3'), 'the value 7.'), 1);
   const output = await succeeds('scrub');
-  assert.match(output, /^n3: 20 records, .* read; 1 damaged, /m);
-  assert.match(output, /^n3: healed; 1 fetched from other owners$/m);
+  assert.match(output, /^n3: 20 records, .* read; 1 corrupt, /m);
+  assert.match(output, /^n3: repaired; 1 fetched from other replicas$/m);
   // The coordinator may have hints too.
-  assert.match(output, /^n1: 2\d records, .* read; 0 damaged, /m);
+  assert.match(output, /^n1: 2\d records, .* read; 0 corrupt, /m);
   assert.equal((await cluster.client('n3').localRecord('key 7')).kind, 'value');
-  assert.match(await succeeds('scrub', 'n3'), /; 0 damaged, /);
+  assert.match(await succeeds('scrub', 'n3'), /; 0 corrupt, /);
 });
 
 test('why tells that the healed copy came by anti-entropy, and the others from their coordinator', async () => {
@@ -63,7 +63,7 @@ test('why tells that the healed copy came by anti-entropy, and the others from t
 test('repair and compact work on a healthy cluster and say so', async () => {
   assert.match(await succeeds('repair'), /^n1: 256 partitions with n2: nothing differed$/m);
   assert.match(await succeeds('repair', '--key', 'key 7'), /^n2: 1 partition with n3: nothing differed$/m);
-  assert.match(await succeeds('compact', 'n1'), /^n1: the log takes [\d.]+ KiB, before [\d.]+ KiB$/m);
+  assert.match(await succeeds('compact', 'n1'), /^n1: the log takes [\d.]+ KiB, previously [\d.]+ KiB$/m);
   const refused = await run('repair', 'n1', '--partition', '100000');
   assert.equal(refused.code, 1);
   assert.match(refused.stderr, /partition must be below 256/);

@@ -104,7 +104,7 @@ test('writes through two nodes stay beside each other until one that has seen bo
   // A command changes the list while clients go on, and then that node is let in and follows.
   const load = writeOn(cluster, ['n1', 'n2']);
   const changed = await run('settings', '--siblings', '["cart/","notes/"]');
-  const agreed = 'as the members have agreed, whatever the nodes files say.';
+  const agreed = 'as set cluster-wide, which overrides the nodes files.';
   assert.equal(changed.stdout.trim(), `Keys under cart/, notes/ keep siblings, ${agreed}`, changed.stderr);
   assert.match(changed.stderr, /^Keys under profile\/ have one value again/);
   await Promise.all([run('put', 'notes/1', 'a', '--node', 'n1'), run('put', 'notes/1', 'b', '--node', 'n2')]);

@@ -126,7 +126,7 @@ test('two workers share a port, and a worker that is killed comes back while wri
   child.kill('SIGTERM');
   const { code, stderr } = await result;
   assert.equal(code, 0, stderr);
-  assert.match(stderr, /worker\.ended {2}worker 2 was ended by SIGKILL/);
+  assert.match(stderr, /worker\.ended {2}worker 2 was killed by SIGKILL/);
   assert.match(stderr, /workers\.stopped {2}all workers stopped cleanly/);
   for (const worker of workers) assert.equal(await stillRuns(worker), false);
 });
@@ -155,7 +155,7 @@ test('when the process that started them is killed the workers end, and the next
 
 test('another number of workers is refused while each key is on one of them', async () => {
   const refusals: readonly (readonly [workers: string, message: RegExp])[] = [
-    ['1', /worker-2 holds the records of worker 2, and with one worker nobody would look at them/],
+    ['1', /worker-2 holds the records of worker 2, and with one worker they would never be read/],
     ['3', /was made with 2 workers, not 3; where each key has one copy/],
   ];
   for (const [workers, message] of refusals) {
@@ -172,7 +172,7 @@ test('when a worker cannot start none of them runs, and the reason is told', asy
   const { code, stderr } = await serve('2', 'torn').result;
   assert.equal(code, 2, stderr);
   assert.match(stderr, /node-state\.json cannot be believed/);
-  assert.match(stderr, /Worker 2 ended with exit code 2 before it served, so none is kept running/);
+  assert.match(stderr, /Worker 2 exited with code 2 before it served, so none is kept running/);
 });
 
 test('no worker begins new data when the port of one is taken', async () => {

@@ -118,7 +118,7 @@ export const accessMutations: readonly Mutation[] = [
     name: 'access-broken-file',
     promise: 'users that are gone from the file do not open the store to everybody',
     file: 'src/cli/node/users-watch.ts',
-    find: 'throw new Error(`${nodesFile} has none any more; a restart lets everybody in`);',
+    find: 'throw new Error(`${nodesFile} no longer has users; a restart would turn authentication off`);',
     replace: 'access.users = undefined; return;',
     tests: ['src/cli/node/users-watch.test.ts'],
   },

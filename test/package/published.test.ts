@@ -199,7 +199,7 @@ test('the installed package prints its help', () => {
 test('the installed package simulates a seed, in a thread', () => {
   assert.match(
     run(node, [command, 'simulate', '--seed', '1074'], folder),
-    /^✔ no promise broken in 1 seed; /,
+    /^✔ no guarantee violated in 1 seed; /,
   );
 });
 

@@ -1,4 +1,4 @@
-/** Asks nodes by the table of routes (`routes.ts`), which says what a command reads of each answer. */
+/** Typed HTTP requests from commands to nodes. `routes.ts` has the schema of each reply. */
 
 import { formatAddress, type Address } from '../address.ts';
 import { CommandFailure } from '../command-failure.ts';
@@ -7,9 +7,9 @@ import { requestNode, type NodeRequest } from './node-client.ts';
 import { checkLogin, describeRefusal, foreignReply, parseReply } from './reply-fields.ts';
 import { routes, type AnswerTo, type RouteName } from './routes.ts';
 
-/** A node on a busy machine is slow, not ill. */
+/** A node on a busy machine is slow, not unhealthy. */
 const pageTimeoutMs = 5_000;
-/** A change needs the members to agree, which takes several answers from each. */
+/** A POST may need consensus among the members, which takes several round trips. */
 const changeTimeoutMs = 30_000;
 
 export interface Input {
@@ -25,7 +25,7 @@ export type Said<Answer> =
   | { readonly kind: 'refused'; readonly status: number; readonly message: string }
   | { readonly kind: 'unreachable' | 'unanswered'; readonly message: string };
 
-/** Asks a node for an answer, and returns the outcome, also a refusal or silence. Throws `LoginFailure`. */
+/** Sends a request and returns its outcome, which may be a refusal or no reply. Throws `LoginFailure`. */
 export async function tryToAsk<Name extends RouteName>(
   address: Address,
   route: Name,
@@ -50,7 +50,7 @@ export async function tryToAsk<Name extends RouteName>(
   return answer === undefined ? { kind: 'refused', status, message: foreignReply } : { kind: 'told', answer };
 }
 
-/** Asks for a page that the caller can do without: undefined if the node refuses or is silent. Throws `LoginFailure`. */
+/** Requests an optional page: undefined if the node refuses or does not reply. Throws `LoginFailure`. */
 export async function pageOf<Name extends RouteName>(
   address: Address,
   route: Name,
@@ -60,7 +60,7 @@ export async function pageOf<Name extends RouteName>(
   return said.kind === 'told' ? said.answer : undefined;
 }
 
-/** Asks a node for an answer. Throws `CommandFailure` if it refuses or is silent. */
+/** Sends a request and returns the reply. Throws `CommandFailure` if the node refuses or does not reply. */
 export async function ask<Name extends RouteName>(
   node: InspectedNode,
   route: Name,

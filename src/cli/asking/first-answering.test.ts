@@ -15,13 +15,13 @@ async function node(context: TestContext, answer: (reply: ServerResponse) => voi
   return { host: '127.0.0.1', port: (server.address() as AddressInfo).port };
 }
 
-test('a node that takes more than a second is not called down, and a silent one is passed over', async (context) => {
+test('a node that takes more than a second does not count as down, and an unresponsive node is skipped', async (context) => {
   const silent = await node(context, () => undefined);
   const slow = await node(context, (reply) => void setTimeout(() => reply.end('ok'), 1_500));
   assert.deepEqual(await firstAnswering([silent, slow]), { kind: 'found', address: slow });
 });
 
-test('an unhealthy node is better than none, and each silent one is named with its reason', async (context) => {
+test('an unhealthy node is better than none, and each unresponsive node is named with its error', async (context) => {
   const full = await node(context, (reply) => reply.writeHead(503).end('DISK_FULL: no space'));
   const [port = 0] = await freePorts(1);
   const down = { host: '127.0.0.1', port };

@@ -1,4 +1,4 @@
-/** Chooses the node that a command asks, by probing the candidates. */
+/** Chooses the node to which a command sends its requests, by probing the candidates. */
 
 import { setTimeout as sleep } from 'node:timers/promises';
 

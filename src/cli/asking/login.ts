@@ -1,6 +1,6 @@
 /**
- * The user as whom commands ask nodes: `--user name:password`, or else `MINI_DYNAMO_USER`, which other users of the
- * machine do not see in its list of processes.
+ * The credentials with which commands authenticate: `--user name:password`, or else `MINI_DYNAMO_USER`, which does not show in the
+ * machine's process list.
  */
 
 import type { Command } from 'commander';
@@ -15,7 +15,7 @@ let given: string | undefined;
 /** Adds `--user` to a command that asks nodes. */
 export function withLogin(command: Command): Command {
   return command
-    .option('--user <name:password>', `who asks, if the nodes have users (default: ${loginVariable})`)
+    .option('--user <name:password>', `credentials, if the cluster has users (default: ${loginVariable})`)
     .hook('preAction', async (_, action) => {
       const { user } = action.opts<{ readonly user?: string }>();
       if (user === undefined || user.includes(':')) given = user;

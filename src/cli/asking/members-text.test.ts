@@ -85,28 +85,31 @@ test('members are shown as they see each other', () => {
     table,
     [
       'NODE  ADDRESS   VERSION  ZONE  WEIGHT  OWNS  STATE',
-      'n1    n1:9001   0.2.0               1     0  up, but down for n3, to leave',
-      'n2    n2:9001   0.2.0               1   256  up, but down for n1',
-      'n3    n3:9001   0.2.0    b          1   256  up, fetches 12 partitions, to get weight 2',
-      'n10   n10:9001  -                   2   256  down 4h 0m, heard by nobody',
+      'n1    n1:9001   0.2.0               1     0  up, but unreachable from n3, to leave',
+      'n2    n2:9001   0.2.0               1   256  up, but unreachable from n1',
+      'n3    n3:9001   0.2.0    b          1   256  up, fetching 12 partitions, to get weight 2',
+      'n10   n10:9001  -                   2   256  down 4h 0m, seen by no member',
     ].join('\n'),
   );
 });
 
-test('the level is told, and who keeps it from rising', () => {
+test('the compatibility level is shown, with the members that block a higher level', () => {
   const members = (...speaks: readonly (number | null)[]): Member[] =>
     speaks.map((level, index) => member(`n${index + 1}`, { speaks: level }));
-  assert.equal(levelText(page(...members(2, 2))), 'The cluster has level 2.');
+  assert.equal(levelText(page(...members(2, 2))), 'The cluster has compatibility level 2.');
   const first = (...speaks: readonly (number | null)[]): string =>
     levelText({ ...page(...members(...speaks)), level: 1 });
-  assert.equal(first(2, 1, null), 'The cluster has level 1. Level 2 waits for n2, n3.');
+  assert.equal(
+    first(2, 1, null),
+    'The cluster has compatibility level 1. Level 2 needs an upgrade of n2, n3.',
+  );
   assert.match(
     first(2, 2),
-    /^The cluster has level 1, and all members speak a later one: mini-dynamo upgrade /,
+    /^The cluster has compatibility level 1, and all members support a higher one: run mini-dynamo upgrade /,
   );
 });
 
-test('a plan says who comes and goes, and how much that moves', () => {
+test('a plan names the nodes that join and leave, and the data that moves', () => {
   const joins = plan([row('n1', 256, 192), row('n4', 0, 96), row('n4-2', 0, 96)]);
   assert.equal(planSentence(joins), 'n4 joins: 192 of 768 copies move, about 3.0 GiB');
   assert.equal(
@@ -140,22 +143,22 @@ test('a plan that may lose writes, or make requests wait, says so', () => {
   assert.match(slow, /^3 partitions get several new owners at once/);
 });
 
-test('progress names who still fetches, and for whom that waits', () => {
+test('progress names the nodes that are still fetching, and the nodes that block them', () => {
   const fetching = member('n4', { gains: 192, to_fetch: 62 });
-  assert.match(progressText(page(member('n1'), fetching)), /n4 has 130 of 192$/);
-  assert.match(progressText(page({ ...fetching, up: false, heard_by: [] })), /waits for n4, down$/);
+  assert.match(progressText(page(member('n1'), fetching)), /n4 has 130 of 192 partitions$/);
+  assert.match(progressText(page({ ...fetching, up: false, heard_by: [] })), /waiting for n4 \(down\)$/);
   assert.equal(
     progressText(page(member('n1', { owns: 0, wish: { go: 'leave' } }))),
-    'n1 hands over what is left',
+    'n1 is handing over its remaining data',
   );
   assert.equal(progressText(page(member('n1', { wish: { go: 'leave' } }))), '');
 });
 
-test('of members that were removed it is told what happens when they come back', () => {
+test('the text for a removed member says what happens if it returns', () => {
   const away = { id: 'n4', node: 'n4', up: false, silent_ms: 70_000, to_hand_over: null };
   const removed = [away, { ...away, id: 'n5', up: true, silent_ms: 5, to_hand_over: 1_200 }];
   assert.deepEqual(removedTexts({ ...page(), removed }), [
-    'n4 was removed. If it comes back, it hands over what only it has; deletes are kept until then.',
-    'n5 was removed, and is back: it hands over 1200 records, and ends.',
+    'n4 was removed. If it comes back, it hands over its unreplicated writes; tombstones are kept until then.',
+    'n5 was removed, and is back: it hands over 1200 records, and then exits.',
   ]);
 });

@@ -26,17 +26,17 @@ export function membersTable({ members, changing }: ClusterPage): string {
   return formatTable([heading, ...rows], { numbers: ['WEIGHT', 'OWNS'] });
 }
 
-/** The level that the members share, and the conditions for a later one. */
+/** The compatibility level of the cluster, and what blocks a higher level. */
 export function levelText({ level, members }: ClusterPage): string {
   const latest = Math.max(level, ...members.map(({ speaks }) => speaks ?? level));
-  if (latest === level) return `The cluster has level ${level}.`;
+  if (latest === level) return `The cluster has compatibility level ${level}.`;
   const behind = members.filter(({ speaks }) => (speaks ?? 0) <= level).map(({ id }) => id);
   return behind.length === 0
-    ? `The cluster has level ${level}, and all members speak a later one: mini-dynamo upgrade ends the upgrade.`
-    : `The cluster has level ${level}. Level ${latest} waits for ${behind.join(', ')}.`;
+    ? `The cluster has compatibility level ${level}, and all members support a higher one: run mini-dynamo upgrade to finalize the upgrade.`
+    : `The cluster has compatibility level ${level}. Level ${latest} needs an upgrade of ${behind.join(', ')}.`;
 }
 
-/** The id of the cluster, or what it waits for; undefined at a level without ids. */
+/** The id of the cluster, or what it waits for; undefined at a compatibility level without ids. */
 export function clusterIdText({ cluster_id: clusterId, level, members }: ClusterPage): string | undefined {
   if (clusterId !== null) return `The cluster id is ${clusterId}.`;
   if (level < levelFor.clusterIds) return undefined;
@@ -51,20 +51,24 @@ function byId(left: { readonly id: string }, right: { readonly id: string }): nu
 
 function stateOf(member: Member, members: readonly Member[], changing: boolean): string {
   const { id, heard_by: heardBy, silent_ms: silentMs, wish, owns, to_fetch: toFetch } = member;
-  // Members that are down hear no others.
+  // Members that are down report no heartbeats.
   const deaf = members.filter((other) => other.id !== id && isAlive(other) && !heardBy.includes(other.id));
   const parts: string[] = [];
   if (!isAlive(member)) {
-    parts.push(silentMs === null ? 'down, never heard' : `down ${formatDuration(silentMs)}, heard by nobody`);
+    parts.push(
+      silentMs === null ? 'down, never seen' : `down ${formatDuration(silentMs)}, seen by no member`,
+    );
   } else
-    parts.push(deaf.length === 0 ? 'up' : `up, but down for ${deaf.map((other) => other.id).join(', ')}`);
-  if (toFetch > 0) parts.push(`fetches ${toFetch} partitions`);
-  if (wish?.go === 'leave' && owns === 0 && !changing) parts.push('hands over what it has left');
+    parts.push(
+      deaf.length === 0 ? 'up' : `up, but unreachable from ${deaf.map((other) => other.id).join(', ')}`,
+    );
+  if (toFetch > 0) parts.push(`fetching ${toFetch} partitions`);
+  if (wish?.go === 'leave' && owns === 0 && !changing) parts.push('handing over its remaining data');
   else if (wish !== null) parts.push(wishText(wish));
   return parts.join(', ');
 }
 
-/** Whether another member hears this one. The member that answers hears itself. */
+/** Whether any member receives this member's heartbeats. The member that replies counts itself as up. */
 function isAlive({ up, heard_by: heardBy }: Member): boolean {
   return up || heardBy.length > 0;
 }
@@ -73,8 +77,8 @@ function isAlive({ up, heard_by: heardBy }: Member): boolean {
 export function removedTexts({ removed }: ClusterPage): readonly string[] {
   return removed.map(({ id, up, to_hand_over: left }) =>
     up
-      ? `${id} was removed, and is back: it hands over ${left ?? 'its'} records, and ends.`
-      : `${id} was removed. If it comes back, it hands over what only it has; deletes are kept until then.`,
+      ? `${id} was removed, and is back: it hands over ${left ?? 'its'} records, and then exits.`
+      : `${id} was removed. If it comes back, it hands over its unreplicated writes; tombstones are kept until then.`,
   );
 }
 
@@ -139,19 +143,19 @@ export function planWarnings({ endangered, crowded }: PlanPage): readonly string
     ...(endangered.length === 0
       ? []
       : [
-          `Writes may be lost in partitions ${namedPartitions(endangered)}: too few of their owners can hand over what they have. ` +
+          `Writes may be lost in partitions ${namedPartitions(endangered)}: too few of their replicas can hand over their data. ` +
             'Start the missing nodes, or apply it with --accept-loss.',
         ]),
     ...(crowded === 0
       ? []
       : [
-          `${crowded} partitions get several new owners at once: requests for their keys may wait until these have ` +
-            'fetched them.',
+          `${crowded} partitions get several new owners at once: requests for their keys may wait until the new owners have ` +
+            'fetched the data.',
         ]),
   ];
 }
 
-/** The progress of a change; empty when nothing is under way. */
+/** The progress of a change; empty when no change is in progress. */
 export function progressText({ changing, members }: ClusterPage): string {
   if (changing) {
     const fetching = members.filter(({ gains }) => gains > 0);
@@ -159,9 +163,9 @@ export function progressText({ changing, members }: ClusterPage): string {
       ({ id, gains, to_fetch: toFetch }) => `${id} has ${gains - toFetch} of ${gains}`,
     );
     const down = fetching.filter((member) => !isAlive(member)).map(({ id }) => id);
-    const waiting = down.length === 0 ? '' : `; it waits for ${down.join(', ')}, down`;
-    return done.length === 0 ? 'owners change' : `of the partitions to fetch ${done.join(', ')}${waiting}`;
+    const waiting = down.length === 0 ? '' : `; waiting for ${down.join(', ')} (down)`;
+    return done.length === 0 ? 'switching owners' : `${done.join(', ')} partitions${waiting}`;
   }
   const leaving = members.filter(({ wish, owns }) => wish?.go === 'leave' && owns === 0).map(({ id }) => id);
-  return leaving.length === 0 ? '' : `${leaving.join(', ')} hands over what is left`;
+  return leaving.length === 0 ? '' : `${leaving.join(', ')} is handing over its remaining data`;
 }

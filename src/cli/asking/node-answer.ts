@@ -1,10 +1,10 @@
-/** Asks a node whether it is well or ready. It loads little, since health checks are frequent. */
+/** Health and readiness checks of a node. This module has few imports, because health checks are frequent and must start fast. */
 
 import type { Address } from '../address.ts';
 import { requestNode, type NodeRequest } from './node-client.ts';
 import { replyMessage } from './reply-fields.ts';
 
-/** Half the time limit of a container's health check. A node on a busy machine is slow, not ill. */
+/** Half the time limit of a container's health check. A node on a busy machine is slow, not unhealthy. */
 const answerTimeoutMs = 5_000;
 
 export type NodeAnswer =
@@ -14,7 +14,7 @@ export type NodeAnswer =
 
 type Bounds = Pick<NodeRequest, 'timeoutMs' | 'signal'>;
 
-/** Whether the node at an address is well. */
+/** Whether the node at an address is healthy. */
 export function healthOf(
   address: Address,
   bounds: Bounds = { timeoutMs: answerTimeoutMs },

@@ -82,14 +82,14 @@ test('a node that takes the request and falls silent, or hangs up, is unanswered
   assert.equal((await requestNode(rude, { method: 'PUT', path: '/', timeoutMs: 5_000 })).kind, 'unanswered');
 });
 
-test('health is yes, no with the reason, or silence', async (context) => {
+test('a health check returns yes, no with the reason, or no reply', async (context) => {
   const well = await httpServer(context, (_, reply) => reply.end('ok'));
   const full = await httpServer(context, (_, reply) => reply.writeHead(507).end('the disk is full\n'));
   assert.deepEqual(await healthOf(well), { kind: 'yes' });
   assert.deepEqual(await healthOf(full), { kind: 'no', message: 'the disk is full' });
 });
 
-test('a job is followed to its end, though its node is silent for a moment', async (context) => {
+test('a job is polled until it finishes, even if its node briefly does not reply', async (context) => {
   const states = ['running', 'silent', 'done'];
   const address = await httpServer(context, (incoming, reply) => {
     const state = incoming.method === 'POST' ? 'running' : states.shift();
@@ -99,12 +99,12 @@ test('a job is followed to its end, though its node is silent for a moment', asy
   assert.deepEqual(await runJob({ name: 'n1', address }, 'compact'), { wal_bytes: 7 });
 });
 
-test('an answer that no node gives is refused, whoever sent it', async (context) => {
+test('a reply that does not match the schema is refused', async (context) => {
   for (const body of ['<html>hello</html>', '{"state":"fine"}']) {
     const address = await httpServer(context, (_, reply) => reply.end(body));
     const node = { name: 'n1', address };
     await assert.rejects(ask(node, 'GET /cluster/plan'), {
-      message: 'n1: the answer is not that of a mini-dynamo node of this version',
+      message: 'n1: the reply is not from a mini-dynamo node of this version',
     });
     assert.equal(await spareAnswer(address), undefined);
     using client = new PatientClient(address);
@@ -112,7 +112,7 @@ test('an answer that no node gives is refused, whoever sent it', async (context)
     const ignored = (): undefined => undefined;
     const write = (): Promise<void> => Promise.resolve();
     const options = { client, task, prefix: '', from: undefined, onRefused: ignored, write };
-    assert.match((await exportKeys(options)).failure?.message ?? '', /^the answer is not that of/);
+    assert.match((await exportKeys(options)).failure?.message ?? '', /^the reply is not from/);
   }
 });
 
@@ -122,7 +122,7 @@ test('a refusal is one sentence, and an unknown outcome is never called a failur
       503,
       Buffer.from('{"code":"QUORUM_NOT_MET","message":"1 of 2 replicas","outcome":"unknown"}'),
     ),
-    '1 of 2 replicas (QUORUM_NOT_MET, status 503). The outcome is unknown: the write may still win.',
+    '1 of 2 replicas (QUORUM_NOT_MET, status 503). The outcome is unknown: the write may still be applied.',
   );
   assert.equal(describeRefusal(400, Buffer.from('missing key\n')), 'missing key (status 400).');
   assert.equal(describeRefusal(502, Buffer.alloc(0)), 'no reason given (status 502).');

@@ -47,17 +47,14 @@ export function encryptionOf({
 export interface NodeRequest {
   readonly method: string;
   readonly path: string;
-  /**
-   * Without `authorization` the request is sent as the user of this process; with an empty one, without a
-   * user.
-   */
+  /** Without `authorization` the request is sent as the user of this process; with an empty value it is sent unauthenticated. */
   readonly headers?: Readonly<Record<string, string>>;
   readonly body?: Uint8Array;
-  /** Bound for the whole exchange. */
+  /** Timeout for the whole exchange. */
   readonly timeoutMs: number;
   /** Keeps connections open over several requests; by default each request has its own. */
   readonly agent?: Agent | undefined;
-  /** Gives the request up. */
+  /** Aborts the request. */
   readonly signal?: AbortSignal | undefined;
 }
 
@@ -135,7 +132,7 @@ export function requestNode(address: Address, options: NodeRequest): Promise<Nod
         length += chunk.length;
         chunks.push(chunk);
         if (length <= programLimits.clientReplyBytesMax) return;
-        fail(`the answer is longer than ${programLimits.clientReplyBytesMax} bytes`);
+        fail(`the reply is larger than ${programLimits.clientReplyBytesMax} bytes`);
         outgoing.destroy();
       });
       incoming.on('error', (error) => fail(error.message));

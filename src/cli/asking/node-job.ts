@@ -1,8 +1,7 @@
 /**
- * Runs a long job on a node: one request starts it, and further ones follow its progress to the end.
+ * Runs a long job on a node: one request starts it, and further requests poll it until it finishes.
  *
- * The job continues if this command is interrupted, and the node refuses a second one of the same kind
- * meanwhile.
+ * The job continues if this command is interrupted, and the node refuses a second job of the same kind meanwhile.
  */
 
 import { errorMessageOf } from '../../core/errors.ts';
@@ -35,7 +34,7 @@ export async function followJob<Name extends JobName>(
 ): Promise<Report<Name>> {
   for (let heardMs = performance.now(); ;) {
     const said = await tryToAsk(node.address, `GET /debug/${job}`);
-    // The job goes on while its node is too busy to answer.
+    // The job continues while its node is too busy to answer.
     if (said.kind === 'unanswered' && performance.now() < heardMs + patienceMs) {
       await sleep(pollMs);
       continue;
@@ -45,7 +44,7 @@ export async function followJob<Name extends JobName>(
     if (told.number !== begun.number) throw new CommandFailure(`${node.name} has restarted meanwhile`);
     if (told.state === 'failed') throw new CommandFailure(`${node.name}: ${told.error}`);
     if (told.state !== 'running') return reports[job].parse(told);
-    // Some jobs report only at their end.
+    // Some jobs report only when they finish.
     const report = reports[job].safeParse(told);
     if (report.success) onProgress(report.data);
     await sleep(pollMs);

@@ -41,11 +41,11 @@ const stateOf = (...pages: readonly RegionsPage[]): string | undefined =>
     .split('\n')[2]
     ?.replace(/^\w+ +/, '');
 
-test('a cluster alone says so', () => {
+test('a cluster without other regions is shown as the only region', () => {
   assert.equal(regionsTable([page(null, null)]), 'This cluster is the only region.');
 });
 
-test('the slowest of all nodes tells how far a region is behind', () => {
+test('the lag of a region is the maximum over all nodes', () => {
   const pages = [
     page('eu', 'eu', us),
     page('eu', 'eu', { ...us, lag_ms: 61_000, lag_partitions: 9 }),
@@ -55,27 +55,30 @@ test('the slowest of all nodes tells how far a region is behind', () => {
     regionsTable(pages),
     [
       'REGION  NODES UP  STATE',
-      'eu                this region, takes the writes',
+      'eu                this region, accepts the writes',
       'us      3 of 3    follows eu, at most 1m 1s behind in 9 partitions',
     ].join('\n'),
   );
   const eu = { ...us, name: 'eu' };
-  assert.equal(stateOf(page('us', 'eu', eu)), '3 of 3    takes the writes; us is at most 2s behind');
+  assert.equal(stateOf(page('us', 'eu', eu)), '3 of 3    accepts the writes; us is at most 2s behind');
 });
 
-test('a region that is filled, silent or on other terms says that', () => {
-  assert.match(stateOf(page('eu', 'eu', { ...us, lag_ms: -1 })) ?? '', /follows eu, being filled$/);
-  assert.match(stateOf(page('eu', 'eu', { ...us, has_all: false })) ?? '', /follows eu, being filled$/);
+test('a region that is in its initial sync, unreachable or configured differently is shown as such', () => {
+  assert.match(stateOf(page('eu', 'eu', { ...us, lag_ms: -1 })) ?? '', /follows eu, in its initial sync$/);
+  assert.match(
+    stateOf(page('eu', 'eu', { ...us, has_all: false })) ?? '',
+    /follows eu, in its initial sync$/,
+  );
   const away = { ...us, up: [], silent_ms: 70_000 };
   assert.equal(
     stateOf(page('eu', 'eu', away)),
-    '0 of 3    follows eu, not heard for 1m 10s: deletes are kept until it is back',
+    '0 of 3    follows eu, unreachable for 1m 10s: tombstones are kept until it is back',
   );
   const early = { ...us, lag_ms: 7_200_000, lag_partitions: 9, clock_ahead_ms: -7_190_000 };
   assert.match(
     stateOf(page('eu', 'eu', early)) ?? '',
-    /at most 2h 0m behind in 9 partitions; its clocks are 1 h behind those here$/,
+    /at most 2h 0m behind in 9 partitions; its clocks are 1 h behind the clocks here$/,
   );
   const problem = { ...us, problem: 'its settings are others' };
-  assert.match(stateOf(page('eu', 'eu', problem)) ?? '', /nothing is exchanged: its settings are others$/);
+  assert.match(stateOf(page('eu', 'eu', problem)) ?? '', /replication is blocked: its settings are others$/);
 });

@@ -11,7 +11,7 @@ export function regionsTable(pages: readonly RegionsPage[]): string {
   const [page] = pages;
   const { here = null, home = null, others = [] } = page ?? {};
   if (here === null) return 'This cluster is the only region.';
-  const state = here === home ? 'this region, takes the writes' : `this region, follows ${home}`;
+  const state = here === home ? 'this region, accepts the writes' : `this region, follows ${home}`;
   const rows = others.map((other) => {
     const told = pages.flatMap((each) => each.others.filter(({ name }) => name === other.name));
     const up = new Set(told.flatMap((each) => each.up));
@@ -26,15 +26,17 @@ function stateOf(told: RegionsPage['others'], here: string, home: string | null)
     told[0]?.name === home,
     Math.min(...told.map((each) => each.silent_ms ?? Infinity)),
   ];
-  const role = isHome ? 'takes the writes' : `follows ${home}`;
+  const role = isHome ? 'accepts the writes' : `follows ${home}`;
   if (told.every(({ up }) => up.length === 0)) {
-    const since = silentMs === Infinity ? 'not heard yet' : `not heard for ${formatDuration(silentMs)}`;
-    return `${role}, ${since}: deletes are kept until it is back`;
+    const since = silentMs === Infinity ? 'not reached yet' : `unreachable for ${formatDuration(silentMs)}`;
+    return `${role}, ${since}: tombstones are kept until it is back`;
   }
-  if (problem !== undefined) return `${role}; nothing is exchanged: ${problem}`;
+  if (problem !== undefined) return `${role}; replication is blocked: ${problem}`;
   const ages = told.flatMap((each) => (isHome ? each.behind_ms : each.lag_ms) ?? []);
   const isFilled = ages.length > 0 && !ages.includes(-1) && told.every((each) => each.has_all);
-  const behind = isFilled ? `at most ${formatDuration(Math.max(...ages) + 999)} behind` : 'being filled';
+  const behind = isFilled
+    ? `at most ${formatDuration(Math.max(...ages) + 999)} behind`
+    : 'in its initial sync';
   const partitions = Math.max(
     ...told.map((each) => (isHome ? each.behind_partitions : each.lag_partitions) ?? 0),
   );
@@ -45,5 +47,5 @@ function stateOf(told: RegionsPage['others'], here: string, home: string | null)
 function clocksOf(told: RegionsPage['others']): string {
   const [{ clock_ahead_ms: aheadMs } = { clock_ahead_ms: 0 }] = told;
   if (aheadMs === 0) return '';
-  return `; its clocks are ${durationText(Math.abs(aheadMs))} ${aheadMs > 0 ? 'ahead of' : 'behind'} those here`;
+  return `; its clocks are ${durationText(Math.abs(aheadMs))} ${aheadMs > 0 ? 'ahead of' : 'behind'} the clocks here`;
 }

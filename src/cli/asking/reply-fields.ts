@@ -1,7 +1,4 @@
-/**
- * Reads the answers of nodes. An answer may also come from another server at that address, or from a proxy
- * that sends plain text.
- */
+/** Parses the replies of nodes. A reply may also come from another server at that address, or from a proxy that sends plain text. */
 
 import type * as z from 'zod';
 
@@ -11,7 +8,7 @@ import { loginVariable } from './login.ts';
 import type { NodeReply } from './node-client.ts';
 
 /** The reason for refusing an answer that `parseReply` cannot read. */
-export const foreignReply = 'the answer is not that of a mini-dynamo node of this version';
+export const foreignReply = 'the reply is not from a mini-dynamo node of this version';
 
 /** Reads an answer by `schema`; undefined if the answer does not fit it. */
 export function parseReply<Schema extends z.ZodType>(
@@ -49,17 +46,17 @@ export function describeRefusal(status: number, body: Uint8Array): string {
   const fields = replyFields(body);
   const code = fields.get('code');
   const outcome =
-    fields.get('outcome') === 'unknown' ? ' The outcome is unknown: the write may still win.' : '';
+    fields.get('outcome') === 'unknown' ? ' The outcome is unknown: the write may still be applied.' : '';
   const label = typeof code === 'string' ? `${code}, ` : '';
   return `${replyMessage(body) || 'no reason given'} (${label}status ${status}).${outcome}`;
 }
 
-/** A node that has users refused the login of this process. */
+/** A node refused the credentials of this process. */
 export class LoginFailure extends CommandFailure {}
 
-/** Throws `LoginFailure` for the answer of a node that wants another user. */
+/** Throws `LoginFailure` if the reply is an authentication or authorization error. */
 export function checkLogin(address: Address, reply: NodeReply): void {
   if (reply.kind !== 'answered' || ![401, 403, 429].includes(reply.status)) return;
-  const hint = `Users are given with --user <name:password>, or in ${loginVariable}.`;
+  const hint = `Give credentials with --user <name:password>, or in ${loginVariable}.`;
   throw new LoginFailure(`${formatAddress(address)}: ${replyMessage(reply.body)}.\n${hint}`);
 }

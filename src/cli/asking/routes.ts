@@ -1,4 +1,4 @@
-/** The routes that commands ask, each with the fields that they read of its answer, and the reports of long jobs. */
+/** The routes that commands use, each with the schema of its reply, and the schemas of job reports. */
 
 import * as z from 'zod';
 
@@ -13,7 +13,7 @@ const { id, quorum, members } = clusterFiguresSchema.shape;
 
 const answers = {
   ...answerTable,
-  // Commands read few of the console's figures, and nodes of earlier releases tell these too.
+  // Only the fields that commands need. Nodes of earlier releases report these too.
   'GET /debug/cluster': z.object({
     id,
     quorum: quorum.pick({ w: true }),
@@ -32,7 +32,7 @@ const jobs = {
     folder: z.string(),
     files: z.array(z.object({ path: z.string().transform(checkDiskPath), bytes: z.number() })),
     replicas: z.number(),
-    /** Earlier releases tell the level only in the record. */
+    /** Earlier releases report the compatibility level only in the record. */
     level: z.number().optional(),
     record: z.looseObject({}).transform((value): ClusterRecord => parseRecord(JSON.stringify(value))),
   }),

@@ -20,33 +20,33 @@ function pageOf(
   };
 }
 
-test('settings are told with where they come from, and members only tell those that no file has', () => {
+test('settings are shown with their source, and members shows only the cluster-wide settings', () => {
   assert.equal(settingsText(cart), 'Keys under cart/ keep siblings, as the nodes files say.');
-  const agreed = 'as the members have agreed, whatever the nodes files say.';
+  const agreed = 'as set cluster-wide, which overrides the nodes files.';
   assert.equal(settingsText(both), `Keys under cart/, profile/ (Redis: newest) keep siblings, ${agreed}`);
   assert.equal(settingsText(none), `No keys keep siblings, ${agreed}`);
   assert.deepEqual([agreedSettingsText(cart), agreedSettingsText(none)], ['', settingsText(none)]);
 });
 
-test('whoever ends siblings is told what becomes of them', () => {
+test('turning siblings off explains what happens to existing siblings', () => {
   assert.match(endedText(both, none), /^Keys under cart\/, profile\/ have one value again/);
   const wider = pageOf(['c'], ['siblings']);
   assert.match(endedText(both, wider), /^Keys under profile\/ have/);
   assert.equal(endedText(cart, both), '');
 });
 
-test('groups are told in a line of their own, and whether keys from before are still outside', () => {
+test('key groups get their own line, and a migration in progress is shown', () => {
   const page = { ...none, settings: { siblings: [], groups: ['{}', 'bull:', ''] } };
   const [, line, ...others] = settingsText(page).split('\n');
   assert.match(line ?? '', /keys that share a \{tag\}; keys under bull:; all other keys\.$/);
   assert.deepEqual(others, []);
   assert.match(
     settingsText({ ...page, groups_taking_in: ['bull:'] }),
-    /\nKeys from before are being taken in\.$/,
+    /\nExisting keys are migrating into their groups\.$/,
   );
 });
 
-test('keys with a home of their own are told with it', () => {
+test('prefixes are shown with their home region', () => {
   const homes = [
     { prefix: '', home: 'us', is_open: true },
     { prefix: 'cart:', home: 'any', is_open: false },
@@ -57,20 +57,20 @@ test('keys with a home of their own are told with it', () => {
       .split('\n')
       .slice(1),
     [
-      'All other keys have their home in us.',
-      'Keys under cart: become free.',
-      'Keys under session: are free: each region writes them.',
+      'All other keys have the home region us.',
+      'Keys under cart: are becoming active-active.',
+      'Keys under session: are active-active: every region accepts their writes.',
     ],
   );
 });
 
-test('each cache is told with its size, and since when its keys were used', () => {
+test('each cache is shown with its size and its eviction cutoff', () => {
   const caches = [
     { prefix: 'cache:', bytes: 2e9, used_bytes: 1_934_567_890, gone_before_ms: 1_797_764_919_169 },
     { prefix: 'page:', bytes: 500_000, used_bytes: null, gone_before_ms: null },
   ];
   assert.deepEqual(cachesText({ caches }).split('\n'), [
-    'Keys under cache: take at most 2 GB together (now 1.93 GB); what was used last before 2026-12-20T11:08:39.169Z has gone.',
+    'Keys under cache: take at most 2 GB together (now 1.93 GB); keys last used before 2026-12-20T11:08:39.169Z were evicted.',
     'Keys under page: take at most 500 kB together.',
   ]);
   assert.equal(cachesText({ caches: [] }), '');

@@ -13,12 +13,12 @@ export function settingsText(page: ClusterSettingsPage): string {
   return [siblings, ...groupsText(page), ...page.homes.map(homeText)].join('\n');
 }
 
-/** A line for settings on which the members have agreed; empty if they all come from nodes files. */
+/** A line for the settings that are stored in the cluster record; empty if all settings come from nodes files. */
 export function agreedSettingsText(page: ClusterSettingsPage): string {
   return isAgreed(page) ? `${siblingsText(page)}, ${agreedText}.` : '';
 }
 
-/** Tells what happens to keys that stop keeping siblings; empty if there are none. */
+/** Explains what happens to keys that stop keeping siblings; empty if there are none. */
 export function endedText(before: ClusterSettingsPage, now: ClusterSettingsPage): string {
   const kept = now.settings.siblings.map(prefixOf);
   const ended = before.settings.siblings
@@ -26,8 +26,8 @@ export function endedText(before: ClusterSettingsPage, now: ClusterSettingsPage)
     .filter((prefix) => !kept.some((other) => prefix.startsWith(other)));
   if (ended.length === 0) return '';
   return (
-    `Keys under ${ended.join(', ')} have one value again. Of several siblings readers get the newest, and the next write ` +
-    'replaces all of them. To merge them first, let the prefix keep siblings again.'
+    `Keys under ${ended.join(', ')} have one value again. Reads return the newest sibling, and the next write ` +
+    'replaces all siblings. To merge them first, let the prefix keep siblings again.'
   );
 }
 
@@ -38,13 +38,13 @@ export function cachesText({ caches }: Pick<AnswerTo<'GET /debug/persist'>, 'cac
       const keys = prefix === '' ? 'All keys' : `Keys under ${prefix}`;
       const now = used === null ? '' : ` (now ${roundedSize(used)})`;
       const gone =
-        goneMs === null ? '' : `; what was used last before ${new Date(goneMs).toISOString()} has gone`;
+        goneMs === null ? '' : `; keys last used before ${new Date(goneMs).toISOString()} were evicted`;
       return `${keys} take at most ${roundedSize(bytes)} together${now}${gone}.`;
     })
     .join('\n');
 }
 
-const agreedText = 'as the members have agreed, whatever the nodes files say';
+const agreedText = 'as set cluster-wide, which overrides the nodes files';
 
 function isAgreed({ settings_agreed: agreed }: ClusterSettingsPage): boolean {
   return agreed.includes('siblings');
@@ -67,15 +67,16 @@ function groupsText({ settings: { groups }, groups_taking_in: open }: ClusterSet
     .map((name) => (name === '{}' ? 'keys that share a {tag}' : `keys under ${name}`));
   const all = [...shown, ...(groups.includes('') ? ['all other keys'] : [])];
   return [
-    `Groups, in which several keys change in one step: ${all.join('; ')}.`,
-    ...(open.length === 0 ? [] : ['Keys from before are being taken in.']),
+    `Key groups, each stored as one record: ${all.join('; ')}.`,
+    ...(open.length === 0 ? [] : ['Existing keys are migrating into their groups.']),
   ];
 }
 
 function homeText({ prefix, home, is_open: isOpen }: ClusterSettingsPage['homes'][number]): string {
   const keys = prefix === '' ? 'All other keys' : `Keys under ${prefix}`;
-  if (home === anyRegion) return `${keys} ${isOpen ? 'are free: each region writes them' : 'become free'}.`;
-  return `${keys} ${isOpen ? 'have their home in' : 'move to'} ${home}.`;
+  if (home === anyRegion)
+    return `${keys} ${isOpen ? 'are active-active: every region accepts their writes' : 'are becoming active-active'}.`;
+  return `${keys} ${isOpen ? 'have the home region' : 'are moving to the home region'} ${home}.`;
 }
 
 function prefixOf(prefix: Prefix): string {

@@ -1,4 +1,4 @@
-/** Asks a node whether the cluster can spare it now. */
+/** Asks a node whether it can be stopped now without failing requests (`/spare`). */
 
 import type * as z from 'zod';
 
@@ -7,7 +7,7 @@ import type { Address } from '../address.ts';
 import { requestNode } from './node-client.ts';
 import { parseReply } from './reply-fields.ts';
 
-/** The node asks all others first, for up to the timeout of a request. */
+/** The node queries all other nodes first, for up to the timeout of a request. */
 const answerTimeoutMs = 5_000;
 
 export type SpareAnswer = z.infer<typeof spareSchema>;

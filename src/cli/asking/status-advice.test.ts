@@ -39,9 +39,9 @@ test('a member that is down is to be started or removed, once, and before any re
 test('a member that runs is never advised to be removed', () => {
   assert.match(
     adviceFor(member('n1', {}, 'n3'), member('n2'), member('n3')),
-    /^n3 runs, but is not heard by n1: [^\n]*$/,
+    /^n3 runs, but is unreachable from n1: [^\n]*$/,
   );
-  assert.match(adviceFor(member('n1'), member('n2'), silent), /^The other nodes hear n3: [^\n]*$/);
+  assert.match(adviceFor(member('n1'), member('n2'), silent), /^The other nodes reach n3: [^\n]*$/);
   assert.match(adviceFor(silent), /^Start the nodes, or check the network/);
 });
 

@@ -1,13 +1,13 @@
 /**
- * What `status` advises below its remarks: for each cause that blocks a floor, a restart or a quorum, the action that removes
- * it. Advice follows from the fields of the debug pages, never from the wording of their messages.
+ * What `status` advises below its remarks: for each cause that blocks the tombstone floor, a restart or a quorum, the action that
+ * removes it. Advice follows from the fields of the debug pages, never from the wording of their messages.
  */
 
 import { certificateRemarks, type AntiEntropyPage } from '../../frontends/http/status-figures.ts';
 import type { AnswerTo } from './routes.ts';
 import type { SpareAnswer } from './spare-answer.ts';
 
-/** What one member has told; a page is undefined if it was not told. */
+/** The state that one member reported; a page is undefined if the member did not return it. */
 export interface MemberState {
   readonly id: string;
   /** The node of which the member is a worker, or else its id. */
@@ -43,7 +43,7 @@ export function statusAdvice(
   const advice = [...new Set([...absent, ...own, ...healing])];
   if (advice.length > 0 || !members.some(isBlocked)) return advice;
   return [
-    'No lasting cause was found, so run status again in a minute. If it stays, see docs/operations.md#the-tombstone-floor-is-blocked.',
+    'No lasting cause was found, so run status again in a minute. If the problem persists, see docs/operations.md#the-tombstone-floor-is-blocked.',
   ];
 }
 
@@ -66,13 +66,13 @@ function absenceAdvice(members: readonly MemberState[], command: Command): reado
     const { isUp = false, node = id } = memberOf(id) ?? {};
     const deaf = unheard.filter((one) => one.id === id).map(({ by }) => by);
     if (deaf.length > 0 && (isUp || isHeard(id))) {
-      return `${id} runs, but is not heard by ${deaf.join(', ')}: check the network and the certificates between them. Their logs have the reason.`;
+      return `${id} runs, but is unreachable from ${deaf.join(', ')}: check the network and the certificates between them. Their logs have the reason.`;
     }
     if (isHeard(id))
-      return `The other nodes hear ${id}: check the network and the certificates between this machine and ${id}.`;
+      return `The other nodes reach ${id}: check the network and the certificates between this machine and ${id}.`;
     if (!members.some((member) => member.isUp))
       return 'Start the nodes, or check the network and the certificates between this machine and them.';
-    return `Start ${node}. If it is lost for good, replace it (docs/runbooks.md#replace-a-dead-machine), or continue without it: ${command('remove', node)}`;
+    return `Start ${node}. If it is permanently lost, replace it (docs/runbooks.md#replace-a-dead-machine), or continue without it: ${command('remove', node)}`;
   });
 }
 
@@ -111,7 +111,7 @@ function upkeepAdvice(
       ? ['Renew the certificates: docs/runbooks.md#rotate-certificates.']
       : []),
     ...((load?.queued ?? 0) > 0
-      ? [`If requests keep waiting at ${id}, add nodes or workers, or send less.`]
+      ? [`If requests keep waiting at ${id}, add nodes or workers, or reduce the load.`]
       : []),
   ];
 }
@@ -129,7 +129,9 @@ function healingAdvice({ id, ae, hints }: MemberState, command: Command): readon
       ? [`Wait until ${id} has handed its records to their new owners. Progress: ${command('members')}`]
       : []),
     ...(hints !== undefined && hints.count > 0 && hints.last_error !== ''
-      ? [`${id} delivers its hints as soon as their targets accept writes. Check these: ${command('health')}`]
+      ? [
+          `${id} delivers its hints as soon as their targets accept writes. Check the targets: ${command('health')}`,
+        ]
       : []),
   ];
 }

@@ -39,12 +39,12 @@ function why(changes: Partial<Why>): Why {
   };
 }
 
-test('a level key shows each owner with the origin of its copy, and no fallback without one', () => {
+test('a key that is in sync shows each replica with the source of its copy, and no fallback without a copy', () => {
   assert.deepEqual(whyText(why({})).split('\n'), [
     'token 00ff00ff00ff00ff, partition 17, owners n1 n2, fallbacks n3',
-    'newest version 1700000000000-0-n1.abc, stamped by n1 at 2023-11-14T22:13:20.000Z',
+    'newest version 1700000000000-0-n1.abc, timestamped by n1 at 2023-11-14T22:13:20.000Z',
     '',
-    'NODE  ROLE   HOLDS          VERSION                 SIZE  CHECKSUM  CAME',
+    'NODE  ROLE   HOLDS          VERSION                 SIZE  CHECKSUM  SOURCE',
     'n1    owner  value, newest  1700000000000-0-n1.abc  5 B   0000abcd  client write coordinated here, 1m 30s ago',
     'n2    owner  value, newest  1700000000000-0-n1.abc  5 B   0000abcd  client write from n1, 1m 30s ago',
     '',
@@ -105,7 +105,7 @@ test('an owner without the newest version shows how it will get it', () => {
   assert.match(verdictOf(corrupt), /^n2 can't read its copy \(RECORD_CORRUPT\); the other owners heal it\.$/);
 });
 
-test('nobody is said to heal a key that is damaged everywhere', () => {
+test('no repair is announced for a key that is corrupt on every replica', () => {
   const damaged = { ...answered, copy: null, failure: 'RECORD_CORRUPT' };
   const nodes = [
     { id: 'n1', ...damaged },
@@ -132,7 +132,7 @@ test('a collection shows its kind and length', () => {
   assert.match(whyText(why({ collection })), /^sorted set of 12000 elements, about 2\.0 KiB$/m);
 });
 
-test('a value that has expired is not told as there', () => {
+test('an expired value is shown as expired', () => {
   const newest = { ...digest, expires_at_ms: 1_700_000_001_000, expired: true };
   assert.equal(verdictOf(why({ newest })), 'All owners hold the newest version, which has expired.');
 });

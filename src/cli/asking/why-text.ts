@@ -21,7 +21,7 @@ export function whyText(why: Why): string {
   if (newest !== null) {
     const at = new Date(newest.ts).toISOString();
     const version = `${newest.ts}-${newest.counter}-${newest.actor}`;
-    const by = newest.actor === joinedActor ? 'joins writes up to' : `stamped by ${newest.writer_id} at`;
+    const by = newest.actor === joinedActor ? 'merges writes up to' : `timestamped by ${newest.writer_id} at`;
     lines.push(`newest version ${version}, ${by} ${at}`);
   }
   if (collection !== undefined && collection !== null) {
@@ -29,7 +29,7 @@ export function whyText(why: Why): string {
     lines.push(`${type.replace('_', ' ')} of ${elements} elements, about ${formatBytes(bytes)}`);
   }
   const shown = why.nodes.filter(isOfInterest);
-  const heading = ['NODE', 'ROLE', 'HOLDS', 'VERSION', 'SIZE', 'CHECKSUM', 'CAME'];
+  const heading = ['NODE', 'ROLE', 'HOLDS', 'VERSION', 'SIZE', 'CHECKSUM', 'SOURCE'];
   lines.push('', formatTable([heading, ...shown.map(rowOf)]));
   for (const hint of hints) {
     lines.push(`hint: ${hint.holder} keeps ${describe(hint)} for ${hint.target} (${dotOf(hint)})`);

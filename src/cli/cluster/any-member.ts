@@ -1,7 +1,7 @@
 /**
- * Asks any member about the cluster, and goes on with another member if the first is down.
+ * Sends cluster requests to any member, and fails over to another member if the first is down.
  *
- * A change that may have arrived is not sent again: another member would refuse it, or do it twice.
+ * A POST that may have arrived is not sent again: another member would refuse it, or do it twice.
  */
 
 import { parseRecord } from '../../core/ring/cluster-record-text.ts';
@@ -24,7 +24,7 @@ export class AnyMember {
     this.#file = file;
   }
 
-  /** The members and their state. Later questions may go to any of them. */
+  /** The members and their state. Later requests may go to any of them. */
   async cluster(): Promise<{ readonly page: ClusterPage; readonly nodes: readonly ClusterNode[] }> {
     const page = await this.ask('GET /cluster');
     const nodes = nodesFromHere(parseRecord(JSON.stringify(page.record)).members, this.#file);
@@ -49,7 +49,7 @@ export class AnyMember {
       const name = formatAddress(address);
       if (said.kind === 'unanswered' && route.startsWith('POST')) {
         throw new CommandFailure(
-          `${name} did not answer (${said.message}), and may have done it: mini-dynamo members shows it.`,
+          `${name} did not answer (${said.message}), and may have applied the request: check with mini-dynamo members.`,
         );
       }
       silent.push(`  ${name}: ${said.message}`);

@@ -64,9 +64,8 @@ export async function bringUp(
 }
 
 /**
- * Lets a member that has lost its disk begin with the record that the others on this machine have. The nodes
- * file names only the founders of the cluster: with that file alone, the member might look for members that
- * have left, or begin another cluster.
+ * Lets a member that has lost its disk begin with the cluster record of the other nodes on this machine. The nodes file names only
+ * the founders of the cluster: with that file alone, the member might look for members that have left, or begin another cluster.
  */
 async function giveRecord(cluster: LocalCluster, node: ClusterNode): Promise<void> {
   const { record } = cluster;
@@ -139,9 +138,8 @@ export async function waitUntilConnected(
 }
 
 /**
- * Waits until the groups of the nodes file have begun, some seconds after the first start of a cluster: the
- * next client may then change several keys in one step. The wait ends soon, since groups may wait for members
- * that still have to be upgraded.
+ * Waits until the key groups of the nodes file are active, some seconds after the first start of a cluster, so that the next
+ * client can use them. The timeout is short, because key groups may have to wait for members to be upgraded.
  */
 export async function waitUntilGrouped(
   { config: { groups = [], upgrade } }: ClusterSettings,

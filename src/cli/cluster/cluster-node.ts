@@ -5,7 +5,7 @@ import type { Address } from '../address.ts';
 
 export interface ClusterNode {
   readonly id: NodeId;
-  /** The address of this very process. Peers use it too, unless `peerAddress` is given. */
+  /** The address of this specific process. Peers use it too, unless `peerAddress` is given. */
   readonly address: Address;
   readonly peerAddress: Address | undefined;
   readonly zone: string;

@@ -22,13 +22,13 @@ export type Engine = (typeof engines)[number];
 export function engineRemarks(engine: Engine | undefined): string[] {
   if (engine !== 'classic-level') return [];
   return [
-    'the storage engine is the log now, and data of classic-level are converted: leave out "classic-level"',
+    'the log is now the only storage engine, and classic-level data is converted: leave out "classic-level"',
   ];
 }
 
 /** TLS between peers. */
 export interface PeerTlsSettings {
-  /** Paths of PEM files; `{id}` in one stands for the id of the node. */
+  /** Paths of PEM files; `{id}` in a path stands for the id of the node. */
   readonly ca: string;
   readonly cert: string;
   readonly key: string;
@@ -36,12 +36,12 @@ export interface PeerTlsSettings {
 }
 
 export interface ClientTlsSettings {
-  /** Paths of PEM files; `{id}` in one stands for the id of the node. */
+  /** Paths of PEM files; `{id}` in a path stands for the id of the node. */
   readonly ca: string | undefined;
   readonly cert: string;
   readonly key: string;
   readonly mode: PeerTlsMode;
-  /** Whether clients have to show a certificate. */
+  /** Whether clients have to present a certificate. */
   readonly clientCertificates: boolean;
   /** The node whose files this machine has. It uses them to connect to nodes whose own files it lacks. */
   readonly localNode?: NodeId | undefined;
@@ -157,7 +157,7 @@ export function connectingWith(tls: ClientTlsSettings, node: Pick<ClusterNode, '
   return { ca, ...(clientCertificates && { shown: { cert, key } }) };
 }
 
-/** Whether the files that a client needs of these are on this machine. */
+/** Whether this machine has the TLS files that a client needs. */
 export function canConnectWith({ ca, key, clientCertificates }: ClientTlsSettings): boolean {
   return (ca === undefined || existsSync(ca)) && (!clientCertificates || existsSync(key));
 }
@@ -209,7 +209,7 @@ export function peerTlsFor(
   if (ca === undefined || cert === undefined || key === undefined) {
     throw new UsageFailure(
       'Give all of --peer-ca, --peer-cert and --peer-key, or none: ' +
-        'both ends of a connection show a certificate.',
+        'both ends of a connection present a certificate.',
     );
   }
   return ofNode({ ca, cert, key, mode: inFile?.mode ?? 'required' }, node);

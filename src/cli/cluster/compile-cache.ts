@@ -1,9 +1,9 @@
 /**
  * Caches compiled TypeScript sources, so that a node starts in half the time.
  *
- * In a checkout every start strips the types of some two hundred files. Node's compile cache finds the result
- * by the content of a source, so it is never out of date. It lies in the checkout, because another user could
- * plant code in a shared temporary folder. A package holds JavaScript and needs no cache.
+ * In a checkout every start strips the types of some two hundred files. Node's compile cache finds the result by the content of a
+ * source, so it is never out of date. The cache is in the checkout, because another user could plant code in a shared temporary
+ * folder. A package holds JavaScript and needs no cache.
  */
 
 import nodeModule from 'node:module';
@@ -23,7 +23,7 @@ export function childEnvironment(): NodeJS.ProcessEnv {
   return { ...allocatorEnvironment, ...compileCache, ...environment };
 }
 
-/** Writes the cache now, because a killed node could not write it at its end. */
+/** Writes the cache now, because a killed node could not write it on exit. */
 export function saveCompileCache(): void {
   // Node 20 lacks this function, so it can't be a named import.
   if (isCheckout) nodeModule.flushCompileCache();

@@ -1,11 +1,11 @@
-/** Ends the processes of a node and waits until the operating system confirms it. */
+/** Stops the processes of a node and waits until the operating system confirms it. */
 
 import { errnoOf } from '../../platform/disk/disk-error.ts';
 import { CommandFailure } from '../command-failure.ts';
 import { stillRuns, type RunningProcess } from './pid-file.ts';
 import { waitUntil } from './wait-until.ts';
 
-/** Longest wait after SIGKILL. The kernel ends a process at once unless it waits for a hanging disk. */
+/** Longest wait after SIGKILL. The kernel terminates a process immediately unless it waits for a hanging disk. */
 const killWaitMs = 5_000;
 
 export type EndOutcome = 'not-running' | 'ended' | 'killed' | 'still-running';
@@ -15,10 +15,7 @@ export async function killNode(running: readonly RunningProcess[]): Promise<EndO
   return running.length === 0 ? 'not-running' : kill(running);
 }
 
-/**
- * Sends SIGTERM to the first process, which ends the others. Processes that still run after `boundMs` get
- * SIGKILL.
- */
+/** Sends SIGTERM to the first process, which stops the other processes. Processes that still run after `boundMs` get SIGKILL. */
 export async function stopNode(running: readonly RunningProcess[], boundMs: number): Promise<EndOutcome> {
   const [first] = running;
   if (first === undefined) return 'not-running';
@@ -46,10 +43,10 @@ function signal(pid: number, name: 'SIGTERM' | 'SIGKILL'): void {
   try {
     process.kill(pid, name);
   } catch (error) {
-    // The process ended just before the signal.
+    // The process exited just before the signal.
     if (errnoOf(error) === 'ESRCH') return;
     if (errnoOf(error) !== 'EPERM') throw error;
-    throw new CommandFailure(`process ${pid} belongs to another user: end it as that user, or as root`, {
+    throw new CommandFailure(`process ${pid} belongs to another user: stop it as that user, or as root`, {
       cause: error,
     });
   }

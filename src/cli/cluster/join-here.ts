@@ -1,4 +1,4 @@
-/** Takes new nodes on this machine into its running cluster, each at the next free port. */
+/** Adds new nodes on this machine to its running cluster, each at the next free port. */
 
 import { isNodeId, type NodeId } from '../../core/config.ts';
 import { CommandFailure, UsageFailure } from '../command-failure.ts';
@@ -18,14 +18,14 @@ export interface JoiningOptions {
 
 /** Throws `CommandFailure` or `UsageFailure` with the reason. Resolves before the new node runs. */
 export async function joinHere(cluster: LocalCluster, id: string, options: JoiningOptions): Promise<void> {
-  if (!isNodeId(id)) throw new UsageFailure(`${JSON.stringify(id)} is no node id.`);
+  if (!isNodeId(id)) throw new UsageFailure(`${JSON.stringify(id)} is not a valid node id.`);
   const workers = await newNode(cluster, id, options);
   const [first] = workers;
   if (first === undefined) return;
   const dataDirectory = dataDirectoryOf(cluster, first);
   if (await hasData(dataDirectory)) {
     throw new CommandFailure(
-      `${dataDirectory} has the data of a former ${id}, which nobody needs any more: move it away, then try again.`,
+      `${dataDirectory} has the data of a former ${id}, which is no longer needed: move it away, then try again.`,
     );
   }
   const zone = options.zone ?? (first.zone === '' ? undefined : first.zone);
@@ -64,5 +64,7 @@ async function someMember({ settings }: LocalCluster): Promise<ClusterNode['addr
   const answers = await Promise.all(nodes.map(({ address }) => healthOf(address)));
   const member = nodes.find((_, index) => answers[index]?.kind !== 'silent');
   if (member !== undefined) return member.address;
-  throw new CommandFailure('No node answers: a node joins a running cluster, so start the others first.');
+  throw new CommandFailure(
+    'No node answers: a node joins a running cluster, so start the other nodes first.',
+  );
 }

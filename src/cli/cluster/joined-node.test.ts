@@ -87,7 +87,7 @@ test('a node of a cluster with as many partitions as there may be starts again',
   assert.equal((await readJoined(folder))?.record.next?.owners.length, limits.partitionsMax);
 });
 
-test('a node that starts at another address tells the members', async (t) => {
+test('a node that starts at another address notifies the members', async (t) => {
   const { member, serve } = await stage(t);
   await serve({ listen });
   const now = { host: '10.0.0.44', port: 9001 };
@@ -127,7 +127,7 @@ test('the workers of a node join together', async (t) => {
   await assert.rejects(serve({ ...options, workers: 3 }), /--workers 3, and n4 has joined with 2/);
 });
 
-test('a nodes file has the say on shared settings, and a start without one on none', async (t) => {
+test('a nodes file overrides the shared settings of a joined node, but only while it is given', async (t) => {
   const { folder, serve } = await stage(t);
   await serve({ listen });
   const config = await writeNodesFile(folder, { r: 1, w: 3 });
@@ -153,7 +153,7 @@ test('a node without the users of its cluster neither joins nor starts', async (
   const users = { alice: { admin: true, token: tokenHashOf(newToken()) } };
   const config = await writeNodesFile(folder, { users });
   assert.equal((await serve({ listen, config })).users?.entries[0]?.name, 'alice');
-  await assert.rejects(serve({ listen }), /n4 needs the nodes file of the others/);
+  await assert.rejects(serve({ listen }), /n4 needs the nodes file of the cluster/);
 });
 
 test('a node that is refused leaves its data directory as it was', async (t) => {

@@ -5,10 +5,9 @@
  *
  *   <data-dir>/joined.json    {"settings":{"clusterName":"shop","n":3,…},"needs_nodes_file":false,"record":{…}}
  *
- * `settings` has the fields of a nodes file, without `nodes`, and may be edited like one. The member's answer
- * leaves out the users and the certificates for clients: `needsNodesFile` says that this node must not start
- * without the file that has them. The record dates from the first start; the node keeps later ones in
- * `cluster.json`.
+ * `settings` has the fields of a nodes file, without `nodes`, and may be edited like one. The member's answer leaves out the users
+ * and the certificates for clients: `needsNodesFile` says that this node must not start without the file that has them. The record
+ * dates from the first start; the node keeps later records in `cluster.json`.
  */
 
 import { access } from 'node:fs/promises';
@@ -54,10 +53,10 @@ export async function readJoined(dataDirectory: string): Promise<JoinedNode | un
   if (!names.includes(joinedFileName)) return undefined;
   const path = join(dataDirectory, joinedFileName);
   const hint =
-    'It was written when this node joined its cluster. Bring it back, or join with an empty data directory.';
+    'It was written when this node joined its cluster. Restore it, or join with an empty data directory.';
   const text = await readJsonText(path, hint, storageLimits.clusterFileBytesMax);
   const content = routes['POST /cluster/members'].safeParse(parseJson(text, path));
-  if (!content.success) throw new StoreError('CONFIG_INVALID', `${path} is not what was written. ${hint}`);
+  if (!content.success) throw new StoreError('CONFIG_INVALID', `${path} is corrupt. ${hint}`);
   return joinedIn(content.data, path);
 }
 
@@ -78,7 +77,7 @@ export async function hasData(dataDirectory: string): Promise<boolean> {
   return (await namesInFolder(dataDirectory)).includes(nodeStatePath);
 }
 
-/** Asks a member to take in a node, given by its workers, and keeps the member's answer. */
+/** Asks a member to admit a node, given by its workers, and keeps the member's answer. */
 export async function joinCluster(
   workers: readonly ClusterNode[],
   options: {

@@ -1,10 +1,9 @@
 /**
- * A process beside a test run that ends the nodes of a test cluster after the run, and cuts links between
- * them.
+ * A helper process of a test cluster. It kills the nodes after the test run, and simulates network partitions between them.
  *
- * A killed test run cannot clean up, so this process does: its channel to the run closes in every case.
- * Nodes reach each other through ports of this process, one for each direction, so that a partition needs no
- * special rights on the machine. A cut link stays silent, like a real one; healing it closes its connections.
+ * A killed test run cannot clean up, so this process does: its channel to the run closes in every case. Nodes reach each other
+ * through TCP proxies in this process, one for each direction, so that a partition needs no special rights on the machine. A cut
+ * link stays silent, as in a real partition; restoring it closes its connections.
  */
 
 import { rm } from 'node:fs/promises';
@@ -26,7 +25,7 @@ export type ToKeeper =
   | { readonly kind: 'connect'; readonly links: readonly Link[] }
   /** Cuts every link between the two sides and restores all others. */
   | { readonly kind: 'partition'; readonly left: readonly string[]; readonly right: readonly string[] }
-  /** Names the nodes to end and the files to remove after the test run. */
+  /** Names the nodes to kill and the files to remove after the test run. */
   | {
       readonly kind: 'keep';
       readonly folder: string | undefined;
@@ -107,7 +106,7 @@ async function cleanUp(): Promise<void> {
   if (kept === undefined) return;
   const { folder, dataDir, configs } = kept;
   const clusters = await Promise.all(configs.map((config) => openLocalCluster({ config, dataDir })));
-  // A node that is about to start ends by itself without a nodes file.
+  // A node that is about to start exits if its nodes file is missing.
   await Promise.all(configs.map((config) => rm(config)));
   for (let look = 0; look < 2; look++) {
     if (look > 0) await sleep(secondLookMs);

@@ -25,7 +25,7 @@ const shownLogLines = 15;
 export interface Launch {
   readonly node: ClusterNode;
   readonly pid: number;
-  /** Resolves once the node answers, has ended, or `boundMs` have passed. */
+  /** Resolves once the node answers, has exited, or `boundMs` have passed. */
   waitForAnswer(boundMs: number): Promise<LaunchOutcome>;
 }
 
@@ -135,6 +135,6 @@ function hasEnded(child: ChildProcess): boolean {
 }
 
 function endOf(child: ChildProcess): string {
-  if (child.signalCode !== null) return `ended by ${child.signalCode}`;
-  return child.exitCode === null ? 'no process could be made' : `exit code ${child.exitCode}`;
+  if (child.signalCode !== null) return `killed by ${child.signalCode}`;
+  return child.exitCode === null ? 'the process could not be spawned' : `exit code ${child.exitCode}`;
 }

@@ -31,7 +31,7 @@ export interface LocalCluster {
   readonly settings: ClusterSettings;
   /** The nodes file as it is. */
   readonly file: ClusterSettings;
-  /** The newest cluster record on this machine; undefined while the nodes file alone tells the members. */
+  /** The newest cluster record on this machine; undefined while the nodes file alone defines the members. */
   readonly record: ClusterRecord | undefined;
   /** A sentence if the nodes file differs from the present members. */
   readonly difference: string | undefined;
@@ -86,18 +86,18 @@ export function chosenNodes(cluster: LocalCluster, ids: readonly string[]): read
   });
 }
 
-/** Finds a member by its id; throws `CONFIG_INVALID`, also for one that has left. */
+/** Finds a member by its id; throws `CONFIG_INVALID`, also for a member that has left. */
 export function localNodeOf({ settings, file, dataRoot, options }: LocalCluster, id: string): ClusterNode {
   const isIn = ({ nodes }: ClusterSettings): boolean => nodes.some((node) => node.id === id);
   if (isIn(settings) || !isIn(file)) return nodeOf(settings, id);
   throw new StoreError(
     'CONFIG_INVALID',
-    `${id} is no member of the cluster any more. To take it in again, move ${join(dataRoot, id)} away, then: ` +
+    `${id} is no member of the cluster any more. To add it again, move ${join(dataRoot, id)} away, then: ` +
       printedCommand('start', id, '--join', ...options),
   );
 }
 
-/** The process to signal to end a node: its own, or the one that started its workers. */
+/** The process to signal to stop a node: its only process, or the supervisor that started its workers. */
 export function mainProcessOf(cluster: LocalCluster, node: ClusterNode): Promise<RunningProcess | undefined> {
   return runningProcess(
     dataDirectoryOf(cluster, node),

@@ -23,7 +23,7 @@ function recordOf(version: number, founding: number, ids: readonly string[]): Cl
   return { version, founding, level: 1, followsFile: false, members, owners: [members.map(({ id }) => id)] };
 }
 
-test('the newest record on the disks tells who is a member, and the nodes file where it listens', async (t) => {
+test('the newest cluster record on disk defines the members, and the nodes file their addresses', async (t) => {
   const root = await mkdtemp(join(tmpdir(), 'local-members-'));
   t.after(() => rm(root, { recursive: true }));
   assert.deepEqual(await localMembers(file, join(root, 'none')), { nodes: file.nodes, record: undefined });

@@ -2,9 +2,8 @@
  * The nodes of a cluster on this machine: the nodes of the nodes file, plus nodes that have joined since,
  * minus nodes that have left.
  *
- * Each data folder holds the cluster record that its node served last (`cluster.json`), so the newest of them
- * tells the members, also while no node runs. Two clusters may share a parent folder: records of another
- * founding or another cluster id do not count.
+ * Each data folder holds the cluster record that its node served last (`cluster.json`), so the newest record defines the members,
+ * even while no node runs. Two clusters may share a parent folder: records of another founding or another cluster id do not count.
  */
 
 import { join } from 'node:path';
@@ -17,7 +16,7 @@ import { nodesOfRecord, type FileNodes } from './record-nodes.ts';
 
 export interface LocalMembers {
   readonly nodes: readonly ClusterNode[];
-  /** Undefined while the nodes file alone tells the members. */
+  /** Undefined while the nodes file alone defines the members. */
   readonly record: ClusterRecord | undefined;
 }
 

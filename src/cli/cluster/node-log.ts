@@ -52,7 +52,7 @@ export async function newLines(
   offset: number,
 ): Promise<{ readonly lines: readonly string[]; readonly offset: number }> {
   const size = await sizeOf(path);
-  // A shorter file is a new one: the old log was renamed.
+  // The file has shrunk, so the log was rotated.
   const start = size < offset ? 0 : offset;
   const text = await readRange(path, start, Math.min(size, start + tailBytesMax));
   const complete = text.slice(0, text.lastIndexOf('\n') + 1);

@@ -26,7 +26,7 @@ export function contradictionsOf(file: NodesFile): string[] {
   if (n > members) {
     const origin = file.n === undefined ? ' (the default)' : '';
     problems.push(
-      `n is ${n}${origin}, but must be at most ${members}, the number of nodes: each replica needs its own`,
+      `n is ${n}${origin}, but must be at most ${members}, the number of nodes: each replica needs its own node`,
     );
   }
   if (r > n) problems.push(`r is ${r}, but must be at most n, which is ${n}`);
@@ -37,9 +37,11 @@ export function contradictionsOf(file: NodesFile): string[] {
   problems.push(...partitionProblems(file), ...timingProblems(file));
   const { caches = [], siblings, groups } = file;
   const ofCaches = problemWithCaches(caches, { ...(siblings && { siblings }), ...(groups && { groups }) });
-  if (ofCaches !== undefined) problems.push(`caches can't be these: ${ofCaches}`);
+  if (ofCaches !== undefined) problems.push(`caches is invalid: ${ofCaches}`);
   if (file.tls?.clientCertificates === true && file.tls.ca === undefined) {
-    problems.push('tls.ca is missing; with tls.clientCertificates it must be the authorities of the clients');
+    problems.push(
+      'tls.ca is missing; with tls.clientCertificates it must be the CA that signs the client certificates',
+    );
   }
   return problems;
 }
@@ -67,7 +69,7 @@ function problemsOfWorkers(file: NodesFile): string[] {
     // Only zones separate copies. A zone with two copies might keep both on one machine.
     problems.push(
       `n is ${quorumOf(file).n} and there are ${zones.size} zones; with workers there must be at least n, ` +
-        'or none: two copies of a key could lie on one machine',
+        'or none: two replicas of a key could be on one machine',
     );
   }
   return problems;
@@ -167,14 +169,14 @@ export function warningsOf(file: NodesFile): string[] {
     const nodes = file.nodes.length === 1 ? 'is one node' : `are ${file.nodes.length} nodes`;
     warnings.push(
       `n is ${n} and there ${nodes}: workers of one machine hold several copies of a key, ` +
-        'which are lost together with it',
+        'and all are lost if that machine fails',
     );
   }
   for (const { prefix } of file.caches ?? []) {
     if (!prefix.endsWith('*')) continue;
     const meant = JSON.stringify(prefix.slice(0, -1));
     warnings.push(
-      `the cache ${JSON.stringify(prefix)} has only keys with that star: write ${meant} for all keys that begin so`,
+      `the cache ${JSON.stringify(prefix)} matches only keys with a literal *: write ${meant} for all keys with this prefix`,
     );
   }
   return warnings;

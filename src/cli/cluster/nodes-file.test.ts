@@ -54,7 +54,7 @@ test('the nodes.json of the Go demo is read as it is', () => {
   assert.deepEqual(settings.warnings, []);
 });
 
-test('every optional field is taken over', () => {
+test('every optional field is read', () => {
   const settings = parseNodesFile(
     JSON.stringify({
       clusterName: 'shop.eu-1',
@@ -101,7 +101,7 @@ test('every optional field is taken over', () => {
   assert.deepEqual(settings.nodes[0]?.peerAddress, { host: '::1', port: 9101 });
   assert.equal(settings.redisFlush, true);
   assert.equal(settings.redisTransactions, 'one-key');
-  assert.match(settings.warnings.join(), /the storage engine is the log now/);
+  assert.match(settings.warnings.join(), /the log is now the only storage engine/);
   assert.deepEqual(settings.durability, { mode: 'interval', intervalMs: 25 });
 });
 
@@ -170,7 +170,7 @@ const refusals: readonly (readonly [name: string, content: string | object, mess
   [
     'an address to bind only',
     withNode({ addr: '0.0.0.0:9001' }),
-    /nodes\[1\]\.addr is "0\.0\.0\.0:9001", but must be an address that the others can connect to/,
+    /nodes\[1\]\.addr is "0\.0\.0\.0:9001", but must be an address that other nodes can connect to/,
   ],
   ['a weight of zero', withNode({ weight: 0 }), /nodes\[1\]\.weight is 0, but must be a number above 0/],
   ['a weight that is text', withNode({ weight: 'two' }), /nodes\[1\]\.weight is "two", but must be a number/],
@@ -266,7 +266,7 @@ const refusals: readonly (readonly [name: string, content: string | object, mess
   [
     'a cache of keys that keep siblings',
     { caches: { '': '2 GB' }, siblings: ['notes/'] },
-    /caches can't be these: "" has keys under "notes\/", which keep siblings/,
+    /caches is invalid: "" has keys under "notes\/", which keep siblings/,
   ],
   ['a long value', { engine: 'x'.repeat(500) }, /engine is "x{76}…, but must be/],
   ['scrub days below 0', { scrubDays: -1 }, /scrubDays.* must be a number of days from 0 \(never\) to 365/],
@@ -338,7 +338,7 @@ test('an unknown node is refused with a list of the known ones', () => {
   assert.throws(() => nodeOf(settings, 'n9'), /no node "n9" in nodes\.json; its nodes are n1, n2, n3/);
 });
 
-test('a missing or too long file is refused', async () => {
+test('a missing or oversized file is refused', async () => {
   const folder = await mkdtemp(join(tmpdir(), 'nodes-file-'));
   try {
     await assert.rejects(readNodesFile(join(folder, 'none.json')), /none\.json cannot be read: .*ENOENT/);

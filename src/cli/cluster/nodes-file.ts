@@ -42,7 +42,7 @@ export async function readNodesFile(path: string, self?: string): Promise<Cluste
   return withLocalCertificate(settings, self);
 }
 
-/** Notes whose TLS files this machine has: those of `self`, or else those of the first node that are here. */
+/** Records which node's TLS files this machine has: `self`, or else the first node whose files exist here. */
 function withLocalCertificate(settings: ClusterSettings, self: string | undefined): ClusterSettings {
   const { tls, nodes } = settings;
   if (tls === undefined) return settings;

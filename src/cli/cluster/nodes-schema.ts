@@ -20,8 +20,7 @@ import { siblingsSchema } from '../../frontends/siblings-schema.ts';
 import { userFields, usersSchema } from './users-schema.ts';
 import { problemWithNames } from '../../core/groups/group-names.ts';
 
-const error =
-  'must be a list such as ["{}", "bull:"]: "{}" for keys that share a {tag}, and beginnings of keys';
+const error = 'must be a list such as ["{}", "bull:"]: "{}" for keys that share a {tag}, and key prefixes';
 
 const groupsSchema = z.array(z.string({ error }), { error }).superRefine((names, context) => {
   const problem = problemWithNames(names);
@@ -131,7 +130,7 @@ const clientTlsSchema = z.strictObject(
   {
     ca: pathSchema.optional(),
     ...tlsFields,
-    clientCertificates: flag('clients have to show a certificate'),
+    clientCertificates: flag('clients must present a certificate'),
   },
   { error: tlsError },
 );
@@ -153,10 +152,10 @@ const fileSchema = z.strictObject(
     quorumMode: choice(['sloppy', 'strict']),
     valueBytesMax: integer(1, storageLimits.valueBytesCeiling).optional(),
     timing: timingSchema.optional(),
-    antiEntropy: flag('there is any antiEntropy'),
-    hintedHandoff: flag('there is any hintedHandoff'),
+    antiEntropy: flag('anti-entropy is enabled'),
+    hintedHandoff: flag('hinted handoff is enabled'),
     redisFlush: flag('FLUSHALL of Redis clients may delete all keys'),
-    redisTransactions: choice(['all', 'batch', 'one-key'], ': what transactions of Redis clients are'),
+    redisTransactions: choice(['all', 'batch', 'one-key'], ': the mode of Redis transactions'),
     allowedOrigins: z
       .array(parsed('an origin such as "https://app.example.org", without a path or "*"', parseOrigin), {
         error: 'must be a list such as ["https://app.example.org"]',
@@ -168,7 +167,7 @@ const fileSchema = z.strictObject(
     siblings: siblingsSchema.optional(),
     groups: groupsSchema.optional(),
     caches: cachesSchema.optional(),
-    upgrade: choice(['automatic', 'manual'], ': whether mini-dynamo upgrade has to end an upgrade'),
+    upgrade: choice(['automatic', 'manual'], ': whether mini-dynamo upgrade has to finalize an upgrade'),
     engine: choice(engines),
     durability: parsed(durabilityForm, parseDurability).optional(),
     peerTls: peerTlsSchema.optional(),
@@ -181,7 +180,7 @@ const fileSchema = z.strictObject(
 /** The file as checked field by field, before defaults. */
 export type NodesFile = z.infer<typeof fileSchema>;
 
-/** Checks each field by itself; `nodes-checks.ts` compares fields with each other. */
+/** Checks each field separately; `nodes-checks.ts` compares fields with each other. */
 export function checkShape(
   raw: unknown,
 ):

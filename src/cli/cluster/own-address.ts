@@ -1,5 +1,5 @@
 /**
- * Finds the node whose data lies in a folder, for a health check that knows only the folder.
+ * Finds the node whose data is in a folder, for a health check that knows only the folder.
  *
  * It reads the address that the node has left in `node.pid`, or its workers in `workers.pid`, without the schema of
  * `pid-file.ts`, which takes longer to load than the check itself.

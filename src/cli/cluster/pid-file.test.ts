@@ -47,7 +47,7 @@ test('a process that left its file behind has not stopped cleanly', async () => 
   assert.equal(await processBefore(folder), undefined);
 });
 
-test('a pid that now belongs to another process is nobody', async () => {
+test('a reused pid does not count as the node', async () => {
   await writePidFile(folder, address);
   const original = await readFile(join(folder, pidFileName), 'utf8');
   for (const change of [{ startTime: '1' }, { startMark: 'yesterday' }, { realm: 'an earlier boot' }]) {
@@ -64,7 +64,7 @@ test('a renamed host has the same processes', async () => {
   assert.equal((await runningProcess(folder))?.pid, process.pid);
 });
 
-test('a copy of the folder is served by nobody, also while the original is', async () => {
+test('a copy of the folder has no running process, even while the original has one', async () => {
   const [original, copy] = [join(folder, 'original'), join(folder, 'copy')];
   await writePidFile(original, address);
   await cp(original, copy, { recursive: true });
@@ -80,7 +80,7 @@ test('the file of another process is not removed', async () => {
   assert.deepEqual(await readdir(folder), [pidFileName]);
 });
 
-test('a torn file names nobody', async () => {
+test('a torn file names no process', async () => {
   await writeFile(join(folder, pidFileName), '{"pid":1,"start');
   assert.equal(await runningProcess(folder), undefined);
 });

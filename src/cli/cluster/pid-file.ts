@@ -1,10 +1,10 @@
 /**
  * `node.pid` in a data directory names the process that serves it, so that `ps`, `kill` and `down` find it.
  *
- * The node writes the file before it opens its store and removes it after a clean stop; a crash leaves it behind. The
- * system reuses pids, so the file also holds the start time of the process and its machine (boot, container). In a copy
- * of the folder the file names no process, because the process serves the original. The file is no lock: the disk port
- * keeps a second process out (`ports/disk.ts`).
+ * The node writes the file before it opens its store and removes it after a clean stop; a crash leaves it behind. The system
+ * reuses pids, so the file also holds the start time of the process and its machine (boot, container). In a copy of the folder the
+ * file names no process, because the process serves the original. The file is not a lock: the disk port keeps a second process out
+ * (`ports/disk.ts`).
  *
  *   {"pid":4711,"startTime":"…","realm":"…","startMark":"","folder":"2049:131",
  *    "address":"127.0.0.1:9001","tls":{"ca":"/etc/ca.crt","name":"n1"},"startedAtMs":1700000000000}
@@ -30,7 +30,7 @@ export const workersPidFileName = 'workers.pid';
 const run = promisify(execFile);
 const startCommandTimeoutMs = 10_000;
 
-/** Makes the system print a time in the same words, whatever the language and time zone of the terminal. */
+/** Makes the system print a time in the same format, whatever the language and time zone of the terminal. */
 const plainWords = { LC_ALL: 'C', TZ: 'UTC' } as const;
 
 const pidFileSchema = z.object({
@@ -75,8 +75,8 @@ export async function writePidFile(
 }
 
 /**
- * The process that served the data directory last, if it left without a clean stop. The caller holds the lock
- * of the directory, so that process has ended.
+ * The process that served the data directory last, if it left without a clean stop. The caller holds the lock of the directory, so
+ * that process has exited.
  */
 export async function processBefore(dataDirectory: string): Promise<RunningProcess | undefined> {
   const written = await readPidFile(dataDirectory, pidFileName);
@@ -105,13 +105,13 @@ async function isOfCopy({ folder }: RunningProcess, dataDirectory: string): Prom
   return folder !== undefined && folder !== (await folderMark(dataDirectory));
 }
 
-/** Tells a folder from its copies: the numbers of its file system and of the folder in it. */
+/** Distinguishes a folder from its copies: its device and inode numbers. */
 async function folderMark(path: string): Promise<string> {
   const { dev, ino } = await stat(path, { bigint: true });
   return `${dev}:${ino}`;
 }
 
-/** Whether this very process runs, even if it has removed its file. */
+/** Whether this exact process still runs, even if it has removed its file. */
 export async function stillRuns(found: RunningProcess): Promise<boolean> {
   if (!sharesPids(found.realm, ownIdentity().realm) || !isRunning(found)) return false;
   return await hasStartMark(found.pid, found.startMark);
@@ -130,7 +130,7 @@ async function readPidFile(dataDirectory: string, name: string): Promise<Running
   try {
     return pidFileSchema.parse(JSON.parse(text));
   } catch {
-    // A power cut has torn the file and ended its process too.
+    // A power cut has torn the file and killed its process too.
     return undefined;
   }
 }
@@ -143,9 +143,8 @@ async function hasStartMark(pid: number, mark: string): Promise<boolean> {
 }
 
 /**
- * The start time of a process in the words of the system, where there is no `/proc` to read it from. Without
- * this mark, `down` after a reboot could end a stranger's process. Empty on Linux, and when there is no such
- * process.
+ * The start time of a process as the system prints it, where there is no `/proc` to read it from. Without this mark, `down` after
+ * a reboot could kill an unrelated process. Empty on Linux, and when there is no such process.
  */
 async function startMarkOf(pid: number, words: NodeJS.ProcessEnv = plainWords): Promise<string> {
   const command = startTimeCommand(process.platform, pid);

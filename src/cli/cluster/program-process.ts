@@ -1,4 +1,4 @@
-/** Flags and environment for further processes of this program. */
+/** Flags and environment for child processes of this program. */
 
 import { extname, join } from 'node:path';
 import { setFlagsFromString } from 'node:v8';
@@ -13,12 +13,15 @@ export const laterHeapFlags: readonly string[] = [
   // Lets the heap and its external buffers grow to four times the live data between two full collections, at the cost of that
   // memory. With V8's default, a few values of 4 MiB a second make each node collect several times a second.
   '--heap-growing-percent=300',
-  // Objects of requests often outlive one young collection, so V8 would begin to create their like in the old generation. There they
-  // keep their whole request alive until a full collection, which costs changes a tenth of their processor time.
+  // Objects of requests often outlive one young collection, so V8 would begin to allocate similar objects in the old generation.
+  // There they keep their whole request alive until a full collection, which costs atomic updates a tenth of their CPU time.
   '--no-allocation-site-pretenuring',
 ];
 
-/** Node does not start with an unknown flag, and these are V8's own. At run time it only reports one, so they are set here. */
+/**
+ * Node does not start with an unknown flag, and these are V8's own. At run time an unknown flag is only reported, so they are set
+ * here.
+ */
 export function tuneHeap(): void {
   for (const flag of laterHeapFlags) setFlagsFromString(flag);
 }
@@ -26,12 +29,11 @@ export function tuneHeap(): void {
 /**
  * Settings for glibc; other C libraries ignore them.
  *
- * By default glibc takes ever larger blocks from its heap instead of from the system, and outgrown index
- * tables stay there in pieces. A fixed limit lowers the memory from 63 to 51 bytes for each of five million
- * written keys (benchmark/memory-per-key.ts).
+ * By default glibc takes ever larger blocks from its heap instead of from the system, and outgrown index tables fragment that
+ * heap. A fixed limit lowers the memory from 63 to 51 bytes for each of five million written keys (benchmark/memory-per-key.ts).
  *
- * Index look-ups jump about in blocks of many MiB, and with pages of 4 KiB the processor mostly has to find
- * the page first. Large pages for long blocks save 6 to 8 % of the CPU time of a pipelined request.
+ * Index lookups access blocks of many MiB at random, so with 4 KiB pages most lookups miss the TLB. Huge pages for large blocks
+ * save 6 to 8 % of the CPU time of a pipelined request.
  */
 export const allocatorEnvironment = {
   MALLOC_MMAP_THRESHOLD_: '131072',

@@ -1,8 +1,8 @@
 /**
  * The members of a cluster record, as nodes with their addresses.
  *
- * A nodes file has the last word on the addresses of its nodes: an address can change there while the record,
- * which needs a majority, still names the former one.
+ * A nodes file takes precedence for the addresses of its nodes: an address can change there while the record, which needs a
+ * majority, still names the former address.
  */
 
 import { foundingRecord, type ClusterMember, type ClusterRecord } from '../../core/ring/cluster-record.ts';
@@ -61,7 +61,7 @@ export function nodesNow(record: () => ClusterRecord, file: FileNodes): () => re
   };
 }
 
-/** A sentence if the nodes file lists other members than the record, which rules; undefined if both agree. */
+/** A sentence if the nodes file lists other members than the cluster record, which takes precedence; undefined if they match. */
 export function differenceOf(
   file: Pick<ClusterSettings, 'path' | 'nodes'>,
   { members }: Pick<ClusterRecord, 'members'>,
@@ -71,14 +71,11 @@ export function differenceOf(
   if (listed.join() === present.join()) return undefined;
   return (
     `${file.path ?? 'The nodes file'} lists ${listed.join(', ')}, but the members are ${present.join(', ')}: ` +
-    'they have changed since it founded the cluster'
+    'the membership has changed since the cluster was created'
   );
 }
 
-/**
- * A sentence for a nodes file whose shared settings differ from the settings that the members have agreed on;
- * undefined if they are equal.
- */
+/** A sentence for a nodes file whose shared settings differ from the settings in the cluster record; undefined if they are equal. */
 export function settingsDifferenceOf(
   path: string | undefined,
   { siblings, groups = [] }: SharedSettings,
@@ -99,7 +96,7 @@ export function settingsDifferenceOf(
   ].flatMap((difference) => {
     if (difference === undefined || difference.listed === difference.agreed) return [];
     const { what, listed, agreed } = difference;
-    return [`${what} ${listed || 'no keys'}, but the members have agreed on ${agreed || 'no keys'}`];
+    return [`${what} ${listed || 'no keys'}, but the cluster-wide setting is ${agreed || 'no keys'}`];
   });
   if (differences.length === 0) return undefined;
   return `${path ?? 'The nodes file'} ${differences.join(', and ')}: "mini-dynamo settings" changes that`;

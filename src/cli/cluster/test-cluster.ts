@@ -10,9 +10,9 @@
  *   await cluster.start('n3');
  *   await cluster.untilLevel();
  *
- * The nodes are processes on free ports of the loopback, with their data in a temporary folder. Closing the
- * cluster removes everything, and so does the end of the test run, even a killed one (`keeper.ts`). Test
- * files may run their clusters at the same time.
+ * The nodes are processes on free ports of the loopback, with their data in a temporary folder. Closing the cluster removes
+ * everything, and so does the exit of the test run, even if it is killed (`keeper.ts`). Test files may run their clusters at the
+ * same time.
  */
 
 import { isError } from '../../core/errors.ts';
@@ -149,12 +149,12 @@ export class TestCluster implements AsyncDisposable {
     if (first !== undefined) await waitUntilGrouped(this.#localOf(first).settings, this.#nodeNamed(first));
   }
 
-  /** Ends nodes at once, like a crash. */
+  /** Kills nodes with SIGKILL, to simulate a crash. */
   async kill(...names: readonly string[]): Promise<void> {
     await killNode((await Promise.all(names.map((name) => this.#processesOf(name)))).flat());
   }
 
-  /** Asks nodes to end cleanly, like a deployment. */
+  /** Stops nodes cleanly, as a deployment does. */
   async stop(...names: readonly string[]): Promise<void> {
     await Promise.all(names.map(async (name) => await stopNode(await this.#processesOf(name), waitMs)));
   }
@@ -169,7 +169,7 @@ export class TestCluster implements AsyncDisposable {
     await this.#keeper.ask({ kind: 'partition', left, right: right ?? others });
   }
 
-  /** Ends all partitions; resolves once the running nodes see each other. */
+  /** Removes all network partitions; resolves once the running nodes see each other. */
   async heal(): Promise<void> {
     await this.#keeper.ask({ kind: 'partition', left: [], right: [] });
     await waitUntilConnected(await this.#running(), waitMs);
@@ -189,13 +189,11 @@ export class TestCluster implements AsyncDisposable {
       { boundMs: waitMs },
     );
     if (amiss.length > 0 || !isLevel) {
-      throw new Error(
-        `the nodes did not become level: ${amiss.join('; ') || 'hints are still on their way'}`,
-      );
+      throw new Error(`the nodes did not get in sync: ${amiss.join('; ') || 'hints are still pending'}`);
     }
   }
 
-  /** Ends all nodes and removes their data, except in a `keepIn` folder. */
+  /** Kills all nodes and removes their data, except in a `keepIn` folder. */
   async close(): Promise<void> {
     await this.kill(...this.nodes);
     await this.#remove();

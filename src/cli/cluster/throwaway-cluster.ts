@@ -106,7 +106,7 @@ export class ThrowawayCluster {
     await killNode(running.flat());
   }
 
-  /** Sends SIGTERM, then SIGKILL if the node does not end. */
+  /** Sends SIGTERM, then SIGKILL if the node does not exit. */
   async stop(id: string): Promise<EndOutcome> {
     return stopNode(await processesOf(this.local, this.node(id)), stopWaitMs);
   }

@@ -22,7 +22,7 @@ const adding =
   ({ users }: { readonly users: ReadonlyMap<string, StoredUser> }) =>
     new Map(users).set(name, user);
 
-test('a changed file stays the same file, with its owner and mode, for who has it mounted or open', async (context) => {
+test('an edited file keeps its inode, owner and mode', async (context) => {
   const path = await nodesFileWith(context, { alice: { token }, bob: { token, write: ['a long prefix/'] } });
   await chmod(path, 0o640);
   if (process.getuid?.() === 0) await chown(path, 12, 34);
@@ -37,7 +37,7 @@ test('a changed file stays the same file, with its owner and mode, for who has i
   assert.deepEqual(await readdir(join(path, '..')), ['nodes.json']);
 });
 
-test('a new file of users is for those who may read the nodes file', async (context) => {
+test('a new users file gets the permissions of the nodes file', async (context) => {
   const path = await nodesFileWith(context, 'users.json');
   await chmod(path, 0o640);
   if (process.getuid?.() === 0) await chown(path, 12, 34);
@@ -69,7 +69,7 @@ test('a refused change leaves the file as it was', async (context) => {
   assert.deepEqual(await readdir(join(path, '..')), ['nodes.json']);
 });
 
-test('names are one in both Unicode forms', async (context) => {
+test('names are equal in both Unicode normalization forms', async (context) => {
   const path = await nodesFileWith(context, { ['jörg'.normalize('NFD')]: { token } });
   assert.deepEqual([...(await readUsers(path)).users.keys()], ['jörg'.normalize('NFC')]);
 });

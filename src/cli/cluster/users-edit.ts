@@ -32,7 +32,7 @@ export interface StoredUsers {
 
 /** Reads the users of a nodes file; none if it has none yet. Throws `CONFIG_INVALID`. */
 export async function readUsers(nodesPath: string): Promise<StoredUsers> {
-  const text = await readJsonText(nodesPath, 'Users belong into the file of the cluster; name it with -c.');
+  const text = await readJsonText(nodesPath, 'Users are stored in the nodes file; name it with -c.');
   parseNodesFile(text, nodesPath);
   const { users } = parseJson(text, nodesPath) as { readonly users?: string | Record<string, StoredUser> };
   if (typeof users === 'string') return await readUsersFile(resolve(dirname(nodesPath), users));

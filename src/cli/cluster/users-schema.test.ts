@@ -31,15 +31,15 @@ test('each mistake about users is refused with the field, its value and what is 
     ],
     [
       { alice: { token, write: 'cart/' } },
-      /users\.alice\.write is "cart\/", but must be a list of beginnings/,
+      /users\.alice\.write is "cart\/", but must be a list of key prefixes/,
     ],
     [
       { alice: { token, write: ['cart/*'] } },
-      /users\.alice\.write\[0\] is "cart\/\*", but .* leave out the \*/,
+      /users\.alice\.write\[0\] is "cart\/\*", but .* leave out the trailing \*/,
     ],
     [
       { ['jörg'.normalize('NFC')]: { token }, ['jörg'.normalize('NFD')]: { token } },
-      /users\["jörg"\] is .*, but must have a name of its own: another one differs only/,
+      /users\["jörg"\] is .*, but must have a unique name: another name differs only/,
     ],
   ] as const) {
     assert.match(problemsOf(users).normalize('NFC'), problem);

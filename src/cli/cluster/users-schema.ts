@@ -14,17 +14,16 @@ import { problemsOf } from '../schema-problems.ts';
 
 const nameForm = '1 to 64 letters, digits, ".", "_", "@" or "-", beginning with a letter or digit';
 const namePattern = /^[\p{L}\p{N}][\p{L}\p{N}._@-]{0,63}$/u;
-const prefixesError = 'must be a list of beginnings of keys, such as ["cart/"]; [""] stands for all keys';
-const channelsError =
-  'must be a list of beginnings of channels, such as ["chat/"]; [""] stands for all channels';
+const prefixesError = 'must be a list of key prefixes, such as ["cart/"]; [""] stands for all keys';
+const channelsError = 'must be a list of channel prefixes, such as ["chat/"]; [""] stands for all channels';
 const passwordError = 'must be a hash that `mini-dynamo user add` has made ($scrypt$ln=…)';
 const tokenError = 'must be a hash that `mini-dynamo user add --token` has made ($sha256$…)';
 
 const prefixesSchema = prefixesOf('keys', prefixesError);
 
 function prefixesOf(what: string, error: string): z.ZodOptional<z.ZodArray<z.ZodString>> {
-  const prefix = z.string({ error: `must be the beginning of ${what}, as text` }).regex(/^(?:|[^]*[^*])$/, {
-    error: `must be the beginning of ${what} alone: leave out the * at its end`,
+  const prefix = z.string({ error: `must be a prefix of ${what}, as text` }).regex(/^(?:|[^]*[^*])$/, {
+    error: `must be a plain prefix of ${what}: leave out the trailing *`,
   });
   return z.array(prefix, { error }).optional();
 }
@@ -45,7 +44,7 @@ const userSchema = z.strictObject(
     write: prefixesSchema,
     channels: prefixesOf('channels', channelsError),
     monitor: z
-      .boolean({ error: 'must be true or false: whether the user may see the figures of the nodes' })
+      .boolean({ error: 'must be true or false: whether the user may read the metrics of the nodes' })
       .optional(),
     admin: z.boolean({ error: 'must be true or false: whether the user may do everything' }).optional(),
   },
@@ -66,7 +65,7 @@ const entriesSchema = z
     for (const [name, { password, token }] of Object.entries(users)) {
       const form = name.normalize('NFC');
       if (names.has(form)) {
-        const message = 'must have a name of its own: another one differs only in how its accents are stored';
+        const message = 'must have a unique name: another name differs only in its Unicode normalization';
         context.addIssue({ code: 'custom', path: [name], message });
       }
       names.add(form);

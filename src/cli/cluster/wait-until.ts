@@ -1,6 +1,6 @@
-/** Waits for a state outside of this process by asking again and again. */
+/** Polls for a condition outside this process. */
 
-/** Asks every `everyMs` until `condition` holds; false when it never did within `boundMs`. */
+/** Polls every `everyMs` until `condition` holds; false when it never did within `boundMs`. */
 export async function waitUntil(
   condition: () => Promise<boolean>,
   options: { readonly boundMs: number; readonly everyMs?: number },

@@ -39,7 +39,7 @@ test('a node refuses to leave the records of a removed worker behind', async () 
   for (const hasCopies of [true, false]) {
     await assert.rejects(check(2, hasCopies), {
       code: 'CONFIG_INVALID',
-      message: /worker-3 holds the records of worker 3, and with 2 workers nobody would look at them/,
+      message: /worker-3 holds the records of worker 3, and with 2 workers they would never be read/,
     });
     await assert.rejects(check(1, hasCopies), /worker-2 holds the records of worker 2, and with one worker/);
   }

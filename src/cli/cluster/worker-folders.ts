@@ -6,7 +6,7 @@
  *   <data-dir>/worker-2/      the second's
  *   <data-dir>/workers.pid    names the process that started them (`pid-file.ts`)
  *
- * So the folders tell the earlier number of workers. The records of a removed worker would lie unread, so the node
+ * The folders therefore show the previous number of workers. The records of a removed worker would never be read, so the node
  * refuses to start instead of losing them silently.
  */
 
@@ -55,10 +55,7 @@ export async function checkWorkerFolders(folders: WorkerFolders): Promise<void> 
   );
 }
 
-/**
- * Creates the folders of all workers. Runs before the first worker starts, because the folders tell their
- * number.
- */
+/** Creates the folders of all workers. Runs before the first worker starts, because the folders record the number of workers. */
 export async function makeWorkerFolders(folders: WorkerFolders): Promise<void> {
   for (let worker = 1; worker <= folders.workers; worker++) {
     await mkdir(workerDirectory(folders.dataDirectory, worker), { recursive: true });
@@ -67,12 +64,12 @@ export async function makeWorkerFolders(folders: WorkerFolders): Promise<void> {
 
 function leftBehind({ dataDirectory, workers, hasCopies }: WorkerFolders, worker: number): StoreError {
   const remedy = hasCopies
-    ? 'Start with the earlier number; docs/deployment.md tells how to remove a worker.'
+    ? 'Start with the earlier number; docs/deployment.md explains how to remove a worker.'
     : 'Start with the earlier number, or with another --data-dir.';
   return new StoreError(
     'CONFIG_INVALID',
     `${workerDirectory(dataDirectory, worker)} holds the records of worker ${worker}, ` +
-      `and with ${counted(workers)} nobody would look at them. ${remedy}`,
+      `and with ${counted(workers)} they would never be read. ${remedy}`,
   );
 }
 

@@ -112,7 +112,7 @@ test('copies of a key are on different machines if there are enough of them', ()
   );
 });
 
-/** The smallest limit of copies a machine with which `n` copies find room. */
+/** The smallest number of replicas per machine with which `n` replicas fit. */
 function copiesMax(workers: readonly number[], n: number): number {
   for (let most = 1; ; most++) {
     if (workers.reduce((sum, count) => sum + Math.min(count, most), 0) >= n) return most;

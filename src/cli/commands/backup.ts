@@ -30,7 +30,7 @@ interface BackupOptions extends ClientOptions {
   readonly retries: number;
 }
 
-/** The pauses between attempts double from the first to the longest. Four retries outlast the restart of a node. */
+/** The backoff between attempts doubles from the minimum to the maximum. Four retries outlast the restart of a node. */
 const pauseMsMin = 1_000;
 const pauseMsMax = 60_000;
 const retriesDefault = 4;
@@ -38,24 +38,24 @@ const noteTimeoutMs = 30_000;
 
 export const backupCommand = withExamples(
   withPrivateFiles(askingCommand('backup'))
-    .description('copy the whole cluster, or one node, while it runs')
-    .argument('<folder>', 'a new folder for the backup; with --keep the folder of all backups')
-    .option('--all', 'every node of the cluster, as without --node')
+    .description('take an online backup of the whole cluster, or of one node')
+    .argument('<folder>', 'a new folder for the backup; with --keep, the parent folder of all backups')
+    .option('--all', 'back up every node (the default without --node)')
     .option(
       '--keep <count>',
-      'make a subfolder named after the time, and keep this many',
+      'write to a timestamped subfolder, keep this many backups and delete older ones',
       parseInteger(1, 100_000),
     )
     .option(
       '--retries <count>',
-      'how often to try again after a failure',
+      'how many times to retry after a failure',
       parseInteger(0, 1_000),
       retriesDefault,
     )
     .action(backup),
   [
     ['backup /backups/monday', 'the whole cluster'],
-    ['backup /backups --keep 7', 'for cron: the last seven, the newest as /backups/latest'],
+    ['backup /backups --keep 7', 'for cron: keep seven, link the newest as /backups/latest'],
     ['backup /backups/n2 --node n2', 'n2 alone'],
   ],
 );
@@ -107,12 +107,12 @@ async function attempt(folder: string, options: BackupOptions): Promise<void> {
     onNode: ({ id, files }, linked) => {
       const bytes = files.reduce((sum, file) => sum + file.bytes, 0);
       const space =
-        linked === files.length ? 'linked, which takes no space' : `${files.length - linked} files copied`;
+        linked === files.length ? 'hard-linked, no extra space' : `${files.length - linked} files copied`;
       say(`${id}: ${formatBytes(bytes)} (${space})`);
     },
   }).catch((error: unknown) => {
     if (error instanceof CommandFailure && !isOne && options.addr !== undefined) {
-      // Its peers may have addresses that lead nowhere from here, such as those of containers.
+      // The peers' addresses may be unreachable from here, as with containers.
       error.message += `\nTo copy the node at ${asked.name} alone, add --node ${cluster.id}.`;
     }
     throw error;
@@ -121,7 +121,7 @@ async function attempt(folder: string, options: BackupOptions): Promise<void> {
   const others = missing.length === 0 ? 'the whole cluster' : `${only}, without ${missing.join(', ')}`;
   say(`${folder} is a backup of ${others}.`);
   if (missing.length > 0 && isOne) return;
-  // The alert takes the newest time of all nodes, so one that is silent or of an earlier release does no harm.
+  // The alert takes the newest time of all nodes, so a node that is unreachable or runs an earlier release does no harm.
   const done = {
     method: 'POST',
     path: '/debug/backup/done',
@@ -165,7 +165,7 @@ async function membersUp(
     );
   }
   if (down.length > 0)
-    remark(`${down.join(', ')}: down, and left out. The others have every acknowledged write.`);
+    remark(`${down.join(', ')}: down, and left out. The other nodes have every acknowledged write.`);
   return located
     .filter(({ isDown }) => !isDown)
     .map(({ id, address }) => {

@@ -1,6 +1,5 @@
 /**
- * `mini-dynamo demo`: shows and checks failures on a cluster of its own, the last one on a cluster without
- * hints.
+ * `mini-dynamo demo`: runs and checks failure scenarios on temporary clusters. The last one runs without hinted handoff.
  *
  * The nodes are real processes with a temporary data folder and their own ports; `./data` and a running
  * cluster are not touched. After a failed step the folder with the logs stays.
@@ -18,7 +17,9 @@ import { ThrowawayCluster } from '../cluster/throwaway-cluster.ts';
 const interruptedExitCode = 130;
 
 export const demoCommand = withExamples(
-  new Command('demo').description('show five failures on real processes, in temporary clusters').action(demo),
+  new Command('demo')
+    .description('run five failure scenarios on temporary clusters of real processes')
+    .action(demo),
   [['demo', '']],
 );
 
@@ -41,7 +42,7 @@ async function tellOn(cluster: ThrowawayCluster, told: readonly Story[], steps: 
   };
   process.once('SIGINT', interrupt).once('SIGTERM', interrupt);
   const gap = steps.passed === 0 ? '' : '\n';
-  say(`${gap}A cluster of three for this demo alone, in ${cluster.folder}.`);
+  say(`${gap}Starting a temporary three-node cluster in ${cluster.folder}.`);
   const failed = await tellAll(cluster, told, steps);
   if (failed !== undefined) {
     await cluster.kill(...cluster.ids);

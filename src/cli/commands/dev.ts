@@ -19,13 +19,13 @@ const firstPort = 9001;
 
 export const devCommand = withExamples(
   withPrivateFiles(new Command('dev'))
-    .description('a cluster for development in this terminal; Ctrl+C ends it and deletes its data')
+    .description('run a development cluster in the foreground; Ctrl+C stops it and deletes its data')
     .option('-n, --nodes <count>', 'how many nodes', parseInteger(1, nodesMax), 3)
-    .option('-k, --keep <folder>', 'keep the data in this folder, for the next time')
+    .option('-k, --keep <folder>', 'keep the data in this folder between runs')
     .action(dev),
   [
     ['dev', 'three nodes, on the first free ports from 9001 on'],
-    ['dev --keep ./dev-data', 'the same data the next time'],
+    ['dev --keep ./dev-data', 'keep the data between runs'],
   ],
 );
 
@@ -59,5 +59,5 @@ function tell(cluster: TestCluster, keepIn: string | undefined): void {
   say(`  curl -X PUT -d hello ${cluster.url(first)}/kv/greeting`);
   say(`  curl ${cluster.url(second)}/kv/greeting`);
   say('');
-  say(`Ctrl+C ends it${keepIn === undefined ? ' and deletes its data' : `; the data stays in ${keepIn}`}.`);
+  say(`Ctrl+C stops it${keepIn === undefined ? ' and deletes its data' : `; the data stays in ${keepIn}`}.`);
 }

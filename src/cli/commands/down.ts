@@ -1,4 +1,4 @@
-/** `mini-dynamo down` and `kill`: end nodes cleanly, or at once like a crash. */
+/** `mini-dynamo down` and `kill`: stop nodes cleanly, or immediately as in a crash. */
 
 import { basename, dirname } from 'node:path';
 
@@ -33,9 +33,9 @@ interface DownOptions extends ClusterLocation {
 
 export const downCommand = withExamples(
   clusterCommand('down')
-    .description('stop nodes cleanly (SIGTERM), by force (SIGKILL) when they take too long')
+    .description('stop nodes cleanly (SIGTERM), and kill them (SIGKILL) if they take too long')
     .argument('[ids...]', 'only these nodes')
-    .addOption(waitOption('how long each may take', defaultStopWaitMs))
+    .addOption(waitOption('how long to wait before SIGKILL', defaultStopWaitMs))
     .action(down),
   [
     ['down', 'the whole cluster; data stays in ./data'],
@@ -45,11 +45,11 @@ export const downCommand = withExamples(
 
 export const killCommand = withExamples(
   clusterCommand('kill')
-    .description('end nodes at once (SIGKILL), like a crash')
+    .description('kill nodes (SIGKILL), to simulate a crash')
     .argument('<ids...>', 'the nodes to kill')
     .action(kill),
   [
-    ['kill n2', 'n2 is gone; reads and writes continue'],
+    ['kill n2', 'n2 crashes; reads and writes continue'],
     ['kill n1 n2 n3', 'a power cut; nothing acknowledged is lost'],
   ],
 );
@@ -74,7 +74,7 @@ async function kill(ids: readonly string[], options: ClusterLocation): Promise<v
   });
 }
 
-/** Ends nodes side by side, and tells what became of each. */
+/** Stops nodes concurrently, and prints the outcome for each. */
 async function end(
   cluster: LocalCluster,
   nodes: readonly ClusterNode[],
@@ -93,13 +93,11 @@ async function end(
   const nodesOf = (outcome: EndOutcome): ClusterNode[] => nodes.filter((_, at) => outcomes[at] === outcome);
   (await whereElse(cluster, nodesOf('not-running'), how.command)).forEach(remark);
   const remaining = nodesOf('still-running').map(({ id }) => id);
-  if (remaining.length > 0) throw new CommandFailure(`${remaining.join(', ')} did not end even by SIGKILL`);
+  if (remaining.length > 0)
+    throw new CommandFailure(`${remaining.join(', ')} did not exit even after SIGKILL`);
 }
 
-/**
- * The processes to kill. The first worker stands for its node; a further one dies alone, and its node
- * restarts it.
- */
+/** The processes to kill. Naming the first worker kills the whole node. Any other worker is killed alone, and its node restarts it. */
 async function victimsOf(cluster: LocalCluster, node: ClusterNode): Promise<readonly RunningProcess[]> {
   if (node.worker === undefined || node.worker.number === 1) return processesOf(cluster, node);
   const running = await processOf(cluster, node);

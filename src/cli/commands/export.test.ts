@@ -15,7 +15,7 @@ import { forEachAtOnce, PatientClient } from '../transfer/patient-client.ts';
 const main = join(import.meta.dirname, '..', 'main.ts');
 
 test(
-  'an export that finds no room ends with a whole line, and goes on behind it',
+  'an export to a full disk stops after a complete line, and resumes from there',
   { skip: withoutPosix },
   async (t) => {
     const { port } = await startHarness(t);
@@ -42,7 +42,7 @@ test(
     };
     const failed = await run('100');
     const [, from = ''] =
-      /keys\.jsonl cannot be written: .*\nGo on with: .* --from ([0-9a-f]{16})\n$/.exec(failed) ?? [];
+      /keys\.jsonl cannot be written: .*\nResume with: .* --from ([0-9a-f]{16})\n$/.exec(failed) ?? [];
     assert.notEqual(from, '', failed);
     assert.ok((await names()).length < keys.length);
     assert.match(await run('unlimited', '--from', from), /keys exported/);

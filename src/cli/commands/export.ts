@@ -29,13 +29,13 @@ export const exportCommand = withExamples(
   withPrivateFiles(askingCommand('export'))
     .description('write all keys and values as JSON Lines, to a new file or the standard output')
     .argument('[file]', 'a new file; without it, the standard output')
-    .option('--prefix <text>', 'only keys that begin so', '')
+    .option('--prefix <text>', 'only keys with this prefix', '')
     .addOption(
-      new Option('--format <format>', 'JSON Lines, or the commands that redis-cli --pipe takes')
+      new Option('--format <format>', 'JSON Lines, or Redis commands for redis-cli --pipe')
         .choices(['json', 'resp'])
         .default('json'),
     )
-    .option('--from <cursor>', 'go on after an interruption, at the end of the file')
+    .option('--from <cursor>', 'resume an interrupted export, appending to the file')
     .action(exportAll),
   [
     ['export keys.jsonl', ''],
@@ -46,7 +46,7 @@ export const exportCommand = withExamples(
 
 async function exportAll(file: string | undefined, options: ExportOptions): Promise<void> {
   if (options.from !== undefined && !/^[0-9a-f]{16}$/i.test(options.from)) {
-    throw new UsageFailure('--from is not what an interrupted export has printed.');
+    throw new UsageFailure('--from must be the cursor that an interrupted export printed.');
   }
   await runLongTask((task) => run(task, file, options));
 }
@@ -83,22 +83,22 @@ async function run(task: LongTask, file: string | undefined, options: ExportOpti
     output.end();
     await finished(output);
   } else if (file !== undefined) {
-    // A full disk has taken half a line, which would spoil the first one behind it.
+    // A full disk may have left half a line, which would corrupt the first line of a resumed export.
     await truncate(file, wholeBytes);
   }
   remark(`${keys} keys exported`);
-  if (isPartial) remark('This user may not read all keys. Those of others are not in the export.');
+  if (isPartial) remark('This user may not read all keys. The export has only the readable keys.');
   if (wereMoving) {
     remark(
-      'Keys were being taken into their groups meanwhile: some may be missing, or come twice. ' +
-        'Export them again once "mini-dynamo settings" no longer says so.',
+      'Keys were migrating into key groups during the export: some may be missing or duplicated. ' +
+        'Export again once "mini-dynamo settings" no longer shows the migration.',
     );
   }
   failUnlessDone(result);
   if (refused > 0) throw new CommandFailure(`${refused} keys could not be read, and are not in the export.`);
 }
 
-/** Opens a new file, or an old one to go on with. Never writes over anything. */
+/** Creates a file, or opens an existing file to append to it. Never overwrites. */
 async function openOutput(file: string, isOld: boolean): Promise<Writable> {
   try {
     const output = (await open(file, isOld ? 'a' : 'wx')).createWriteStream({ flush: true });
@@ -106,6 +106,6 @@ async function openOutput(file: string, isOld: boolean): Promise<Writable> {
     return output.on('error', () => undefined);
   } catch (error) {
     if (errnoOf(error) !== 'EEXIST') throw error;
-    throw new CommandFailure(`${file} is there already. Name a new file.`, { cause: error });
+    throw new CommandFailure(`${file} already exists. Name a new file.`, { cause: error });
   }
 }

@@ -1,4 +1,4 @@
-/** `mini-dynamo follow <url>`: brings a Redis server's keys into a running cluster, and each change after them. */
+/** `mini-dynamo follow <url>`: replicates a Redis server into a running cluster: first all keys, then every change. */
 
 import { tmpdir } from 'node:os';
 
@@ -28,28 +28,34 @@ interface FollowCommandOptions extends ClientOptions {
   readonly key?: string;
 }
 
-/** As `redis-cli` has it. */
+/** The variable that `redis-cli` reads too. */
 const passwordVariable = 'REDISCLI_AUTH';
 const defaultPort = 6379;
-/** The screen has no room for more keys. */
+/** Maximum number of differing keys to print. */
 const namedMax = 1_000;
 
 export const followCommand = withExamples(
   withPrivateFiles(askingCommand('follow'))
-    .description('bring in all keys of a running Redis or Valkey server, and each change, until Ctrl+C')
+    .description('replicate a running Redis or Valkey server into the cluster until Ctrl+C')
     .argument(
       '<server>',
       `redis://[user[:password]@]host[:port], or rediss:// for TLS; the password may be in ${passwordVariable}`,
       parseServer,
     )
-    .option('--check', 'compare the keys of both sides instead, while they go on')
-    .option('--delete', 'delete keys that the server lacks: for a cluster that has nothing else')
-    .option('--accept-loss', 'delete and replace also what a server has lost, was flushed of, or never had')
-    .option('--skip', 'end well although some keys could not be written')
-    .option('--folder <folder>', 'for the snapshot of the server, until it is written', tmpdir())
-    .option('--cacert <file>', 'the authority that signed the certificate of the server')
-    .option('--cert <file>', 'the certificate to show to the server')
-    .option('--key <file>', 'the key of that certificate')
+    .option('--check', 'only compare the keys of the server and the cluster, while both are in use')
+    .option(
+      '--delete',
+      'delete keys from the cluster that the server lacks; use only if the cluster holds no other data',
+    )
+    .option(
+      '--accept-loss',
+      'overwrite or delete keys even if the cluster may hold the only copy, as after a flush or rollback of the server. That data is lost',
+    )
+    .option('--skip', 'exit 0 even if some keys could not be written, or differ')
+    .option('--folder <folder>', 'temporary folder for the RDB snapshot of the server', tmpdir())
+    .option('--cacert <file>', 'the CA certificate to verify the server with')
+    .option('--cert <file>', 'the client certificate to present to the server')
+    .option('--key <file>', 'the private key of the client certificate')
     .action((server: RedisServer, options: FollowCommandOptions) =>
       runLongTask((task) =>
         (options.check === true ? check : followServer)(task, withCertificates(server, options), options),
@@ -57,7 +63,7 @@ export const followCommand = withExamples(
     ),
   [
     ['follow redis://old:6379 --addr node:9001 --delete', 'into an empty cluster'],
-    ['follow redis://old:6379 --addr node:9001 --check', 'whether both have the same'],
+    ['follow redis://old:6379 --addr node:9001 --check', 'verify that both have the same data'],
   ],
 );
 
@@ -74,19 +80,23 @@ async function followServer(
   });
   const [firstLost] = lost;
   const hasAll = isWhole && firstLost === undefined;
-  say(`${copied} keys copied. ${hasAll ? 'The cluster has all that the server had told.' : ''}`.trimEnd());
+  say(`${copied} keys copied. ${hasAll ? 'The cluster has caught up with the server.' : ''}`.trimEnd());
   if (!isWhole)
-    throw new CommandFailure('Interrupted before all was copied. The same command goes on, or begins anew.');
+    throw new CommandFailure(
+      'Interrupted before all keys were copied. Run the same command to resume or start over.',
+    );
   if (silentMs > 0) {
     const seconds = Math.round(silentMs / 1000);
     throw new CommandFailure(
-      `The server has said nothing for ${seconds} s. What it took since then is missing.`,
+      `The server has not responded for ${seconds} s. Writes that it accepted in that time are missing.`,
     );
   }
   const left = [
     ...(firstLost === undefined
       ? []
-      : [`Copied keys have gone from the cluster, such as ${firstLost}. The same command copies all anew.`]),
+      : [
+          `Copied keys have disappeared from the cluster, such as ${firstLost}. Run the same command to copy all keys again.`,
+        ]),
     ...(refused.size === 0 ? [] : [`${refused.size} keys could not be written.`]),
     ...(extra === 0 ? [] : [`${extra} keys were only in the cluster.`]),
   ];
@@ -109,14 +119,14 @@ async function check(task: LongTask, source: RedisServer, options: FollowCommand
   };
   const { equal, different, busy } = await compareStores({ server, cluster, task, onDifference });
   const changing =
-    busy === 0 ? '' : ` ${busy} changed whenever they were looked at: check them once the server rests.`;
+    busy === 0 ? '' : ` ${busy} kept changing during the comparison: check again when the server is idle.`;
   say(`${equal} keys are equal, ${different} differ.${changing}`);
   if (different > 0 && options.skip !== true) throw new CommandFailure('The two sides differ.');
 }
 
 function parseServer(text: string): RedisServer {
   const full = text.includes('://') ? text : `redis://${text}`;
-  // `URL.parse` is younger than the oldest Node that runs this.
+  // The oldest supported Node version lacks `URL.parse`.
   const url = URL.canParse(full) ? new URL(full) : undefined;
   const isKnown = url?.protocol === 'redis:' || url?.protocol === 'rediss:';
   const parsed =
@@ -138,8 +148,9 @@ function withCertificates(server: RedisServer, { cacert, cert, key }: FollowComm
   if (cacert === undefined && cert === undefined && key === undefined) return server;
   const { address } = server;
   if (address.tls === undefined)
-    throw new UsageFailure(`Certificates go with rediss://${formatAddress(address)}.`);
-  if ((cert === undefined) !== (key === undefined)) throw new UsageFailure('--cert and --key go together.');
+    throw new UsageFailure(`Certificates require rediss://${formatAddress(address)}.`);
+  if ((cert === undefined) !== (key === undefined))
+    throw new UsageFailure('--cert and --key must be given together.');
   const shown = cert === undefined || key === undefined ? undefined : { cert, key };
   return { ...server, address: { ...address, tls: { ca: cacert, shown } } };
 }

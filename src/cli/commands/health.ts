@@ -1,4 +1,4 @@
-/** `mini-dynamo health`: asks every node whether it is well. Exit code 1 if one is not. */
+/** `mini-dynamo health`: checks the health of every node. Exit code 1 if a node is unhealthy. */
 
 import { chooseNodes, inspectCommand, type InspectOptions } from '../options/inspect-command.ts';
 import type { Address } from '../address.ts';
@@ -10,7 +10,7 @@ import { formatTable, say } from '../terminal.ts';
 
 export const healthCommand = withExamples(
   inspectCommand('health')
-    .description('ask every node whether it is well; exit code 1 when one is not')
+    .description('check the health of every node; exit code 1 if any is unhealthy')
     .argument('[ids...]', 'only these nodes')
     .option('--in <folder>', 'only the node that has its data in this folder, wherever it listens')
     .action(health),

@@ -63,7 +63,7 @@ test('the export of an empty store is imported with a remark, and a compressed i
   for (const [bytes, message, expected] of [
     ['', /^The input is empty\.\n$/, 0],
     ['\n', /^The input is empty\.\n$/, 0],
-    [gzipSync(snapshot(['a'], 1)).subarray(0, -12), /^The compressed input is cut off or damaged: .*\n$/, 1],
+    [gzipSync(snapshot(['a'], 1)).subarray(0, -12), /^The compressed input is cut off or corrupt: .*\n$/, 1],
   ] as const) {
     await writeFile(path, bytes);
     const { code, stderr } = await run(path);

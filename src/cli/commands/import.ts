@@ -23,7 +23,7 @@ import { peeked, unzipped, writtenLines, type Chunks } from '../transfer/written
 import { askingCommand, chooseNode, type ClientOptions } from '../options/client-command.ts';
 import { parseInteger, withExamples } from '../options/command-options.ts';
 
-/** The screen has no room for more. */
+/** Maximum number of failed entries to print. */
 const namedMax = 1_000;
 
 interface ImportOptions extends ClientOptions {
@@ -34,11 +34,21 @@ interface ImportOptions extends ClientOptions {
 
 export const importCommand = withExamples(
   askingCommand('import')
-    .description('write the keys of an export, of any JSON Lines, or of a dump.rdb, also compressed by gzip')
-    .argument('[file]', 'without it, the standard input')
-    .option('--overwrite', 'replace newer values too, and bring back what was deleted')
-    .option('--skip', 'end well although some keys could not be written')
-    .option('--from <number>', 'go on after an interruption', parseInteger(1, Number.MAX_SAFE_INTEGER), 1)
+    .description(
+      'import keys from JSON Lines (such as an export), or a Redis RDB or AOF file; gzip is accepted',
+    )
+    .argument('[file]', 'the file to import (default: the standard input)')
+    .option(
+      '--overwrite',
+      'also overwrite newer values in the cluster, and restore keys that were deleted since',
+    )
+    .option('--skip', 'exit 0 even if some keys could not be written')
+    .option(
+      '--from <number>',
+      'resume an interrupted import at this entry',
+      parseInteger(1, Number.MAX_SAFE_INTEGER),
+      1,
+    )
     .action((file: string | undefined, options: ImportOptions) =>
       runLongTask((task) => importFile(task, file, options)),
     ),
@@ -73,7 +83,7 @@ async function importFile(task: LongTask, file: string | undefined, options: Imp
   if (areForeign) {
     const expiries = new HeldExpiries();
     if (file !== undefined) {
-      // A damaged file is found here, before anything is written.
+      // A corrupt file is found here, before anything is written.
       let keys = 0;
       for await (const _ of entriesOfRedis(first.all, { sender, expiries })) {
         keys++;
@@ -104,7 +114,7 @@ async function importFile(task: LongTask, file: string | undefined, options: Imp
   for (const fault of faults) remark(fault);
   if (counts.refused > faults.length) remark(`… and ${counts.refused - faults.length} others`);
   failUnlessDone(result);
-  // A server that has had no changes since its last base file has an empty one for them.
+  // The incremental AOF is empty if the server has had no writes since its last base file.
   const mayBeEmpty = areForeign || options.from > 1 || file?.endsWith('.incr.aof') === true;
   // The export of an empty store is empty, so that is no failure.
   if (!mayBeEmpty && sumOf(counts) === 0) remark('The input is empty.');

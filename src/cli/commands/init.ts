@@ -19,15 +19,15 @@ interface InitOptions {
   readonly san: readonly string[];
 }
 
-/** The package, as the manual calls its file. */
+/** The file name of the package, as in the manual. */
 const packageFile = 'mini-dynamo.tgz';
 
 export const initCommand = withExamples(
   new Command('init')
     .description('write a folder for each machine: nodes file, certificates, users and systemd unit')
     .argument('<folder>', 'the folder of the cluster; nothing in it is overwritten')
-    .argument('[machines...]', 'name=address of each, with port 9001 unless given')
-    .option('--name <name>', 'the name of the cluster (default: that of the folder)')
+    .argument('[machines...]', 'name=address of each machine; the default port is 9001')
+    .option('--name <name>', 'the name of the cluster (default: the name of the folder)')
     .addOption(
       new Option('--add', 'write the folders of machines that join the running cluster').conflicts([
         'renew',
@@ -39,14 +39,14 @@ export const initCommand = withExamples(
     )
     .option(
       '--san <host>',
-      'a further name for the certificates, such as that of a load balancer; can be repeated',
+      'an additional host name for the certificates, such as a load balancer; can be repeated',
       (host: string, before: readonly string[]) => [...before, host],
       [],
     )
     .action(init),
   [
     ['init shop store-1=10.0.0.1 store-2=10.0.0.2 store-3=10.0.0.3', 'a new cluster'],
-    ['init shop --add store-4=10.0.0.4', 'a further machine'],
+    ['init shop --add store-4=10.0.0.4', 'add a machine'],
     ['init shop --renew', 'certificates for another year'],
   ],
 );
@@ -76,14 +76,14 @@ async function found(
   const clusterName = name ?? basename(resolve(folder));
   if (!/^[A-Za-z0-9._-]{1,64}$/.test(clusterName)) {
     throw new UsageFailure(
-      `${JSON.stringify(clusterName)} can't name a cluster: give --name with 1 to 64 letters, digits, ".", "_" or "-".`,
+      `${JSON.stringify(clusterName)} is not a valid cluster name: give --name with 1 to 64 letters, digits, ".", "_" or "-".`,
     );
   }
   await createCluster(folder, { clusterName, machines, hosts });
   say(`${folder} has a folder for each machine of the cluster ${clusterName}, and these secrets:\n`);
   const secrets = [
     ['ca.key', 'signs certificates: keep it safe, and off the machines'],
-    ['admin.env', 'the login of the user admin, for commands'],
+    ['admin.env', 'the credentials of the user admin, for commands'],
     ['app.token', 'the password of the user app, who may read, write, publish and subscribe'],
     ['monitor.token', 'the token for Prometheus'],
   ];
@@ -101,7 +101,7 @@ async function add(folder: string, machines: readonly Machine[], hosts: readonly
   say(`${folder} has a folder for ${machines.map(({ name }) => name).join(', ')}.`);
   sayInstallations(folder, machines);
   const config = ['--config', join(folder, 'nodes.json')];
-  say('\nA new machine joins, and owns nothing yet. Plan its share, or let it replace another one:\n');
+  say('\nA new machine joins, and owns nothing yet. Plan a rebalance, or let it replace another machine:\n');
   say(`  export "$(cat ${quoted(join(folder, 'admin.env'))})"`);
   say(`  ${printedCommand('plan', ...config)}`);
 }

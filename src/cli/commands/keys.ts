@@ -1,6 +1,6 @@
 /**
- * `put`, `get` and `delete`: the value under a key, from an argument, a file or the standard input, and to the standard
- * output. A delete is a write too, so that an absent replica cannot bring the value back.
+ * The commands `put`, `get` and `delete`. A value comes from an argument, a file or the standard input, and goes to the standard
+ * output. A delete writes a tombstone, so that a replica that missed it cannot bring the value back.
  */
 
 import { fstatSync } from 'node:fs';
@@ -26,14 +26,18 @@ export const putCommand = withExamples(
     .argument('<key>', 'the key, as UTF-8')
     .argument('[value]', 'the value; without it and without --file, the standard input')
     .option('-f, --file <path>', 'store the content of this file')
-    .option('-t, --content-type <type>', 'stored with the value and given back with it', parseHeaderText)
+    .option('-t, --content-type <type>', 'stored with the value and returned with it', parseHeaderText)
     .option(
       '--context <context>',
-      'replaces what was read with it, where a key has several values',
+      'the causal context of a read; the write replaces the siblings that this read returned',
       parseHeaderText,
     )
-    .option('--w <count>', 'replicas that must have the write durable', parseInteger(1, 256))
-    .option('--regions <count>', 'regions that must have it: 2 waits for another one', parseInteger(1, 2))
+    .option('--w <count>', 'write quorum: replicas that must acknowledge the write', parseInteger(1, 256))
+    .option(
+      '--regions <count>',
+      'regions that must acknowledge; 2 also waits for a remote region',
+      parseInteger(1, 2),
+    )
     .action(put),
   [
     ['put greeting hello', ''],
@@ -76,7 +80,7 @@ export const getCommand = withExamples(
   clientCommand('get')
     .description('write the value under a key to the standard output; exit code 1 when there is none')
     .argument('<key>', 'the key, as UTF-8')
-    .option('--r <count>', 'replicas that must answer', parseInteger(1, 256))
+    .option('--r <count>', 'read quorum: replicas that must reply', parseInteger(1, 256))
     .action(get),
   [
     ['get greeting', ''],
@@ -92,17 +96,21 @@ async function get(key: string, options: ClientOptions): Promise<void> {
     const context = reply.header('x-causal-context') ?? '';
     const replace = sameCluster(options, 'put', key, '…', '--context', context);
     throw new CommandFailure(
-      `${key} has several values, all shown here. This puts one in their place: ${replace}`,
+      `${key} has several values, all shown here. To replace them with one value: ${replace}`,
     );
   }
 }
 
 export const deleteCommand = withExamples(
   clientCommand('delete')
-    .description('delete the value under a key; a missing one is fine')
+    .description('delete the value under a key; succeeds even if the key does not exist')
     .argument('<key>', 'the key, as UTF-8')
-    .option('--w <count>', 'replicas that must have the delete durable', parseInteger(1, 256))
-    .option('--regions <count>', 'regions that must have it: 2 waits for another one', parseInteger(1, 2))
+    .option('--w <count>', 'write quorum: replicas that must acknowledge the delete', parseInteger(1, 256))
+    .option(
+      '--regions <count>',
+      'regions that must acknowledge; 2 also waits for a remote region',
+      parseInteger(1, 2),
+    )
     .action(remove),
   [['delete greeting', '']],
 );

@@ -21,12 +21,12 @@ export const logsCommand = withExamples(
   clusterCommand('logs')
     .description('show the last lines of the logs of background nodes')
     .argument('[ids...]', 'only these nodes')
-    .option('-n, --lines <count>', 'how many lines of each', parseInteger(0, 100_000), 20)
+    .option('-n, --lines <count>', 'how many lines per node', parseInteger(0, 100_000), 20)
     .option('-f, --follow', 'continue with new lines until interrupted')
     .action(logs),
   [
     ['logs', 'the last 20 lines of every node'],
-    ['logs n2 --follow', 'also the new lines of n2 from now on'],
+    ['logs n2 --follow', 'keep printing new lines of n2'],
   ],
 );
 

@@ -1,7 +1,7 @@
 /**
- * The commands that show the members of the cluster and plan changes of them: `members`, `plan`, `leave`, `remove`,
- * `replace` and `set`. Data move only with `apply`, which follows the members to the end, and `cancel` goes back. `upgrade`
- * ends an upgrade.
+ * The membership commands. `members` and `plan` show the members and the planned changes. `leave`, `remove`, `replace` and `set`
+ * add a change to the plan. Data moves only with `apply`, which waits until the rebalance finishes; `cancel` reverts it. `upgrade`
+ * finalizes a rolling upgrade.
  */
 
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -28,7 +28,7 @@ import { remark, say } from '../terminal.ts';
 
 export const membersCommand = withExamples(
   inspectCommand('members')
-    .description('the members of the cluster as they see each other, and how far a change of them is')
+    .description('list the members, their reachability, and the progress of a membership change')
     .action(members),
   [['members', '']],
 );
@@ -43,21 +43,21 @@ async function members(options: InspectOptions): Promise<void> {
   if (agreed !== '') say(agreed);
   removedTexts(page).forEach((text) => say(text));
   const progress = progressText(page);
-  if (progress !== '') say(`A change is under way: ${progress}.`);
+  if (progress !== '') say(`A membership change is in progress: ${progress}.`);
   else if (page.members.some(({ wish }) => wish !== null)) {
-    say(`A change is planned: ${sameCluster(options, 'plan')}`);
+    say(`A membership change is planned: ${sameCluster(options, 'plan')}`);
   }
 }
 
 export const planCommand = withExamples(
   inspectCommand('plan')
-    .description('what would move if the members changed as planned; changes nothing')
+    .description('show the planned membership change and the data that it would move; changes nothing')
     .action(async (options: InspectOptions) => showPlan(await findMember(options), options)),
   [['plan', '']],
 );
 
 const lookMs = 500;
-/** Large clusters take hours: a line for each look would bury everything else. */
+/** Interval between progress lines. A rebalance can take hours, and a line per poll would flood the terminal. */
 const tellMs = 5_000;
 
 interface ApplyOptions extends InspectOptions {
@@ -66,9 +66,14 @@ interface ApplyOptions extends InspectOptions {
 
 export const applyCommand = withExamples(
   inspectCommand('apply')
-    .description('change the members as this plan showed, and follow it; Ctrl+C leaves it to the members')
-    .argument('<version>', 'the number that the plan names', parseInteger(1, 0xffff_ffff))
-    .option('--accept-loss', 'also if nodes that are gone may have had the only copy of some writes')
+    .description(
+      'apply the planned membership change and wait for it; after Ctrl+C it continues in the background',
+    )
+    .argument('<version>', 'the version number that "plan" printed', parseInteger(1, 0xffff_ffff))
+    .option(
+      '--accept-loss',
+      'apply even if unreachable nodes may hold the only copy of some writes. Those writes may be lost',
+    )
     .action(apply),
   [['apply 7', '']],
 );
@@ -80,7 +85,9 @@ async function apply(version: number, options: ApplyOptions): Promise<void> {
   if (plan.version === version && !plan.changing) say(`${planSentence(plan)}.`);
   const startedMs = performance.now();
   process.once('SIGINT', () => {
-    remark(`\nThe change goes on if it has begun: ${sameCluster(options, 'members')} shows how far it is.`);
+    remark(
+      `\nIf the change has started, it continues: ${sameCluster(options, 'members')} shows its progress.`,
+    );
     process.exit(exitCodes.failed);
   });
   const body = { version, accept_loss: options.acceptLoss === true };
@@ -89,7 +96,7 @@ async function apply(version: number, options: ApplyOptions): Promise<void> {
   for (const node of new Set(
     plan.members.flatMap(({ node: id, wish }) => (wish?.go === 'leave' ? [id] : [])),
   )) {
-    say(`${node} has left: its process ends by itself, and its data are needed no more.`);
+    say(`${node} has left: its process exits automatically, and its data is no longer needed.`);
   }
   say(`Done after ${Math.round((performance.now() - startedMs) / 1000)} s.`);
 }
@@ -102,7 +109,7 @@ async function follow(member: AnyMember, plan: PlanPage): Promise<void> {
     if (progress === '') {
       const owned = new Map(page.members.map(({ id, owns }) => [id, owns]));
       if (plan.members.every(({ id, will_own: willOwn }) => (owned.get(id) ?? 0) === willOwn)) return;
-      throw new CommandFailure('The change was cancelled meanwhile, or another one has followed.');
+      throw new CommandFailure('The change was cancelled meanwhile, or another change has followed it.');
     }
     const nowMs = performance.now();
     if (progress !== told && nowMs - toldMs >= tellMs) {
@@ -115,7 +122,7 @@ async function follow(member: AnyMember, plan: PlanPage): Promise<void> {
 
 export const leaveCommand = withExamples(
   inspectCommand('leave')
-    .description('plan that nodes hand over what they have, and then leave the cluster')
+    .description('plan to decommission nodes: they hand over their data, then leave the cluster')
     .argument('<ids...>', 'nodes that are up')
     .action((ids: readonly string[], options: InspectOptions) =>
       wishFor(
@@ -133,10 +140,16 @@ interface RemoveOptions extends InspectOptions {
 
 export const removeCommand = withExamples(
   inspectCommand('remove')
-    .description('plan to go on without nodes that are down for good')
-    .argument('<ids...>', 'nodes that nobody hears')
-    .option('--without-majority', 'at once and without a vote, where most members are lost')
-    .option('--accept-loss', 'with --without-majority: also if only they had some writes')
+    .description('plan to remove nodes that are permanently down')
+    .argument('<ids...>', 'nodes that no member can reach')
+    .option(
+      '--without-majority',
+      'remove them immediately, without a plan or consensus; only for a cluster that has lost its majority',
+    )
+    .option(
+      '--accept-loss',
+      'with --without-majority: remove them even if they may hold the only copy of some writes. Those writes may be lost',
+    )
     .action(remove),
   [
     ['remove n3', ''],
@@ -153,21 +166,21 @@ async function remove(ids: readonly string[], options: RemoveOptions): Promise<v
       );
     }
     throw new UsageFailure(
-      'Give --accept-loss to apply: remove only plans, unless it is --without-majority.',
+      'Give --accept-loss to "apply" instead: without --without-majority, "remove" only plans the change.',
     );
   }
   const member = await findMember(options);
   const body = { members: ids, accept_loss: options.acceptLoss === true };
   await member.ask('POST /cluster/give-up', body);
   const { page } = await member.cluster();
-  say(`${ids.join(', ')}: removed. The others own everything now:`);
+  say(`${ids.join(', ')}: removed. The remaining members now own all partitions:`);
   say(membersTable(page));
 }
 
 export const replaceCommand = withExamples(
   inspectCommand('replace')
-    .description('plan that a new node gets exactly what another one has, dead or alive')
-    .argument('<old>', 'the node that goes')
+    .description('plan to move all partitions of a node, up or down, to a new node')
+    .argument('<old>', 'the node to replace')
     .argument('<new>', 'a node that has joined and owns nothing yet')
     .action((id: string, successor: string, options: InspectOptions) =>
       wishFor([{ id, replaced_by: successor }], options),
@@ -182,10 +195,13 @@ interface SetOptions extends InspectOptions {
 
 export const setCommand = withExamples(
   inspectCommand('set')
-    .description("plan another share of the data for a node, or another failure domain ('' for none)")
+    .description('plan to change the weight or the zone of a node')
     .argument('<id>', 'the node')
-    .option('--weight <number>', 'its share relative to the others', parseWeight)
-    .option('--zone <name>', 'copies of a key lie in different zones where there are enough')
+    .option('--weight <number>', 'its share of the data, relative to the other nodes', parseWeight)
+    .option(
+      '--zone <name>',
+      "its failure domain ('' for none); replicas of a key go to different zones if possible",
+    )
     .action(set),
   [['set n2 --weight 2 --zone b', '']],
 );
@@ -198,7 +214,7 @@ async function set(id: string, { weight, zone, ...options }: SetOptions): Promis
 
 export const cancelCommand = withExamples(
   inspectCommand('cancel')
-    .description('forget what is planned; if it is under way, go back to the owners from before')
+    .description('discard the plan; if it is being applied, revert to the previous owners')
     .action(cancel),
   [['cancel', '']],
 );
@@ -212,7 +228,7 @@ async function cancel(options: InspectOptions): Promise<void> {
 export const upgradeCommand = withExamples(
   inspectCommand('upgrade')
     .description(
-      'end an upgrade where nodes.json says "upgrade": "manual": earlier versions can no longer take part',
+      'finalize an upgrade if nodes.json has "upgrade": "manual"; afterwards nodes cannot be downgraded',
     )
     .action(upgrade),
   [['upgrade', '']],
@@ -221,14 +237,14 @@ export const upgradeCommand = withExamples(
 async function upgrade(options: InspectOptions): Promise<void> {
   const member = await findMember(options);
   const { level } = await member.ask('POST /cluster/upgrade');
-  say(`The cluster has level ${level}, and its members need a version that speaks it.`);
+  say(`The cluster has compatibility level ${level}. Every member must run a version that supports it.`);
 }
 
 /** Shows what would move, and how to begin it. */
 async function showPlan(member: AnyMember, options: InspectOptions): Promise<void> {
   const plan = await member.ask('GET /cluster/plan');
   if (plan.changing) {
-    say(`A change is under way: ${sameCluster(options, 'members')} shows how far it is.`);
+    say(`A membership change is in progress: ${sameCluster(options, 'members')} shows its progress.`);
     return;
   }
   const isLeaving = ({ wish, owns }: PlanPage['members'][number]): boolean =>
@@ -236,13 +252,13 @@ async function showPlan(member: AnyMember, options: InspectOptions): Promise<voi
   for (const { id } of plan.members.filter(isLeaving)) say(`${id} owns nothing, and leaves at once.`);
   const members = plan.members.filter((row) => !isLeaving(row));
   if (isEmptyPlan({ ...plan, members })) {
-    if (members.length === plan.members.length) say('Nothing is to change.');
+    if (members.length === plan.members.length) say('No change is planned.');
     return;
   }
   say(`${planSentence(plan)}. Nothing has changed yet.`);
   say(planTable(plan));
   planWarnings(plan).forEach(remark);
-  say(`To do it: ${sameCluster(options, 'apply', String(plan.version))}`);
+  say(`To apply it: ${sameCluster(options, 'apply', String(plan.version))}`);
 }
 
 interface Wish {
@@ -253,7 +269,7 @@ interface Wish {
   readonly zone?: string;
 }
 
-/** Notes wishes for members, and shows the moves that they need. */
+/** Adds the requested changes (`wishes`) to the plan, and shows the plan. */
 async function wishFor(wishes: readonly Wish[], options: InspectOptions): Promise<void> {
   const member = await findMember(options);
   await member.ask('POST /cluster/wishes', { wishes });

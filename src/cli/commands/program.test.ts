@@ -59,7 +59,7 @@ const wrongCalls: readonly (readonly [name: string, words: readonly string[], me
 ];
 
 for (const [name, words, message] of wrongCalls) {
-  test(`${name} is wrong usage, and said`, async () => {
+  test(`${name} is reported as a usage error`, async () => {
     const program = await createProgram(words[0]);
     for (const command of [program, ...program.commands])
       command.configureOutput({ writeErr: () => undefined });

@@ -1,4 +1,4 @@
-/** The root command with all others, in the groups of its help. */
+/** The root command and its subcommands, grouped as in its help. */
 
 import { Command } from 'commander';
 
@@ -29,27 +29,27 @@ const groups: Readonly<Record<string, Readonly<Record<string, Load>>>> = {
     get: async () => (await import('./keys.ts')).getCommand,
     delete: async () => (await import('./keys.ts')).deleteCommand,
   },
-  'Looking at it:': {
+  'Diagnostics:': {
     health: async () => (await import('./health.ts')).healthCommand,
     status: async () => (await import('./status.ts')).statusCommand,
     why: async () => (await import('./why.ts')).whyCommand,
     smoke: async () => (await import('./smoke.ts')).smokeCommand,
     demo: async () => (await import('./demo.ts')).demoCommand,
   },
-  'Looking after it:': {
+  'Maintenance:': {
     repair: async () => (await import('./upkeep.ts')).repairCommand,
     scrub: async () => (await import('./upkeep.ts')).scrubCommand,
     compact: async () => (await import('./upkeep.ts')).compactCommand,
     user: async () => (await import('./user.ts')).userCommand,
   },
-  'Copies of the data:': {
+  'Backup and migration:': {
     backup: async () => (await import('./backup.ts')).backupCommand,
     restore: async () => (await import('./restore.ts')).restoreCommand,
     export: async () => (await import('./export.ts')).exportCommand,
     import: async () => (await import('./import.ts')).importCommand,
     follow: async () => (await import('./follow.ts')).followCommand,
   },
-  'Changing its members:': {
+  'Membership and settings:': {
     members: async () => (await import('./members.ts')).membersCommand,
     plan: async () => (await import('./members.ts')).planCommand,
     apply: async () => (await import('./members.ts')).applyCommand,
@@ -66,14 +66,14 @@ const groups: Readonly<Record<string, Readonly<Record<string, Load>>>> = {
     init: async () => (await import('./init.ts')).initCommand,
     serve: async () => (await import('./serve.ts')).serveCommand,
   },
-  'The store under simulated failure:': {
+  'Simulation:': {
     simulate: async () => (await import('./simulate.ts')).simulateCommand,
   },
 };
 
 /**
- * Creates the root command, with only the command `asked` if it exists, else with all. The root throws
- * `CommanderError` instead of ending the process.
+ * Creates the root command, with only the command `asked` if it exists, else with all. The root throws `CommanderError` instead of
+ * exiting.
  */
 export async function createProgram(asked?: string): Promise<Command> {
   const root = new Command('mini-dynamo')

@@ -1,4 +1,4 @@
-/** `mini-dynamo ps`: lists the nodes with their processes and their own reports. */
+/** `mini-dynamo ps`: lists the nodes with their processes, health and readiness. */
 
 import { addressesOf } from '../cluster/cluster-settings.ts';
 import type { ClusterNode } from '../cluster/cluster-node.ts';
@@ -39,7 +39,7 @@ interface State {
 async function stateOf(node: ClusterNode): Promise<State> {
   const [health, readiness] = await Promise.all([healthOf(node.address), readinessOf(node.address)]);
   if (health.kind === 'silent') return { answers: false, text: `does not answer: ${health.message}` };
-  if (health.kind === 'no') return { answers: true, text: `not well: ${health.message}` };
+  if (health.kind === 'no') return { answers: true, text: `unhealthy: ${health.message}` };
   if (readiness.kind === 'yes') return { answers: true, text: 'ready' };
   return { answers: true, text: `not ready: ${readiness.message}` };
 }

@@ -16,7 +16,7 @@ interface NewCluster {
   readonly asked: unknown[];
 }
 
-/** A node of a cluster that is new: at the first two looks it still takes keys into the group `bull:`. */
+/** A node of a cluster that is new: at the first two polls it is still migrating keys into the group `bull:`. */
 async function newCluster(t: TestContext, id: string): Promise<NewCluster> {
   const asked: unknown[] = [];
   let looks = 0;
@@ -65,7 +65,7 @@ function regionsPage(id: string, address: string, isWhole: boolean): object {
   return { here: null, home: null, others: [], offer };
 }
 
-test('a new cluster offers its region what it has once it is whole', async (t) => {
+test('a new cluster is added as a region only after it has settled', async (t) => {
   const [eu, us] = [await newCluster(t, 'e1'), await newCluster(t, 'u1')];
   await regionsCommand.parseAsync(['add', 'us', us.address, '--here', 'eu', '--addr', eu.address], {
     from: 'user',

@@ -1,4 +1,4 @@
-/** `mini-dynamo regions`: other clusters that hold the same keys, far away. */
+/** `mini-dynamo regions`: shows, adds and removes regions, which are remote clusters that replicate the same keys. */
 
 import { levelFor } from '../../core/ring/cluster-level.ts';
 import type { Address } from '../address.ts';
@@ -14,37 +14,40 @@ import { findMember, inspectCommand, type InspectOptions } from '../options/insp
 import { say } from '../terminal.ts';
 
 /**
- * The nodes of a new cluster need some seconds to find each other, and to take its first keys into their groups. A
- * cluster that needs longer says why.
+ * Maximum wait for a new cluster to settle: its nodes need some seconds to connect and to migrate the first keys into key groups.
+ * After the wait, a cluster that is not ready reports the reason.
  */
 const settleMsMax = 30_000;
 
 export const regionsCommand = withExamples(
   inspectCommand('regions')
-    .description('other clusters that hold the same keys, far away: how far each is behind')
-    // All three have the options that name a node.
+    .description('list the regions (remote clusters that replicate the same keys) and their replication lag')
+    // All three commands have the options that name a node.
     .enablePositionalOptions()
     .action(show)
     .addCommand(
       inspectCommand('add')
-        .description('let another cluster follow this one; it must be empty, and gets filled')
-        .argument('<name>', 'the name of that region from now on')
+        .description('add an empty cluster as a region that replicates this cluster')
+        .argument('<name>', 'the name for the new region')
         .argument('<host:port>', 'one of its nodes', parseNodeAddress)
         .option('--here <name>', 'the name of this region, if it has none yet')
         .action(add),
     )
     .addCommand(
       inspectCommand('remove')
-        .description('give up another region: its nodes end, and this one takes the writes itself')
+        .description('remove another region: its nodes exit, and this region accepts all writes')
         .argument('<name>', 'the region')
-        .option('--accept-loss', 'also if that takes the writes, and this one may lack the last of them')
+        .option(
+          '--accept-loss',
+          'remove the region even if it accepts writes (failover). Writes that it has not replicated may be lost',
+        )
         .action(remove),
     ),
   [
     ['regions', ''],
     ['regions add us 10.2.0.1:9001 --here eu', 'this cluster is "eu" from now on, and "us" follows it'],
     ['regions remove us', ''],
-    ['regions remove eu --accept-loss --addr 10.2.0.1:9001', '"eu" is lost: "us" takes the writes'],
+    ['regions remove eu --accept-loss --addr 10.2.0.1:9001', '"eu" is lost: fail over to "us"'],
   ],
 );
 
@@ -71,12 +74,12 @@ async function add(name: string, address: Address, { here, ...options }: AddOpti
   const home = here ?? ours.here;
   if (home === null) throw new UsageFailure('Give this region a name too: --here <name>.');
   const other = { name: home, ...ours.offer };
-  // The empty one first: it takes no more writes, and waits for the other.
+  // Configure the empty region first: it stops accepting writes, and waits for this region.
   await there.ask('POST /cluster/regions', { here: name, home, is_empty: true, other });
   const follower = { name, ...theirs.offer };
   await member.ask('POST /cluster/regions', { here: home, home, is_empty: false, other: follower });
   say(
-    `${name} (${formatAddress(address)}) follows ${home}, and gets filled: ${sameCluster(options, 'regions')}`,
+    `${name} (${formatAddress(address)}) follows ${home}, and the initial sync has started: ${sameCluster(options, 'regions')}`,
   );
 }
 
@@ -96,6 +99,6 @@ async function remove(name: string, { acceptLoss, ...options }: RemoveOptions): 
   const member = await findMember(options);
   await member.ask('POST /cluster/regions/remove', { name, accept_loss: acceptLoss === true });
   say(
-    `This cluster goes on without ${name}, and takes all writes itself. Nodes of ${name} end once they hear of that.`,
+    `This cluster continues without ${name}, and accepts all writes. The nodes of ${name} exit when they learn of the removal.`,
   );
 }

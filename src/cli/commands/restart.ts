@@ -1,6 +1,6 @@
 /**
- * `mini-dynamo restart`: stops nodes cleanly and starts them again. With `--rolling` it restarts one after
- * the other, each as soon as the cluster can spare it, so that clients can continue meanwhile.
+ * `mini-dynamo restart`: stops nodes cleanly and starts them again. With `--rolling` it restarts one node at a time, each as soon
+ * as the quorums can be met without it, so that clients can continue meanwhile.
  */
 
 import { bringUp, waitUntilReady } from '../cluster/bring-up.ts';
@@ -36,13 +36,13 @@ interface RestartOptions extends ClusterLocation {
 
 export const restartCommand = withExamples(
   clusterCommand('restart')
-    .description('stop nodes cleanly and start them again; with --rolling clients continue meanwhile')
+    .description('stop nodes cleanly and start them again; with --rolling, without downtime')
     .argument('[ids...]', 'only these nodes')
-    .option('--rolling', 'one after the other, each when the cluster can spare it')
+    .option('--rolling', 'one node at a time, each as soon as the quorums can be met without it')
     .addOption(
       secondsOption(
         '--timeout',
-        'how long to wait for each node, before its stop and after',
+        'how long to wait for each node, both before stopping it and after starting it',
         defaultTimeoutMs,
       ),
     )
@@ -65,7 +65,7 @@ async function restart(ids: readonly string[], options: RestartOptions): Promise
 
 async function stop(cluster: LocalCluster, node: ClusterNode): Promise<void> {
   const outcome = await stopNode(await processesOf(cluster, node), stopWaitMs);
-  if (outcome === 'still-running') throw new CommandFailure(`${node.id} did not end even by SIGKILL`);
+  if (outcome === 'still-running') throw new CommandFailure(`${node.id} did not exit even after SIGKILL`);
 }
 
 async function start(cluster: LocalCluster, nodes: readonly ClusterNode[], timeoutMs: number): Promise<void> {
@@ -76,7 +76,7 @@ async function start(cluster: LocalCluster, nodes: readonly ClusterNode[], timeo
 class RollingRestart {
   readonly #cluster: LocalCluster;
   readonly #timeoutMs: number;
-  /** Set by Ctrl+C: no further node is stopped, and a stopped one first comes back. */
+  /** Set by Ctrl+C: no further node is stopped, and a stopped node is started again before the command exits. */
   #isInterrupted = false;
   #restarting: ClusterNode | undefined;
 
@@ -87,7 +87,7 @@ class RollingRestart {
 
   async run(nodes: readonly ClusterNode[]): Promise<void> {
     const onSignal = (): void => this.#interrupt();
-    // The next signal ends this process at once.
+    // The next signal terminates this process immediately.
     process.once('SIGINT', onSignal).once('SIGTERM', onSignal);
     const left = await this.#downFirst(nodes);
     try {
@@ -110,7 +110,7 @@ class RollingRestart {
     }
   }
 
-  /** Puts nodes that are down first, because the cluster can spare no other until they are back. */
+  /** Puts nodes that are down first, because the cluster can spare no other node until they are back. */
   async #downFirst(nodes: readonly ClusterNode[]): Promise<ClusterNode[]> {
     const running = await Promise.all(nodes.map((node) => mainProcessOf(this.#cluster, node)));
     const isDown = (_: ClusterNode, index: number): boolean => running[index] === undefined;
@@ -158,7 +158,7 @@ class RollingRestart {
     if (this.#restarting === undefined) return;
     const { id } = this.#restarting;
     const start = printedCommand('start', id, ...this.#cluster.options);
-    remark(`\n${id} is started again first. Ctrl+C once more ends this command now; then: ${start}`);
+    remark(`\n${id} is started again first. Press Ctrl+C again to exit now, and then run: ${start}`);
   }
 }
 

@@ -33,7 +33,7 @@ interface RestoreOptions extends ClientOptions {
 
 export const restoreCommand = withExamples(
   withPrivateFiles(askingCommand('restore'))
-    .description('bring a backup back: into the folders of stopped nodes, or into a running cluster')
+    .description('restore a backup into the data directories of stopped nodes, or into a running cluster')
     .argument('<folder>', 'the backup')
     .argument('[ids...]', 'only these stopped nodes')
     .option(
@@ -43,11 +43,25 @@ export const restoreCommand = withExamples(
     )
     .option('--to <folder>', 'the data directory of the one node to restore')
     .option('--whole-cluster', 'with --to: every other node is restored from this backup too')
-    .option('--replace', 'set data aside that the stopped nodes have')
-    .option('--merge', 'write the keys into a running cluster, of any nodes; newer ones there stay')
-    .option('--overwrite', 'with --merge: replace newer values too, and bring back what was deleted')
-    .option('--partial', 'restore what a backup has that lacks nodes')
-    .option('--from <number>', 'with --merge: go on after an interruption', parseInteger(0, 65_535), 0)
+    .option(
+      '--replace',
+      'replace the existing data of the stopped nodes; it is moved to a subfolder, not deleted',
+    )
+    .option(
+      '--merge',
+      'write the keys into a running cluster of any size; newer values in the cluster are kept',
+    )
+    .option(
+      '--overwrite',
+      'with --merge: also overwrite newer values, and restore keys that were deleted since',
+    )
+    .option('--partial', 'restore even if nodes are missing from the backup; some writes may then be missing')
+    .option(
+      '--from <number>',
+      'with --merge: resume an interrupted restore at this partition',
+      parseInteger(0, 65_535),
+      0,
+    )
     .action(restore),
   [
     ['restore /backups/monday', 'the stopped cluster of nodes.json'],
@@ -67,10 +81,10 @@ async function restore(backup: string, ids: readonly string[], options: RestoreO
     );
   }
   if (!isMerge && (options.overwrite === true || options.from > 0)) {
-    throw new UsageFailure('--overwrite and --from go with --merge.');
+    throw new UsageFailure('--overwrite and --from require --merge.');
   }
   if (options.wholeCluster === true && options.to === undefined)
-    throw new UsageFailure('--whole-cluster goes with --to.');
+    throw new UsageFailure('--whole-cluster requires --to.');
   if (isMerge) await runLongTask((task) => merge(task, { folder, manifest, options }));
   else await runLongTask((task) => fill(task, { folder, manifest, ids, options }));
 }
@@ -81,7 +95,7 @@ async function merge(
 ): Promise<void> {
   const lack = lackOf(manifest);
   if (lack !== undefined && manifest.isComplete === false && options.partial !== true) {
-    throw new CommandFailure(`${lack} With --partial what it has is written all the same.`);
+    throw new CommandFailure(`${lack} Add --partial to restore it anyway.`);
   }
   if (lack !== undefined) remark(lack);
   using client = new PatientClient(await chooseNode(options));
@@ -110,7 +124,7 @@ async function fill(
   const setAside = await restoreFolders({ folder, manifest, targets, replaces, isWholeCluster, task });
   for (const { node, startsEmpty, dataDirectory } of targets) {
     const what = startsEmpty
-      ? 'is not in the backup: it starts empty, and the others fill it'
+      ? 'is not in the backup: it starts empty, and is rebuilt from the other nodes'
       : 'restored to';
     say(`${node.id}: ${what}${startsEmpty ? '' : ` ${dataDirectory}`}`);
   }
@@ -118,7 +132,7 @@ async function fill(
     remark(`The former data is in ${former}; delete it when you no longer need it.`);
   if (to !== undefined && !isWholeCluster && manifest.record.members.length > 1) {
     remark(
-      'This node learns the members from the others. If you restore all of them, repeat this with --whole-cluster.',
+      'This node learns the membership from the other nodes. If you restore all nodes, repeat this with --whole-cluster.',
     );
   }
 }
@@ -133,13 +147,15 @@ async function foldersOf(
     if (node !== undefined) return { node, dataDirectory, startsEmpty: false };
     throw new CommandFailure(
       `The backup has ${manifest.nodes.map((one) => one.id).join(', ')}, but not ${id}. ` +
-        'Start that node with an empty data directory: the others fill it.',
+        'Start that node with an empty data directory: it is rebuilt from the other nodes.',
     );
   };
   if (options.to !== undefined) {
     const [id = manifest.nodes[0]?.id ?? '', ...others] = ids;
     if (others.length > 0 || (ids.length === 0 && manifest.nodes.length > 1)) {
-      throw new UsageFailure(`Name one of ${manifest.nodes.map((node) => node.id).join(', ')} beside --to.`);
+      throw new UsageFailure(
+        `Name one of ${manifest.nodes.map((node) => node.id).join(', ')} together with --to.`,
+      );
     }
     if (options.wholeCluster === true) {
       refuseIncomplete(manifest, options);
@@ -155,7 +171,7 @@ async function foldersOf(
   const problem = misfitOf(manifest, cluster.settings);
   if (problem !== undefined) {
     throw new CommandFailure(
-      `${problem} Start the cluster, and use --merge: that writes the keys to any nodes. To undo a mistake, add --overwrite.`,
+      `${problem} Start the cluster, and use --merge, which works with any set of nodes. To undo a mistake, add --overwrite.`,
     );
   }
   const chosen =
@@ -176,7 +192,7 @@ async function foldersOf(
 function refuseIncomplete(manifest: BackupManifest, { partial }: RestoreOptions): void {
   const lack = lackOf(manifest);
   if (lack === undefined || manifest.isComplete === true || partial === true) return;
-  throw new CommandFailure(`${lack} With --partial those start empty, and the cluster gets what it has.`);
+  throw new CommandFailure(`${lack} Add --partial to restore it anyway; the missing nodes then start empty.`);
 }
 
 /** Why the stores of a backup don't fit a nodes file; undefined if they do. */

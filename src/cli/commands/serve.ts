@@ -2,9 +2,9 @@
  * `mini-dynamo serve`: runs one node, or one worker of a node (`serve-workers.ts`), until it is asked to
  * stop.
  *
- * SIGINT and SIGTERM end it cleanly within a bound: it stops accepting requests, answers open ones and closes
- * its store with a checkpoint. A second signal ends it at once. A failed sync of the log ends it with exit
- * code 1, because only a restart can find out the real content of the disk. SIGHUP reloads files (`hangup.ts`).
+ * SIGINT and SIGTERM stop it cleanly within a timeout: it stops accepting requests, finishes those in flight and closes its store
+ * with a checkpoint. A second signal makes it exit immediately. After a failed fsync of the log it exits with code 1, because only
+ * a restart can find out the real content of the disk. SIGHUP reloads files (`hangup.ts`).
  */
 
 import { availableParallelism } from 'node:os';
@@ -49,18 +49,18 @@ import { say } from '../terminal.ts';
 import { openWorkerChannel, tellFailure } from '../node/worker-channel.ts';
 import { checkWorkerFolders } from '../cluster/worker-folders.ts';
 
-/** Shorter than the time after which others kill the node: 20 s for `down`, 30 s for Docker Compose. */
+/** Shorter than the time after which a supervisor kills the node: 20 s for `down`, 30 s for Docker Compose. */
 const stopBoundMs = 15_000;
-/** Time to answer waiting clients after a failed sync. */
+/** Time to answer waiting clients after a failed fsync. */
 const lastAnswersMs = 1_000;
-/** A standalone node takes the first free port in this range, which begins with that of the Go demo. */
+/** A standalone node takes the first free port in this range, which begins with the port of the Go demo. */
 const standaloneHost = '127.0.0.1';
 const standalonePortMin = 9001;
 const standalonePortMax = 9099;
 
 export const serveCommand = withExamples(
   withPrivateFiles(new Command('serve'))
-    .description('run one node in the foreground; without arguments a cluster of one')
+    .description('run one node in the foreground; without arguments, a single-node cluster')
     .option('--id <id>', 'which node of the nodes file this is')
     .option('-c, --config <file>', 'the nodes of the cluster (default: nodes.json when --id is given)')
     .option('--listen <host:port>', "address to bind (default: the node's addr)", parseListen)
@@ -77,26 +77,27 @@ export const serveCommand = withExamples(
     )
     .option(
       '--addr <host:port>',
-      'with --join: where the others reach this node (default: --listen)',
+      'with --join: the address to advertise to other nodes (default: --listen)',
       parseNodeAddress,
     )
     .option('--zone <name>', 'with --join: the failure domain of this node')
-    .option('--weight <number>', 'with --join: its share of the data relative to the others', parseWeight)
+    .option(
+      '--weight <number>',
+      'with --join: its share of the data, relative to the other nodes',
+      parseWeight,
+    )
     .option('--durability <level>', durabilityForm, parseDurabilityOption)
     .addOption(new Option('--engine <name>').choices(engines).hideHelp())
     .option(
       '--workers <count>',
-      'how many processes the node is: a number, or auto for one per core',
+      'how many worker processes to run: a number, or auto for one per core',
       parseWorkers,
     )
     .addOption(
       new Option('--worker <number>').argParser(parseInteger(1, programLimits.workersMax)).hideHelp(),
     )
-    .option('--no-anti-entropy', 'do not compare with other owners: hints and read repair alone')
-    .option(
-      '--peer-ca <file>',
-      'authorities of the certificates of peers (default: peerTls of the nodes file)',
-    )
+    .option('--no-anti-entropy', 'disable anti-entropy; replicas then rely on hinted handoff and read repair')
+    .option('--peer-ca <file>', 'CA certificates to verify peers with (default: peerTls of the nodes file)')
     .option('--peer-cert <file>', "this node's certificate")
     .option('--peer-key <file>', 'the private key of this certificate')
     .addOption(
@@ -150,10 +151,10 @@ async function serveHere(options: ServeOptions): Promise<void> {
   }
   const { dataDirectory, config } = settings;
   await checkWorkerFolders({ dataDirectory, workers: 1, hasCopies: config.quorum.n > 1 });
-  // The only worker of a node is one inside an application.
+  // A node with a single worker is embedded in an application (`start-node.ts`).
   if (isWorker) return await serveAsWorker(settings, own);
   await untilStopped(settings, own, askedBySignal());
-  // Keep-alive timers and the like must not delay the end.
+  // Keep-alive timers and the like must not delay the exit.
   process.exit(exitCodes.ok);
 }
 
@@ -163,7 +164,7 @@ interface OwnProcess {
   readonly hangup: Hangup;
 }
 
-/** A removed worker exits with a code that prevents its restart; the other workers may still hand over. */
+/** A removed worker exits with a code that prevents its restart; the other workers may still be handing over their data. */
 async function serveAsWorker(settings: ServeSettings, own: OwnProcess): Promise<void> {
   try {
     if ((await untilStopped(settings, own, askedAsWorker(settings, own))) === 'gone') {
@@ -179,7 +180,7 @@ async function serveAsWorker(settings: ServeSettings, own: OwnProcess): Promise<
   process.exit(exitCodes.ok);
 }
 
-/** The requests to stop this process, and the news that it serves. */
+/** Receives the request to stop this process, and is notified once the process serves. */
 interface Asking {
   readonly asked: Promise<string>;
   serving(): void;
@@ -190,7 +191,7 @@ function askedBySignal(): Asking {
   let isServing = false;
   for (const signal of ['SIGINT', 'SIGTERM'] as const) {
     process.on(signal, () => {
-      // Before it serves, a process has nothing to drain. A second signal ends it at once.
+      // Before it serves, a process has nothing to drain. A second signal makes it exit immediately.
       if (!isServing) process.exit(exitCodes.ok);
       process.once(signal, () => process.exit(exitCodes.failed));
       asked.resolve(signal);
@@ -200,8 +201,8 @@ function askedBySignal(): Asking {
 }
 
 /**
- * A worker may be asked to stop by signals, by the process that started it, or by both. A node inside an application
- * goes on until that asks it or is gone: a service manager signals both, and the application may have work to finish.
+ * A worker may be asked to stop by signals, by the process that started it, or by both. An embedded node ignores signals and runs
+ * until the application stops it or exits: a service manager signals both, and the application may have work to finish.
  */
 function askedAsWorker({ workers }: ServeSettings, { observer, hangup }: OwnProcess): Asking {
   const isInside = workers === 1;
@@ -215,8 +216,8 @@ function askedAsWorker({ workers }: ServeSettings, { observer, hangup }: OwnProc
     onStop: () => ask('asked to stop'),
     onReload: () => hangup.handle(),
     onOrphaned: () => {
-      if (isInside) return ask('the application has ended');
-      observer.log('error', 'worker.orphaned', 'the process that started this worker is gone; ending');
+      if (isInside) return ask('the application has exited');
+      observer.log('error', 'worker.orphaned', 'the process that started this worker is gone; exiting');
       process.exit(exitCodes.failed);
     },
   });
@@ -230,7 +231,7 @@ function askedAsWorker({ workers }: ServeSettings, { observer, hangup }: OwnProc
   };
 }
 
-/** Runs the node; resolves once it has stopped cleanly, as it was asked to or because it is gone. */
+/** Runs the node; resolves once it has stopped cleanly, on request or because it has left the cluster. */
 async function untilStopped(
   settings: ServeSettings,
   { observer, hangup }: OwnProcess,
@@ -255,9 +256,9 @@ async function untilStopped(
   asking.serving();
   saveCompileCache();
   const reason = await Promise.race([asking.asked, gone.promise]);
-  observer.log('info', 'node.stopping', `${reason}: answering open requests and closing the store`);
+  observer.log('info', 'node.stopping', `${reason}: finishing in-flight requests and closing the store`);
   const bound = setTimeout(() => {
-    observer.log('error', 'node.stop_too_slow', `not stopped within ${stopBoundMs} ms; ending at once`);
+    observer.log('error', 'node.stop_too_slow', `not stopped within ${stopBoundMs} ms; exiting immediately`);
     process.exit(exitCodes.failed);
   }, stopBoundMs);
   await running.stop();
@@ -303,9 +304,7 @@ function whatToTry({ config, dataDirectory, standalone, workers }: ServeSettings
   say(`  ${printedCommand('status', ...where)}`);
 }
 
-/**
- * Ends the node because its store can no longer be trusted with writes. Waiting clients still get an answer.
- */
+/** Exits because its store can no longer be trusted with writes. Waiting clients still get an answer. */
 async function endWithFailure(
   reason: string,
   running: RunningNode | undefined,
@@ -314,18 +313,18 @@ async function endWithFailure(
   observer.log(
     'error',
     'node.failed',
-    `${reason}; this node ends, and a restart recovers the data on its disk`,
+    `${reason}; this node exits, and a restart recovers the data on its disk`,
   );
   setTimeout(() => process.exit(exitCodes.failed), lastAnswersMs);
   await running?.answerLast();
   process.exit(exitCodes.failed);
 }
 
-/** Ends the process after an uncaught error, which may have left work half done. Only a new start is safe. */
+/** Exits after an uncaught error, which may have left work half done. Only a new start is safe. */
 function dieOfSurprises(observer: Observer): void {
   const die = (kind: string) => (error: unknown) => {
     const detail = isError(error) ? (error.stack ?? error.message) : errorMessageOf(error);
-    observer.log('error', `process.${kind}`, `this is a defect, please report it: ${detail}`);
+    observer.log('error', `process.${kind}`, `this is a bug, please report it: ${detail}`);
     process.exit(exitCodes.failed);
   };
   process.on('uncaughtException', die('uncaught_exception'));

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 
 import { literalWarnings, settingsCommand } from './settings.ts';
 
-test('a list with commas may have spaces behind them; in a list as in nodes.json they count', () => {
+test('a comma-separated list ignores spaces after commas, and a JSON list keeps them', () => {
   const read = (list: string): unknown => {
     settingsCommand.parseOptions(['--groups', list]);
     return settingsCommand.opts<{ readonly groups: unknown }>().groups;
@@ -14,7 +14,7 @@ test('a list with commas may have spaces behind them; in a list as in nodes.json
   assert.deepEqual(read(''), []);
 });
 
-test('sizes of caches come with their beginnings, which may be empty, or as in nodes.json', () => {
+test('cache sizes are parsed as prefix=size, where the prefix may be empty, or as JSON', () => {
   const read = (list: string): unknown => {
     settingsCommand.parseOptions(['--caches', list]);
     return settingsCommand.opts<{ readonly caches: unknown }>().caches;
@@ -31,14 +31,17 @@ test('sizes of caches come with their beginnings, which may be empty, or as in n
 test('a cache that looks like a pattern, a quotation or two caches gets a warning', () => {
   assert.deepEqual(literalWarnings(['', 'cache:', 'a=b']), []);
   assert.equal(literalWarnings(['cache:*', 'cache:*:html', '"cache:"', 'cache:=2GB&page:']).length, 4);
-  assert.match(literalWarnings(['cache:*']).join(), /^The cache cache:\* has only keys with that \* in them/);
+  assert.match(
+    literalWarnings(['cache:*']).join(),
+    /^The cache cache:\* matches only keys with a literal \* in them/,
+  );
 });
 
-test('homes of keys come with their beginnings', () => {
+test('home regions are parsed as prefix=region', () => {
   const read = (list: string): unknown => {
     settingsCommand.parseOptions(['--home', list]);
     return settingsCommand.opts<{ readonly home: unknown }>().home;
   };
   assert.deepEqual(read('session:=any, order-us:=us'), { 'session:': 'any', 'order-us:': 'us' });
-  assert.throws(() => read('session:'), /session: has no home: write session:=any/);
+  assert.throws(() => read('session:'), /session: has no home region: write session:=any/);
 });

@@ -1,4 +1,4 @@
-/** `mini-dynamo settings`: the settings that all nodes share, and changes of them while clients go on. */
+/** `mini-dynamo settings`: shows the cluster-wide settings, and changes them online. */
 
 import { sizeWarnings } from '../../frontends/caches-schema.ts';
 import { withAmbiguousNumbersQuoted } from '../json-file.ts';
@@ -18,37 +18,40 @@ interface SettingsOptions extends InspectOptions {
 
 export const settingsCommand = withExamples(
   inspectCommand('settings')
-    .description('the settings that all nodes share; with an option it changes them, and clients go on')
+    .description('show the cluster-wide settings, or change them online')
     .option(
       '--siblings <list>',
-      "beginnings of the keys that keep siblings, as in nodes.json or with commas between; '' for none",
+      "key prefixes that keep siblings, comma-separated or as JSON; replaces the current list; '' for none",
       parseList,
     )
     .option(
       '--groups <list>',
-      'groups of keys that change in one step: {} for keys that share a {tag}, and beginnings of keys; they can only grow',
+      'key groups, each stored as one record: {} for keys that share a {tag}, or key prefixes; a group cannot be removed',
       parseList,
     )
     .option(
       '--caches <list>',
-      "how much room keys may take, by their beginnings: the ones used longest ago go first; '' for none",
+      "size limits as prefix=size; above a limit, the least recently used keys are evicted (deleted); '' for none",
       parseSizes,
     )
     .option(
       '--home <list>',
-      'the region that decides on keys, by their beginnings; "any" lets each region write them by itself, for sessions and carts',
+      'home regions as prefix=region; "any" makes the keys active-active, so that every region accepts their writes',
       parseHomes,
     )
-    .option('--accept-loss', 'with --home: take keys from a region that is lost, with what only that had')
+    .option(
+      '--accept-loss',
+      'with --home: take over keys from an unreachable region. Writes that it has not replicated may be lost',
+    )
     .action(settings),
   [
     ['settings', ''],
-    ['settings --siblings cart/,notes/', 'these, and no others'],
+    ['settings --siblings cart/,notes/', 'exactly these prefixes'],
     ["settings --groups '{},bull:'", 'for Redis programs that change several keys at once'],
-    ['settings --caches cache:=2GB,page:=500MB', 'these, and no others'],
-    ['settings --caches =20GB', 'all keys together'],
-    ['settings --home session:=any', 'each region writes these; they stay so'],
-    ['settings --home order-us:=us', 'the region "us" decides on these'],
+    ['settings --caches cache:=2GB,page:=500MB', 'exactly these caches'],
+    ['settings --caches =20GB', 'one limit for all keys'],
+    ['settings --home session:=any', 'active-active keys; cannot be undone'],
+    ['settings --home order-us:=us', '"us" is the home region of these keys'],
   ],
 );
 
@@ -79,12 +82,12 @@ async function settings({
   if (ended !== '') remark(ended);
 }
 
-/** Warns of beginnings that look like a pattern, a quotation or two caches in one. Such a cache would limit nothing. */
+/** Warns of prefixes that look like a pattern, a quotation or two caches in one. Such a cache would limit nothing. */
 export function literalWarnings(prefixes: readonly string[]): readonly string[] {
   return prefixes.flatMap((prefix) => {
     const [odd] = /[*"']|=\s*\d/.exec(prefix) ?? [];
     if (odd === undefined) return [];
-    return `The cache ${prefix} has only keys with that ${odd} in them. Name plain beginnings, as in cache:=2GB,page:=500MB.`;
+    return `The cache ${prefix} matches only keys with a literal ${odd} in them. Give plain prefixes, as in cache:=2GB,page:=500MB.`;
   });
 }
 
@@ -98,7 +101,10 @@ function parseSizes(text: string): Readonly<Record<string, unknown>> {
 
 /** Reads `session:=any,order-us:=us`. */
 function parseHomes(text: string): Readonly<Record<string, unknown>> {
-  return parsePairs(text, (entry) => `${entry} has no home: write session:=any, or the name of a region.`);
+  return parsePairs(
+    text,
+    (entry) => `${entry} has no home region: write session:=any, or the name of a region.`,
+  );
 }
 
 function parsePairs(text: string, complain: (entry: string) => string): Readonly<Record<string, unknown>> {
@@ -120,7 +126,7 @@ function parsePairs(text: string, complain: (entry: string) => string): Readonly
   );
 }
 
-/** People write a space behind a comma, or a semicolon for it. A beginning with one of these stands in a list as in nodes.json. */
+/** Allows spaces after commas, and semicolons instead of commas. A prefix that contains such a character needs the JSON form. */
 function entriesOf(text: string): readonly string[] {
   return text
     .split(/[,;\n]/)
@@ -128,7 +134,7 @@ function entriesOf(text: string): readonly string[] {
     .filter((entry) => entry !== '');
 }
 
-/** `cache:*` is how people write all that begins with `cache:`. */
+/** Accepts `cache:*` for the prefix `cache:`. */
 function beginningIn(entry: string): string {
   return entry.trim().replace(/\*$/, '');
 }
@@ -144,7 +150,7 @@ function parseList(text: string): readonly unknown[] {
     return JSON.parse(trimmed) as readonly unknown[];
   } catch {
     throw new UsageFailure(
-      `${text} is no list: write cart/,notes/, or '["cart/","notes/"]' as in nodes.json.`,
+      `${text} is not a list: write cart/,notes/, or '["cart/","notes/"]' as in nodes.json.`,
     );
   }
 }

@@ -26,7 +26,7 @@ function simulate(...options: string[]): {
   return spawnSync(process.execPath, [executable, 'simulate', ...options], {
     encoding: 'utf8',
     cwd: folder,
-    // Only what hangs takes so long, however busy the machine is.
+    // Only a hanging run takes this long, however busy the machine is.
     timeout: 900_000,
   });
 }
@@ -64,7 +64,7 @@ before(() => {
 after(() => rmSync(folder, { recursive: true, force: true }));
 
 describe('mini-dynamo simulate', () => {
-  test('a broken promise ends it with 1, the seed, the story and the command to run it again', () => {
+  test('a violated guarantee exits with 1 and prints the seed, the story and the command to reproduce it', () => {
     const failed = simulate('--scenario', 'deaf.json', '--seeds', '2', '--jobs', '2');
     assert.equal(failed.status, 1, failed.stderr);
     assert.equal(failed.stdout, '');
@@ -75,7 +75,7 @@ describe('mini-dynamo simulate', () => {
     const key = story?.[1] ?? '';
     const again = `simulate --seed ${seed} --scenario deaf.json --key ${key}`;
     assert.match(failed.stderr, new RegExp(`\\nRun it again: .* ${again}\\n`));
-    assert.match(failed.stderr, new RegExp(`\\nseed ${seed} broke a promise\\.\\n$`));
+    assert.match(failed.stderr, new RegExp(`\\nseed ${seed} violated a guarantee\\.\\n$`));
 
     const alone = simulate(...again.split(' ').slice(1), '--jobs', '1');
     assert.equal(alone.status, 1);
@@ -83,7 +83,7 @@ describe('mini-dynamo simulate', () => {
     assert.equal(verdictOf(alone.stderr), verdictOf(failed.stderr), 'with one thread or two');
   });
 
-  test('--shrink writes a smaller scenario that fails by itself', async () => {
+  test('--shrink writes a smaller scenario that still fails', async () => {
     const shrunk = simulate(
       '--scenario',
       'deaf.json',
@@ -113,14 +113,17 @@ describe('mini-dynamo simulate', () => {
     const files = ['--trace', 'run.jsonl', '--history', 'run.json'];
     const traced = simulate('--seed', '1183', ...files);
     assert.equal(traced.status, 0, traced.stderr);
-    assert.match(traced.stdout, /^✔ no promise broken in 1 seed; .* all traces together [0-9a-f]{16}\n$/);
+    assert.match(
+      traced.stdout,
+      /^✔ no guarantee violated in 1 seed; .* digest of all traces [0-9a-f]{16}\n$/,
+    );
     const lines = readFileSync(path.join(folder, 'run.jsonl'), 'utf8').trimEnd().split('\n');
     assert.ok(traced.stderr.includes(`${lines.length} events in run.jsonl`));
     assert.ok(lines.every((line) => line.startsWith('{"micros":')));
     assert.match(readFileSync(path.join(folder, 'run.json'), 'utf8'), /^\{"format":"mini-dynamo-history"/);
   });
 
-  test('wrong arguments end it with 2 and run nothing', async () => {
+  test('wrong arguments exit with 2 and run nothing', async () => {
     for (const [options, message] of [
       [['--seeds', '2', '--trace', 'x'], /--trace and --history are for one seed/],
       [['--scenario', 'missing.json'], /missing\.json cannot be read: .*\nPrint one to start from/],

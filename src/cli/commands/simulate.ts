@@ -1,8 +1,8 @@
 /**
  * `mini-dynamo simulate`: runs the store's own code under simulated failures, seed by seed, on all cores.
  *
- * It ends at the lowest seed that breaks a promise, and prints the story of the key and commands to run the
- * seed again. Progress goes to standard error, the verdict and scenarios to standard output.
+ * It stops at the lowest seed that violates a guarantee, and prints the story of the key and commands to run the seed again.
+ * Progress goes to standard error, the verdict and scenarios to standard output.
  */
 
 import { Command } from 'commander';
@@ -19,25 +19,32 @@ const minutesMax = 10_000;
 export const simulateCommand = withExamples(
   new Command('simulate')
     .description(
-      'run a simulated cluster through crashes, lost power and partitions, and check every promise',
+      'run a simulated cluster through crashes, power loss and network partitions, and check every guarantee',
     )
-    .option('-s, --seed <number>', 'the first seed; alone, the only one', parseInteger(0, seedMax))
+    .option(
+      '-s, --seed <number>',
+      'the first seed; without --seeds or --minutes, the only seed',
+      parseInteger(0, seedMax),
+    )
     .option('-n, --seeds <count>', `how many seeds (default: ${simulatedSeeds})`, parseInteger(1, seedMax))
     .option('-m, --minutes <count>', 'run for this time instead of a count', parseInteger(1, minutesMax))
     .option('--scenario <file>', 'use the plan (and seed) of this JSON file instead of the plan of each seed')
-    .option('--story <file>', 'play a story, or the link of a run in the playground, and tell its trace hash')
+    .option(
+      '--story <file>',
+      'play a story, or the link of a run in the playground, and print its trace hash',
+    )
     .option('--print', 'print the scenario of the seed as JSON, and run nothing')
     .option('--trace <file>', 'write all events of one seed as JSON lines')
-    .option('--history <file>', 'write the requests of the clients of one seed, with their answers, as JSON')
+    .option('--history <file>', 'write the client requests and replies of one seed as JSON')
     .option(
       '--shrink [file]',
-      'after a failure search for a smaller scenario that fails; print it, or write it to the file',
+      'after a failure, search for a smaller scenario that fails; print it, or write it to the file',
     )
-    .option('--key <key>', 'tell the story of this key, instead of the one whose promise broke')
+    .option('--key <key>', 'print the story of this key instead of the key that failed the check')
     .option('--jobs <count>', 'threads (default: one for each core)', parseInteger(1, jobsMax))
-    .option('--twice', 'run every seed twice and compare the traces, instead of one in twenty')
+    .option('--twice', 'check determinism by running every seed twice (default: one seed in twenty)')
     .option('--counters', 'print how often each rare path was taken')
-    .option('--rare-paths', 'go on with further seeds until each rare path was taken')
+    .option('--rare-paths', 'continue with more seeds until each rare path was taken')
     .action(async (options: SimulateOptions) => {
       if (options.story !== undefined) {
         const { tellStory } = await import('../simulate/simulate-story.ts');

@@ -1,4 +1,4 @@
-/** `mini-dynamo smoke`: a quick check that the running cluster keeps the promises of its API. */
+/** `mini-dynamo smoke`: a quick check that the running cluster behaves as its API specifies. */
 
 import { randomBytes } from 'node:crypto';
 
@@ -13,7 +13,7 @@ import { say } from '../terminal.ts';
 
 export const smokeCommand = withExamples(
   inspectCommand('smoke')
-    .description('put, get and delete against the running cluster; every step with ✔ or ✘')
+    .description('smoke-test the running cluster with puts, gets and deletes')
     .action(smoke),
   [['smoke', '']],
 );
@@ -80,7 +80,7 @@ async function refusing(
     expectStatus(await first.get(`${prefix}/never`), 404);
     expectStatus(await first.delete(`${prefix}/never`), 204);
   });
-  await steps.step('a missing key is refused (400)', async () => {
+  await steps.step('a request without a key is refused (400)', async () => {
     expectStatus(await first.request('GET', '/kv/'), 400);
   });
   await steps.step('other methods are refused (405) with a list of the allowed ones', async () => {
@@ -100,5 +100,5 @@ function expectStatus(reply: NodeReply, status: number): void {
 function expectBody(reply: NodeReply, body: Uint8Array): void {
   expectStatus(reply, 200);
   if (reply.kind !== 'answered') return;
-  expect(reply.body.equals(body), `expected ${body.length} bytes, got ${reply.body.length} others`);
+  expect(reply.body.equals(body), `expected ${body.length} bytes, got ${reply.body.length} different bytes`);
 }

@@ -39,14 +39,18 @@ export const startCommand = withExamples(
   withLogin(clusterCommand('start'))
     .description('start nodes in the background and wait until they answer')
     .argument('<ids...>', 'the nodes to start')
-    .option('--join', 'take new nodes into the running cluster, each at the next free port')
+    .option('--join', 'add new nodes to the running cluster, each at the next free port')
     .option('--zone <name>', 'with --join: their failure domain')
-    .option('--weight <number>', 'with --join: their share of the data relative to the others', parseWeight)
+    .option(
+      '--weight <number>',
+      'with --join: their share of the data relative to the other nodes',
+      parseWeight,
+    )
     .addOption(waitOption('how long to wait for them', defaultStartWaitMs))
     .action(start),
   [
     ['start n2', 'n2 comes back and gets the writes that it missed'],
-    ['start n4 --join', 'a new node; mini-dynamo plan then says what it would get'],
+    ['start n4 --join', 'a new node; mini-dynamo plan then shows the data it would get'],
   ],
 );
 
@@ -59,7 +63,7 @@ async function start(ids: readonly string[], options: StartOptions): Promise<voi
   refuseNewNodes(cluster, ids);
   const { started, alreadyRunning } = await bringUp(cluster, chosenNodes(cluster, ids), options.wait).catch(
     async (error: unknown) => {
-      // An empty folder would make the node one of this machine, while it may run from a folder elsewhere.
+      // An empty folder would mark the node as local, although it may run from a folder elsewhere.
       for (const folder of renewed) await rmdir(folder).catch(() => undefined);
       throw error;
     },
@@ -73,7 +77,7 @@ async function start(ids: readonly string[], options: StartOptions): Promise<voi
   if (joining.length > 0) await waitUntilSeen(cluster);
 }
 
-/** A member is only given data once the others see it, and people do that next. */
+/** Waits until the nodes see each other. Users run `apply` next, which gives data only to members that are seen as up. */
 async function waitUntilSeen(cluster: LocalCluster): Promise<void> {
   const { nodes } = cluster.settings;
   const processes = await Promise.all(nodes.map((node) => mainProcessOf(cluster, node)));
@@ -90,7 +94,7 @@ function withRemoved(cluster: LocalCluster, ids: readonly string[]): LocalCluste
   return { ...cluster, settings: { ...settings, nodes: [...settings.nodes, ...nodes] } };
 }
 
-/** A node that is in no list may be a new one, which has to join. */
+/** A node that is in no list may be new, and then has to join. */
 function refuseNewNodes({ settings, file, options }: LocalCluster, ids: readonly string[]): void {
   const known = new Set<string>([...settings.nodes, ...file.nodes].map((node) => node.id));
   const id = ids.find((each) => !known.has(each));
@@ -99,7 +103,7 @@ function refuseNewNodes({ settings, file, options }: LocalCluster, ids: readonly
     nodeOf(settings, id);
   } catch (error) {
     const join = printedCommand('start', id, '--join', ...options);
-    throw new UsageFailure(`${errorMessageOf(error)}. A new one joins with: ${join}`);
+    throw new UsageFailure(`${errorMessageOf(error)}. A new node joins with: ${join}`);
   }
 }
 

@@ -25,9 +25,7 @@ import { formatBytes, formatTable, say } from '../terminal.ts';
 
 export const statusCommand = withExamples(
   inspectCommand('status')
-    .description(
-      'one line for each node: its figures, whether it is equal to the others, its problems, and what to do',
-    )
+    .description('show statistics and sync state for each node, with any problems and what to do about them')
     .action(status),
   [
     ['status', ''],
@@ -45,7 +43,7 @@ const heading = [
   'HINTS',
   'PARTITIONS',
   'PEERS',
-  'EQUAL',
+  'IN-SYNC',
   'FLOOR',
   'VOUCHES',
   'SPARE',
@@ -79,7 +77,7 @@ interface Row {
   readonly clusterId: string | undefined;
   readonly cells: readonly string[];
   readonly remarks: readonly string[];
-  /** Conditions for the cluster to spare the node. */
+  /** The conditions that must be met before the node can be restarted safely. */
   readonly awaited: readonly string[];
   readonly state: MemberState;
 }

@@ -45,7 +45,7 @@ async function up(options: UpOptions): Promise<void> {
   const nodes = startedNodes(cluster.settings);
   const { started, alreadyRunning } = await bringUp(cluster, nodes, options.wait);
   await waitUntilReady(cluster.settings.nodes, options.wait);
-  // Both quorums can be met already, so a missing connection is a remark and no failure.
+  // Both quorums can be met already, so a missing connection is a warning, not a failure.
   const amiss = await waitUntilConnected(cluster.settings.nodes, options.wait).catch((error: unknown) => {
     if (!(error instanceof LoginFailure)) throw error;
     remark(`Whether the nodes see each other is unknown. ${error.message}`);

@@ -1,10 +1,10 @@
 /**
- * `repair`, `scrub` and `compact`: long jobs by which each node looks after its data. Each ends with exit code 1 if
- * something is left undone.
+ * The maintenance commands `repair`, `scrub` and `compact`. Each runs a long job on the nodes, and exits with code 1 if work is
+ * left undone.
  *
- * `repair` makes owners compare their records now, in both directions, even if they count as level. Each node fetches only
- * its own missing records, so the command asks all nodes, one after the other. `scrub` reads and verifies all records,
- * and fetches damaged ones from the other owners. `compact` frees the space of superseded and forgotten versions.
+ * `repair` runs anti-entropy now, in both directions, even between replicas that count as in sync. Each node fetches only its own
+ * missing records, so the command runs on all nodes, one at a time. `scrub` reads and verifies all records, and fetches corrupt
+ * records from the other replicas. `compact` frees the space of superseded and purged versions.
  */
 
 import { ask } from '../asking/ask.ts';
@@ -25,7 +25,7 @@ interface RepairOptions extends InspectOptions {
 export const repairCommand = withExamples(
   inspectCommand('repair')
     .description(
-      'make owners compare their records now and fetch missing ones; exit code 1 when one could not',
+      'run anti-entropy now: compare replicas and fetch missing records; exit code 1 if it fails on any node',
     )
     .argument('[ids...]', 'only from these nodes')
     .option('--partition <number>', 'only this partition', parseInteger(0, 0xffff_ffff))
@@ -63,18 +63,18 @@ async function repairNode(node: InspectedNode, body: unknown): Promise<readonly 
   let shown = '';
   const { peers } = await runJob(node, 'repair', { body }, (report) => {
     const line = report.peers.map(({ id, state, pulled, pushed }) => `${id} ${state} ${pulled}/${pushed}`);
-    const text = `${node.name}: ${line.join(', ')} (fetched/handed out)`;
+    const text = `${node.name}: ${line.join(', ')} (fetched/sent)`;
     if (text !== shown) remark(text);
     shown = text;
   });
   if (peers.length === 0) {
-    say(`${node.name}: owns nothing of it together with another node`);
+    say(`${node.name}: shares none of these partitions with another node`);
     return [];
   }
   const bytes = (await wireBytes(node)) - before;
   for (const { id, partitions, state, pulled, pushed } of peers) {
     if (state !== 'done') continue;
-    const found = pulled + pushed === 0 ? 'nothing differed' : `fetched ${pulled}, handed out ${pushed}`;
+    const found = pulled + pushed === 0 ? 'nothing differed' : `fetched ${pulled}, sent ${pushed}`;
     say(`${node.name}: ${partitions} ${partitions === 1 ? 'partition' : 'partitions'} with ${id}: ${found}`);
   }
   say(`${node.name}: ${formatBytes(bytes)} over the wire`);
@@ -85,7 +85,7 @@ async function repairNode(node: InspectedNode, body: unknown): Promise<readonly 
     );
 }
 
-/** The bytes that the node has exchanged with other owners for comparisons, from its start on. */
+/** The bytes that the node has exchanged with other replicas for anti-entropy since it started. */
 async function wireBytes(node: InspectedNode): Promise<number> {
   const { owners } = await ask(node, 'GET /debug/ae');
   return owners.reduce((sum, owner) => sum + owner.sent_bytes + owner.received_bytes, 0);
@@ -95,7 +95,7 @@ const healWaitMs = 30_000;
 
 export const scrubCommand = withExamples(
   inspectCommand('scrub')
-    .description('read all records now and heal damaged ones; exit code 1 when damage is left')
+    .description('verify all records now and repair corrupt ones; exit code 1 if corruption remains')
     .argument('[ids...]', 'only these nodes')
     .action(scrub),
   [
@@ -110,7 +110,7 @@ async function scrub(ids: readonly string[], options: InspectOptions): Promise<v
   failIfAny(await Promise.allSettled(nodes.map((node) => scrubNode(node, status))));
 }
 
-/** `status` is the command that tells more. */
+/** `status` is the command to suggest for details. */
 async function scrubNode(node: InspectedNode, status: string): Promise<void> {
   const before = await ask(node, 'GET /debug/ae');
   let shownBytes = 0;
@@ -121,8 +121,8 @@ async function scrubNode(node: InspectedNode, status: string): Promise<void> {
   });
   const { records, bytes, corrupt, sum_mismatches: mismatches } = report;
   say(
-    `${node.name}: ${records} records, ${formatBytes(bytes)} read; ${corrupt} damaged, ` +
-      `${mismatches} ${mismatches === 1 ? 'sum' : 'sums'} of partitions wrong`,
+    `${node.name}: ${records} records, ${formatBytes(bytes)} read; ${corrupt} corrupt, ` +
+      `${mismatches} partition ${mismatches === 1 ? 'hash' : 'hashes'} wrong`,
   );
   if (corrupt === 0) return;
   let healed = 0;
@@ -136,16 +136,16 @@ async function scrubNode(node: InspectedNode, status: string): Promise<void> {
   );
   if (!isHealed) {
     throw new CommandFailure(
-      `${node.name}: ${corrupt} records are damaged and ${healed} were fetched from other owners within ` +
+      `${node.name}: ${corrupt} records are corrupt and ${healed} were fetched from other replicas within ` +
         `${healWaitMs / 1_000} s; see ${status}, and /debug/ae for the missing ones`,
     );
   }
-  say(`${node.name}: healed; ${healed} fetched from other owners`);
+  say(`${node.name}: repaired; ${healed} fetched from other replicas`);
 }
 
 export const compactCommand = withExamples(
   inspectCommand('compact')
-    .description('free the disk space of superseded and forgotten versions now')
+    .description('free the disk space of superseded versions and purged tombstones now')
     .argument('[ids...]', 'only these nodes')
     .action(compact),
   [
@@ -162,5 +162,7 @@ async function compact(ids: readonly string[], options: InspectOptions): Promise
 async function compactNode(node: InspectedNode): Promise<void> {
   const before = await ask(node, 'GET /debug/persist');
   const after = await runJob(node, 'compact');
-  say(`${node.name}: the log takes ${formatBytes(after.wal_bytes)}, before ${formatBytes(before.wal_bytes)}`);
+  say(
+    `${node.name}: the log takes ${formatBytes(after.wal_bytes)}, previously ${formatBytes(before.wal_bytes)}`,
+  );
 }

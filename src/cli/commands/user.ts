@@ -33,25 +33,30 @@ const several = (value: string, before: readonly string[]): readonly string[] =>
 
 export const userCommand = withExamples(
   new Command('user')
-    .description('add, remove or list users; without any, everybody may do everything')
+    .description('add, remove or list users; without users, authentication is off')
     .addCommand(
       new Command('add')
         .description('add a user; its password is asked for, or read from the standard input')
-        .argument('<name>', `the user; "${defaultUser}" is who logs in to Redis without a name`)
-        .option('--read <prefix>', 'may read keys that begin so; can be repeated', several, [])
-        .option('--write <prefix>', 'may read and write keys that begin so; can be repeated', several, [])
-        .option('--channels <prefix>', 'may use channels that begin so; can be repeated', several, [])
-        .option('--monitor', 'may see the figures of the nodes: /metrics, status')
+        .argument('<name>', `the user; "${defaultUser}" is the user for Redis AUTH without a user name`)
+        .option('--read <prefix>', 'may read keys with this prefix; can be repeated', several, [])
+        .option('--write <prefix>', 'may read and write keys with this prefix; can be repeated', several, [])
+        .option(
+          '--channels <prefix>',
+          'may use pub/sub channels with this prefix; can be repeated',
+          several,
+          [],
+        )
+        .option('--monitor', 'may read the metrics of the nodes: /metrics, status')
         .option('--admin', 'may do everything')
         .option('--token', 'make a token instead of a password, for a program')
-        .option('--no-password', `only for "${defaultUser}": what strangers may do`)
+        .option('--no-password', `only for "${defaultUser}": grant these rights to unauthenticated clients`)
         .option('--replace', 'replace the user of this name')
         .option('-c, --into <file>', 'the nodes of the cluster', defaultConfigPath)
         .action(add),
     )
     .addCommand(
       new Command('remove')
-        .description('remove a user; it is out within seconds')
+        .description('remove a user; takes effect within seconds')
         .argument('<name>')
         .option('-c, --from <file>', 'the nodes of the cluster', defaultConfigPath)
         .action(remove),
@@ -66,7 +71,7 @@ export const userCommand = withExamples(
     ['user add alice --write cart/ --into nodes.json', ''],
     ['user add ops --admin < password.txt', ''],
     ['user add reports --read "" --token', 'a program that may read all keys'],
-    ['user add prometheus --monitor --token', 'a program that may see figures, and no key'],
+    ['user add prometheus --monitor --token', 'a program that may read metrics, but no keys'],
     ['user remove alice', ''],
   ],
 );
@@ -101,12 +106,12 @@ async function add(given: string, options: AddOptions): Promise<void> {
   });
   if (token !== undefined) say(token);
   remark(
-    `${name} is in ${stored.path}. Running nodes know it within seconds; copy the file to other machines.`,
+    `${name} is in ${stored.path}. Running nodes reload the file within seconds; copy it to the other machines.`,
   );
   if (![...users.values()].some((other) => other.admin === true)) {
     const place = into === defaultConfigPath ? [] : ['--into', into];
     const command = printedCommand('user', 'add', 'ops', '--admin', ...place);
-    remark(`Nobody is an admin yet, as maintenance and the console want: ${command}`);
+    remark(`Nobody is an admin yet. Maintenance commands and the console need one: ${command}`);
   }
 }
 
@@ -118,9 +123,7 @@ async function secretOf(
   if (token !== undefined) return { token: tokenHashOf(token) };
   if (password) return { password: (await hashPassword(await passwordFor(name))).text };
   if (name === defaultUser) return {};
-  throw new UsageFailure(
-    `--no-password is for "${defaultUser}" alone, who is everybody that has not logged in.`,
-  );
+  throw new UsageFailure(`--no-password is for "${defaultUser}" alone, the user of unauthenticated clients.`);
 }
 
 async function passwordFor(name: string): Promise<string> {
@@ -135,7 +138,7 @@ async function passwordFor(name: string): Promise<string> {
 async function typedTwice(name: string): Promise<string> {
   const password = await askSecretly(`Password for ${name}: `);
   if ((await askSecretly('Once more: ')) === password) return password;
-  throw new CommandFailure('The two are not the same; nothing was changed.');
+  throw new CommandFailure('The passwords do not match; nothing was changed.');
 }
 
 async function pipedPassword(): Promise<string> {
@@ -159,9 +162,7 @@ async function remove(given: string, { from }: { readonly from: string }): Promi
         `If you want that, take "users" out of ${from} and restart the nodes.`,
     );
   });
-  remark(
-    `${name} is no user any more. Running nodes know it within seconds; copy the file to other machines.`,
-  );
+  remark(`${name} was removed. Running nodes reload the file within seconds; copy it to the other machines.`);
 }
 
 async function list({ from }: { readonly from: string }): Promise<void> {
@@ -183,7 +184,7 @@ async function list({ from }: { readonly from: string }): Promise<void> {
       admin ? 'yes' : 'no',
     ],
   );
-  say(formatTable([['USER', 'LOGIN', 'READS', 'WRITES', 'CHANNELS', 'FIGURES', 'ADMIN'], ...rows]));
+  say(formatTable([['USER', 'LOGIN', 'READS', 'WRITES', 'CHANNELS', 'METRICS', 'ADMIN'], ...rows]));
 }
 
 function prefixesCell(prefixes: readonly string[]): string {

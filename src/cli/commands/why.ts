@@ -1,4 +1,4 @@
-/** `mini-dynamo why <key>`: shows the copies of a key, their origin, and the hints on their way. */
+/** `mini-dynamo why <key>`: shows the version of a key on each replica, how it got there, and pending hints. */
 
 import { chooseNode, clientCommand, type ClientOptions } from '../options/client-command.ts';
 import { withExamples } from '../options/command-options.ts';
@@ -12,9 +12,9 @@ interface WhyOptions extends ClientOptions {
 
 export const whyCommand = withExamples(
   clientCommand('why')
-    .description('show the copies of a key on each node, their origin, and the hints on their way')
+    .description('show the version of a key on each replica, how it got there, and pending hints')
     .argument('<key>', 'the key, as UTF-8')
-    .option('--json', 'print the answer of the node unchanged')
+    .option('--json', 'print the reply of the node as JSON')
     .action(why),
   [
     ['why cart/1', ''],

@@ -1,8 +1,8 @@
 /**
  * The failure stories of `mini-dynamo demo`, on real processes that are really killed.
  *
- * Each story is a list of steps. A step checks the claim of its sentence before it prints the ✔. It waits for
- * a condition, within a bound, and never for a fixed time.
+ * Each story is a list of steps. A step checks the claim of its sentence before it prints the ✔. It waits for a condition, with a
+ * timeout, and never for a fixed time.
  */
 
 import { hasStatus, statusText } from '../asking/key-client.ts';
@@ -56,14 +56,14 @@ function tellHandoff(cluster: ThrowawayCluster, steps: Steps): Promise<boolean> 
       () => expectHints(cluster, ['n1', 'n2', 'n3'], (count) => count === 0),
     ],
     ['n2 is killed (SIGKILL)', () => cluster.kill('n2')],
-    ['a write is acknowledged all the same', () => putAt(cluster, 'n1', key, 'written without n2')],
+    ['a write is still acknowledged', () => putAt(cluster, 'n1', key, 'written without n2')],
     [
       'another node keeps a hint for n2: the hint count rises',
       () => expectHints(cluster, ['n1', 'n3'], (count) => count > 0),
     ],
     ['n2 is started again', () => started(cluster, 'n2')],
     [
-      'the hint is handed over: the hint count is back at 0',
+      'the hint is delivered: the hint count is back at 0',
       () => expectHints(cluster, ['n1', 'n3'], (count) => count === 0),
     ],
     [
@@ -81,9 +81,9 @@ function tellDelete(cluster: ThrowawayCluster, steps: Steps): Promise<boolean> {
     ['n2 is killed (SIGKILL)', () => cluster.kill('n2')],
     ['the key is deleted while n2 is away', () => deleteAt(cluster, 'n1', key)],
     ['n2, which still has the old value, is started again', () => cluster.start('n2')],
-    ['no node ever answers the old value while n2 learns of the delete', () => neverReads(cluster, key)],
+    ['no node ever returns the old value while n2 learns of the delete', () => neverReads(cluster, key)],
     ['n2 has the tombstone on its own disk', () => expectTombstone(cluster, 'n2', key)],
-    ['the three find each other again', () => cluster.connected()],
+    ['the three nodes reconnect', () => cluster.connected()],
   ]);
 }
 
@@ -99,7 +99,7 @@ function tellCatchUp(cluster: ThrowawayCluster, steps: Steps): Promise<boolean> 
     ],
     ['n3 is started again', () => started(cluster, 'n3')],
     [
-      `n3 has all ${missedWrites} on its own disk, and not one was read`,
+      `n3 has all ${missedWrites} on its own disk, although no client read them`,
       async () => {
         for (const key of keys) await expectLocal(cluster, 'n3', key, `value of ${key}`);
       },
@@ -122,7 +122,7 @@ function tellCatchUpWithoutHints(cluster: ThrowawayCluster, steps: Steps): Promi
     ['nobody keeps a hint', () => expectHints(cluster, ['n1', 'n2'], (count) => count === 0)],
     ['n3 is started again', () => started(cluster, 'n3')],
     [
-      `n3 has fetched all ${missedWrites} from the others, and not one was read`,
+      `n3 has fetched all ${missedWrites} from the others, although no client read them`,
       async () => {
         for (const key of keys.slice(1)) await expectLocal(cluster, 'n3', key, `value of ${key}`);
         await expectTombstone(cluster, 'n3', 'story-5-1');
@@ -147,13 +147,13 @@ function tellRestart(cluster: ThrowawayCluster, steps: Steps): Promise<boolean> 
         const outcomes = await Promise.all(cluster.ids.map((id) => cluster.stop(id)));
         expect(
           outcomes.every((outcome) => outcome === 'ended'),
-          `they ended as: ${outcomes.join(', ')}`,
+          `the outcomes were: ${outcomes.join(', ')}`,
         );
       },
     ],
     ['they are started again', () => started(cluster, ...cluster.ids)],
     [`all ${keptKeys} keys are read back`, () => readAll('first')],
-    [`all ${keptKeys} keys are written anew`, () => write('second')],
+    [`all ${keptKeys} keys are overwritten`, () => write('second')],
     [
       'all nodes are killed at once (SIGKILL), right after the last acknowledgement',
       () => cluster.kill(...cluster.ids),
@@ -250,9 +250,6 @@ async function neverReads(cluster: ThrowawayCluster, key: string): Promise<void>
     },
     { boundMs: healBoundMs },
   );
-  expect(
-    answered.size === cluster.ids.length,
-    `of the three only ${[...answered].join(', ')} answered ${key}`,
-  );
+  expect(answered.size === cluster.ids.length, `only ${[...answered].join(', ')} answered a read of ${key}`);
   expect(learned, `n2 still has the old value after ${reads} reads and ${healBoundMs / 1000} s`);
 }

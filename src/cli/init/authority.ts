@@ -26,7 +26,7 @@ export interface KeyPair {
 
 export async function createAuthority(clusterName: string): Promise<KeyPair> {
   const key = newKey();
-  // The organization keeps the subject apart from that of a node with the cluster's name.
+  // The organization keeps the subject distinct from the subject of a node that is named like the cluster.
   const config = configOf(`O = mini-dynamo\nCN = ${clusterName}`, [
     'basicConstraints = critical, CA:TRUE',
     'keyUsage = critical, keyCertSign, cRLSign',

@@ -83,7 +83,7 @@ test('init never overwrites, and a refused call writes nothing', { skip }, async
 });
 
 test(
-  'a further machine joins through another one, with the same authority and common names',
+  'an added machine joins through an existing machine, with the same CA and common names',
   { skip },
   async (context) => {
     const { folder, read } = await shop(context);

@@ -76,7 +76,7 @@ export async function createCluster(
   await create(folder, files);
 }
 
-/** Writes the folders of machines that join the running cluster: further ones, or known ones with an empty disk. */
+/** Writes the folders of machines that join the running cluster: new machines, or known machines with an empty disk. */
 export async function addMachines(
   folder: string,
   machines: readonly Machine[],
@@ -220,14 +220,17 @@ function listText(entries: readonly unknown[]): string {
   return `[\n    ${entries.map(lineOf).join(',\n    ')}\n  ]`;
 }
 
-/** Whether the nodes file lists the machine. The other machines would keep looking for it at the listed address. */
+/**
+ * Whether the nodes file lists the machine. The other machines would keep connecting to the listed address, so a different address
+ * is refused.
+ */
 function isKnown({ name, address }: Machine, listed: readonly Machine[]): boolean {
   const known = listed.find((other) => other.name === name);
   if (known === undefined || formatAddress(known.address) === formatAddress(address))
     return known !== undefined;
   throw new UsageFailure(
     `${name} is at ${formatAddress(known.address)} for the other machines. Give a machine with another address a new name, ` +
-      'and let it replace the old one.',
+      'and let it replace the old machine.',
   );
 }
 
@@ -253,7 +256,7 @@ async function readAuthority(folder: string): Promise<KeyPair> {
   const { validTo } = new X509Certificate(authority.cert);
   if (Date.parse(validTo) > Date.now()) return authority;
   throw new UsageFailure(
-    `The authority in ${folder} expired on ${validTo}, so nobody would accept its certificates.`,
+    `The CA certificate in ${folder} expired on ${validTo}, so nobody would accept its certificates.`,
   );
 }
 
@@ -273,7 +276,7 @@ async function create(folder: string, files: Files): Promise<void> {
     .find((path) => existsSync(path));
   if (taken !== undefined) {
     throw new UsageFailure(
-      `${taken} exists, and init never overwrites. Use --add for a further machine, --renew for new certificates, or remove it.`,
+      `${taken} exists, and init never overwrites. Use --add for another machine, --renew for new certificates, or remove it.`,
     );
   }
   for (const [path, text] of Object.entries(files)) {

@@ -33,7 +33,7 @@ export function parseMachines(words: readonly string[]): readonly Machine[] {
 export function parseHost(text: string): string {
   const parsed = parseAddress(`${isIP(text) === 6 ? `[${text}]` : text}:${defaultPort}`);
   if (parsed.ok && hostPattern.test(parsed.address.host)) return parsed.address.host;
-  throw new UsageFailure(`${JSON.stringify(text)} is no host name or IP address.`);
+  throw new UsageFailure(`${JSON.stringify(text)} is not a host name or IP address.`);
 }
 
 function parseMachine(word: string): Machine {

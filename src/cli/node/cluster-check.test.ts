@@ -14,7 +14,7 @@ import { memberOfNode } from '../cluster/record-nodes.ts';
 import { checkCluster } from './cluster-check.ts';
 import { serveSettings, type ServeSettings } from './serve-settings.ts';
 
-test('the number of copies may change until the members have, and not any more', async (t) => {
+test('n may change only until the membership first changes', async (t) => {
   const folder = await mkdtemp(join(tmpdir(), 'cluster-check-'));
   t.after(() => rm(folder, { recursive: true }));
   const settingsFor = async (n: number, nodes = 3): Promise<ServeSettings> => {
@@ -46,7 +46,7 @@ test('the number of copies may change until the members have, and not any more',
   }
 });
 
-test('a node that was given up starts again only if most members are with it, or the answers come from another cluster', async (t) => {
+test('a removed node starts again only if a majority still counts it as a member, or the replies come from another cluster', async (t) => {
   const folder = await mkdtemp(join(tmpdir(), 'cluster-check-'));
   t.after(() => rm(folder, { recursive: true }));
   /** The page `/debug/ring` of each other member. */

@@ -3,7 +3,7 @@
  *
  * - The node may have been removed while it was down, and its disk would serve values that were replaced or
  *   deleted since. So it asks the other members, and starts if none answers: they may all be about to start.
- *   It also starts if most members still count it in: members that gave it up without a majority are another
+ *   It also starts if most members still count it in: members that removed it without a majority are another
  *   cluster. Answers with another cluster id don't count.
  * - Once members have changed, the number of copies stays as it is. A node with another `n` would take other nodes
  *   for the owners.
@@ -77,6 +77,6 @@ function refuseOtherCopies({ owners }: ClusterRecord, { config, nodesFile }: Ser
   throw new StoreError(
     'CONFIG_INVALID',
     `n is ${n} in ${nodesFile ?? joinedFileName}, but this cluster keeps ${copies} copies of each key: ` +
-      'their number stays as it was when the first member joined or left',
+      'n cannot change once a member has joined or left',
   );
 }

@@ -29,15 +29,13 @@ import { ServiceLog } from './service-log.ts';
 import { placeOfNode } from '../cluster/record-nodes.ts';
 
 export interface RunningNode {
-  /** The serving node. Throws `NOT_READY` while its next life begins. */
+  /** The serving node. Throws `NOT_READY` while its next incarnation starts. */
   readonly node: DynamoNode;
   /** The address for clients, with the chosen port. */
   readonly address: Address;
-  /**
-   * Stops accepting requests, answers open ones, closes the store with a checkpoint and releases the lock.
-   */
+  /** Stops accepting requests, finishes those in flight, closes the store with a checkpoint and releases the lock. */
   stop(): Promise<void>;
-  /** Answers open requests; the process must end afterwards. */
+  /** Finishes the requests in flight; the process must exit afterwards. */
   answerLast(): Promise<void>;
   /** Reads certificates and users again. */
   reload(): void;
@@ -45,9 +43,9 @@ export interface RunningNode {
 
 export interface ComposeOptions {
   readonly observer: Observer;
-  /** Called when the node must end: a sync failed, its lock is gone, or another process has its id. */
+  /** Called when the node must exit: an fsync failed, its lock is gone, or another process has its id. */
   readonly onFatal: (reason: string) => void;
-  /** Called when the node has left its cluster, and must end; `onFatal` by default. */
+  /** Called when the node has left its cluster, and must exit; `onFatal` by default. */
   readonly onGone?: (reason: string) => void;
 }
 
@@ -117,7 +115,7 @@ export async function composeNode(settings: ServeSettings, options: ComposeOptio
   const serviceLog = new ServiceLog({ node: () => running.node, clock, observer });
   return {
     get node() {
-      if (running.node === undefined) throw new StoreError('NOT_READY', 'the node begins its next life');
+      if (running.node === undefined) throw new StoreError('NOT_READY', 'the node is restarting');
       return running.node;
     },
     address: ports.address,
@@ -131,12 +129,12 @@ export async function composeNode(settings: ServeSettings, options: ComposeOptio
   };
 }
 
-/** Logs that the process before this one ended without a clean stop: only the next process can tell. */
+/** Logs that the previous process exited without a clean stop, which only its successor can detect. */
 async function tellOfCrash(dataDirectory: string, observer: Observer): Promise<void> {
   const before = await processBefore(dataDirectory);
   if (before === undefined) return;
   const message =
-    `process ${before.pid}, started at ${new Date(before.startedAtMs).toISOString()}, ended without a clean stop: ` +
-    'it was killed, failed, or lost its machine. The lines before this one, or those of the system, may tell why';
+    `process ${before.pid}, started at ${new Date(before.startedAtMs).toISOString()}, exited without a clean stop: ` +
+    'it was killed, it crashed, or its machine went down. Check the preceding log lines and the system log';
   observer.log('warn', 'node.crashed', message);
 }

@@ -16,9 +16,9 @@ const kept: ReadonlyMap<string, string> = new Map([
 
 /** Flags without a meaning here, each with its successor. */
 export const successors: ReadonlyMap<string, string> = new Map([
-  ['hintwal', "hints lie in the node's own log, under --data-dir"],
+  ['hintwal', "hints are stored in the node's own log, under --data-dir"],
   ['kvwal', 'the log is the data, under --data-dir'],
-  ['kvsnap', 'index checkpoints lie beside the log, under --data-dir'],
+  ['kvsnap', 'index checkpoints are stored beside the log, under --data-dir'],
   [
     'snap_interval',
     'checkpoints are written as the log grows, without stopping writes, and when the node stops',

@@ -23,7 +23,7 @@ export class Hangup {
     return this.#log.descriptor;
   }
 
-  /** Names what reloads the files, once the node has started. */
+  /** Registers the function that reloads the files, once the node has started. */
   onReload(reload: () => void): void {
     this.#reload = reload;
     if (this.#isPending) reload();

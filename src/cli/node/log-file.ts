@@ -1,5 +1,5 @@
 /**
- * Where a node writes its log: to its standard error, until that is a file and gets rotated.
+ * The destination of a node's log: its standard error, with support for log rotation if that is a file.
  *
  * A process can't reopen its standard error. So it finds out at its start which file that is, and after `reopen` writes to
  * a new file of that name.

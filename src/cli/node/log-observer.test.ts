@@ -77,7 +77,7 @@ test('lines lost to a full disk are counted, and reported once it has space', ()
   ]);
 });
 
-test('only a limited number of lines is kept for a reader that stands still', () => {
+test('only a limited number of lines is buffered for a stalled reader', () => {
   let bytes = 0;
   const stream = new Writable({ write: (chunk: Uint8Array) => void (bytes += chunk.length) });
   const write = lineWriter(stream);

@@ -4,8 +4,8 @@
  *   2026-11-22T10:53:00.123Z warn  log.quarantined  skipped 4096 bytes of …  file=… offset=…
  *   {"time":"2026-11-22T10:53:00.123Z","level":"warn","event":"log.quarantined","message":"…","file":"…"}
  *
- * A line is lost if the disk is full, or if the reader has gone or stands still. The next line that can be
- * written reports the number of lost ones.
+ * A line is lost if the disk is full, or if the reader has exited or stalls. The next line that can be written reports the number
+ * of lost lines.
  */
 
 import type { Writable } from 'node:stream';
@@ -90,10 +90,7 @@ function quoted(value: string): string {
   return /^[^\s"=]+$/.test(value) ? value : JSON.stringify(value);
 }
 
-/**
- * Escapes control characters: a message may quote a stranger's input, which must not add lines or move the
- * cursor.
- */
+/** Escapes control characters: a message may quote untrusted input, which must not add lines or move the cursor. */
 function oneLine(text: string): string {
   return text.replaceAll(/[\p{Cc}]/gu, (character) => JSON.stringify(character).slice(1, -1));
 }

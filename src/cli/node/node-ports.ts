@@ -1,7 +1,7 @@
 /**
  * The connections of a node to the outside: its peers, its frontends, and the ports on which both listen.
  *
- * Each life opens new ones, on the same addresses as the life before.
+ * Each incarnation of the node opens new connections and listeners, on the same addresses as the previous incarnation.
  */
 
 import { join } from 'node:path';
@@ -60,7 +60,7 @@ import type { ServeSettings } from './serve-settings.ts';
 import { peerNames } from './peer-names.ts';
 import { UsersWatch } from './users-watch.ts';
 
-/** Another member that takes longer to show a page is left out. */
+/** Timeout for fetching a debug page from another member; a slower member is left out. */
 const pageTimeoutMs = 5_000;
 
 interface NodePortsOptions {
@@ -84,12 +84,12 @@ export class NodePorts {
   /** Counters of the parts outside the node. */
   readonly #counters: Counters;
   readonly #access: Access;
-  /** The address for clients. Its port is the chosen one as soon as the first life listens. */
+  /** The address for clients. It has the bound port as soon as the first incarnation listens. */
   #listen: Address;
   #answerLast: () => Promise<unknown> = () => Promise.resolve();
-  /** Undefined before the first life. */
+  /** Undefined before the first incarnation. */
   #record: () => ClusterRecord | undefined = () => undefined;
-  /** The present members; before the first life, the nodes of the nodes file. */
+  /** The present members; before the first incarnation, the nodes of the nodes file. */
   #nodes: () => readonly ClusterNode[];
 
   /** Reads the certificate for peers, if there is one. Throws `CONFIG_INVALID`. */
@@ -117,7 +117,7 @@ export class NodePorts {
     return this.#listen;
   }
 
-  /** Answers open requests; the process must end afterwards. */
+  /** Finishes the requests in flight; the process must exit afterwards. */
   async answerLast(): Promise<void> {
     await this.#answerLast();
   }
@@ -128,7 +128,7 @@ export class NodePorts {
     void this.#usersWatch?.reload();
   }
 
-  /** Creates the ports of one life. */
+  /** Creates the ports of one incarnation. */
   of({ self, admission, record, peers }: Parameters<Machine['portsFor']>[0]): LifePorts {
     const { settings, clock, random } = this.#options;
     const { config } = settings;
@@ -144,8 +144,7 @@ export class NodePorts {
       siblings: describeSiblings(config.siblings),
       ...(this.#peerTls === undefined ? {} : { tls: this.#peerTls }),
       frameBytesMax: config.valueBytesMax + limits.frameOverheadBytes,
-      // Values may be older than the present `valueBytesMax`, and a cluster record may be longer than a small
-      // limit.
+      // Values may be older than the present `valueBytesMax`, and a cluster record may be larger than a small limit.
       laterFrameBytesMax: storageLimits.valueBytesCeiling + limits.frameOverheadBytes,
       silentMsMax: programLimits.peerSilenceFactor * config.timing.peerDownAfterMs,
       clock,
@@ -264,7 +263,7 @@ export class NodePorts {
     }
   }
 
-  /** The protocols of a port for clients, who come with TLS, without it or either way, and perhaps for `peers` too. */
+  /** The protocols of a client port: TLS, plaintext or both, and the peer protocols if `peers` share the port. */
   #forClients(
     served: readonly PortProtocol[],
     port: () => SharedPort,
@@ -360,7 +359,7 @@ function loopbackNamesOf({ listen, sharedListen, node }: ServeSettings): readonl
   return [node.address.host, clientAddressOf(node).host];
 }
 
-/** The paths of the data, for operators. Hints lie in the log too. */
+/** The paths of the data, for operators. Hints are stored in the log too. */
 function pathsOf({ dataDirectory }: ServeSettings): {
   readonly log: string;
   readonly snapshot: string;

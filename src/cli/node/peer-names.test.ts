@@ -23,7 +23,7 @@ test('workers of a removed node come back with its certificate, or that of their
   assert.deepEqual(names('n2-2' as NodeId), ['n2-2', 'n2', '10.0.0.2']);
 });
 
-test('a member keeps the name of its host, and whoever was there before loses it', () => {
+test('a host name authenticates the current member at that host, not a former member', () => {
   const names = peerNames({ members: [...n1, ...membersAt('n3', '10.0.0.2')], removed: n2 }, noFile);
   assert.deepEqual(names('n3' as NodeId), ['n3', '10.0.0.2']);
   assert.deepEqual(names('n2-2' as NodeId), ['n2-2', 'n2']);

@@ -1,4 +1,4 @@
-/** The names by which the certificate of a peer may speak for it. */
+/** The names that a peer's certificate may have to authenticate that peer. */
 
 import type { NodeId } from '../../core/config.ts';
 import type { ClusterRecord } from '../../core/ring/cluster-record.ts';
@@ -7,8 +7,8 @@ import type { ClusterNode } from '../cluster/cluster-node.ts';
 import { nodesOfRecord, type FileNodes } from '../cluster/record-nodes.ts';
 
 /**
- * Former members count too: a removed member may come back to hand over its records, and a node of the nodes
- * file may have to be told of its removal. Without a record the file tells the members.
+ * Former members count too: a removed member may come back to hand over its records, and a node of the nodes file may have to be
+ * told of its removal. Without a record the file defines the members.
  */
 export function peerNames(
   record: Pick<ClusterRecord, 'members' | 'removed'> | undefined,

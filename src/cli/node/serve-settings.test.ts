@@ -78,7 +78,7 @@ test('the command line wins over the file', async () => {
   assert.equal(settings.dataDirectory, '/srv/n1');
   assert.deepEqual(settings.durability, { mode: 'always' });
   assert.deepEqual(settings.warnings, [
-    '--engine: the storage engine is the log now, and data of classic-level are converted: ' +
+    '--engine: the log is now the only storage engine, and classic-level data is converted: ' +
       'leave out "classic-level"',
     'there are no users, so everybody who reaches :9001 may read, change and delete everything: ' +
       'add some with mini-dynamo user add',
@@ -89,7 +89,7 @@ test('a node that joins needs a name', async () => {
   await assert.rejects(settingsFor({ join: { host: 'n1', port: 9001 } }), /--join needs --id/);
 });
 
-test('a node that joined asks again only if the others would look for it elsewhere', async (t) => {
+test('a joined node contacts a member again only if its address has changed', async (t) => {
   let asked = 0;
   const member = createServer((_, response) => {
     asked++;
@@ -123,14 +123,17 @@ test('a node that joined asks again only if the others would look for it elsewhe
   assert.equal(asked, 2);
 });
 
-test('a node that other machines cannot find says so', async () => {
+test('a node warns if other machines cannot reach its address', async () => {
   const path = join(folder, 'machines.json');
   const nodes = [{ id: 'n1', addr: '10.0.0.1:9001' }, ...three.nodes.slice(1)];
   await writeFile(path, JSON.stringify({ nodes }));
   const { warnings } = await settingsFor({ id: 'n3', config: path });
-  assert.match(warnings.join(), /look for n3 at 127\.0\.0\.1:9003, where only .* n1 is at 10\.0\.0\.1:9001/);
+  assert.match(
+    warnings.join(),
+    /n3 advertises the loopback address 127\.0\.0\.1:9003, but n1 is at 10\.0\.0\.1:9001/,
+  );
   const others = (await settingsFor({ id: 'n1', config: path })).warnings.join();
-  assert.doesNotMatch(others, /look for/);
+  assert.doesNotMatch(others, /advertises the loopback/);
 });
 
 test('a file with several nodes needs the id of this one', async () => {
@@ -147,7 +150,7 @@ test('an id that is missing in the file is refused', async () => {
   );
 });
 
-test('a port for peers needs an address under which they find it', async () => {
+test('--peer-listen needs a peerAddr for peers to connect to', async () => {
   await assert.rejects(
     settingsFor({ id: 'n1', config, peerListen: { host: '', port: 9102 } }),
     /--peer-listen needs a "peerAddr" of n1/,
@@ -161,7 +164,7 @@ test('a node alone with workers shares its address among them, at peer ports tha
   assert.deepEqual(first.sharedListen, { host: '127.0.0.1', port: 9007 });
   assert.deepEqual(first.listen, { host: '127.0.0.1', port: 19_000 });
   assert.equal(first.dataDirectory, join('data', 'standalone', 'n1'));
-  // One copy of each key: the promise of a single node, on more cores.
+  // One copy of each key: the guarantee of a single node, on more cores.
   assert.deepEqual(first.config.quorum, { n: 1, r: 1, w: 1 });
 
   const third = await settingsFor({
@@ -200,7 +203,7 @@ test('ports that would differ from worker to worker, or that do not exist, are r
     /has port 65534, but must have one up to 65533/,
   );
   await assert.rejects(settingsFor({ peerListen: anywhere }), /a node alone has no peers/);
-  await assert.rejects(settingsFor({ workers: 2, worker: 3 }), /--worker 3: n1 has 2 of them/);
+  await assert.rejects(settingsFor({ workers: 2, worker: 3 }), /--worker 3: n1 has only 2/);
 });
 
 test('the file says how many workers a node has, because its peers must know them', async () => {

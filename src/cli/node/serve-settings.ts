@@ -129,7 +129,7 @@ export async function serveSettings(options: ServeOptions, free: FreeAddresses):
     if (joined !== undefined)
       throw new UsageFailure(`--workers ${given}, and ${id} has joined with ${workers}.`);
     throw new UsageFailure(
-      `--workers ${given}, and ${settings.path ?? defaultConfigPath} gives ${id} ${workers}: the other nodes must know them, ` +
+      `--workers ${given}, and ${settings.path ?? defaultConfigPath} gives ${id} ${workers}: the other nodes must know the number of workers, ` +
         `so write "workers": ${asked} at ${id} in the file of every node.`,
     );
   }
@@ -238,7 +238,7 @@ function joiningNodes(options: ServeOptions, id: NodeId, workers: number): reado
     throw new UsageFailure(
       listen === undefined
         ? `--join needs --listen, the address of ${id}.`
-        : `The others can't connect to ${formatAddress(listen)}: give the address by which they reach ${id} with --addr.`,
+        : `Other nodes can't connect to ${formatAddress(listen)}: give the address by which they reach ${id} with --addr.`,
     );
   }
   const entry = { id, addr: address, peerAddr, zone, weight, workers };
@@ -259,7 +259,7 @@ async function settingsOfJoined(
   );
   if (file === undefined && needsNodesFile) {
     throw new UsageFailure(
-      `${id} needs the nodes file of the others, which has the users or the TLS of clients: --config.`,
+      `${id} needs the nodes file of the cluster, which has the users or the client TLS settings: give it with --config.`,
     );
   }
   if (file === undefined) return await parseSharedSettings(settings, { nodes: own, path });
@@ -295,7 +295,7 @@ function workerOf(settings: ClusterSettings, node: ClusterNode, number = 1): Clu
   const workers = workersOfNode(settings, node);
   const worker = workers[number - 1];
   if (worker !== undefined) return worker;
-  throw new UsageFailure(`--worker ${number}: ${node.id} has ${workers.length} of them.`);
+  throw new UsageFailure(`--worker ${number}: ${node.id} has only ${workers.length}.`);
 }
 
 function refuseWorkerAlone(node: ClusterNode, options: ServeOptions): void {
@@ -342,7 +342,7 @@ function merged(settings: ClusterSettings, options: ServeOptions, node: ClusterN
   };
 }
 
-/** Warns if other machines can reach the node without a login, or pass for a peer. */
+/** Warns if other machines can reach the node without authentication, or impersonate a peer. */
 function openDoorRemarks(
   { listen, peerListen, sharedListen }: Listening,
   { users, peerTls, nodes }: ClusterSettings,
@@ -362,7 +362,7 @@ function openDoorRemarks(
   const forPeers = outside([peerListen ?? listen]);
   if (forPeers === undefined || peerTls !== undefined || nodes.length === 1) return [];
   return [
-    `there are users but no peerTls, so whoever reaches ${forPeers} may still pass for a node: see docs/security.md#tls`,
+    `there are users but no peerTls, so whoever reaches ${forPeers} can still impersonate a node: see docs/security.md#tls`,
   ];
 }
 
@@ -372,8 +372,8 @@ function loopbackRemarks(node: ClusterNode, members: readonly ClusterNode[]): st
   const elsewhere = members.find((member) => !isLoopbackName(placeOf(member).host));
   if (elsewhere === undefined || !isLoopbackName(placeOf(node).host)) return [];
   return [
-    `the others look for ${node.id} at ${formatAddress(placeOf(node))}, where only its own machine finds it, and ` +
-      `${elsewhere.id} is at ${formatAddress(placeOf(elsewhere))}: give it an address that they all reach`,
+    `${node.id} advertises the loopback address ${formatAddress(placeOf(node))}, but ` +
+      `${elsewhere.id} is at ${formatAddress(placeOf(elsewhere))}: give ${node.id} an address that all nodes can reach`,
   ];
 }
 
@@ -394,7 +394,7 @@ function listenAsWorker(
 ): Listening {
   if (listen?.port === 0) {
     throw new UsageFailure(
-      '--listen needs a port for several workers: with port 0 each would choose another one.',
+      '--listen needs a port for several workers: with port 0 each would choose a different port.',
     );
   }
   if (peerListen?.port === 0) {
@@ -421,6 +421,6 @@ function onlyId(settings: ClusterSettings): string {
 }
 
 function checkedId(id: string): ClusterNode['id'] {
-  if (!isNodeId(id)) throw new UsageFailure(`${JSON.stringify(id)} is no node id.`);
+  if (!isNodeId(id)) throw new UsageFailure(`${JSON.stringify(id)} is not a valid node id.`);
   return id;
 }

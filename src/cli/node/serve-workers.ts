@@ -2,8 +2,8 @@
  * `serve` for a node with workers: this process starts them, keeps them running and stops them. It serves no
  * requests itself.
  *
- * SIGINT and SIGTERM end all workers cleanly within a bound; a second signal ends them at once. If this
- * process is killed, its channels to the workers close, and they end too.
+ * SIGINT and SIGTERM stop all workers cleanly within a timeout; a second signal kills them. If this process is killed, its
+ * channels to the workers close, and they exit too.
  */
 
 import { StoreError } from '../../core/errors.ts';
@@ -27,7 +27,7 @@ import {
 import { launchWorker } from './worker-channel.ts';
 import { describeEnd, WorkerSupervisor, type WorkerEnd } from './worker-supervisor.ts';
 
-/** Longer than a worker's own bound of 15 s, shorter than the 20 s of `down`. */
+/** Longer than a worker's own timeout of 15 s, shorter than the 20 s of `down`. */
 const stopBoundMs = 17_000;
 
 /**
@@ -42,7 +42,7 @@ export async function serveWorkers(
 ): Promise<number> {
   const { dataDirectory, workers, sharedListen } = settings;
   if (sharedListen === undefined)
-    throw new StoreError('INTERNAL', 'a node with workers has an address for all');
+    throw new StoreError('INTERNAL', 'a node with workers must have a shared address');
   const folders: WorkerFolders = { dataDirectory, workers, hasCopies: settings.config.quorum.n > 1 };
   await checkWorkerFolders(folders);
   await refuseSecond(dataDirectory);
@@ -87,9 +87,7 @@ export async function serveWorkers(
   return exitCodeOfEnds(ends, observer);
 }
 
-/**
- * Resolves at the first signal, which starts a clean stop within a bound. A second signal kills the workers.
- */
+/** Resolves at the first signal, which starts a clean stop with a timeout. A second signal kills the workers. */
 function stopWhenAsked(supervisor: WorkerSupervisor, observer: Observer): Promise<void> {
   const asked = openPromise<void>();
   for (const signal of ['SIGINT', 'SIGTERM'] as const) {
@@ -97,11 +95,7 @@ function stopWhenAsked(supervisor: WorkerSupervisor, observer: Observer): Promis
       observer.log('info', 'workers.stopping', `${signal}: stopping all workers`);
       for (const again of ['SIGINT', 'SIGTERM'] as const) process.on(again, () => supervisor.kill());
       const bound = setTimeout(() => {
-        observer.log(
-          'error',
-          'workers.stop_too_slow',
-          `not stopped within ${stopBoundMs} ms; ending them at once`,
-        );
+        observer.log('error', 'workers.stop_too_slow', `not stopped within ${stopBoundMs} ms; killing them`);
         supervisor.kill();
       }, stopBoundMs);
       bound.unref();

@@ -35,19 +35,21 @@ class Stage {
   }
 }
 
-test('the log tells from when to when quorums were missing, and why', (context) => {
+test('the log records when quorums were lost and regained, and why', (context) => {
   const stage = new Stage(context);
-  assert.deepEqual(stage.after(20), ['info node.ready every read and write finds its quorum']);
+  assert.deepEqual(stage.after(20), ['info node.ready read and write quorums are available']);
   stage.readiness = { ...alone, read: true };
-  assert.deepEqual(stage.after(1), ['warn node.not-ready writes may find no quorum: down: n2, n3']);
+  assert.deepEqual(stage.after(1), [
+    'warn node.not-ready writes may fail for lack of a quorum: down: n2, n3',
+  ]);
   assert.deepEqual(stage.after(60), []);
   stage.readiness = ready;
   assert.deepEqual(stage.after(10), []);
-  const again = 'every read and write finds its quorum again, since 10s; some did not for 1m 1s';
+  const again = 'read and write quorums have been available again for 10s, after an outage of 1m 1s';
   assert.deepEqual(stage.after(100), [`info node.ready ${again}`]);
 });
 
-test('a readiness that flaps is two lines', (context) => {
+test('flapping readiness logs only two lines', (context) => {
   const stage = new Stage(context);
   stage.after(1);
   const lines = Array.from({ length: 100 }, (_, second) => {
@@ -61,10 +63,12 @@ test('a readiness that flaps is two lines', (context) => {
 test('a node may take a moment to find its peers, but not for ever', (context) => {
   const stage = new Stage(context, alone);
   assert.deepEqual(stage.after(9), []);
-  assert.deepEqual(stage.after(5), ['warn node.not-ready reads and writes may find no quorum: down: n2, n3']);
+  assert.deepEqual(stage.after(5), [
+    'warn node.not-ready reads and writes may fail for lack of a quorum: down: n2, n3',
+  ]);
 });
 
-test('requests that fail are counted at once, then once a minute, and their end is told', (context) => {
+test('failed requests are logged immediately, then once a minute, and so is the recovery', (context) => {
   const stage = new Stage(context);
   stage.after(30);
   stage.counters = { 'gets.unavailable': 2, 'puts.acknowledged': 9 };
@@ -78,7 +82,7 @@ test('requests that fail are counted at once, then once a minute, and their end 
     'warn requests.failing 60060 requests have failed in the last 1m 0s',
     'warn requests.failing 60060 requests have failed in the last 1m 0s',
   ]);
-  assert.deepEqual(stage.after(300), ['info requests.answered none has failed for 1m 0s']);
+  assert.deepEqual(stage.after(300), ['info requests.answered no request has failed for 1m 0s']);
   stage.counters = { 'puts.unknown': 1 };
   assert.deepEqual(stage.after(1), ['warn requests.failing 1 request has failed']);
 });

@@ -1,8 +1,8 @@
 /**
- * Logs the beginning and the end of troubles for clients: reads or writes without a quorum, and requests that fail.
+ * Logs when client-visible problems start and stop: lost read or write quorums, and failing requests.
  *
- * The log checks once a second. It reports a trouble at once, and its end only after a quiet while, so the
- * log stays short for a node that flaps, or fails ten thousand requests a second.
+ * The log checks once a second. It reports a problem immediately, and the recovery only after a quiet period, so the log stays
+ * short for a node that flaps, or fails ten thousand requests a second.
  */
 
 import { formatDuration } from '../../core/duration-text.ts';
@@ -13,7 +13,7 @@ import { BackgroundTask } from '../../replica/background-task.ts';
 import { programLimits } from '../program-limits.ts';
 
 export interface ServiceLogOptions {
-  /** The node that serves; undefined while its next life begins. */
+  /** The node that serves; undefined while its next incarnation starts. */
   readonly node: () => Pick<NodeApi, 'readiness' | 'counters'> | undefined;
   readonly clock: Clock;
   readonly observer: Observer;
@@ -83,7 +83,7 @@ export class ServiceLog {
       this.#isReady = false;
       this.#notReadySinceMs = nowMs;
       const what = read ? 'writes' : write ? 'reads' : 'reads and writes';
-      this.#log('warn', 'node.not-ready', `${what} may find no quorum: ${message}`);
+      this.#log('warn', 'node.not-ready', `${what} may fail for lack of a quorum: ${message}`);
       return;
     }
     this.#readySinceMs ??= nowMs;
@@ -91,10 +91,10 @@ export class ServiceLog {
     const steadyMs = nowMs - this.#readySinceMs;
     if (this.#isReady === false && steadyMs < programLimits.serviceSteadyMs) return;
     const missed = formatDuration(this.#readySinceMs - this.#notReadySinceMs);
-    const again = `every read and write finds its quorum again, since ${formatDuration(steadyMs)}; some did not for ${missed}`;
+    const again = `read and write quorums have been available again for ${formatDuration(steadyMs)}, after an outage of ${missed}`;
     const isFirst = this.#isReady === undefined;
     this.#isReady = true;
-    this.#log('info', 'node.ready', isFirst ? 'every read and write finds its quorum' : again);
+    this.#log('info', 'node.ready', isFirst ? 'read and write quorums are available' : again);
   }
 
   #lookAtFailures(counters: ReturnType<NodeApi['counters']>, state: string, nowMs: number): void {
@@ -114,7 +114,7 @@ export class ServiceLog {
       );
     } else if (this.#failingToldMs !== undefined) {
       this.#failingToldMs = undefined;
-      this.#log('info', 'requests.answered', `none has failed for ${formatDuration(sinceLineMs)}`);
+      this.#log('info', 'requests.answered', `no request has failed for ${formatDuration(sinceLineMs)}`);
     }
   }
 
@@ -125,7 +125,7 @@ export class ServiceLog {
       const count = names.reduce((sum, name) => sum + (counters[name] ?? 0), 0);
       const told = this.#told.get(kind) ?? 0;
       this.#told.set(kind, count);
-      // A node that has begun another life counts anew.
+      // The counters start at zero in a new incarnation.
       const more = count < told ? count : count - told;
       if (more > 0) fresh[kind] = more;
     }

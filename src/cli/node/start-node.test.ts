@@ -49,14 +49,14 @@ test('a founder that comes back at another address is told to change the list', 
   });
 });
 
-test('an instance finds itself in the list only where one address is of its machine', async (t) => {
+test('an instance finds itself in the list only if exactly one address belongs to its machine', async (t) => {
   const data = await dataOfSecond(t);
   const here = ['127.0.0.1:9001', '127.0.0.1:9002', '127.0.0.1:9003'];
   for (const [list, amount] of [
     [three, 'no address'],
     [here, 'more than one address'],
   ] as const) {
-    const message = new RegExp(`^${amount} in join is one of this machine: say with addr`);
+    const message = new RegExp(`^${amount} in join belongs to this machine: set addr`);
     await assert.rejects(startNode({ join: list, data }), { code: 'CONFIG_INVALID', message });
   }
 });

@@ -1,17 +1,17 @@
 /**
- * `mini-dynamo/node`: a node inside an application.
+ * `mini-dynamo/node`: a node embedded in an application.
  *
  *   import { startNode } from 'mini-dynamo/node';
  *
  *   const node = await startNode({ join: ['app-1:9001', 'app-2:9001', 'app-3:9001'], data: './data' });
  *   const db = node.client();
  *
- * The node is `serve` in a process of its own, so neither holds up the other. The node ends with the
- * application. If it ends earlier, it is started again.
+ * The node is `serve` in a process of its own, so the node and the application do not block each other. The node exits with the
+ * application, and is restarted if it exits earlier.
  *
- * All instances have the same `join`, which is their nodes file: the first is n1, the second n2 and so on. They found
- * one cluster together, whichever starts first, since all of them derive the same record from the list. An instance
- * that is not in the list joins them as a new member.
+ * All instances have the same `join`, which is their nodes file: the first is n1, the second n2 and so on. They form one cluster
+ * together, whichever starts first, since all of them derive the same record from the list. An instance that is not in the list
+ * joins them as a new member.
  */
 
 import { lookup } from 'node:dns/promises';
@@ -37,7 +37,7 @@ import { launchWorker } from './worker-channel.ts';
 import { describeEnd, WorkerSupervisor } from './worker-supervisor.ts';
 
 export interface NodeOptions {
-  /** The addresses of the first instances, `host:port`, in the same order everywhere. The list stays as it is for good. */
+  /** The addresses of the first instances, `host:port`, in the same order everywhere. The list must never change. */
   readonly join: readonly string[];
   /** The folder for the data of this instance. */
   readonly data: string;
@@ -57,12 +57,12 @@ export interface ApplicationNode extends AsyncDisposable {
   readonly url: string;
   /** A client that asks this node first, and the others if it doesn't answer. */
   client(options?: ConnectOptions): Client;
-  /** Answers open requests, closes the store and ends the node's process. */
+  /** Finishes the requests in flight, closes the store and stops the node's process. */
   stop(): Promise<void>;
 }
 
 const nodesFileName = 'nodes.json';
-/** Longest wait for the node of the application's previous run to end. A node takes at most 15 s to stop. */
+/** Longest wait for the node of the application's previous run to exit. A node takes at most 15 s to stop. */
 const formerWaitMs = 17_000;
 const stopBoundMs = 17_000;
 
@@ -82,7 +82,7 @@ export async function startNode(options: NodeOptions): Promise<ApplicationNode> 
       ? own
       : checked('listen', options.listen, parseListenAddress(options.listen));
   const dataDirectory = resolve(options.data);
-  // If the application was killed, its node ends a moment later.
+  // If the application was killed, its node exits a moment later.
   await waitUntil(async () => (await runningProcess(dataDirectory)) === undefined, { boundMs: formerWaitMs });
   const settings = await writeNodesFile(dataDirectory, founders, options.settings ?? {});
   const commandLine = [
@@ -174,7 +174,7 @@ async function writeNodesFile(
     if (nodes.length !== founders.length) {
       throw invalid(
         `join has ${founders.length} addresses, and this cluster was founded by ${nodes.length}: leave the list as it ` +
-          'was. An instance that is not in it joins by itself',
+          'was. An instance that is not in the list joins automatically',
       );
     }
   }
@@ -205,8 +205,8 @@ async function ownAmong(founders: readonly Address[]): Promise<Address> {
   const [own, ...more] = founders.filter((_, index) => areHere[index]);
   if (own !== undefined && more.length === 0) return own;
   throw invalid(
-    `${own === undefined ? 'no address' : 'more than one address'} in join is one of this machine: say with addr where ` +
-      'the others reach this instance',
+    `${own === undefined ? 'no address' : 'more than one address'} in join belongs to this machine: set addr to the address at which ` +
+      'other nodes reach this instance',
   );
 }
 

@@ -23,7 +23,7 @@ function watchOf(
     log: (level, event, message) => void logged.push(`${level} ${event} ${message}`),
   };
   const access = new Access({ observer });
-  // Time stands still, so the tests look by themselves.
+  // The clock is frozen, so the tests call `look` themselves.
   const clock = {
     wallNow: () => 0,
     monotonicNow: () => 0,
@@ -35,7 +35,7 @@ function watchOf(
   return { watch, access, logged };
 }
 
-test('changed users count at the next look, and a broken file keeps those before', async (context) => {
+test('changed users apply at the next check, and an invalid file keeps the previous users', async (context) => {
   const folder = await mkdtemp(join(tmpdir(), 'mini-dynamo-users-'));
   context.after(() => rm(folder, { recursive: true }));
   const { watch, access, logged } = watchOf(context, join(folder, 'nodes.json'));
@@ -60,7 +60,7 @@ test('changed users count at the next look, and a broken file keeps those before
       'info users.reloaded the users are alice from now on',
       'error users.not-reloaded the users stay as they were: /nodes.json is not JSON: Unexpected end of JSON input',
       'error users.not-reloaded the users stay as they were: /nodes.json: users.bob.admin is "yes", but must be true or false: whether the user may do everything',
-      'error users.not-reloaded the users stay as they were: /nodes.json has none any more; a restart lets everybody in',
+      'error users.not-reloaded the users stay as they were: /nodes.json no longer has users; a restart would turn authentication off',
       'error users.not-reloaded the users stay as they were: /users.json cannot be read: it does not exist (ENOENT)',
       'info users.reloaded the users are bob from now on',
       'info users.reloaded the users are alice, bob from now on',
@@ -69,7 +69,7 @@ test('changed users count at the next look, and a broken file keeps those before
 });
 
 test(
-  'a file that another one has replaced outside of the container is named in the log, once',
+  'a file that was replaced outside the container is logged once',
   { skip: withoutLinux },
   async (context) => {
     const folder = await mkdtemp(join(tmpdir(), 'mini-dynamo-users-'));
@@ -85,6 +85,6 @@ test(
     await watch.look();
     await watch.look();
     assert.equal(logged.length, 2, logged.join('\n'));
-    assert.match(logged[1] ?? '', /^error users\.not-reloaded .*another file took the place of/);
+    assert.match(logged[1] ?? '', /^error users\.not-reloaded .*was replaced outside this container/);
   },
 );

@@ -1,8 +1,8 @@
 /**
- * Takes up changes of the users while a node runs.
+ * Reloads the users when their file changes while a node runs.
  *
- * The node looks at the files every few seconds. It keeps the last good users if a file is broken or gone, or
- * if a nodes file has lost its users. So a mistake can't open the store to all clients; only a restart can.
+ * The node checks the files every few seconds. It keeps the last good users if a file is broken or gone, or if a nodes file has
+ * lost its users. So a mistake can't open the store to all clients; only a restart can.
  */
 
 import { errorMessageOf } from '../../core/errors.ts';
@@ -66,8 +66,8 @@ export class UsersWatch {
       const replaced = [nodesFile, this.#path].find(isReplacedOutside);
       if (replaced === undefined) return;
       return this.#complain(
-        `another file took the place of ${replaced} outside of this container, which keeps the former one: ` +
-          'restart it, and mount the folder of the file next time',
+        `${replaced} was replaced outside this container, which still sees the old file: ` +
+          'restart the container, and mount the folder instead of the file',
       );
     }
     try {
@@ -84,7 +84,7 @@ export class UsersWatch {
     const { nodesFile, access, observer } = this.#options;
     if (users === undefined) {
       if (access.users === undefined) return;
-      throw new Error(`${nodesFile} has none any more; a restart lets everybody in`);
+      throw new Error(`${nodesFile} no longer has users; a restart would turn authentication off`);
     }
     this.#path = users.path;
     if (JSON.stringify(users.entries) === JSON.stringify(access.users?.entries)) return;

@@ -2,9 +2,9 @@
  * The channel between a node's main process and its workers: a worker reports that it serves or why it can't, and the
  * main process asks it to stop. An application with a node inside (`start-node.ts`) is such a main process too.
  *
- * The channel closes when the main process is gone, even if killed, and the worker then ends too, so that no
- * worker outlives its node. A second request to stop changes nothing: terminals and service managers signal
- * all processes of a group, and the main process asks as well.
+ * The channel closes when the main process is gone, even if killed, and the worker then exits too, so that no worker outlives its
+ * node. A second request to stop changes nothing: terminals and service managers signal all processes of a group, and the main
+ * process asks as well.
  */
 
 import { fork } from 'node:child_process';
@@ -15,7 +15,7 @@ import { UsageFailure } from '../command-failure.ts';
 import { childEnvironment } from '../cluster/compile-cache.ts';
 import type { WorkerEvents, WorkerProcess } from './worker-supervisor.ts';
 
-/** Asks a worker to end cleanly. */
+/** Asks a worker to stop cleanly. */
 const stopRequest = { kind: 'stop' } as const;
 /** A message, since the signal would kill a worker that is still loading. */
 const reloadRequest = { kind: 'reload' } as const;
@@ -65,8 +65,7 @@ export function launchWorker(
   };
   child.on('exit', end);
   child.on('error', () => {
-    // A message that could not be sent raises this event too. Only a process without a pid ends without
-    // `exit`.
+    // A message that could not be sent raises this event too. Only a process without a pid fails without `exit`.
     if (child.pid === undefined) end(null, null);
   });
   return {
@@ -82,7 +81,7 @@ export interface WorkerChannel {
   serving(): void;
 }
 
-/** Opens the worker's end. Throws `UsageFailure` if no main process has started this one. */
+/** Opens the worker's side of the channel. Throws `UsageFailure` if no main process has started this one. */
 export function openWorkerChannel(events: {
   readonly onStop: () => void;
   readonly onReload: () => void;

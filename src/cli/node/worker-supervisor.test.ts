@@ -103,7 +103,7 @@ test('the start is complete once every worker serves', async () => {
   assert.deepEqual(stage.supervisor.pids, [100, 101, 102]);
 });
 
-test('a worker that ends before it serves ends the others too', async () => {
+test('a worker that exits before it serves stops the other workers too', async () => {
   const stage = new Stage(3);
   const started = stage.supervisor.start();
   stage.process(0).serve();
@@ -117,7 +117,7 @@ test('a worker that ends before it serves ends the others too', async () => {
   assert.equal(stage.launched.length, 3, 'nothing was started again');
 });
 
-test('a worker that ends with any exit code is restarted, and its end is logged as an error', async () => {
+test('a worker that exits with any code is restarted, and the exit is logged as an error', async () => {
   const stage = await Stage.serving();
   stage.process(1).end(killed);
   assert.deepEqual(stage.supervisor.pids, [100]);
@@ -128,13 +128,13 @@ test('a worker that ends with any exit code is restarted, and its end is logged 
   stage.clock.advance(2 * programLimits.workerRestartMsMin);
   assert.equal(stage.process(3).worker, 2);
   assert.deepEqual(stage.errors, [
-    'worker 2 was ended by SIGKILL; it is started again in 100 ms',
-    'worker 2 ended with exit code 0; it is started again in 200 ms',
+    'worker 2 was killed by SIGKILL; it is started again in 100 ms',
+    'worker 2 exited with code 0; it is started again in 200 ms',
   ]);
   assert.deepEqual(stage.process(0).asked, [], 'the other one is left alone');
 });
 
-test('a worker that is no member any more stays down, and the node ends with the last one', async () => {
+test('a worker that has left the cluster stays down, and the node exits with its last worker', async () => {
   const stage = await Stage.serving();
   const gone = { code: 3, signal: null };
   stage.process(0).end(gone);
@@ -144,7 +144,7 @@ test('a worker that is no member any more stays down, and the node ends with the
   assert.deepEqual(await stage.supervisor.ended, [gone, gone]);
 });
 
-test('pauses grow up to a limit while a worker keeps ending, and a long life resets them', async () => {
+test('the backoff grows up to a limit while a worker keeps crashing, and a long run resets it', async () => {
   const stage = await Stage.serving();
   stage.process(0).end(killed);
   let pauseMs: number = programLimits.workerRestartMsMin;
@@ -164,7 +164,7 @@ test('pauses grow up to a limit while a worker keeps ending, and a long life res
   assert.equal(stage.launched.length, 22);
 });
 
-test('stop asks all workers, restarts none, and resolves when all have ended', async () => {
+test('stop asks all workers, restarts none, and resolves when all have exited', async () => {
   const stage = await Stage.serving();
   stage.process(1).end(killed);
   let ends: readonly WorkerEnd[] | undefined;
@@ -181,7 +181,7 @@ test('stop asks all workers, restarts none, and resolves when all have ended', a
   assert.deepEqual(ends, [clean, killed]);
 });
 
-test('a stop before all workers serve ends the start', async () => {
+test('a stop before all workers serve aborts the start', async () => {
   const stage = new Stage(2);
   const started = stage.supervisor.start();
   stage.process(0).serve();

@@ -1,11 +1,10 @@
 /**
- * Keeps the workers of a node running: starts them together, restarts each one that ends, stops them
- * together.
+ * Keeps the workers of a node running: starts them together, restarts each worker that exits, stops them together.
  *
- * If a worker ends before it ever served, the configuration or the machine is at fault and another start
- * would fail too, so all workers end. A worker that ends later is restarted, however often; the pause before
- * it grows with repeated failures. The others serve meanwhile, and each end is logged as an error. A worker
- * that has left the cluster stays down, and the node ends with its last worker.
+ * If a worker exits before it ever served, the configuration or the machine is at fault and another start would fail too, so all
+ * workers are stopped. A worker that exits later is restarted, however often, with exponential backoff. The other workers serve
+ * meanwhile, and each exit is logged as an error. A worker that has left the cluster stays down, and the node exits with its last
+ * worker.
  */
 
 import { exitCodes } from '../command-failure.ts';
@@ -17,11 +16,11 @@ import type { Observer } from '../../ports/observer.ts';
 /** A started process. Its `WorkerEvents` hear about its progress. */
 export interface WorkerProcess {
   readonly pid: number;
-  /** Asks the worker to end cleanly. */
+  /** Asks the worker to stop cleanly. */
   stop(): void;
   /** Asks the worker to do what SIGHUP does. */
   reload(): void;
-  /** Ends the worker at once. */
+  /** Kills the worker. */
   kill(): void;
 }
 
@@ -33,7 +32,7 @@ export interface WorkerEvents {
 }
 
 export interface WorkerEnd {
-  /** Null when a signal ended the worker. */
+  /** Null when a signal killed the worker. */
   readonly code: number | null;
   readonly signal: string | null;
   /** Why the worker could not start, in its own words. */
@@ -47,9 +46,7 @@ export interface WorkerSupervisorOptions {
   readonly observer: Observer;
 }
 
-/**
- * The outcome of the start. `failed` names the worker that ended before it served; all others have ended too.
- */
+/** The outcome of the start. `failed` names the worker that exited before it served; all other workers have exited too. */
 export type WorkersStart =
   | { readonly kind: 'serving' }
   | { readonly kind: 'stopped' }
@@ -94,18 +91,18 @@ export class WorkerSupervisor {
     return this.#slots.flatMap(({ process }) => process?.pid ?? []);
   }
 
-  /** Resolves once all workers have ended for good, to the end of each. */
+  /** Resolves once all workers have exited for good, with the exit status of each. */
   get ended(): Promise<readonly WorkerEnd[]> {
     return this.#allEnded.promise;
   }
 
-  /** Starts all workers. Resolves once all serve, or once all have ended because one failed. */
+  /** Starts all workers. Resolves once all serve, or once all have exited because one failed. */
   start(): Promise<WorkersStart> {
     for (const slot of this.#slots) this.#launch(slot);
     return this.#started.promise;
   }
 
-  /** Asks all workers to end and restarts none. Resolves to the end of each. */
+  /** Asks all workers to stop and restarts none. Resolves to the exit status of each. */
   stop(): Promise<readonly WorkerEnd[]> {
     if (!this.#isStopping) {
       this.#isStopping = true;
@@ -123,7 +120,7 @@ export class WorkerSupervisor {
     for (const { process } of this.#slots) process?.reload();
   }
 
-  /** Ends all workers at once and restarts none. */
+  /** Kills all workers and restarts none. */
   kill(): void {
     void this.stop();
     for (const { process } of this.#slots) process?.kill();
@@ -190,15 +187,15 @@ export class WorkerSupervisor {
   }
 }
 
-/** Describes the end of a process, to follow its name in a message. */
+/** Describes how a process exited, to follow its name in a message. */
 export function describeEnd({ code, signal }: WorkerEnd): string {
-  if (signal !== null) return `was ended by ${signal}`;
-  return code === null ? 'could not be made' : `ended with exit code ${code}`;
+  if (signal !== null) return `was killed by ${signal}`;
+  return code === null ? 'could not be spawned' : `exited with code ${code}`;
 }
 
 /**
- * The pause before a worker is started again. The pause doubles with each life in a row that was shorter than
- * `workerStableMs`, up to a limit; the first pause is too short to notice.
+ * The pause before a worker is started again. The pause doubles with each consecutive run that was shorter than `workerStableMs`,
+ * up to a limit; the first pause is too short to notice.
  */
 export function restartPauseMs(failures: number): number {
   const { workerRestartMsMin, workerRestartMsMax } = programLimits;

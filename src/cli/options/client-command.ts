@@ -1,8 +1,8 @@
 /**
  * Chooses a node for `put`, `get`, `delete` and `why`, sends the request and reports refusals.
  *
- * Any node can coordinate, so the command takes the first one in the nodes file that answers a probe. The
- * probe comes first because a write is never sent twice: a silent node may have carried it out.
+ * Any node can coordinate, so the command takes the first node in the nodes file that answers a probe. The probe comes first
+ * because a write is never sent twice: a silent node may have carried it out.
  */
 
 import { Command } from 'commander';
@@ -42,11 +42,11 @@ export function askingCommand(name: string): Command {
     .option('--addr <host:port>', 'ask the node at this address, without a nodes file', parseNodeAddress);
 }
 
-/** A command about one key, with the time that the cluster may take. */
+/** A command about one key, with a request timeout. */
 export function clientCommand(name: string): Command {
   return askingCommand(name).option(
     '--timeout <ms>',
-    'how long the cluster may take',
+    'request timeout',
     parseInteger(1, clientLimits.requestTimeoutMsMax),
   );
 }
@@ -110,7 +110,7 @@ export async function sendKeyRequest(
   if (reply.kind === 'unreachable') throw new CommandFailure(`${where} cannot be reached: ${reply.message}`);
   if (reply.kind === 'unanswered') {
     const outcome =
-      request.method === 'GET' ? '' : ' Whether it was carried out is unknown; it may still win.';
+      request.method === 'GET' ? '' : ' The outcome is unknown: the write may still be applied.';
     throw new CommandFailure(`${where} did not answer: ${reply.message}.${outcome}`);
   }
   if (reply.status >= 400 && !(reply.status === 404 && request.method === 'GET')) {

@@ -15,8 +15,8 @@ export function clusterCommand(name: string): Command {
 }
 
 /**
- * Makes the files of the command, and of the nodes that it starts, private to the system user that runs it.
- * The files hold all values, whatever rights their readers have as users of the store.
+ * Makes the files of the command, and of the nodes that it starts, private to the system user that runs it. The files hold all
+ * values, so reading them would bypass the store's access control.
  */
 export function withPrivateFiles(command: Command): Command {
   return command.hook('preAction', () => void process.umask(0o077));

@@ -23,7 +23,7 @@ export function inspectCommand(name: string): Command {
     .option('-c, --config <file>', 'the nodes of the cluster', defaultConfigPath)
     .option(
       '-d, --data-dir <folder>',
-      'where nodes of this machine keep their data, to find those that joined',
+      'where nodes of this machine keep their data, to find nodes that joined later',
     )
     .option('--addr <host:port>', 'only the node at this address, without a nodes file', parseNodeAddress);
 }
@@ -42,7 +42,7 @@ async function memberOf(settings: ClusterSettings): Promise<AnyMember> {
   const { AnyMember } = await import('../cluster/any-member.ts');
   const { firstAnswering } = await import('../asking/first-answering.ts');
   const addresses = settings.nodes.map(({ address }) => address);
-  // A dead machine is silent, and each question to it would take its whole timeout.
+  // A dead machine is silent, and each request to it would take its whole timeout.
   const probed = addresses.length > 1 ? await firstAnswering(addresses) : undefined;
   const first = probed?.kind === 'found' ? [probed.address] : [];
   return new AnyMember([...new Set([...first, ...addresses])], settings);
@@ -60,7 +60,7 @@ export async function chooseNodes(
   return nodes.map(({ id, address, worker }) => ({ name: id, address, node: worker?.node }));
 }
 
-/** The members as one of these nodes knows them, or these nodes if none answers. */
+/** The current members, as reported by any node of the nodes file. Falls back to the file's nodes if none replies. */
 async function membersNow(settings: ClusterSettings): Promise<readonly ClusterNode[]> {
   try {
     return (await (await memberOf(settings)).cluster()).nodes;

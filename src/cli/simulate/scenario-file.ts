@@ -49,7 +49,7 @@ const count = integer(1, 100_000);
 const fault = z.boolean({ error: 'must be true or false' }).default(false);
 const partitionsError = `must be a power of two up to ${limits.partitionsMax}`;
 
-/** The greatest skew of requests towards the first keys. */
+/** The maximum skew of requests towards the first keys. */
 const zipfExponentMax = 2;
 const durabilitySchema = z.discriminatedUnion(
   'mode',
@@ -198,7 +198,7 @@ function contradictionsOf(plan: SwarmPlan): string[] {
     ],
     [
       durability.mode !== 'always' && (faults.diskErrors || faults.readErrors || faults.fullDisks),
-      `plan.durability ${durability.mode} promises nothing on disks that fail: ` +
+      `plan.durability ${durability.mode} guarantees nothing on disks that fail: ` +
         'switch off diskErrors, readErrors, fullDisks',
     ],
     [disk.syncMicrosMin > disk.syncMicrosMax, 'plan.disk.syncMicrosMin is above syncMicrosMax'],

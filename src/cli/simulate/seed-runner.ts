@@ -1,8 +1,8 @@
 /**
- * Controls one thread that judges seeds: it takes a block of seeds and returns a report for each.
+ * Controls one thread that runs and checks seeds: it takes a block of seeds and returns a report for each.
  *
- * A seed that runs out of memory and ends its thread, or that does not end in time, is a broken promise like
- * any other. The next block gets a new thread.
+ * A seed that runs out of memory and crashes its thread, or that times out, counts as a violated guarantee. The next block gets a
+ * new thread.
  */
 
 import { extname } from 'node:path';
@@ -38,7 +38,7 @@ export type SeedMessage =
   | { readonly kind: 'judged'; readonly report: SeedReport }
   | { readonly kind: 'done' };
 
-/** The slowest seeds take some seconds of a core, so a run that takes this long never ends, however busy the cores. */
+/** The slowest seeds take some CPU-seconds, so a run that takes this long hangs, however busy the cores are. */
 const seedTimeoutMs = 600_000;
 
 // A `.ts` file in a checkout, a `.js` file in the package.
@@ -53,8 +53,8 @@ export class SeedRunner {
   }
 
   /**
-   * Judges a block and resolves when all its seeds are reported. Takes one block at a time. If the thread
-   * ends early, the rest of the block is skipped.
+   * Judges a block and resolves when all its seeds are reported. Takes one block at a time. If the thread exits early, the rest of
+   * the block is skipped.
    */
   run(task: SeedTask, onReport: (report: SeedReport) => void): Promise<void> {
     const worker = (this.#worker ??= new Worker(workerFile));
@@ -93,7 +93,7 @@ export class SeedRunner {
     });
   }
 
-  /** Ends the thread, even in the middle of a run. */
+  /** Terminates the thread, even in the middle of a run. */
   async stop(): Promise<void> {
     const worker = this.#worker;
     this.#worker = undefined;

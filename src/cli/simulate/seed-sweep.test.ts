@@ -73,7 +73,7 @@ describe('sweeping over seeds', () => {
     assert.equal((await sweep({ newRunner, until: ['never'] })).totals.seeds, 400);
   });
 
-  test('a seed whose two runs differ is a broken promise', async () => {
+  test('a seed whose two runs differ counts as a violation', async () => {
     const newRunner = ruled((seed) => ({ secondTraceHash: seed === 3 ? 'b' : 'a' }));
     const { failure } = await sweep({ newRunner });
     assert.deepEqual([failure?.seed, failure?.broken[0]?.promise], [3, 'one-seed-is-one-history']);
@@ -84,7 +84,7 @@ describe('sweeping over seeds', () => {
     assert.equal(totals.seeds, 0);
   });
 
-  test('a run that does not end is a broken promise, and the thread is replaced', async () => {
+  test('a run that hangs counts as a violation, and the thread is replaced', async () => {
     const runner = new SeedRunner({ seedTimeoutMs: 1 });
     const reports: SeedReport[] = [];
     const task = { from: 14, count: 3, plan: undefined, twiceOneIn: 0 };

@@ -1,8 +1,8 @@
 /**
- * Judges seeds on all cores: threads take blocks of seeds, and their reports are added up.
+ * Runs and checks seeds on all cores: threads take blocks of seeds, and their reports are added up.
  *
- * The result does not depend on the number of threads. After a failure every lower seed is still judged, so
- * that the lowest failing one is reported, and the digest covers all traces in the order of their seeds.
+ * The result does not depend on the number of threads. After a failure every lower seed is still judged, so that the lowest
+ * failing seed is reported, and the digest covers all traces in the order of their seeds.
  */
 
 import { createHash } from 'node:crypto';
@@ -20,7 +20,7 @@ export interface SweepOptions {
   readonly jobs: number;
   readonly plan: SwarmPlan | undefined;
   readonly twiceOneIn: number;
-  /** Counters that must move: further seeds follow until each has, or four hundred were judged. */
+  /** Counters that must become nonzero: more seeds run until they all are, or until 400 seeds have run. */
   readonly until?: readonly string[];
   readonly onProgress?: (totals: SweepTotals) => void;
   /** Creates the judge of a block; a thread by default. */
@@ -40,7 +40,7 @@ export interface SweepTotals {
 
 export interface SweepResult {
   readonly totals: SweepTotals;
-  /** The lowest seed that broke a promise. */
+  /** The lowest seed that violated a guarantee. */
   readonly failure: SeedReport | undefined;
   /**
    * 16 hexadecimal digits over the traces of all seeds: the same on every machine and any number of threads.
@@ -107,9 +107,7 @@ function add(totals: SweepTotals, report: SeedReport): void {
   for (const [name, count] of report.counts) totals.sometimes.count(name, count);
 }
 
-/**
- * Adds a broken promise if two runs of one seed differ, because one seed must always give the same history.
- */
+/** Adds a violation if two runs of one seed differ, because one seed must always give the same history. */
 function withRepetition(report: SeedReport): SeedReport {
   const { traceHash, secondTraceHash, broken } = report;
   if (secondTraceHash === undefined || secondTraceHash === traceHash) return report;

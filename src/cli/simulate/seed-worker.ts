@@ -1,8 +1,7 @@
 /**
- * The thread that judges seeds for `simulate`: it takes one task after the other and reports each seed.
+ * The thread that runs and checks seeds for `simulate`: it takes one task after the other and reports each seed.
  *
- * A run is one synchronous call. Only a separate thread can use another core, and be ended from outside if
- * the run does not end by itself.
+ * A run is one synchronous call. Only a separate thread can use another core, and be terminated if the run hangs.
  */
 
 import { parentPort } from 'node:worker_threads';

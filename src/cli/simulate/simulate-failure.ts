@@ -1,6 +1,6 @@
 /**
- * Describes a seed that broke a promise. The seed runs again with a narrator; one seed always gives the same
- * history, so the story is that of the failure.
+ * Describes a seed that violated a guarantee. The seed runs again with a narrator; one seed always gives the same history, so the
+ * story is that of the failure.
  */
 
 import { inMacrotask } from '../../sim/kernel/drain.ts';
@@ -10,10 +10,10 @@ import type { SwarmPlan } from '../../sim/plans/swarm-plan.ts';
 import { printedCommand } from '../printed-command.ts';
 import type { SeedReport } from './seed-runner.ts';
 
-/** Number of lines to print from the end of the story, where the promise broke. */
+/** Number of lines to print from the end of the story, where the violation is. */
 const storyLines = 150;
 
-/** The seed, its first broken promise, the story of the key, and commands to run the seed again. */
+/** The seed, its first violation, the story of the key, and commands to run the seed again. */
 export async function describeFailure(parameters: {
   readonly failure: SeedReport;
   /** Replaces the plan that the seed draws. */
@@ -35,7 +35,7 @@ export async function describeFailure(parameters: {
     lines.push(`\nThe story of ${key ?? 'the nodes'}, its last ${storyLines} lines:`);
     lines.push(...narrator.lines.slice(-storyLines));
     if (again.traceHash !== traceHash) {
-      lines.push('The second run took another course: this seed does not always give the same history.');
+      lines.push('The second run differed: this seed is not deterministic.');
     }
   }
   const scenario = options.scenario === undefined ? [] : ['--scenario', options.scenario];

@@ -52,10 +52,7 @@ export async function writeTrace(path: string, { seed, plan }: RecordedSeed): Pr
   }
 }
 
-/**
- * Runs the seed and writes the requests of its clients with their answers. Resolves to the number of
- * operations.
- */
+/** Runs the seed and writes the requests of its clients with their replies. Resolves to the number of operations. */
 export async function writeHistory(path: string, { seed, plan }: RecordedSeed): Promise<number> {
   const file = openForWriting(path);
   try {

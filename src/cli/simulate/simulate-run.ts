@@ -1,5 +1,5 @@
 /**
- * Runs the command `simulate`: judges seeds on all cores, up to the lowest that breaks a promise.
+ * Runs the command `simulate`: checks seeds on all cores, up to the lowest seed that violates a guarantee.
  *
  * Separate from the definition of the command, so that no other command loads the simulator.
  */
@@ -44,7 +44,7 @@ export interface SimulateOptions {
   readonly rarePaths?: boolean;
 }
 
-/** Runs the command; throws `CommandFailure` when a promise is broken. */
+/** Runs the command; throws `CommandFailure` when a guarantee is violated. */
 export async function simulateSeeds(options: SimulateOptions): Promise<void> {
   const given = options.scenario === undefined ? undefined : await readScenarioFile(options.scenario);
   const from = options.seed ?? given?.seed ?? 1;
@@ -81,7 +81,7 @@ export async function simulateSeeds(options: SimulateOptions): Promise<void> {
     const scenario = scenarioOf(failure.seed, given);
     remark(await describeFailure({ failure, plan: given?.plan, options }));
     if (options.shrink !== undefined) await shrinkFailure({ failure, scenario, jobs, file: options.shrink });
-    throw new CommandFailure(`seed ${failure.seed} broke a promise.`);
+    throw new CommandFailure(`seed ${failure.seed} violated a guarantee.`);
   }
   praise(result, given);
 }
@@ -102,8 +102,8 @@ function praise({ totals, digest }: SweepResult, given: Scenario | undefined): v
     throw new CommandFailure(`✘ the faults are too tame: ${missed.join(', ')} never happened`);
   }
   say(
-    `✔ no promise broken in ${totals.seeds} ${totals.seeds === 1 ? 'seed' : 'seeds'}; ` +
-      `${totals.repeated} run twice with the same trace; all traces together ${digest}`,
+    `✔ no guarantee violated in ${totals.seeds} ${totals.seeds === 1 ? 'seed' : 'seeds'}; ` +
+      `${totals.repeated} run twice with the same trace; digest of all traces ${digest}`,
   );
 }
 

@@ -1,4 +1,4 @@
-/** `simulate --shrink`: searches for a smaller scenario that breaks the same promise, on all cores. */
+/** `simulate --shrink`: searches for a smaller scenario that violates the same guarantee, on all cores. */
 
 import { writeFile } from 'node:fs/promises';
 
@@ -52,11 +52,11 @@ export async function shrinkFailure(options: {
       throw new CommandFailure(`${file} cannot be written: ${reasonOf(error)}`, { cause: error });
     });
   }
-  if (file === true) remark('Kept in a file, it runs with --scenario.');
+  if (file === true) remark('Save it to a file, and run it with --scenario.');
   else remark(`Run it: ${printedCommand('simulate', '--scenario', file)}`);
 }
 
-/** The lowest of `seedsPerPlan` seeds with which the plan breaks the promise: the same on every machine. */
+/** The lowest of `seedsPerPlan` seeds with which the plan violates the guarantee: the same on every machine. */
 async function failingSeed(options: {
   readonly runners: readonly SeedRunner[];
   readonly plan: SwarmPlan;

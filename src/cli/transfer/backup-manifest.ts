@@ -23,7 +23,7 @@ import { packageVersion } from '../version.ts';
 import type { LongTask } from './long-task.ts';
 
 export const manifestName = 'backup.json';
-/** There while a backup is made, which keeps others out of its folder. */
+/** Exists while a backup is in progress, and locks other backups out of the folder. */
 const unfinishedName = `${manifestName}.tmp`;
 const format = 1;
 
@@ -41,7 +41,7 @@ const manifestSchema = z.object({
   /** The time at which the backup began, ISO 8601: it has every write that was acknowledged before. */
   made: z.string(),
   replicas: z.int().positive(),
-  /** Whether its nodes have every acknowledged write. Earlier versions did not tell. */
+  /** Whether its nodes have every acknowledged write. Earlier versions did not record this. */
   isComplete: z.boolean().optional(),
   /** The members and their partitions, by the newest version that a node had. */
   record: z.looseObject({}).transform((value) => parseRecord(JSON.stringify(value))),
@@ -64,8 +64,8 @@ export function lackOf(manifest: BackupManifest): string | undefined {
   if (missing === '') return undefined;
   const nodes = manifest.nodes.map(({ id }) => id).join(', ');
   const lack = `The backup has ${nodes}, without ${missing}`;
-  if (manifest.isComplete === true) return `${lack}. The others had every acknowledged write.`;
-  return `${lack}: keys and changes that only the others had may be missing.`;
+  if (manifest.isComplete === true) return `${lack}. These nodes had every acknowledged write.`;
+  return `${lack}: writes that only the missing nodes had are not in it.`;
 }
 
 /** False if another backup has begun in this folder and is not finished. */
@@ -103,7 +103,7 @@ export async function writeManifest(folder: string, manifest: BackupManifest): P
   await syncFolder(folder);
 }
 
-/** Throws `CommandFailure` that says why this is no whole backup. */
+/** Throws `CommandFailure` that says why the folder is not a complete backup. */
 export async function readManifest(folder: string): Promise<BackupManifest> {
   const path = join(folder, manifestName);
   let text: string;
@@ -112,14 +112,14 @@ export async function readManifest(folder: string): Promise<BackupManifest> {
   } catch (error) {
     if (errnoOf(error) === 'EACCES') {
       throw new CommandFailure(
-        `${folder} can only be read by the system user who made the backup. Restore it as that user or as root, ` +
-          'who gives the restored files to the owner of the data directory.',
+        `${folder} can only be read by the system user who made the backup. Restore it as that user or as root; ` +
+          'root gives the restored files to the owner of the data directory.',
         { cause: error },
       );
     }
     if (errnoOf(error) !== 'ENOENT') throw error;
     throw new CommandFailure(
-      `${folder} is no backup, or one that was not finished: it has no ${manifestName}.`,
+      `${folder} is not a backup, or is an unfinished one: it has no ${manifestName}.`,
       {
         cause: error,
       },
@@ -129,7 +129,7 @@ export async function readManifest(folder: string): Promise<BackupManifest> {
   try {
     value = JSON.parse(text);
   } catch (error) {
-    throw new CommandFailure(`${path} is damaged: it is not JSON.`, { cause: error });
+    throw new CommandFailure(`${path} is corrupt: it is not JSON.`, { cause: error });
   }
   const found = z.object({ format: z.number() }).safeParse(value);
   if (found.success && found.data.format > format) {
@@ -140,7 +140,7 @@ export async function readManifest(folder: string): Promise<BackupManifest> {
   try {
     return manifestSchema.parse(value);
   } catch (error) {
-    throw new CommandFailure(`${path} is damaged: its fields are not those of a backup.`, { cause: error });
+    throw new CommandFailure(`${path} is corrupt: its fields are not those of a backup.`, { cause: error });
   }
 }
 
@@ -172,10 +172,10 @@ async function checkFile(path: string, file: BackupFile, shown: string): Promise
   });
   if (found === undefined) throw new CommandFailure(`The backup is incomplete: ${shown} is missing.`);
   if (found.size !== file.bytes) {
-    throw new CommandFailure(`The backup is damaged: ${shown} has ${found.size} bytes, not ${file.bytes}.`);
+    throw new CommandFailure(`The backup is corrupt: ${shown} has ${found.size} bytes, not ${file.bytes}.`);
   }
   if ((await checksumOf(path)) !== file.sha256) {
-    throw new CommandFailure(`The backup is damaged: ${shown} does not match its checksum.`);
+    throw new CommandFailure(`The backup is corrupt: ${shown} does not match its checksum.`);
   }
 }
 

@@ -15,7 +15,7 @@ import { silentObserver } from '../../ports/observer.ts';
 import { openLogStore } from '../../storage/log-store.ts';
 import { BackupRecords } from './backup-records.ts';
 
-test('a backup has all of a step over several keys or nothing, as its ledger tells', async (t) => {
+test('a backup has all of a multi-key transaction or none of it, as its transaction record says', async (t) => {
   const root = await mkdtemp(join(tmpdir(), 'backup-'));
   t.after(() => rm(root, { recursive: true }));
   const store = await openLogStore({

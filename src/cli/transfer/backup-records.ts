@@ -1,6 +1,6 @@
 /**
- * The records of a backup: of each key the newest version that any of its nodes holds, itself or as a hint for another.
- * So every acknowledged write is in it, whichever node had it, and the newest wins. Siblings are joined.
+ * Reads the records of a backup. For each key it returns the newest version that any node of the backup holds, as a replica or as
+ * a hint, so every acknowledged write is covered. Siblings are merged.
  */
 
 import type { NodeId } from '../../core/config.ts';
@@ -79,8 +79,8 @@ export class BackupRecords implements AsyncDisposable {
   }
 
   /**
-   * Decides a record that was changing together with others: the version that took effect. Undefined for a key without
-   * one, and for the ledger that tells it.
+   * Resolves a write intent: the after image if its transaction committed, or else the before image. Undefined if the key then has
+   * no version, and for a ledger of transaction records.
    */
   async #decided(record: StoredRecord): Promise<StoredRecord | undefined> {
     if (isLedger(record)) return undefined;
@@ -119,10 +119,7 @@ export class BackupRecords implements AsyncDisposable {
     return { records: [...newest.values()], writes, next };
   }
 
-  /**
-   * The parts of a long collection, some pages of which may be at one node and others at another; undefined for any other
-   * value.
-   */
+  /** The parts of a large collection, whose pages may be spread over several nodes; undefined for any other value. */
   partsOf({ pages, version }: KeyContent): AsyncGenerator<CollectionPart> | undefined {
     return pages && partsIn(pages, version.contentType);
   }
@@ -166,7 +163,7 @@ async function* partsIn(pages: TreePages, contentType: string): AsyncGenerator<C
   }
 }
 
-/** A store ends a page of hints where it likes, so the next one begins behind the last hint. */
+/** A store may return fewer hints than the range has, so the next page starts after the last hint. */
 async function hintPage(
   store: Store,
   target: NodeId,

@@ -40,8 +40,8 @@ export class BackupSeries {
   }
 
   /**
-   * Makes a finished backup the latest, and removes all but `keep` finished ones, and unfinished ones that are older than
-   * those. Resolves to the removed folders.
+   * Makes a finished backup the latest, and removes all but the newest `keep` finished backups, and unfinished backups that are
+   * older than the kept backups. Resolves to the removed folders.
    */
   async advance(name: string, keep: number): Promise<readonly string[]> {
     await this.#link(name);
@@ -78,7 +78,7 @@ export class BackupSeries {
     try {
       await symlink(name, fresh, 'junction');
     } catch (error) {
-      // Some file systems have no links, such as SMB shares. The names still tell the newest backup.
+      // Some file systems have no links, such as SMB shares. The names still identify the newest backup.
       if (['EPERM', 'ENOTSUP', 'ENOSYS'].includes(errnoOf(error) ?? '')) return;
       throw error;
     }

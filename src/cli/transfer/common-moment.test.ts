@@ -73,7 +73,7 @@ test('a backup from 300 ms away marks all copies while all nodes hold their tran
   for (const { store } of nodes) await store.close();
 });
 
-test('nodes that miss the moment are given twice the time', async (context) => {
+test('the hold time doubles when nodes miss the common moment', async (context) => {
   const folder = await temporaryFolder(context);
   const given: number[] = [];
   const holdLedgers = (msMax: number): Promise<() => boolean> => {
@@ -90,7 +90,7 @@ test('nodes that miss the moment are given twice the time', async (context) => {
   for (const { store } of nodes) await store.close();
 });
 
-test('a copy that ends before the common moment makes no backup', async (context) => {
+test('the backup fails if a copy finishes before the common moment', async (context) => {
   const folder = await temporaryFolder(context);
   const early: StoredNode = await startStoredNode(context, {
     id: 'n1',
@@ -98,12 +98,12 @@ test('a copy that ends before the common moment makes no backup', async (context
     operator: { backup: (path) => early.store.backup(path) },
   });
   const nodes = [early, await startStoredNode(context, { id: 'n2', folder })];
-  await assert.rejects(backUp(folder, nodes), /ended its copy before the others/);
+  await assert.rejects(backUp(folder, nodes), /finished its copy before the others/);
   assert.deepEqual(await readdir(join(folder, 'backup')), []);
   for (const { store } of nodes) await store.close();
 });
 
-test('a backup that is refused does not end the copy of another one that is in progress', async (context) => {
+test('a refused backup does not abort the copy of another backup in progress', async (context) => {
   const folder = await temporaryFolder(context);
   const waiting = openPromise<void>();
   const busy: StoredNode = await startStoredNode(context, {

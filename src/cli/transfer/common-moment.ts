@@ -1,9 +1,9 @@
 /**
- * Makes the copies of several nodes end at one moment, at which no multi-key transaction commits
+ * Gives the backups of several nodes a consistent cut: a common moment at which no multi-key transaction commits
  * (frontends/http/common-moment.ts).
  *
- * Transactions wait from `hold` to `release`, which is two round trips on connections that are open already. A node ends
- * the hold on its own after the time that it was told, so that time follows the round trip and doubles after each miss.
+ * Transactions wait from `hold` to `release`, which is two round trips on connections that are open already. A node releases the
+ * hold automatically after a timeout, which is derived from the round-trip time and doubles after each failed attempt.
  */
 
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -21,14 +21,14 @@ const triesMax = 8;
 export class CommonMoment implements Disposable {
   readonly #nodes: readonly (InspectedNode & { readonly agent: ReturnType<typeof keepAliveAgent> })[];
 
-  /** `nodes` have begun a copy for this command. Others may be making one for another command, and are never asked. */
+  /** `nodes` have begun a copy for this command. Other nodes may be making a copy for another command, and are never contacted. */
   constructor(nodes: readonly InspectedNode[]) {
     this.#nodes = nodes.map((node) => ({ ...node, agent: keepAliveAgent(node.address) }));
   }
 
   /**
-   * Marks the end of all copies. `isOver` tells that a copy has ended already, and then the result is false. Throws
-   * `CommandFailure` if a node is silent, or the nodes miss every moment.
+   * Marks the end of all copies. Returns false if `isOver` reports that a copy has already finished. Throws `CommandFailure` if a
+   * node is silent, or every attempt times out.
    */
   async mark(isOver: () => boolean): Promise<boolean> {
     for (let isMet = false; !isMet;) {
@@ -51,7 +51,7 @@ export class CommonMoment implements Disposable {
       await sleep(clientLimits.ledgersHeldMsDefault);
     }
     throw new CommandFailure(
-      'The nodes were too busy to end their copies at one moment, so the backup could have half of a transaction.',
+      'The nodes were too busy to finish their copies at the same moment, so the backup could have half of a transaction.',
     );
   }
 

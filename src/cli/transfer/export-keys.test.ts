@@ -7,7 +7,7 @@ import { lineOf } from './json-line.ts';
 import { LongTask } from './long-task.ts';
 import { PatientClient } from './patient-client.ts';
 
-test('a key that nobody can read is named, and does not end the export; a node that is not ready does', async (t) => {
+test('an unreadable key is reported and the export continues, but a node that is not ready aborts it', async (t) => {
   const { port, node, request } = await startHarness(t);
   for (const key of ['a', 'rotten', 'z']) await request('PUT', `/kv/${key}`, { body: 'x' });
   node.read = async ({ key }) => {
@@ -38,7 +38,7 @@ test('a key that nobody can read is named, and does not end the export; a node t
   assert.match((await exportAll()).failure?.message ?? '', /damaged/);
 });
 
-test('an export while keys are taken into their groups says that some may be missing', async (t) => {
+test('an export during a migration into key groups warns that keys may be missing', async (t) => {
   const { port, node, request } = await startHarness(t);
   await request('PUT', '/kv/a', { body: 'x' });
   const settings = { siblings: [], groups: ['{}'], wholeGroups: [] };

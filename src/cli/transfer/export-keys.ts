@@ -16,14 +16,14 @@ import type { LongTask } from './long-task.ts';
 import { forEachAtOnce, KeyRefused, type Answer, type PatientClient } from './patient-client.ts';
 import type { KeyVersion } from './version-writer.ts';
 
-/** Collections come as they are stored; anything else does so anyway. */
+/** Requests collections in their stored encoding; other values are always returned as stored. */
 const accept = [...kinds.keys(), '*/*'].join(', ');
 const unnamedType = 'application/octet-stream';
 const itemsRange = /^items \d+-(\d+)\/(\d+)$/;
 /** Where the first page begins. */
 export const firstCursor = '0'.repeat(16);
 
-/** A key with its value, or a part of a long collection. */
+/** A key with its value, or a part of a large collection. */
 export interface ExportedPart extends KeyVersion {
   readonly value: Uint8Array;
   /** Whether it is the last part of its key. */
@@ -33,7 +33,7 @@ export interface ExportedPart extends KeyVersion {
 export interface ExportOptions {
   readonly client: PatientClient;
   readonly task: LongTask;
-  /** The beginning of the keys as text; the request has it percent-encoded. */
+  /** The key prefix as text; the request has it percent-encoded. */
   readonly prefix: string;
   /** The cursor of the page to begin with. */
   readonly from: string | undefined;
@@ -46,9 +46,9 @@ export interface ExportResult {
   readonly keys: number;
   /** There may be keys that this user may not read. */
   readonly isPartial: boolean;
-  /** Keys were on their way into groups, and some may be missing. */
+  /** Keys were migrating into key groups, and some may be missing. */
   readonly wereMoving: boolean;
-  /** The page to go on with, some keys of which may have been written; undefined at the end. */
+  /** The cursor to resume from; some keys of its page may already be written. Undefined at the end. */
   readonly next: string | undefined;
   readonly failure?: CommandFailure;
 }
@@ -116,13 +116,12 @@ async function keysFrom(client: PatientClient, prefix: string, cursor: string): 
   return page;
 }
 
-/** A long collection that changed so often while it was read is left out. */
+/** A large collection that changed this many times while it was read is left out. */
 const triesMax = 5;
 
 /**
- * Writes the line of a key, or the lines of a long collection; false if the key has gone since its page was read. If
- * a version disappears halfway, it starts again with another version, whose lines replace the earlier ones in an
- * import.
+ * Writes the line of a key, or the lines of a large collection; false if the key has disappeared since its page was read. If a
+ * version disappears halfway, it starts again with another version, whose lines replace the earlier ones in an import.
  */
 async function writeKey(
   client: PatientClient,
@@ -149,7 +148,7 @@ async function writeKey(
   throw new KeyRefused('it changes too quickly to be read in parts');
 }
 
-/** The whole value, or a part of a long collection. */
+/** The whole value, or a part of a large collection. */
 async function readPart(
   client: PatientClient,
   key: Uint8Array,
@@ -159,7 +158,7 @@ async function readPart(
   const read = (type: string): Promise<Answer> =>
     client.send({ method: 'GET', path: keyPath(key), headers: { accept: type, ...headers } });
   const shown = await read(accept);
-  // Several values go into one line, with the data that owners need to merge them.
+  // Siblings go into one line, with the metadata that replicas need to merge them.
   return shown.status === 300 ? await read(siblingsType) : shown;
 }
 

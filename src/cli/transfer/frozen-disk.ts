@@ -1,4 +1,4 @@
-/** A disk that stays as it is: a store can be opened and read on it, and its writes are discarded. */
+/** A read-only view of a disk: a store can be opened and read on it, and its writes are discarded. */
 
 import type { Disk, DiskFile } from '../../ports/disk.ts';
 
@@ -21,7 +21,7 @@ export function frozen(disk: Disk): Disk {
   };
 }
 
-/** Without a file it is an empty one. */
+/** Behaves as an empty file if `file` is undefined. */
 function frozenFile(path: string, file: DiskFile | undefined): DiskFile {
   return {
     path,

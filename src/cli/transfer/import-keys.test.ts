@@ -36,7 +36,7 @@ async function valueOf({ request }: Harness, key: string): Promise<string> {
   return (await request('GET', `/kv/${key}`)).body.toString().trimEnd();
 }
 
-test('of a key that comes twice the newer version wins, or the last line where there is none', async (t) => {
+test('for a duplicate key the newer version wins, or the last line if there are no versions', async (t) => {
   const harness = await startHarness(t);
   const line = (key: string, value: string, wallMs?: number): string =>
     JSON.stringify({ key, value, ...(wallMs === undefined ? {} : { version: `${wallMs}-0-n9.x` }) });
@@ -52,7 +52,7 @@ test('of a key that comes twice the newer version wins, or the last line where t
   assert.deepEqual([await valueOf(harness, 'a'), await valueOf(harness, 'b')], ['new', '2']);
 });
 
-test('nothing newer is overwritten or brought back unasked', async (t) => {
+test('newer values and deletes are kept without --overwrite', async (t) => {
   const harness = await startHarness(t);
   await harness.request('PUT', '/kv/a', { body: 'newer' });
   await harness.request('PUT', '/kv/b', { body: 'x' });
@@ -60,13 +60,13 @@ test('nothing newer is overwritten or brought back unasked', async (t) => {
   const text = ['a', 'b'].map((key) => `{"key":"${key}","value":"old","version":"5-0-n9.x"}\n`).join('');
   const { counts } = await importText(harness, text);
   assert.deepEqual(counts, { written: 0, newer: 1, deleted: 1, expired: 0, refused: 0 });
-  assert.match(countsText(counts), /^1 key was deleted there since, .*--overwrite/m);
+  assert.match(countsText(counts), /^1 key was deleted in the cluster since, .*--overwrite/m);
   assert.equal(await valueOf(harness, 'a'), 'newer');
   assert.equal((await importText(harness, text, { overwrites: true })).counts.written, 2);
   assert.deepEqual([await valueOf(harness, 'a'), await valueOf(harness, 'b')], ['old', 'old']);
 });
 
-test('a version that has expired takes older ones with it, and nothing newer', async (t) => {
+test('an expired version deletes older versions, but no newer version', async (t) => {
   const harness = await startHarness(t);
   const { wallMs } = harness.node;
   await harness.request('PUT', '/kv/newer', { body: 'x' });
@@ -80,7 +80,7 @@ test('a version that has expired takes older ones with it, and nothing newer', a
   assert.equal(await valueOf(harness, 'newer'), 'x');
 });
 
-test('wrong lines are named, and the others written; where nearly all are wrong the rest is not tried', async (t) => {
+test('invalid lines are reported and the rest is written; if nearly all are invalid the import stops', async (t) => {
   const harness = await startHarness(t, { valueBytesMax: 10 });
   const lines = [
     '{"key":"a","value":"1"}',
@@ -91,13 +91,13 @@ test('wrong lines are named, and the others written; where nearly all are wrong 
   const { counts, next } = await importText(harness, lines.join('\n'));
   assert.deepEqual(counts, { written: 2, newer: 0, deleted: 0, expired: 0, refused: 2 });
   assert.equal(next, undefined);
-  assert.deepEqual(faults.toSorted()[0], 'Line 2: it is no JSON');
+  assert.deepEqual(faults.toSorted()[0], 'Line 2: it is not JSON');
   assert.match(faults.toSorted()[1] ?? '', /^Line 3: .*10/);
   const csv = await importText(harness, 'key,value\n'.repeat(1_000));
   assert.match(csv.failure?.message ?? '', /^20 entries cannot be imported; the rest was not tried/);
 });
 
-test('of a collection all elements come but those that are too long, in one part or several', async (t) => {
+test('all elements of a collection are imported except oversized ones, in one part or several', async (t) => {
   const harness = await startHarness(t, { valueBytesMax: 600_000 });
   const items = ['a', 'b', 'x'.repeat(700_000), 'c', 'd'];
   const partOf = (first: number, part: readonly string[]): ImportEntry => ({
@@ -127,7 +127,7 @@ test('of a collection all elements come but those that are too long, in one part
   }
 });
 
-test('all lines before a place that cannot be read are written, and named is where to go on', async (t) => {
+test('all lines before an unreadable position are written, and the position to resume at is reported', async (t) => {
   const harness = await startHarness(t);
   const text = `{"key":"a","value":"1"}\n{"key":"b","value":"2"}\n{"key":"c","value":"${'x'.repeat(10_000)}"}`;
   const { counts, next, failure } = await importText(harness, text);
@@ -136,7 +136,7 @@ test('all lines before a place that cannot be read are written, and named is whe
   assert.deepEqual([await valueOf(harness, 'a'), await valueOf(harness, 'b')], ['1', '2']);
 });
 
-test('an import goes on at the line where it was interrupted', async (t) => {
+test('an import resumes at the line where it was interrupted', async (t) => {
   const harness = await startHarness(t);
   const text = Array.from({ length: 2_500 }, (_, index) => `{"key":"${index}","value":"x"}\n`).join('');
   const task = new LongTask();

@@ -25,9 +25,9 @@ const batchBytesMax = 16 * 1024 * 1024;
 /** An export has all parts of a collection among the keys of one page, which are at most 1,000. */
 const begunMax = 10_000;
 
-/** A key, a part of a long collection, or a command. */
+/** A key, a part of a large collection, or a command. */
 export interface ImportEntry {
-  /** The number of the entry, from 1 on. An import can go on at any. */
+  /** The number of the entry, from 1 on. An import can resume at any entry. */
   readonly number: number;
   readonly bytes: number;
   /** The name of the entry in messages, such as `Line 7`. */
@@ -36,7 +36,7 @@ export interface ImportEntry {
   readonly read: () => KeyVersion | Call;
 }
 
-/** Something else than the write of a version. */
+/** An entry that is not the write of a version, such as a Redis command. */
 export interface Call {
   /** Entries with the same key run one after the other; entries without a key run alone. */
   readonly key: Uint8Array | undefined;
@@ -50,12 +50,9 @@ export interface ImportOptions {
   readonly task: LongTask;
   /** The number of the entry to begin with. */
   readonly from: number;
-  /** The import goes on after any number of refusals. */
+  /** The import continues after any number of refusals. */
   readonly skips?: boolean;
-  /**
-   * The entries come from another kind of store, and many may be unsupported. Only refusals by the cluster end the
-   * import.
-   */
+  /** The entries come from another kind of store, and many may be unsupported. Only refusals by the cluster abort the import. */
   readonly areForeign?: boolean;
   /** Values replace newer ones. */
   readonly overwrites: boolean;
@@ -66,7 +63,7 @@ export interface ImportOptions {
 
 export interface ImportResult {
   readonly counts: Readonly<Record<Written | 'refused', number>>;
-  /** The entry to go on with; undefined at the end. */
+  /** The entry to resume from; undefined at the end. */
   readonly next: number | undefined;
   readonly failure?: CommandFailure;
 }
@@ -79,7 +76,7 @@ export async function importKeys(options: ImportOptions): Promise<ImportResult> 
     failures.push(error);
   };
   await addEntries(run, options).catch(note);
-  // Entries before a place that can't be read are written all the same.
+  // Entries before an unreadable position are still written.
   await run.flush().catch(note);
   const [failure] = failures;
   if (failure !== undefined) return { counts: run.counts, next: run.next, failure };
@@ -116,10 +113,10 @@ class ImportRun {
   /** Refusals that may have a common cause. */
   #unexpected = 0;
   #keysOfBatch = new Set<number>();
-  /** Collections whose first part was written, and that may have further ones. */
+  /** Collections whose first part was written, and that may have further parts. */
   readonly #begun = new LastNumbers(begunMax);
 
-  /** The number of elements, by collection, that were too long for the cluster. */
+  /** The number of elements, by collection, that were too large for the cluster. */
   readonly #missing = new Map<number, number>();
 
   constructor(options: ImportOptions) {
@@ -199,10 +196,7 @@ class ImportRun {
     else this.#begun.delete(name);
   }
 
-  /**
-   * Appends a part behind the stored elements. Its position moves forward by the elements that were skipped as too
-   * long.
-   */
+  /** Appends a part after the stored elements. Its index is reduced by the number of elements that were skipped as too large. */
   async #writeVersion(write: KeyVersion, name: number): Promise<Written> {
     const { first = 0 } = write;
     if (first === 0) this.#missing.delete(name);
@@ -236,7 +230,7 @@ function isCollection({ contentType = '' }: KeyVersion): boolean {
   return kinds.has(contentType);
 }
 
-/** A number that tells keys apart: two keys hardly ever share one. */
+/** A 53-bit hash of a key; collisions are very rare. */
 function numberOf(key: Uint8Array): number {
   const { high, low } = tokenOf(key);
   return high * 0x20_0000 + (low >>> 11);

@@ -37,11 +37,11 @@ test('entries are the same however an editor has formatted the file', async () =
   }
 });
 
-test('an array in one line stays one entry, whose reader says what it is', async () => {
+test('an array on one line stays one entry, which the parser reports', async () => {
   assert.deepEqual(await entriesOf('[{"key":"a"}, {"key":"b"}]\n'), [[1, [{ key: 'a' }, { key: 'b' }]]]);
 });
 
-test('an entry is named by its first line, and what is no JSON by its own', async () => {
+test('an entry is numbered by its first line, and a line that is not JSON by its own number', async () => {
   const text = '[\n  {\n    "key": "a"\n  },\n  wrong,\n  {\n    "key": "b"\n  }\n]';
   assert.deepEqual(await entriesOf(text), [
     [2, { key: 'a' }],

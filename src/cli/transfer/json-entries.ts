@@ -1,6 +1,6 @@
 /**
- * The entries of a file with a JSON object in each line, also as the formatters of editors and the exports of databases
- * leave it: over several lines, in an array, with commas between them.
+ * Splits input into JSON objects. Besides JSON Lines it accepts what formatters and database exports produce: objects over several
+ * lines, in an array, separated by commas.
  */
 
 import { CommandFailure } from '../command-failure.ts';
@@ -37,7 +37,7 @@ export async function* jsonEntries(
       if (open.length > entryBytesMax) {
         throw new CommandFailure(`The entry that begins in line ${open.number} has no end.`);
       }
-      // A formatter ends an object where it began.
+      // A formatter closes an object at the indentation at which it opened it.
       if (text.replace(lastComma, '').trimEnd() !== open.end) continue;
       yield { number: open.number, bytes: withoutComma(Buffer.concat(open.parts)) };
       open = undefined;
@@ -59,8 +59,8 @@ function withoutComma(bytes: Buffer): Buffer {
 }
 
 /**
- * Removes a bracket of the array that stands beside an entry. An array that is whole in its line stays, and its reader
- * names it.
+ * Removes a bracket of the array that stands beside an entry. An array on a single line is left as it is, and the parser reports
+ * it.
  */
 function withoutBracket(bytes: Buffer): Buffer {
   const start = bytes.subarray(0, bracketBytesMax).toString('latin1');

@@ -72,9 +72,9 @@ test('whatever is exported is imported as the same value of the same type', () =
   );
 });
 
-test('a line that is wrong says why', () => {
+test('an invalid line is refused with the reason', () => {
   const table: readonly (readonly [string, RegExp])[] = [
-    ['key,value', /^it is no JSON$/],
+    ['key,value', /^it is not JSON$/],
     ['["a"]', /^it is an array: give each entry a line of its own/],
     ['{"value":"x"}', /^missing key$/],
     ['{"key":"a"}', /^it needs one of value, value_base64, hash/],
@@ -84,17 +84,17 @@ test('a line that is wrong says why', () => {
     ['{"key":"a","Key":"b","value":"x"}', /^key is given twice$/],
     ['{"key":"a","value_base64":"?"}', /^value_base64 is not base64/],
     ['{"key":"a","value":"\\ud800"}', /^value holds half a surrogate pair/],
-    ['{"key":"a","value":"x","version":"7"}', /^version is no version$/],
-    ['{"key":"a","value":"x","version":"1-0-a, 2-0-a"}', /^version is no version$/],
+    ['{"key":"a","value":"x","version":"7"}', /^version is not a valid version$/],
+    ['{"key":"a","value":"x","version":"1-0-a, 2-0-a"}', /^version is not a valid version$/],
     [
       '{"key":"a","value":"x","content_type":"text/plain; name=\u20ac"}',
       /^content_type must be printable ASCII$/,
     ],
     ['{"key":"a","value":"x","content_type":"text/plain\\n"}', /^content_type must be printable ASCII$/],
     ['{"key":"a","value":"x","expires_at_ms":"soon"}', /^expires_at_ms must be/],
-    ['{"key":"a","hash":{}}', /^hash is not as HTTP shows one, or it is empty$/],
-    ['{"key":"a","sorted_set":[["b","much"]]}', /^sorted_set is not/],
-    ['{"key":"a","stream":{"entries":[["1",["a"]]]}}', /^stream is not/],
+    ['{"key":"a","hash":{}}', /^hash is empty, or not in the JSON form of the HTTP API$/],
+    ['{"key":"a","sorted_set":[["b","much"]]}', /^sorted_set is empty, or not/],
+    ['{"key":"a","stream":{"entries":[["1",["a"]]]}}', /^stream is empty, or not/],
   ];
   for (const [line, message] of table) assert.throws(() => keyOfLine(Buffer.from(line)), { message }, line);
   assert.throws(() => keyOfLine(Buffer.from('{"key":"ä"}', 'latin1')), { message: /^it is not in UTF-8/ });

@@ -3,12 +3,12 @@
  *
  *   {"key":"cart/1","value":"…","content_type":"text/plain","expires_at_ms":1797728459726,"version":"1797…-0-n1.epg154"}
  *
- * A key or value that is no text is `key_base64` or `value_base64`. Collections of Redis clients are `hash`, `set`,
- * `sorted_set`, `list` or `stream`, in the JSON that HTTP shows, and become the same type again. A long one has several
- * lines: `first` tells how many of its elements came before.
+ * A key or value that is not text is in `key_base64` or `value_base64`. Collections of Redis clients are `hash`, `set`,
+ * `sorted_set`, `list` or `stream`, in the JSON that HTTP shows, and become the same type again. A large collection has several
+ * lines: `first` says how many of its elements came before.
  *
- * A hash whose fields expire has `field_expires_at_ms`. If all fields of the whole hash do, `last_field_expires_at_ms` tells
- * when it ends.
+ * A hash whose fields expire has `field_expires_at_ms`. If all fields of the whole hash do, `last_field_expires_at_ms` says when
+ * the last field expires.
  */
 
 import { StoreError } from '../../core/errors.ts';
@@ -73,11 +73,11 @@ export function keyOfLine(line: Uint8Array): KeyVersion {
   const versionText = text('version');
   const [dot, ...others] = dotsOfEntityTags(versionText ?? '') ?? [];
   if (versionText !== undefined && (dot === undefined || others.length > 0))
-    throw invalid('version is no version');
+    throw invalid('version is not a valid version');
   const version = dot && formatDot(dot);
   const first = fields.get('first') ?? 0;
   if (typeof first !== 'number' || !Number.isSafeInteger(first) || first < 0)
-    throw invalid('first must be the number of elements before');
+    throw invalid('first must be the number of preceding elements');
   const content = {
     ...contentOf(fields, text),
     expiresAtMs: expiryOf(fields.get('expires_at_ms'), 'expires_at_ms'),
@@ -118,7 +118,7 @@ function contentOf(
     throw invalid('value holds half a surrogate pair; use value_base64');
   }
   const collection = collectionIn(kinds[name as keyof typeof kinds], fields.get(name));
-  if (collection === undefined) throw invalid(`${name} is not as HTTP shows one, or it is empty`);
+  if (collection === undefined) throw invalid(`${name} is empty, or not in the JSON form of the HTTP API`);
   if (collection.kind === 'hash' && expiries !== undefined) setExpiries(collection, expiries);
   // The cluster checks the length itself.
   return encodeCollection(collection, Infinity);
@@ -145,14 +145,18 @@ function fieldsOf(line: Uint8Array): ReadonlyMap<string, unknown> {
   } catch (cause) {
     // The text is in another encoding if `JSON.parse` did not get it.
     const isText = cause instanceof SyntaxError;
-    throw new StoreError('BAD_REQUEST', isText ? 'it is no JSON' : 'it is not in UTF-8: save the file so', {
-      cause,
-    });
+    throw new StoreError(
+      'BAD_REQUEST',
+      isText ? 'it is not JSON' : 'it is not in UTF-8: save the file as UTF-8',
+      {
+        cause,
+      },
+    );
   }
   if (Array.isArray(value)) {
     throw invalid('it is an array: give each entry a line of its own, as jq -c ".[]" does');
   }
-  if (typeof value !== 'object' || value === null) throw invalid('it is no JSON object');
+  if (typeof value !== 'object' || value === null) throw invalid('it is not a JSON object');
   const fields = new Map<string, unknown>();
   for (const [name, content] of Object.entries(value)) {
     const known = name.toLowerCase();
@@ -201,7 +205,7 @@ function valueField(value: Uint8Array): string {
     const json = JSON.stringify(utf8.decode(value));
     if (Buffer.byteLength(json) <= 2 * value.length + 2) return `"value":${json}`;
   } catch {
-    // The value is no UTF-8.
+    // The value is not UTF-8.
   }
   return field('value_base64', Buffer.from(value).toString('base64'));
 }

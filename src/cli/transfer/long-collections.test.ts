@@ -1,4 +1,4 @@
-/** Collections of any length leave one cluster, or its backup, and come into another in parts. */
+/** Collections of any size are exported from a cluster or its backup, and imported into another cluster, in parts. */
 
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
@@ -132,13 +132,13 @@ async function start(t: Parameters<typeof startHarness>[0]): Promise<Harness> {
   return harness;
 }
 
-test('long collections are exported in parts and come out the same, also if an import is begun again', async (t) => {
+test('large collections are exported in parts and imported unchanged, even if the import is restarted', async (t) => {
   const [source, target] = [await start(t), await start(t)];
   for (const value of collections) await write(source, value);
   const lines = await exported(source);
   target.node.wallMs += 3_600_000;
   assert.equal(lines.length, 2 * collections.length + 1);
-  // Broken off in the middle, and then begun anew.
+  // Interrupted in the middle, and then started again.
   await imported(target, lines.slice(0, lines.length / 2));
   const { counts } = await imported(target, lines);
   assert.equal(counts.refused, 0, faults.join());
@@ -165,7 +165,7 @@ test('all parts are of one version, though clients change the key meanwhile', as
   assert.equal((await request('GET', '/kv/list', { headers: unknown })).status, 412);
 });
 
-test('an import does not go on with a collection that clients have changed, and says so', async (t) => {
+test('an import stops writing a collection that clients have changed, and reports it', async (t) => {
   const [source, target] = [await start(t), await start(t)];
   for (const value of collections) await write(source, value);
   const lines = await exported(source);
@@ -185,7 +185,7 @@ test('an import does not go on with a collection that clients have changed, and 
   assert.deepEqual(await held(target, new List([])), ['of a client']);
 });
 
-test('long collections of a backup come out the same, though no node had all of their pages', async (t) => {
+test('large collections are restored unchanged, even if no node had all of their pages', async (t) => {
   const folder = await temporaryFolder(t);
   const segmentBytesMax = 1_000_000;
   const few = numbers.slice(0, 1_500);

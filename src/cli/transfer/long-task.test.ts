@@ -3,7 +3,7 @@ import { test } from 'node:test';
 
 import { commandFrom } from './long-task.ts';
 
-test('the command to go on with has another place, and tells no password', () => {
+test('the resume command has the new position and no password', () => {
   const words = [
     'import',
     'a b',

@@ -1,4 +1,4 @@
-/** A task that takes a while: it shows how far it is, and Ctrl+C ends it where it can be taken up again. */
+/** A long-running task that shows its progress. Ctrl+C stops it at a point from which it can be resumed. */
 
 import { CommandFailure } from '../command-failure.ts';
 import { remarkInPassing } from '../terminal.ts';
@@ -9,14 +9,14 @@ const showInTerminalEveryMs = 200;
 const barCells = 20;
 
 export class LongTask {
-  /** Set by Ctrl+C. The task then finishes the work under way. */
+  /** Set by Ctrl+C. The task then finishes the work in flight. */
   isInterrupted = false;
   #shownAtMs = performance.now();
   #shown = '';
   /** The share of the work at some time, from which the time left follows. */
   #begun = { share: 0, atMs: performance.now() };
 
-  /** Shows a line now and then. `share` is the part that is done, from 0 to 1. */
+  /** Prints a progress line at a limited rate. `share` is the part that is done, from 0 to 1. */
   progress(share: number, text: () => string): void {
     // Another part of the task has begun.
     if (share < this.#begun.share) this.#begun = { share, atMs: performance.now() };
@@ -26,7 +26,7 @@ export class LongTask {
     });
   }
 
-  /** Shows a line now and then, unless it is the last one again. */
+  /** Prints a progress line at a limited rate, unless it is unchanged. */
   show(text: () => string): void {
     const everyMs = process.stderr.isTTY ? showInTerminalEveryMs : showEveryMs;
     if (performance.now() - this.#shownAtMs < everyMs) return;
@@ -43,26 +43,26 @@ function barOf(share: number): string {
   return `${'█'.repeat(done)}${'░'.repeat(barCells - done)} `;
 }
 
-/** Nothing where too little is done to tell. */
+/** The estimated time left; empty if too little is done for an estimate. */
 function timeText(leftMs: number): string {
   if (!Number.isFinite(leftMs) || leftMs <= 0) return '';
   const seconds = Math.ceil(leftMs / 1000);
   return seconds < 100 ? `, ${seconds} s left` : `, ${Math.ceil(seconds / 60)} min left`;
 }
 
-/** Options that another call of the command needs anew, or that must not be shown. */
+/** Options left out of the resume command: `--from` gets a new value, and `--user` may hold a password. */
 const notRepeated = /^--(?:from|user)(?:=|$)/;
 
-/** The present command, to go on with at another place. */
+/** The current command line, changed to resume at `place`. */
 export function commandFrom(place: string, words: readonly string[] = process.argv.slice(2)): string {
   const kept = words.filter((word, at) => {
     const before = words[at - 1] ?? '';
     return !notRepeated.test(word) && !(notRepeated.test(before) && !before.includes('='));
   });
-  return `Go on with: ${printedCommand(...kept, '--from', place)}`;
+  return `Resume with: ${printedCommand(...kept, '--from', place)}`;
 }
 
-/** Throws `CommandFailure` for a task that has not come to its end, with the command that goes on from there. */
+/** Throws `CommandFailure` for a task that has not finished, with the command that resumes it. */
 export function failUnlessDone({
   next,
   failure,
@@ -74,7 +74,7 @@ export function failUnlessDone({
   throw new CommandFailure(`${failure?.message ?? 'Interrupted.'}\n${commandFrom(String(next))}`);
 }
 
-/** Runs a task that Ctrl+C interrupts; a second one ends this process at once. */
+/** Runs a task that Ctrl+C interrupts; a second Ctrl+C terminates this process immediately. */
 export async function runLongTask<Result>(run: (task: LongTask) => Promise<Result>): Promise<Result> {
   const task = new LongTask();
   const onSignal = (): void => {

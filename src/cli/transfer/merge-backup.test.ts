@@ -37,7 +37,7 @@ test('keys that the cluster refuses are named, and all others written', async (t
   assert.equal(target.records.get('licence')?.version.expiresAtMs, farMs);
 });
 
-test('of each key the newest version that any node holds is written, hints included; and it goes on where it was interrupted', async (t) => {
+test('the newest version of each key on any node is written, hints included, and an interrupted merge resumes', async (t) => {
   const folder = await temporaryFolder(t);
   const nodes = [
     await startStoredNode(t, { id: 'n1', folder }),
@@ -104,7 +104,7 @@ test('of each key the newest version that any node holds is written, hints inclu
   for (let index = 0; index < 2_500; index++) assert.equal(valueOf(`key ${index}`), `${index}`);
 });
 
-test('a key with one sibling comes into a cluster that keeps none, also in place of what is there', async (t) => {
+test('a key with one sibling is restored into a cluster without siblings, also over an existing value', async (t) => {
   const folder = await temporaryFolder(t);
   const source = await startStoredNode(t, { id: 'n1', folder });
   const dot = { wallMs: 1_000, counter: 0, actor: 'n1.test' };
@@ -123,7 +123,7 @@ test('a key with one sibling comes into a cluster that keeps none, also in place
   }
 });
 
-test('the keys of a group are written one by one, and those that were taken into it stay', async (t) => {
+test('the keys of a key group are written one by one, and keys that migrated into it are kept', async (t) => {
   const folder = await temporaryFolder(t);
   const source = await startStoredNode(t, { id: 'n1', folder });
   const group = Buffer.from('{shop}');

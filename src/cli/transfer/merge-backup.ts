@@ -43,13 +43,13 @@ export interface MergeResult {
   readonly counts: Readonly<Record<Written, number>>;
   /** Keys that the cluster does not take. */
   readonly refused: RefusedKeys;
-  /** The partition to go on with; undefined at the end. */
+  /** The partition to resume from; undefined at the end. */
   readonly next: number | undefined;
-  /** Why it ended early, if not by Ctrl+C. */
+  /** Why it stopped early, if not by Ctrl+C. */
   readonly failure?: CommandFailure;
 }
 
-/** Throws `CommandFailure` for a damaged backup before anything is written. */
+/** Throws `CommandFailure` for a corrupt backup before anything is written. */
 export async function mergeBackup(options: MergeOptions): Promise<MergeResult> {
   const { folder, manifest, client, task, from, overwrites } = options;
   await checkFiles(folder, manifest.nodes, task);
@@ -69,7 +69,7 @@ export async function mergeBackup(options: MergeOptions): Promise<MergeResult> {
     try {
       // A delete of siblings has a value: its causal context.
       const isDelete = tombstone && contentType !== siblingsType;
-      // A key that was taken into its group was deleted where it had lain.
+      // Migrating a key into its key group left a tombstone at its former location, which must not delete the key.
       if (isDelete && groupKeys.groupOf(keyBytes(key)) !== undefined) return;
       const parts = isDelete ? undefined : records.partsOf(content);
       const written =

@@ -1,5 +1,5 @@
 /**
- * Sends many requests to one node, and repeats each that found it busy, restarting or without a quorum. So every
+ * Sends many requests to one node, and retries each request that finds the node busy, restarting or without a quorum. So every
  * request must be safe to repeat.
  */
 
@@ -16,15 +16,15 @@ const pauseMsMin = 100;
 const pauseMsMax = 2_000;
 const patienceMsDefault = 60_000;
 
-/** Requests that are under way at once: enough to share syncs, few enough to leave room for others. */
+/** Maximum requests in flight: enough to share fsyncs, and few enough to leave capacity for other clients. */
 const requestsAtOnce = 128;
-/** Over HTTP each has a connection, and others wait. */
+/** Each HTTP request needs a connection; further requests wait for one. */
 const connectionsMax = 64;
 
-/** The cluster can't take or give this key, though it serves others. */
+/** The cluster can't write or read this key, though it serves other keys. */
 export class KeyRefused extends CommandFailure {}
 
-/** The key was unavailable for as long as the client was patient. */
+/** The key was unavailable until the retry timeout expired. */
 export class KeyUnavailable extends KeyRefused {}
 
 export type Answer = Extract<NodeReply, { readonly kind: 'answered' }>;
@@ -41,8 +41,8 @@ export class PatientClient implements Disposable {
   }
 
   /**
-   * Any answer below 500. Throws `CommandFailure` when there is none for too long, and `KeyRefused` if the node is ready
-   * for other requests then.
+   * Returns the first reply with a status below 500. When the retry timeout expires, throws `KeyRefused` if the node is ready for
+   * other requests, or else `CommandFailure`.
    */
   async send(request: Omit<NodeRequest, 'timeoutMs' | 'agent'>): Promise<Answer> {
     const endMs = performance.now() + this.#patienceMs;
@@ -52,7 +52,7 @@ export class PatientClient implements Disposable {
         timeoutMs: requestTimeoutMs,
         agent: this.#agent,
       });
-      // A 403 refuses only this request; the user may have the right to others.
+      // A 403 refuses only this request; the user may have the right to make other requests.
       if (reply.kind === 'answered' && reply.status !== 403) checkLogin(this.#address, reply);
       if (reply.kind === 'answered' && reply.status < 500) return reply;
       if (performance.now() + pauseMs > endMs) {
@@ -80,7 +80,7 @@ export class PatientClient implements Disposable {
   }
 }
 
-/** Calls `work` for all items, a limited number at once. After a failure no further one begins. */
+/** Calls `work` for all items, a limited number at once. After a failure no further call starts. */
 export async function forEachAtOnce<Item>(
   items: readonly Item[],
   work: (item: Item) => Promise<void>,
@@ -98,7 +98,7 @@ export async function forEachAtOnce<Item>(
       }
     }
   };
-  // All must have ended before the caller goes on or tells of the failure.
+  // All calls must finish before the caller continues or reports the failure.
   const results = await Promise.allSettled(Array.from({ length: requestsAtOnce }, worker));
   const failed = results.find((result) => result.status === 'rejected');
   if (failed !== undefined) throw failed.reason;

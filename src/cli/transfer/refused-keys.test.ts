@@ -3,7 +3,7 @@ import { test } from 'node:test';
 
 import { RefusedKeys } from './refused-keys.ts';
 
-test('of any number of refused keys a thousand are kept', () => {
+test('at most a thousand refused keys are listed', () => {
   const refused = new RefusedKeys();
   for (let index = 0; index < 1_000; index++) refused.add(Buffer.from(`${index}`), 'too long');
   assert.deepEqual([refused.count, refused.lines.length, refused.lines[7]], [1_000, 1_000, '"7": too long']);

@@ -2,7 +2,7 @@
 
 import { keyNameOf } from '../../frontends/values/json-key.ts';
 
-/** The screen has no room for more. */
+/** Maximum number of refused keys to print. */
 const namedMax = 1_000;
 
 export class RefusedKeys {

@@ -1,9 +1,9 @@
 /**
  * Puts the stores of a backup into the data directories of stopped nodes.
  *
- * All files are copied and checked first, and then moved into place, so a damaged backup or a full disk changes
- * nothing. The files are copied, not linked: the node will write on in some of them. `node-state.json` is in no
- * backup, so each node goes on as a new actor.
+ * All files are copied and checked first, and then moved into place, so a corrupt backup or a full disk changes nothing. The files
+ * are copied, not linked: the node will append to some of them. `node-state.json` is in no backup, so each node continues as a new
+ * actor.
  */
 
 import { chmod, chown, copyFile, constants, mkdir, open, readdir, rename, rm, stat } from 'node:fs/promises';
@@ -23,7 +23,7 @@ import type { LongTask } from './long-task.ts';
 export interface FolderToFill {
   readonly node: NodeBackup;
   readonly dataDirectory: string;
-  /** True for a member that is not in the backup: the others fill it. */
+  /** True for a member that is not in the backup: it is rebuilt from the other nodes. */
   readonly startsEmpty: boolean;
 }
 
@@ -31,7 +31,7 @@ export interface RestoreOptions {
   readonly folder: string;
   readonly manifest: BackupManifest;
   readonly targets: readonly FolderToFill[];
-  /** Sets data that is there aside instead of refusing. */
+  /** Moves existing data aside instead of refusing. */
   readonly replaces: boolean;
   /** True if the members that are not among `targets` are restored from this backup too, on their own machines. */
   readonly isWholeCluster?: boolean;
@@ -63,7 +63,7 @@ export async function restoreFolders(options: RestoreOptions): Promise<readonly 
       releases.push(await new FileDisk({ root: dataDirectory }).lock());
       if (!replaces && (await storeNames(dataDirectory)).length > 0) {
         throw new CommandFailure(
-          `${dataDirectory} has data. With --replace it is set aside in there; or start the cluster and use --merge.`,
+          `${dataDirectory} has data. Add --replace to move it into a subfolder, or start the cluster and use --merge.`,
         );
       }
     }
@@ -97,7 +97,7 @@ async function copyIn(
     await mkdir(dirname(to), { recursive: true });
     try {
       await copyFile(join(folder, node.id, path), to, constants.COPYFILE_FICLONE);
-      // A backup may be kept read-only, and the node writes on in its files.
+      // A backup may be kept read-only, and the node appends to its files.
       await chmod(to, 0o600);
     } catch (error) {
       // The check below names the missing files.
@@ -107,7 +107,7 @@ async function copyIn(
     await using file = await open(to, 'r+');
     await file.sync();
   }
-  // The copies are checked, so damage on the way is noticed too.
+  // The copies are checked, so corruption during the copy is noticed too.
   await checkFiles(folder, [node], task, incoming);
   const areAll = isWholeCluster || targets.length === manifest.record.members.length;
   const record = areAll ? agreedRecordOf(manifest) : undefined;
@@ -119,8 +119,8 @@ async function copyIn(
 }
 
 /**
- * Members that are restored together need their cluster record, while a single member learns it from the others. A
- * member that starts empty among them must not pass for a new node, whose "nothing" counts as evidence.
+ * Members that are restored together need their cluster record, while a single member learns it from the others. A member that
+ * starts empty among them must not pass for a new node, whose "not found" counts toward read quorums.
  */
 async function writeClusterFile(
   incoming: string,
@@ -136,12 +136,12 @@ async function writeClusterFile(
   await file.update(() => ({ ...(record && keeping(record)), vouched }));
 }
 
-/** The record as the restored members go on with it; undefined if they had agreed on none. */
+/** The cluster record for the restored members; undefined if the cluster still had its founding record. */
 function agreedRecordOf({ record }: BackupManifest): ClusterRecord | undefined {
   if (record.version === foundingVersion) return undefined;
-  // The cluster of the backup may still run, so the restored members agree on a new id.
+  // The cluster of the backup may still run, so the restored members choose a new cluster id.
   const { id: _, ...anonymous } = record;
-  // The disks are new ones, and each has a vote.
+  // Clear the disk ids, so that each member may vote with its new disk.
   return { ...anonymous, members: record.members.map((member) => ({ ...member, disk: '' })) };
 }
 

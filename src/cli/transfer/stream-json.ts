@@ -64,12 +64,12 @@ const stream = z
       }),
   );
 
-/** Undefined for anything that is no stream. */
+/** Undefined for anything that is not a stream. */
 export function streamOfJson(json: unknown): Stream | undefined {
   return stream.safeParse(json).data;
 }
 
-/** The bytes of a field, member or item, one character each; undefined if it is no text. */
+/** The bytes of a field, member or item, one character each; undefined if it is not text. */
 export function binaryOf(text: unknown): BinaryText | undefined {
   if (typeof text !== 'string' || !text.isWellFormed()) return undefined;
   if (!text.startsWith(base64Prefix)) return Buffer.from(text).toString('latin1');

@@ -26,7 +26,7 @@ test('files are linked from a node on this machine, and fetched from one elsewhe
   const here = await startStoredNode(t, { id: 'n1', folder });
   const elsewhere = await startStoredNode(t, { id: 'n2', folder, isRemote: true });
   for (const { store } of [here, elsewhere]) {
-    // More than a piece, which is as much as an answer has.
+    // Larger than one reply, so that it is fetched in several pieces.
     const values = Array.from({ length: 5 }, (_, index) => ({ key: `${index}`, value: 'x'.repeat(1 << 20) }));
     for (const sketch of values) await store.merge(recordOf(sketch));
   }
@@ -69,18 +69,18 @@ test('a backup with a node that fails leaves nothing, and names the node', async
   await node.store.close();
 });
 
-test('where keys get other owners while the nodes are copied there is no backup that could lack some', async (t) => {
+test('the backup fails if partitions move while the nodes are copied', async (t) => {
   const folder = await temporaryFolder(t);
   const early = await startStoredNode(t, { id: 'n1', folder });
   const late = await startStoredNode(t, { id: 'n2', folder, members: ['n1', 'n2', 'n4'] });
   const backup = join(folder, 'backup');
   const taken = takeBackup({ folder: backup, nodes: [early, late], writeQuorum: 2, onNode: () => undefined });
-  await assert.rejects(taken, /got other owners while the nodes were copied, and some could be missing/);
+  await assert.rejects(taken, /Partitions moved while the nodes were copied, so some keys could be missing/);
   assert.deepEqual(await readdir(backup), []);
   for (const { store } of [early, late]) await store.close();
 });
 
-test('of two backups that begin at the same moment in one folder one is whole, and the other refused', async (t) => {
+test('of two backups that start at the same time in one folder, one completes and the other is refused', async (t) => {
   const folder = await temporaryFolder(t);
   const nodes = [
     await startStoredNode(t, { id: 'n1', folder }),
@@ -122,7 +122,7 @@ test('where two addresses lead to one node its files stay as they are', async (t
   const taken = takeBackup({ folder: backup, nodes, writeQuorum: 1, onNode: () => undefined });
   await assert.rejects(
     taken,
-    /^CommandFailure: (here|there): its address leads to n1, and so does another one$/,
+    /^CommandFailure: (here|there): its address leads to n1, and so does the address of another node$/,
   );
   const after = await lengths();
   assert.ok(
@@ -148,7 +148,7 @@ test('a copy that the node removes while checksums are made is in the backup', a
   await checkFiles(backup, manifest.nodes, new LongTask());
 });
 
-test('members that come back together know what they had agreed on, and have a vote on their new disks', async (t) => {
+test('members that are restored together keep their cluster record, and can vote with their new disks', async (t) => {
   const folder = await temporaryFolder(t);
   const nodes = [await startStoredNode(t, { id: 'n1', folder })];
   await nodes[0]?.store.merge(recordOf({ key: 'a', value: 'x' }));
@@ -184,13 +184,13 @@ test('members that come back together know what they had agreed on, and have a v
   assert.deepEqual(state?.record, { ...record, members: [{ ...member, disk: '' }] });
   assert.equal(state.vouched.size, founded.owners.length);
   assert.equal(state.vote, undefined);
-  // One of several learns it from the others.
+  // A member that is restored alone learns the cluster record from the other members.
   assert.equal((await restored('one', founded.members)).state, undefined);
   // Unless all are restored, each on its machine.
   assert.equal((await restored('each', founded.members, true)).state?.record?.version, 7);
 });
 
-test('a member that is not in a backup starts empty and is believed nothing; files that were kept read-only can be written', async (t) => {
+test('a member that is not in a backup starts empty and does not vouch; read-only backup files become writable', async (t) => {
   const folder = await temporaryFolder(t);
   const node = await startStoredNode(t, { id: 'n1', folder });
   await node.store.merge(recordOf({ key: 'a', value: 'x' }));
@@ -263,7 +263,7 @@ test(
   },
 );
 
-test('a damaged backup changes no data directory, and neither does one that has data', async (t) => {
+test('a corrupt backup changes no data directory, and a directory that has data is refused', async (t) => {
   const folder = await temporaryFolder(t);
   const node = await startStoredNode(t, { id: 'n1', folder });
   await node.store.merge(recordOf({ key: 'a', value: 'x' }));
@@ -277,7 +277,7 @@ test('a damaged backup changes no data directory, and neither does one that has 
   };
   await mkdir(dataDirectory);
   await writeFile(join(dataDirectory, 'node-state.json'), 'former');
-  await assert.rejects(restore(false), /has data\. With --replace/);
+  await assert.rejects(restore(false), /has data\. Add --replace/);
   assert.deepEqual(await readdir(dataDirectory), ['node-state.json']);
 
   const log = join(backup, 'n1', copy.files.find(({ path }) => path.startsWith('log/'))?.path ?? '');

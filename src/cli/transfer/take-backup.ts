@@ -1,7 +1,7 @@
 /**
- * Copies the stores of running nodes to a folder. Each node makes a consistent copy in its data directory. If that
- * is on this machine and on the same file system, its files get a second name in the backup, which takes no
- * space; otherwise they are fetched from the node.
+ * Copies the stores of running nodes to a folder. Each node makes a consistent copy in its data directory. If that directory is on
+ * this machine and on the same file system, its files are hard-linked into the backup, which takes no space; otherwise they are
+ * fetched from the node.
  */
 
 import { link, mkdir, open, readdir, rm } from 'node:fs/promises';
@@ -32,7 +32,7 @@ import { PatientClient } from './patient-client.ts';
 
 const removalTimeoutMs = 60_000;
 
-/** A failure that another attempt would meet too. */
+/** A permanent failure, which a retry would not fix. */
 export class LastingFailure extends CommandFailure {}
 
 export interface TakenBackup {
@@ -45,7 +45,7 @@ export interface BackupTask {
   /** A folder that does not exist yet, or is empty. */
   readonly folder: string;
   readonly nodes: readonly InspectedNode[];
-  /** W: each acknowledged write is on so many members. */
+  /** W: each acknowledged write is on this many members. */
   readonly writeQuorum: number;
   readonly onNode: (node: NodeBackup, linked: number) => void;
 }
@@ -67,9 +67,9 @@ export async function takeBackup({ folder, nodes, writeQuorum, onNode }: BackupT
     const record = { ...newest.copy.record, level };
     const owners = JSON.stringify(record.owners);
     if (copies.some(({ copy }) => JSON.stringify(copy.record.owners) !== owners)) {
-      // Keys may have gone from a node that was copied late to others that had been copied before.
+      // Keys may have moved from a node that was copied late to nodes that were copied earlier.
       throw new CommandFailure(
-        'Keys got other owners while the nodes were copied, and some could be missing.',
+        'Partitions moved while the nodes were copied, so some keys could be missing.',
       );
     }
     const taken = copies.map(({ backup }) => backup);
@@ -99,7 +99,7 @@ interface CopiedNode {
 
 type Destination = Pick<BackupTask, 'onNode'> & { readonly backupFolder: string };
 
-/** Has all nodes make copies that end at one moment, and takes them over. */
+/** Has all nodes make copies with a consistent cut, and collects their files. */
 async function copyNodes(
   nodes: readonly InspectedNode[],
   destination: Destination,
@@ -125,7 +125,7 @@ async function copyNodes(
     failIfAny([...starts, ...made, marked]);
     if (marked.status === 'fulfilled' && !marked.value) {
       throw new CommandFailure(
-        'A node ended its copy before the others, so the backup could have half of a transaction.',
+        'A node finished its copy before the others, so the backup could have half of a transaction.',
       );
     }
     const copied = await Promise.allSettled(
@@ -191,9 +191,12 @@ async function makeFolderOf(node: InspectedNode, id: NodeId, folder: string): Pr
     await mkdir(folder);
   } catch (error) {
     if (errnoOf(error) !== 'EEXIST') throw error;
-    throw new CommandFailure(`${node.name}: its address leads to ${id}, and so does another one`, {
-      cause: error,
-    });
+    throw new CommandFailure(
+      `${node.name}: its address leads to ${id}, and so does the address of another node`,
+      {
+        cause: error,
+      },
+    );
   }
 }
 

@@ -12,7 +12,7 @@ import { describeRefusal } from '../asking/reply-fields.ts';
 import { programLimits } from '../program-limits.ts';
 import { KeyRefused, type Answer, type PatientClient } from './patient-client.ts';
 
-/** A longer collection is written in parts. */
+/** A larger collection is written in parts. */
 const importedWholeBytesMax = 512 * 1024;
 
 export interface KeyVersion {
@@ -26,7 +26,7 @@ export interface KeyVersion {
   readonly version?: string | undefined;
   /** The context of a write to a key that keeps siblings; any other key refuses it. An empty one replaces nothing. */
   readonly context?: string;
-  /** The value is a part of a collection, which begins behind so many elements. */
+  /** The value is a part of a collection, which starts after this many elements. */
   readonly first?: number | undefined;
 }
 
@@ -47,12 +47,12 @@ export function sumOf(counts: Readonly<Record<Written, number>>): number {
 export function countsText({ written, newer, deleted, expired }: Readonly<Record<Written, number>>): string {
   const text = `${written} keys written; ${newer} had this version or a newer one, ${expired} have expired`;
   if (deleted === 0) return text;
-  return `${text}\n${deleted === 1 ? '1 key was' : `${deleted} keys were`} deleted there since, and stay so: --overwrite brings them back`;
+  return `${text}\n${deleted === 1 ? '1 key was' : `${deleted} keys were`} deleted in the cluster since, and not restored: use --overwrite to restore deleted keys`;
 }
 
 /**
- * Writes a version; a long collection in parts, each behind the one before. Throws `KeyRefused`, or another
- * `CommandFailure` when there is no answer.
+ * Writes a version; a large collection is appended part by part. Throws `KeyRefused`, or another `CommandFailure` when there is no
+ * answer.
  */
 export async function writeVersion(client: PatientClient, write: KeyVersion): Promise<Written> {
   const { value, contentType = '', first = 0 } = write;
@@ -64,10 +64,10 @@ export async function writeVersion(client: PatientClient, write: KeyVersion): Pr
   return added === 'there' ? 'written' : added;
 }
 
-/** The cluster has no values of such a length. */
+/** The value exceeds the size limit of the cluster. */
 class ValueTooLong extends KeyRefused {}
 
-/** Some elements are too long for the cluster, which has all others. */
+/** Some elements are too large for the cluster; all other elements were written. */
 export class ElementsMissing extends KeyRefused {
   readonly count: number;
 
@@ -77,7 +77,7 @@ export class ElementsMissing extends KeyRefused {
   }
 }
 
-/** Writes a collection of which one part comes after the other. Throws `ElementsMissing` once the others are written. */
+/** Writes a collection part by part. Throws `ElementsMissing` for oversized elements, after writing the rest. */
 export async function writeParts(
   client: PatientClient,
   write: Omit<KeyVersion, 'value'>,
@@ -98,7 +98,7 @@ export async function writeParts(
     }
     if (next === 'expired') return next;
     if (next === 'there') continue;
-    // An import that was broken off has left the first parts.
+    // An import that was interrupted has left the first parts.
     if (next === 'newer' && written === 'written') throw new KeyRefused(changedMeanwhile);
     written = next === 'written' ? next : (written ?? next);
   }
@@ -118,7 +118,7 @@ async function addPart(
 ): Promise<'written' | 'there' | 'newer'> {
   const { key, value = new Uint8Array(0), contentType = '', version } = write;
   const part = decodeCollection({ value, contentType });
-  if (part === undefined) throw new KeyRefused('a part of it is no collection');
+  if (part === undefined) throw new KeyRefused('a part of it is not a collection');
   const reply = await client.send({
     method: 'POST',
     path: keyPath(key),
@@ -137,7 +137,8 @@ async function addPart(
 async function writeWhole(client: PatientClient, write: KeyVersion): Promise<Written> {
   const { key, value, contentType = '', expiresAtMs = 0, version, context } = write;
   if (version === undefined && value !== undefined && contentType === siblingsType) {
-    // Without its version each sibling is a write of its own. Of several a key with one value would keep the last.
+    // Without its version each sibling is a write of its own. A key without siblings would keep only the last write, so the empty
+    // context makes it refuse them.
     const siblings = decodeSiblings(value)?.siblings ?? [];
     const beside = siblings.length > 1 ? { context: '' } : {};
     const written: Written[] = [];
@@ -160,7 +161,7 @@ async function writeWhole(client: PatientClient, write: KeyVersion): Promise<Wri
     return isDelete(write) || !(await isMissing(client, key)) ? 'newer' : 'deleted';
   }
   if (reply.status === 412) {
-    // The value has expired, and with it all that the key had before.
+    // The value has expired, so delete any older version of the key too.
     if (version !== undefined && contentType !== siblingsType) {
       await writeVersion(client, { key, value: undefined, version });
     }
@@ -190,7 +191,7 @@ async function isMissing(client: PatientClient, key: Uint8Array): Promise<boolea
   return (await client.send({ method: 'HEAD', path: keyPath(key) })).status === 404;
 }
 
-/** Throws `CommandFailure` where nearly all is refused: the cause is then none of a single key. */
+/** Throws `CommandFailure` if most keys are refused, which points to a cause that is common to all keys. */
 export function checkRefusals(what: string, refused: number, others: number): void {
   if (refused < programLimits.importFaultsMax || refused <= others) return;
   throw new CommandFailure(`${refused} ${what}; the rest was not tried.`);

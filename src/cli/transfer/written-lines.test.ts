@@ -15,7 +15,7 @@ async function linesOf(file: Buffer, { chunk = file.length, max = 100 } = {}): P
   return lines;
 }
 
-test('lines are the same however the file was written, and cut into pieces', async () => {
+test('lines are the same however the file is encoded and chunked', async () => {
   const text = 'é1\r\n\n  \r\nb\rlast';
   const utf16 = Buffer.from(`\ufeff${text}`, 'utf16le');
   const files = {
@@ -46,7 +46,7 @@ test('a line over the limit is refused before all of it is read, and a file that
   const readAll = async (): Promise<void> => {
     for await (const _ of writtenLines(endless(), 100));
   };
-  await assert.rejects(readAll, { message: 'Line 2 is longer than 100 B, the most that is read.' });
+  await assert.rejects(readAll, { message: 'Line 2 is longer than 100 B, the maximum.' });
   assert.ok(read < 30);
   await assert.rejects(
     linesOf(gzipSync('a\n'.repeat(1_000)).subarray(0, 20)),

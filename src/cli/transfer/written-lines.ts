@@ -1,6 +1,6 @@
 /**
- * The lines of a text file, as programs and people write one: in UTF-8 or UTF-16, with or without a byte-order mark,
- * with any line ends, compressed by gzip or not. Empty lines are passed over, but count.
+ * The lines of a text file, as programs and people write one: in UTF-8 or UTF-16, with or without a byte-order mark, with any line
+ * ends, compressed by gzip or not. Empty lines are skipped, but counted.
  */
 
 import { pipeline, Readable } from 'node:stream';
@@ -17,7 +17,7 @@ export interface WrittenLine {
   readonly bytes: Buffer;
 }
 
-/** The gzip data are cut off or damaged. */
+/** The gzip data are truncated or corrupt. */
 class CompressionBroken extends CommandFailure {}
 
 export type Chunks = AsyncIterable<Buffer>;
@@ -40,15 +40,13 @@ export async function* writtenLines(source: Chunks, lineBytesMax: number): Async
     parts.push(part);
     length += part.length;
     if (length <= lineBytesMax) return;
-    throw new CommandFailure(
-      `Line ${number} is longer than ${formatBytes(lineBytesMax)}, the most that is read.`,
-    );
+    throw new CommandFailure(`Line ${number} is longer than ${formatBytes(lineBytesMax)}, the maximum.`);
   };
   try {
     let isAfterReturn = false;
     for await (const chunk of asUtf8(await unzipped(source))) {
       if (chunk.length === 0) continue;
-      // The two end one line together.
+      // A CR LF that spans two chunks ends one line.
       let from = isAfterReturn && chunk[0] === lineFeed ? 1 : 0;
       isAfterReturn = chunk.at(-1) === carriageReturn;
       for (const end of lineEnds(chunk, from)) {
@@ -85,7 +83,7 @@ function* lineEnds(chunk: Buffer, from: number): Generator<number> {
   }
 }
 
-/** Decompresses input that gzip has compressed. Reading it throws `CommandFailure` if it is cut off or damaged. */
+/** Decompresses input that gzip has compressed. Reading it throws `CommandFailure` if it is truncated or corrupt. */
 export async function unzipped(source: Chunks): Promise<Chunks> {
   const { start, all } = await peeked(source);
   if (start[0] !== 0x1f || start[1] !== 0x8b) return all;
@@ -99,7 +97,7 @@ async function* decompressed(chunks: Chunks): AsyncGenerator<Buffer> {
     yield* chunks;
   } catch (error) {
     if (!isError(error) || !('errno' in error) || 'syscall' in error) throw error;
-    throw new CompressionBroken(`The compressed input is cut off or damaged: ${error.message}.`, {
+    throw new CompressionBroken(`The compressed input is cut off or corrupt: ${error.message}.`, {
       cause: error,
     });
   }
@@ -124,7 +122,7 @@ async function* asUtf8(source: Chunks): AsyncGenerator<Buffer> {
   }
 }
 
-/** The first three bytes, or fewer at the end, and everything with them. */
+/** The first three bytes, or fewer at the end, and the whole input including them. */
 export async function peeked(source: Chunks): Promise<{ readonly start: Buffer; readonly all: Chunks }> {
   const chunks = source[Symbol.asyncIterator]();
   const read: Buffer[] = [];

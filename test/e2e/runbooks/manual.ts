@@ -45,7 +45,7 @@ export async function planAndApply(
 ): Promise<void> {
   await eventually(async () => {
     if (await isDone()) return;
-    const [, number] = /^To do it: .* apply (\d+)/m.exec(await type(plan)) ?? [];
+    const [, number] = /^To apply it: .* apply (\d+)/m.exec(await type(plan)) ?? [];
     assert.ok(number !== undefined, 'no plan was printed');
     assert.match(await type(apply.replace(/ apply \d+/, ` apply ${number}`)), /^Done after/m);
     assert.ok(await isDone());

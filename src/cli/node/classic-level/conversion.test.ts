@@ -20,7 +20,7 @@ import { classicLevelFolder, convertClassicLevel } from './conversion.ts';
 
 const fixture = join(import.meta.dirname, '../../../../test/fixtures/classic-level');
 
-/** A record as its node reported it: a line with the key in base64, the stamp, and the checksum of the version. */
+/** A record as its node reported it: a line with the key in base64, the timestamp, and the checksum of the version. */
 interface Held {
   readonly records: readonly string[];
   readonly hints: Readonly<Record<string, number>>;
@@ -89,7 +89,7 @@ async function assertHolds(store: Store, expected: Held): Promise<void> {
   assert.deepEqual(store.status().quarantined, []);
 }
 
-test('a log takes over records, tombstones, hints, floors and losses from classic-level', async () => {
+test('records, tombstones, hints, floors and known losses are converted from classic-level to the log', async () => {
   const disk = await diskOf('n1');
   const before = await loadNodeState(disk);
   const store = await openConverted(disk);
@@ -108,7 +108,7 @@ test('a log takes over records, tombstones, hints, floors and losses from classi
 test('a conversion that is cut short anywhere loses nothing and doubles nothing', async () => {
   const whole = await diskOf('n1');
   await (await openConverted(whole)).close();
-  // Every third operation, with both fates of unsynced data in turn.
+  // Every third operation, with unsynced data alternately kept and lost.
   for (let at = 0; at < whole.operations; at += 3) {
     const disk = await diskOf('n1');
     disk.crashFate = at % 2 === 0 ? 'lose' : 'tear';
@@ -137,7 +137,7 @@ test('after two changes of the engine both halves are merged, and the later vers
   await store.close();
 });
 
-test('what is damaged is reported and kept, and all the rest is taken over', async () => {
+test('corrupt data is reported and kept, and the rest is converted', async () => {
   const disk = await diskOf('n1');
   disk.corrupt(`${classicLevelFolder}/000012.ldb`, 8_000, 1);
   const store = await openConverted(disk);
@@ -150,7 +150,7 @@ test('what is damaged is reported and kept, and all the rest is taken over', asy
   assert.deepEqual(await disk.list(classicLevelFolder), []);
 });
 
-test('a database whose list of tables is damaged is refused with what to do, and left as it is', async () => {
+test('a database with a corrupt manifest is refused with advice, and left unchanged', async () => {
   const disk = await diskOf('n1');
   disk.writeNow(`${classicLevelFolder}/CURRENT`, new TextEncoder().encode('nonsense'));
   const before = disk.paths();

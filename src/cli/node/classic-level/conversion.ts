@@ -2,10 +2,9 @@
  * compat(0.1.0): merges the data of a `classic-level` database into the log. That release offered this LevelDB database as an
  * alternative to the log.
  *
- * If `engine` was changed, a directory has both, and neither knows of the other. A version forgotten below
- * one stability floor may survive only in the other store, so the lower floor of each partition counts. Each
- * store also has the records that the other lacks since the change, so a record is missing only if both
- * stores have lost it, or bytes are damaged.
+ * If `engine` was changed, a directory has both, and neither knows of the other. A version purged below one stability floor may
+ * survive only in the other store, so the lower floor of each partition counts. Each store also has the records that the other
+ * lacks since the change, so a record is missing only if both stores have lost it, or bytes are corrupt.
  *
  * The database is deleted once everything is durable elsewhere. An interrupted conversion begins again with
  * the first row: merging twice changes nothing.
@@ -63,14 +62,10 @@ class Conversion {
   /** Returns whether the database was set aside because some of it was unreadable. */
   async run(): Promise<boolean> {
     const { disk, observer, random, clock, partitions } = this.#options;
-    observer.log(
-      'info',
-      'conversion.started',
-      'the data of the engine classic-level are taken over into the log',
-    );
+    observer.log('info', 'conversion.started', 'converting the classic-level data to the log');
     const { floors, doubt } = await this.#readSettings();
     await this.#joinFloors(floors);
-    // Everything is synced at the end. The limits are off, because the data was already stored once.
+    // Everything is fsynced at the end. The limits are off, because the data was already stored once.
     const store = await openLogStore({
       ...this.#options,
       durability: { mode: 'never' },
@@ -87,7 +82,7 @@ class Conversion {
     } finally {
       await store.close();
     }
-    // Peers have heard of a longer log of this node.
+    // Peers remember positions in a longer log of this node, so start a new log generation.
     await beginGeneration(disk, random);
     observer.log('info', 'conversion.finished', `${records} records of classic-level are in the log now`, {
       records,
@@ -98,7 +93,7 @@ class Conversion {
     await disk.rename(classicLevelFolder, aside);
     await disk.syncDirectory(quarantineDirectory);
     await disk.syncDirectory('');
-    observer.log('error', 'conversion.damage', `what could not be read of classic-level is kept in ${aside}`);
+    observer.log('error', 'conversion.damage', `the unreadable classic-level data is kept in ${aside}`);
     return true;
   }
 
@@ -172,7 +167,7 @@ class Conversion {
     return records;
   }
 
-  /** Undefined if the row is damaged. */
+  /** Undefined if the row is corrupt. */
   #recordOf({ key: row, value }: Row): StoredRecord | undefined {
     const key = row.subarray(2 + (row[1] ?? 0) + tokenBytes);
     try {
@@ -193,7 +188,7 @@ class Conversion {
 
   #noteDamage(what: string): void {
     this.#isDamaged = true;
-    this.#options.observer.log('error', 'conversion.damage', `${what}; the other owners hold the data`);
+    this.#options.observer.log('error', 'conversion.damage', `${what}; the other replicas hold the data`);
   }
 }
 

@@ -11,7 +11,7 @@
 
 import type { DiskFile } from '../../../ports/disk.ts';
 
-/** Called for damaged bytes. */
+/** Called for corrupt bytes. */
 export type OnDamage = (damage: {
   readonly file: string;
   readonly offset: number;
@@ -22,7 +22,7 @@ const blockBytes = 32 * 1024;
 const pieceHeaderBytes = 7;
 const [wholeRecord, recordStart, recordEnd] = [1, 2, 4];
 
-/** The records of a log. A record cut off at the end by a crash is no damage: it was never acknowledged. */
+/** The records of a log. A last record truncated by a crash is not corruption: it was never acknowledged. */
 export async function* logRecords(file: DiskFile, onDamage: OnDamage): AsyncGenerator<Uint8Array> {
   const size = await file.size();
   const block = new Uint8Array(blockBytes);
@@ -39,7 +39,7 @@ export async function* logRecords(file: DiskFile, onDamage: OnDamage): AsyncGene
       const isIntact = end <= length && readMasked(block, at) === crc32c(block, at + 6, end);
       const begins = kind === wholeRecord || kind === recordStart;
       if (!isIntact || (!begins && pieces === undefined) || (begins && pieces !== undefined)) {
-        onDamage({ file: file.path, offset: start + at, reason: 'a record of the log is not whole' });
+        onDamage({ file: file.path, offset: start + at, reason: 'a log record is incomplete' });
         pieces = undefined;
       }
       if (!isIntact) break;

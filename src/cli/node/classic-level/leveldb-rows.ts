@@ -1,9 +1,9 @@
 /**
  * compat(0.1.0): reads the rows of a LevelDB database, and leaves its folder unchanged.
  *
- * A key may lie in several tables and in the log, with all versions written over time. The rows are merged in
- * key order, and the newest entry of each key counts. Memory holds the log, which LevelDB lets grow to 4 MiB,
- * and one block of each table that overlaps at the current key.
+ * A key may be in several tables and in the log, with all versions written over time. The rows are merged in key order, and the
+ * newest entry of each key counts. Memory holds the log, which LevelDB lets grow to 4 MiB, and one block of each table that
+ * overlaps at the current key.
  */
 
 import { compareBytes } from '../../../core/bytes.ts';
@@ -218,6 +218,6 @@ function unreadable(folder: string, reason: string): StoreError {
   return new StoreError(
     'LOG_CORRUPT',
     `the database in ${folder} can't be read: ${reason}. Restore it from a backup, or move the whole data ` +
-      'directory away and start empty: the other owners then refill this node.',
+      'directory away and start empty: this node is then rebuilt from the other replicas.',
   );
 }

@@ -1,5 +1,5 @@
 /**
- * compat(0.1.0): reads LevelDB's table files: sorted entries in blocks, each compressed by itself (`doc/table_format.md` of
+ * compat(0.1.0): reads LevelDB's table files: sorted entries in blocks, each compressed separately (`doc/table_format.md` of
  * LevelDB 1.20, `format_description.txt` of Snappy).
  *
  *   table     data blocks · … · index block · footer: two block handles, zeros, u64 magic number
@@ -26,7 +26,7 @@ const footerBytes = 48;
 const blockTrailerBytes = 5;
 const sequenceBytes = 8;
 
-/** The entries of a table in order, a block at a time. Damaged blocks are left out. */
+/** The entries of a table in order, a block at a time. Corrupt blocks are left out. */
 export async function* tableBlocks(
   file: DiskFile,
   onDamage: OnDamage,
@@ -35,7 +35,7 @@ export async function* tableBlocks(
   const footer = new Uint8Array(footerBytes);
   await file.read(footer, Math.max(0, size - footerBytes));
   const isTable = readLittle32(footer, 40) === 0x8b80fb57 && readLittle32(footer, 44) === 0xdb477524;
-  if (!isTable) return onDamage({ file: file.path, offset: 0, reason: 'it does not end as a table does' });
+  if (!isTable) return onDamage({ file: file.path, offset: 0, reason: 'the table footer is missing' });
   const handles = new LittleCursor(footer);
   readHandle(handles);
   const index = await readBlock(file, readHandle(handles), onDamage);

@@ -4,8 +4,8 @@
  *
  *   file appendonly.aof.2.base.rdb seq 2 type b
  *
- * The base (`b`) and the increments (`i`) behind it are one append-only file together. History (`h`) is about to be deleted.
- * As in Redis, comments and unknown pairs are ignored, and any other line that can't be read is an error.
+ * The base (`b`) and the increments (`i`) after it are one append-only file together. History (`h`) is about to be deleted. As in
+ * Redis, comments and unknown pairs are ignored, and any other line that can't be read is an error.
  */
 
 import { readdir, readFile } from 'node:fs/promises';

@@ -7,7 +7,7 @@ import { copyElements, elementsIn } from './changed-elements.ts';
 import { DatabaseClients } from './database-clients.ts';
 import { CommandSender } from './sent-commands.ts';
 
-test('the fields that a command names are copied with the expiries that they have by now', async (t) => {
+test('the fields that a command names are copied with their current expiries', async (t) => {
   const [source, target] = [await startRedisHarness(t), await startRedisHarness(t)];
   using server = new DatabaseClients({ address: { host: '127.0.0.1', port: source.port } });
   using sender = new CommandSender({ address: { host: '127.0.0.1', port: target.port } });

@@ -1,6 +1,6 @@
 /**
- * Copies single elements of long hashes, sets and sorted sets. A command names the elements that it changes, and these
- * are copied as they are by now. So an element may be copied twice, and values in between may be missed.
+ * Copies single elements of large hashes, sets and sorted sets. A command names the elements that it changes, and these are copied
+ * with their current values. So an element may be copied twice, and values in between may be missed.
  *
  * The key itself must have been copied before. Commands that name no elements, such as `DEL`, `ZPOPMIN` or `EXPIRE`, have the
  * whole key copied again, and so has every change of a list or a stream.
@@ -27,7 +27,7 @@ const elementsAtOnce = 500;
 /** Replies of `HPEXPIRETIME`. */
 const [noExpiry, noField] = [-1, -2];
 
-/** The places of elements among the words of a command: the first one, and the distance to the next. */
+/** The positions of elements among the arguments of a command: the first position, and the stride. */
 const places: ReadonlyMap<string, readonly [kind: Kind, first: number, step: number]> = new Map([
   ['hset', ['hash', 2, 2]],
   ['hmset', ['hash', 2, 2]],
@@ -64,7 +64,7 @@ export function elementsIn(words: readonly Buffer[]): ChangedElements | undefine
   return changed(kind, names);
 }
 
-/** The fields of a command that counts them, of which each has `step` words. */
+/** The fields after `FIELDS <count>` in a command; each field takes `step` arguments. */
 function fieldsIn(words: readonly Buffer[], step: number): ChangedElements | undefined {
   const at = words.findIndex((word, index) => index > 1 && /^fields$/i.test(String(word)));
   const listed = words.slice(at + 2, at + 2 + step * Number(words[at + 1]));
@@ -136,7 +136,7 @@ export async function copyElements(
       for (const outcome of outcomes) if (outcome.status === 'rejected') throw outcome.reason;
       if (gone.length > 0 && (await mayRemove())) await sender.repeatable(database, remove, key, ...gone);
     } catch (error) {
-      // The key has another type by now, or its elements are so long that they have to come in parts.
+      // The key has another type by now, or its elements are so large that they have to come in parts.
       if (error instanceof KeyRefused) return false;
       throw error;
     }
@@ -144,7 +144,7 @@ export async function copyElements(
   return true;
 }
 
-/** An element as the command that puts it has it. */
+/** The arguments for one element in `HSET`, `SADD` or `ZADD`. */
 function wordsOf(kind: Kind, name: Buffer, value: RedisReply | undefined): readonly Word[] {
   if (kind === 'set') return [name];
   const word = Buffer.isBuffer(value) ? value : String(value);

@@ -1,6 +1,6 @@
 /**
- * The keys that a command changes, or whether it changes the libraries of functions. The server that sends the command
- * tells them, also for commands that this store lacks.
+ * Determines the keys that a replicated command changes, or whether it changes the function libraries. The key positions come from
+ * the source server (`COMMAND`), so commands that this store lacks work too.
  */
 
 import { databaseCount } from '../../../frontends/redis/database.ts';
@@ -13,7 +13,7 @@ interface Places {
   readonly first: number;
   readonly last: number;
   readonly step: number;
-  /** Only the other words tell them. */
+  /** The key positions depend on the arguments (`movablekeys`). */
   readonly isMovable: boolean;
 }
 
@@ -84,7 +84,7 @@ function namesAt({ first, last, step }: Places, words: readonly Buffer[]): reado
   return words.slice(first, end + 1).filter((_, index) => index % step === 0);
 }
 
-/** A command with its subcommands, as `COMMAND` tells them. */
+/** A command with its subcommands, as `COMMAND` reports them. */
 function placesOf(command: RedisReply): [string, Places][] {
   if (!Array.isArray(command)) return [];
   const [name, , flags, first, last, step, , , , subcommands] = command as readonly RedisReply[];

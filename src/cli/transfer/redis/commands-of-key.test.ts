@@ -111,7 +111,7 @@ test('all types come back from the commands that make them, in their databases a
   assert.deepEqual([...(harness.node.records.get('string')?.version.value ?? [])], [0, 255, 10]);
 });
 
-test('libraries of functions become the commands that load them', async (t) => {
+test('function libraries become the commands that load them', async (t) => {
   const harness = await startRedisHarness(t);
   const code = "#!lua name=limits\nredis.register_function('one', function() return 1 end)";
   await harness.ask('FUNCTION', 'LOAD', code);
@@ -127,7 +127,7 @@ test('libraries of functions become the commands that load them', async (t) => {
   assert.deepEqual(commands, multibulk('FUNCTION', 'LOAD', 'REPLACE', code));
 });
 
-test('several values of one key are refused: Redis has one', () => {
+test('a key with siblings is refused, because a Redis key has one value', () => {
   const part = { key: Buffer.from('a'), value: Buffer.from('x'), contentType: siblingsType, isLast: true };
   assert.throws(() => new CommandWriter().commandsOf(part), StoreError);
 });

@@ -1,6 +1,6 @@
 /**
- * Keys as commands that make them, as `redis-cli --pipe` takes them. All types are written as Redis itself writes them to its
- * append-only file; streams need Redis 7, and fields that expire Redis 7.4 or Valkey 9.
+ * Converts keys to the Redis commands that create them, for `redis-cli --pipe`. All types are written as in Redis' own append-only
+ * file. Streams need Redis 7, and expiring hash fields need Redis 7.4 or Valkey 9.
  */
 
 import { equalBytes } from '../../../core/bytes.ts';
@@ -26,13 +26,10 @@ const entriesAtOnce = 500;
 export class CommandWriter {
   /** The database of the last key that was written. */
   #database: number | undefined;
-  /** The groups and counters of long streams whose last part is still to come. */
+  /** The groups and counters of large streams whose last part is still to come. */
   readonly #streams = new Map<string, StreamContent>();
 
-  /**
-   * Empty for keys that no database shows, except for the libraries of functions. Throws `StoreError` for a key that
-   * Redis can't hold.
-   */
+  /** Empty for keys that no database shows, except for the function libraries. Throws `StoreError` for a key that Redis can't hold. */
   commandsOf(part: ExportedPart): Buffer {
     const { key: stored, value, contentType = '', expiresAtMs = 0, first = 0, isLast } = part;
     if (equalBytes(stored, storedLibrariesKey)) return librariesIn(part);
@@ -108,7 +105,7 @@ function entriesOf(collection: Exclude<Collection, { readonly kind: 'stream' }>)
   }
 }
 
-/** The marks and groups of a stream, which refer to its entries. */
+/** The counters and consumer groups of a stream, which refer to its entries. */
 function endOfStream(
   key: Uint8Array,
   content: StreamContent,

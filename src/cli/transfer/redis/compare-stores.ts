@@ -1,6 +1,6 @@
 /**
- * Compares a Redis server with a cluster, key by key, while both go on. A key that differs is looked at again for some seconds:
- * by then the cluster should have a value that the server had meanwhile.
+ * Compares a Redis server with a cluster, key by key, while both are in use. A key that differs is compared again for some
+ * seconds: by then the cluster should have a value that the server had meanwhile.
  */
 
 import { createHash } from 'node:crypto';
@@ -23,7 +23,7 @@ import { shownKeyOf, type RedisKey } from './store-keys.ts';
 
 /** 10 s together. */
 const pausesMsDefault = [50, 150, 300, 500, 1_000, 2_000, 3_000, 3_000];
-/** Servers that tell how much time is left, instead of an instant, are read a moment too late. */
+/** Expiries are read as remaining time (`PTTL`), so the two sides differ by the delay between the reads. */
 const expiryToleranceMs = 1_000;
 /** Half a minute in all: the comparison can wait, and the clients of the server can't. */
 const patience = { triesMax: 100, pauseMs: 300 } as const;
@@ -31,7 +31,7 @@ const patience = { triesMax: 100, pauseMs: 300 } as const;
 export interface Comparison {
   readonly equal: number;
   readonly different: number;
-  /** Keys that changed whenever they were looked at. */
+  /** Keys that changed between the comparisons, and never matched. */
   readonly busy: number;
 }
 
@@ -40,7 +40,7 @@ export interface CompareOptions {
   readonly cluster: NodeClients;
   readonly task: LongTask;
   readonly onDifference: (key: string, reason: string) => void;
-  /** The pauses before keys that differ are looked at again. */
+  /** The pauses before keys that differ are compared again. */
   readonly pausesMs?: readonly number[];
 }
 
@@ -106,7 +106,7 @@ export async function compareStores(options: CompareOptions): Promise<Comparison
   return { equal: compared - suspects.length, different: different.length, busy };
 }
 
-/** Whether the cluster has the value that the server has, or one that it had since the first look. */
+/** Whether the cluster has the value that the server has, or a value that the server had since the first comparison. */
 async function isEqual(suspect: Suspect, { there, cluster }: Sides): Promise<boolean> {
   const { key, had } = suspect;
   try {
@@ -118,7 +118,7 @@ async function isEqual(suspect: Suspect, { there, cluster }: Sides): Promise<boo
     suspect.difference = differenceBetween(expected, found) ?? '';
     return had.some((look) => differenceBetween(look, found) === undefined);
   } catch (error) {
-    // The key has gone to another server of its Redis Cluster.
+    // The key has moved to another server of its Redis Cluster.
     if (error instanceof KeyElsewhere) return true;
     if (!(error instanceof StoreError)) throw error;
     suspect.difference = error.message;
@@ -133,7 +133,7 @@ async function lookAt(key: RedisKey, source: KeySource): Promise<Look> {
   return { isThere: value !== undefined, contentType, hash, expiresAtMs };
 }
 
-/** Asks the server again that has too much to do, or is started anew. */
+/** Retries a read while the server is busy or restarting. */
 async function patiently<Result>(read: () => Promise<Result>): Promise<Result> {
   for (let tries = 1; ; tries++) {
     try {
@@ -155,7 +155,7 @@ function differenceBetween(expected: Look, found: Look): string | undefined {
   return isSameExpiry ? undefined : 'it expires at another time in the cluster';
 }
 
-/** Hashes and sets have no order, and a stream changes by itself when its consumers are seen. */
+/** Hashes and sets have no order, and a stream has last-seen times of consumers, which change without a write. */
 function comparable({ value = new Uint8Array(0), contentType = '' }: KeyVersion): string {
   const collection = decodeCollection({ value, contentType }, Infinity);
   if (collection === undefined) return Buffer.from(value).toString('latin1');

@@ -1,6 +1,6 @@
 /**
- * Copies the keys that have changed on a Redis server, as they are by then, many at once. A slow key, such as a long
- * list, does not delay the others.
+ * Copies the keys that have changed on a Redis server, with their current values, many at once. A slow key, such as a large list,
+ * does not delay the others.
  */
 
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -22,7 +22,7 @@ import { libraries, shownNameOf, type RedisKey } from './store-keys.ts';
 const pauseMs = 20;
 const retryMs = 300;
 const keysAtOnce = 128;
-/** Collections of so many bytes are copied whole once, and then by their elements. */
+/** Collections of at least this size are copied whole once, and then by their elements. */
 const longBytes = 64 * 1024;
 
 export interface CopierOptions {
@@ -37,7 +37,7 @@ export interface CopierOptions {
   readonly onTrouble: (error: Error) => void;
 }
 
-/** A database of which all keys may have changed, or the cluster may have extra ones. */
+/** A database that needs a full scan: any of its keys may have changed, or the cluster may have extra keys. */
 interface Unsure {
   readonly isChanged: boolean;
   readonly since: StreamPlace;
@@ -53,10 +53,10 @@ export class Copier {
   isPaused = true;
   readonly #options: CopierOptions;
   readonly #unsure = new Map<number, Unsure>();
-  /** The names of long collections that are in the cluster. */
+  /** The names of large collections that are in the cluster. */
   #long = new Set<string>();
   #copying = 0;
-  /** Why it begins nothing at the moment. */
+  /** The error that currently blocks new copies. */
   failure: unknown;
   #isStopped = false;
 
@@ -71,7 +71,7 @@ export class Copier {
       .toSorted((one, other) => one.since.offset - other.since.offset)[0];
   }
 
-  /** All keys of some databases may have changed, or there may be some that only the cluster has. */
+  /** Marks databases for a full scan: any key may have changed, or the cluster may have extra keys. */
   doubt(indexes: Iterable<number>, { isChanged, since }: Omit<Unsure, 'sinceMs'>): void {
     for (const index of indexes) {
       const held = this.#unsure.get(index);
@@ -81,7 +81,7 @@ export class Copier {
     if (isChanged) this.#long = new Set();
   }
 
-  /** Copies until `stop`. Rejects with an error that a retry can't mend. */
+  /** Copies until `stop`. Rejects with an error that a retry can't fix. */
   async run(): Promise<void> {
     while (!this.#isStopped) {
       if (this.#copying === 0) {
@@ -101,7 +101,7 @@ export class Copier {
     await this.pause();
   }
 
-  /** Stops starting copies, and waits for the running ones. */
+  /** Stops starting copies, and waits for the copies in flight. */
   async pause(): Promise<void> {
     this.isPaused = true;
     while (this.#copying > 0) await sleep(pauseMs);
@@ -159,7 +159,7 @@ export class Copier {
       }
       this.refused.delete(name);
     } catch (error) {
-      // Its own follower copies it.
+      // The follower of the server that has the key copies it.
       if (error instanceof KeyElsewhere) return;
       // A second attempt may work a moment later.
       if (error instanceof KeyUnavailable) throw new CommandFailure(error.message, { cause: error });
@@ -172,7 +172,7 @@ export class Copier {
     const { server, source, node } = this.#options;
     const { name, elements } = pending;
     const mayRemove = (): Promise<boolean> => this.#mayRemove(key.database);
-    // The set is replaced when all keys go. Keep the old one, so that this key is not added to the new set.
+    // The set is replaced when a database is flushed. Keep the old set, so that this key is not added to the new set.
     const long = this.#long;
     if (elements !== undefined && long.has(name)) {
       const { sender } = node;
@@ -209,7 +209,7 @@ export class Copier {
       if (this.#unsure.get(database) === each) this.#unsure.delete(database);
   }
 
-  /** Waits, and moves to another node if the node has failed. Rethrows errors that a retry can't mend. */
+  /** Waits, and moves to another node if the node has failed. Rethrows errors that a retry can't fix. */
   async recover(error: unknown): Promise<void> {
     if (!(error instanceof CommandFailure) || error instanceof LossUnconfirmed) throw error;
     this.#options.onTrouble(error);

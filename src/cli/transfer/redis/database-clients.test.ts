@@ -8,7 +8,7 @@ import { createServer as createEncryptedServer } from 'node:tls';
 
 import { DatabaseClients } from './database-clients.ts';
 
-test('a connection that has ended while nobody used it is made anew', async (context) => {
+test('an idle connection that was closed is reopened', async (context) => {
   const sockets: Socket[] = [];
   const server = createServer((socket) => {
     sockets.push(socket.on('data', () => socket.write('+OK\r\n')).on('error', () => {}));

@@ -1,4 +1,4 @@
-/** Connections to a server, one for each of its databases, made when they are needed and anew when they were lost. */
+/** Connections to a server, one for each of its databases, opened on demand and reopened when lost. */
 
 import { formatAddress } from '../../address.ts';
 import { UsageFailure } from '../../command-failure.ts';
@@ -11,7 +11,7 @@ export class NoSuchDatabase extends Error {}
 export class DatabaseClients implements Disposable {
   readonly #server: RedisServer;
   readonly #clients = new Map<number, Promise<RedisClient>>();
-  /** The only run of the server that may answer. */
+  /** The `run_id` that the server must have; undefined to accept any. */
   run: string | undefined;
 
   constructor(server: RedisServer) {
@@ -31,7 +31,7 @@ export class DatabaseClients implements Disposable {
   /** Rejects with `ConnectionLost` if there can be no connection, or with `NoSuchDatabase`. */
   async in(database: number): Promise<RedisClient> {
     const held = this.#clients.get(database);
-    // A connection ends after a minute without use.
+    // A connection closes after a minute without use.
     if (held !== undefined && (await held).isLost && this.#clients.get(database) === held)
       this.#clients.delete(database);
     const client = this.#clients.get(database) ?? this.#open(database);
@@ -44,7 +44,7 @@ export class DatabaseClients implements Disposable {
     }
   }
 
-  /** The clock of the server minus the one here. */
+  /** The server's clock minus the local clock. */
   async aheadMs(): Promise<number> {
     const client = await this.in(0);
     const askedAtMs = Date.now();
@@ -67,7 +67,7 @@ export class DatabaseClients implements Disposable {
     const client = await RedisClient.connect(this.#server);
     try {
       if (run !== undefined && stateIn(String(await client.ask('INFO', 'server'))).run !== run)
-        throw new ConnectionLost(`${formatAddress(this.#server.address)} was started anew.`);
+        throw new ConnectionLost(`${formatAddress(this.#server.address)} has restarted.`);
       if (database !== 0) await select(client, database);
       return client;
     } catch (error) {

@@ -1,7 +1,7 @@
 /**
  * Keys that a cluster has and the Redis server lacks. Each may be the last copy: the server may have come back empty or with an
- * old snapshot, was flushed, or is another one. So if there are more of them than changes can explain, the user must
- * confirm their deletion.
+ * old snapshot, may have been flushed, or may be a different server. So if there are more of them than changes can explain, the
+ * user must confirm their deletion.
  */
 
 import { CommandFailure } from '../../command-failure.ts';
@@ -12,10 +12,12 @@ import type { NodeClients } from './node-clients.ts';
 import { keyCountOf } from './server-state.ts';
 import { shownKeyOf, type RedisKey } from './store-keys.ts';
 
-/** Going on would destroy keys that only the cluster has, and the user has not agreed to that. */
+/** Continuing would destroy keys that only the cluster has, and the user has not confirmed that. */
 export class LossUnconfirmed extends CommandFailure {
   constructor(reason: string) {
-    super(`${reason}\nNothing was deleted or replaced. If this may be lost, add --accept-loss.`);
+    super(
+      `${reason}\nNothing was deleted or replaced. To continue and lose this data in the cluster, add --accept-loss.`,
+    );
   }
 }
 
@@ -28,7 +30,7 @@ export interface ExtraKeysOptions {
   readonly acceptsLoss: boolean;
 }
 
-/** Keys that may have been deleted without a command in the stream, as a share of those that the server has. */
+/** Keys that may have been deleted without a command in the stream, as a fraction of the server's keys. */
 const untoldShareMax = 0.1;
 /** The share of keys that may be left from before, in a cluster that never followed the server. */
 const foreignShareMax = 0.01;

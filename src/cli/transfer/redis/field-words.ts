@@ -2,7 +2,7 @@
 
 import type { Word } from './resp.ts';
 
-/** The last words of a command on some fields. */
+/** The trailing `FIELDS <count> <name>…` arguments of a command. */
 export function fieldWords(names: readonly Word[]): readonly Word[] {
   return ['FIELDS', String(names.length), ...names];
 }

@@ -72,7 +72,7 @@ function valueIn({ node }: Harness, key: string): string | undefined {
   return version === undefined || version.tombstone ? undefined : Buffer.from(version.value).toString();
 }
 
-test('first comes the snapshot, then each change, and after a restart what was missed', async (t) => {
+test('the snapshot is copied first, then each change, and after a restart the missed changes', async (t) => {
   const [server, cluster] = await bothSides(t);
   await server.change('SET', 'n', '5');
   await server.change('SET', 'old', 'x');
@@ -95,7 +95,7 @@ test('first comes the snapshot, then each change, and after a restart what was m
   assert.equal(server.snapshots, 1);
 });
 
-test('a lost connection is taken up where it was, or all begins anew without the keys that have gone', async (t) => {
+test('after a lost connection the follower resumes, or runs a full sync that drops deleted keys', async (t) => {
   const [server, cluster] = await bothSides(t);
   await server.change('SET', 'a', '1');
   await server.change('SET', 'gone', '1');
@@ -130,7 +130,7 @@ test('keys that only the cluster has stay, unless they are to be deleted', async
 
 const lossUnconfirmed = /Nothing was deleted or replaced.*--accept-loss/s;
 
-test('a server that comes back without its keys takes none away, unless that is asked for', async (t) => {
+test('a server that restarts empty causes no deletes without --accept-loss', async (t) => {
   const [server, cluster] = await bothSides(t);
   for (const key of ['a', 'b', 'c']) await server.change('SET', key, '1');
   const first = following(t, server, cluster);
@@ -148,7 +148,7 @@ test('a server that comes back without its keys takes none away, unless that is 
   assert.equal((await second.stop()).isWhole, true);
 });
 
-test('a server that comes back empty replaces no counter, also where nothing is to be deleted', async (t) => {
+test('a server that restarts empty overwrites no counter, even without --delete', async (t) => {
   const [server, cluster] = await bothSides(t);
   for (const key of ['a', 'b', 'counter']) await server.change('SET', key, '1000');
   const first = following(t, server, cluster, false);
@@ -163,7 +163,7 @@ test('a server that comes back empty replaces no counter, also where nothing is 
   await accepting.stop();
 });
 
-test('keys that go from the cluster while it follows are named at the end, and come with the next call', async (t) => {
+test('keys that disappear from the cluster are reported at the end, and copied by the next run', async (t) => {
   const [server, cluster] = await bothSides(t);
   for (const key of ['a', 'b']) await server.change('SET', key, '1');
   const first = following(t, server, cluster);
@@ -175,7 +175,7 @@ test('keys that go from the cluster while it follows are named at the end, and c
   assert.deepEqual([(await second.stop()).lost, valueIn(cluster, 'a')], [[], '1']);
 });
 
-test('a server that was set back replaces nothing that is newer in the cluster', async (t) => {
+test('a server that was rolled back overwrites nothing newer in the cluster', async (t) => {
   const [server, cluster] = await bothSides(t);
   await server.change('SET', 'a', 'old');
   server.save();
@@ -187,13 +187,13 @@ test('a server that was set back replaces nothing that is newer in the cluster',
   await until(() => valueIn(cluster, 'a') === 'newer');
   t.mock.method(performance, 'now', () => now() + 10_000);
   server.restart();
-  const setBack = /was set back, .*the last \d+ B of changes/;
+  const setBack = /was rolled back, .*the last \d+ B of changes/;
   await assert.rejects(first.result, setBack);
   await assert.rejects(following(t, server, cluster).result, setBack);
   assert.equal(valueIn(cluster, 'a'), 'newer');
 });
 
-test('keys that all go at once stay in the cluster, unless that is asked for', async (t) => {
+test('flushed keys stay in the cluster without --accept-loss', async (t) => {
   const [server, cluster] = await bothSides(t);
   for (const key of ['a', 'b', 'c']) await server.change('SET', key, '1');
   const first = following(t, server, cluster);
@@ -211,7 +211,7 @@ test('keys that all go at once stay in the cluster, unless that is asked for', a
   await second.stop();
 });
 
-test('a saved place counts only while the cluster has what was copied, and nothing else writes there', async (t) => {
+test('a saved position is valid only while the cluster has the copied keys and no other client writes them', async (t) => {
   const [server, cluster] = await bothSides(t);
   for (const key of ['a', 'b', 'c']) await server.change('SET', key, '1');
   const first = following(t, server, cluster);
@@ -230,11 +230,11 @@ test('a saved place counts only while the cluster has what was copied, and nothi
   assert.equal(valueIn(cluster, 'a'), 'own');
 });
 
-test('a key has the time left that it has on the server, whatever the clocks are', async (t) => {
+test('a key keeps the TTL that it has on the server, despite clock skew', async (t) => {
   const [server, cluster] = await bothSides(t);
   const { here, isIdle } = asking(t, server, cluster);
   cluster.node.wallMs += 3_600_000;
-  // Redis 6.2 tells no instants.
+  // Redis 6.2 reports no absolute expiry times.
   server.answer = ([name]) => (name === 'PEXPIRETIME' ? '-ERR unknown command' : undefined);
   const { stop } = following(t, server, cluster);
   await isIdle();
@@ -243,11 +243,11 @@ test('a key has the time left that it has on the server, whatever the clocks are
   server.tell('MSET', ...keys.flatMap((key) => [key, '1']));
   await isIdle();
   assert.deepEqual((await stop()).refused, new Map());
-  // The clock of this cluster stands still while the test takes its time.
+  // The clock of this cluster is frozen while the test runs.
   for (const key of keys) assert.ok(Math.abs(Number(await here(`TTL ${key}`)) - 300) < 60, key);
 });
 
-test('an expiry of a snapshot keeps its distance from the clock of the server', () => {
+test('an expiry in a snapshot is interpreted by the clock of the server', () => {
   const [nowMs, hourMs] = [1_700_000_000_000, 3_600_000];
   const clocks = { serverAheadMs: -hourMs, clusterAheadMs: hourMs };
   assert.equal(expiryInCluster(nowMs - hourMs + 300_000, clocks, nowMs), nowMs + hourMs + 300_000);
@@ -312,7 +312,7 @@ test('a server with one database is followed, and of a Redis Cluster only what t
   assert.equal(valueIn(cluster, 'other'), '1');
 });
 
-test('a value that only later servers know keeps no other key away', async (t) => {
+test('a value of a newer server version does not block other keys', async (t) => {
   const [server, cluster] = await bothSides(t);
   server.isLater = true;
   await server.change('SET', 'a', '1');
@@ -322,7 +322,7 @@ test('a value that only later servers know keeps no other key away', async (t) =
   assert.equal((await stop()).isWhole, true);
 });
 
-test('a key whose copy takes long holds up no other', async (t) => {
+test('a key that is slow to copy does not delay other keys', async (t) => {
   const [server, cluster] = await bothSides(t);
   const { stop, shown } = following(t, server, cluster);
   await until(() => shown() !== '');
@@ -350,7 +350,7 @@ function asking(
 ): {
   readonly here: (line: string) => Promise<string>;
   readonly comes: (line: string, expected: string) => Promise<void>;
-  /** Resolves once all is copied that was told. */
+  /** Resolves once all replicated changes are copied. */
   readonly isIdle: () => Promise<void>;
 } {
   const clients = new DatabaseClients({ address: { host: '127.0.0.1', port } });
@@ -372,7 +372,7 @@ function asking(
 
 const names = Array.from({ length: 700 }, (_, index) => `${index}-${'x'.repeat(100)}`);
 
-test('a copy in another database comes, also of a key with the name of the option', async (t) => {
+test('COPY to another database is replicated, even for a key named like the DB option', async (t) => {
   const [server, cluster] = await bothSides(t);
   const { isIdle } = asking(t, server, cluster);
   const { stop } = following(t, server, cluster);
@@ -384,7 +384,7 @@ test('a copy in another database comes, also of a key with the name of the optio
   assert.equal(valueIn(cluster, '@db1/db'), '1');
 });
 
-test('of a long collection only the elements are copied that change', async (t) => {
+test('only the changed elements of a large collection are copied', async (t) => {
   const [server, cluster] = await bothSides(t);
   const { here, comes, isIdle } = asking(t, server, cluster);
   const [first = ''] = names;
@@ -420,7 +420,7 @@ test('of a long collection only the elements are copied that change', async (t) 
   assert.deepEqual((await stop()).refused, new Map());
 });
 
-test('a long collection that went with all other keys begins anew', async (t) => {
+test('a large collection is copied whole again after a flush', async (t) => {
   const [server, cluster] = await bothSides(t);
   const { here, comes, isIdle } = asking(t, server, cluster);
   const { stop } = following(t, server, cluster, false);
@@ -436,7 +436,7 @@ test('a long collection that went with all other keys begins anew', async (t) =>
   await stop();
 });
 
-test('libraries of functions come over, and so does each change of them', async (t) => {
+test('function libraries and their changes are replicated', async (t) => {
   const [server, cluster] = await bothSides(t);
   const codeOf = (name: string): string =>
     `#!lua name=${name}\nredis.register_function('${name}', function() return 1 end)`;
@@ -453,7 +453,7 @@ test('libraries of functions come over, and so does each change of them', async 
   assert.ok(has('second'));
 });
 
-test('what the cluster does not take is named, until it does', async (t) => {
+test('a key that the cluster refuses is reported until it is accepted', async (t) => {
   const server = await FollowedServer.start(t);
   const cluster = await startCluster(t, 200);
   await server.change('RPUSH', 'a', 'x'.repeat(201));
@@ -494,7 +494,7 @@ test('both sides are compared key by key, and differences are named', async (t) 
     'SET expiry 1',
   ])
     await setHere(...command.split(' '));
-  // One answer is that the node has too much to do.
+  // One reply says that the node is overloaded.
   cluster.node.read = () => {
     cluster.node.read = undefined;
     return Promise.resolve(tooFewAnswered);
@@ -514,7 +514,7 @@ test('both sides are compared key by key, and differences are named', async (t) 
   });
 });
 
-test('what a server had told and has taken with it makes the copy incomplete', async (t) => {
+test('the copy is incomplete if the server dies before its changed keys are read', async (t) => {
   const [server, cluster] = await bothSides(t);
   const { stop, shown } = following(t, server, cluster);
   await until(() => shown() !== '');
@@ -526,7 +526,7 @@ test('what a server had told and has taken with it makes the copy incomplete', a
   assert.equal((await stop()).isWhole, false);
 });
 
-test('a comparison goes on at another node when its own ends', async (t) => {
+test('a comparison fails over to another node when its node stops', async (t) => {
   const server = await FollowedServer.start(t);
   const [ended, other] = [await startCluster(t), await startCluster(t)];
   await server.run('SET', 'a', '1');
@@ -545,7 +545,7 @@ test('a comparison goes on at another node when its own ends', async (t) => {
   assert.deepEqual(counts, { equal: 1, different: 0, busy: 0 });
 });
 
-test('when a node ends, another one gets what has changed', async (t) => {
+test('when a node stops, changes are written through another node', async (t) => {
   const server = await FollowedServer.start(t);
   const [ended, cluster] = [await startCluster(t), await startCluster(t)];
   await server.change('SET', 'a', '1');
@@ -568,7 +568,7 @@ test('when a node ends, another one gets what has changed', async (t) => {
   assert.deepEqual((await result).refused, new Map());
 });
 
-test('a server that was never reached ends it, and so does one that refuses', async (t) => {
+test('following fails if the server was never reached, or refuses replication', async (t) => {
   const [server, cluster] = await bothSides(t);
   const options = {
     findNode: () => Promise.resolve({ address: { host: '127.0.0.1', port: cluster.port } }),

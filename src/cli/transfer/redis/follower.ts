@@ -1,12 +1,12 @@
 /**
- * Keeps a cluster in step with a Redis server: first the snapshot, then every key that changes, as it is by then.
+ * Replicates a Redis server into a cluster: first the snapshot, then the current value of every key that changes.
  *
- * The stream of changes only tells which keys to copy. So a hot key is copied once for many changes. When the stream, a
- * node or this program breaks off, keys that may have been missed are copied once more. The place in the stream is
- * saved in the cluster, always after the keys that changed before it.
+ * The replication stream only says which keys to copy, so a hot key is copied once for many changes. When the stream, a node or
+ * this program fails, keys that may have been missed are copied again. The replication position is saved in the cluster, always
+ * after the keys that changed before it.
  *
- * The cluster may have the last copy. A server that came back without its data, or with old ones, changes nothing here
- * until the user agrees.
+ * The cluster may have the last copy. A server that came back without its data, or with old data, changes nothing in the cluster
+ * until the user confirms.
  */
 
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
@@ -38,25 +38,25 @@ import { keyOfName, libraries, nameOfKey, shownKeyOf, shownNameOf, type RedisKey
 
 const pauseMs = 20;
 const retryMsMin = 300;
-/** A server that can't take its snapshot tries it anew for each call. */
+/** Maximum backoff. Every attempt makes a server that failed to take its snapshot try again. */
 const retryMsMax = 10_000;
 const saveEveryMs = 1_000;
 /** A server that answers is asked every second, so that a silent server is never shown as `0.0 s behind`. */
 const silentMsMin = 3_000;
-/** With more refused keys everything is copied anew after a restart. */
+/** With more refused keys everything is copied again after a restart. */
 const refusedMax = 1_000;
-/** A server that comes back with a smaller share of its keys has lost them. */
+/** A server that comes back with less than this fraction of its keys has lost them. */
 const keptShareMin = 0.5;
 const allDatabases = Array.from({ length: databaseCount }, (_, index) => index);
 
 export interface FollowOptions extends NodeOptions {
   readonly server: RedisServer;
   readonly task: LongTask;
-  /** The folder of the snapshot until that is in the cluster. */
+  /** The folder of the snapshot until it is loaded into the cluster. */
   readonly folder: string;
   /** Keys that the server lacks are deleted. */
   readonly deletes: boolean;
-  /** Goes on even if the server has lost more than changes can explain. */
+  /** Continues even if the server has lost more than changes can explain. */
   readonly acceptsLoss?: boolean;
 }
 
@@ -66,7 +66,7 @@ export interface FollowResult {
   readonly refused: ReadonlyMap<string, string>;
   /** Keys that only the cluster has, in the databases that were searched. */
   readonly extra: number;
-  /** Copied keys that have gone from the cluster since, out of a sample. */
+  /** Copied keys that have disappeared from the cluster since, out of a sample. */
   readonly lost: readonly string[];
   /** Whether all changes of the server have arrived. */
   readonly isWhole: boolean;
@@ -74,14 +74,14 @@ export interface FollowResult {
   readonly silentMs: number;
 }
 
-/** Goes on until the task is interrupted. Throws `CommandFailure` where the server can't be followed. */
+/** Runs until the task is interrupted. Throws `CommandFailure` where the server can't be followed. */
 export async function follow(options: FollowOptions): Promise<FollowResult> {
   using server = new DatabaseClients(options.server);
   using node = await NodeClients.open(options);
   return await new Follower(options, { server, node }).run();
 }
 
-/** The clocks of both sides minus the one here. */
+/** The offsets of the server's clock and the cluster's clock from the local clock. */
 interface Clocks {
   readonly serverAheadMs: number;
   readonly clusterAheadMs: number;
@@ -109,14 +109,14 @@ class Follower {
   readonly #extra: ExtraKeys;
   readonly #copier: Copier;
   readonly #over = new AbortController();
-  /** The place up to which changes were read. */
+  /** The position up to which changes were read. */
   #place: FollowedPlace = { id: '', offset: 0, database: 0 };
-  /** The place to go on from, until the cluster has everything before `#place`. */
+  /** The position to resume from, until the cluster has everything before `#place`. */
   #former: FollowedPlace | undefined;
-  /** Keys that the cluster lacked when the place was read. */
+  /** Keys that the cluster lacked when the saved position was read. */
   #missing: readonly RedisKey[] | undefined;
   #settled = new SettledChanges();
-  /** The cluster has the snapshot, or all changes before a saved place. */
+  /** The cluster has the snapshot, or all changes before a saved position. */
   #isLoaded = false;
   /** The present reader of changes. */
   #replication: Replication | undefined;
@@ -126,9 +126,9 @@ class Follower {
   #saving: Promise<void> = Promise.resolve();
   #canSave = true;
   #wasReached = false;
-  /** All was read by then that the server had told. */
+  /** The last time at which the follower had read all changes of the server. */
   #heardAtMs = 0;
-  /** The number of keys that the server had by then. */
+  /** The number of keys that the server had at that time. */
   #serverKeys = 0;
   #trouble = '';
 
@@ -199,7 +199,7 @@ class Follower {
     return true;
   }
 
-  /** Finds out by a sample whether the cluster was emptied meanwhile. No change of the server would tell. */
+  /** Finds out by a sample whether the cluster was emptied meanwhile. No change of the server would reveal that. */
   async #lostKeys(): Promise<readonly RedisKey[]> {
     const copier = this.#copier;
     const lostOf = async (keys: readonly RedisKey[]): Promise<readonly RedisKey[]> => {
@@ -210,10 +210,10 @@ class Follower {
       return missing.filter((key) => !gone.has(key));
     };
     try {
-      // A key that comes and goes may be caught in between once.
+      // Checks twice: a key that is being created and deleted may look lost once.
       return await lostOf(await lostOf(await this.#someKeys()));
     } catch (error) {
-      // A server that was ended after its last change can't be asked.
+      // A server that was stopped after its last change can't be asked.
       if (error instanceof ConnectionLost) return [];
       throw error;
     }
@@ -256,7 +256,7 @@ class Follower {
     await this.#reading;
   }
 
-  /** Reads the place where a former call has ended. It counts only while nothing else writes the same keys. */
+  /** Reads the position that a previous run saved. It is valid only if no other client has written the same keys. */
   async #readPlace(): Promise<void> {
     const place = await this.#saved.read();
     const sample = place === undefined ? [] : await this.#someKeys();
@@ -264,7 +264,7 @@ class Follower {
     const [first] = written;
     if (first !== undefined && this.#options.acceptsLoss !== true) {
       throw new LossUnconfirmed(
-        `Others have written to the cluster since it followed ${this.#name}, such as ${shownKeyOf(first)}. All keys would be copied again, and replace that.`,
+        `Other clients have written to the cluster since it followed ${this.#name}, such as ${shownKeyOf(first)}. All keys would be copied again, overwriting those writes.`,
       );
     }
     if (first === undefined) this.#former = place;
@@ -284,34 +284,34 @@ class Follower {
     return found;
   }
 
-  /** Takes up a saved place. False if the cluster has lost keys that were copied up to there. */
+  /** Resumes from a saved position. False if the cluster has lost keys that were copied up to there. */
   async #goOn({ refused = [], hasExtra = false }: FollowedPlace): Promise<boolean> {
     const copier = this.#copier;
     await this.#caughtUp();
-    // The others are about to be copied, or were refused.
+    // The other missing keys are about to be copied, or were refused.
     const lost = (this.#missing ?? []).filter(
       (key) => !copier.isPending(key) && !refused.includes(nameOfKey(key)),
     );
     if ((await this.#source.missing(lost)).length < lost.length) {
-      remark('The cluster no longer has all that was copied to it: beginning anew.');
+      remark('The cluster no longer has all copied keys: starting a full sync.');
       this.#former = undefined;
       return false;
     }
-    remark('Going on where it was.');
+    remark('Resuming from the saved position.');
     for (const name of refused) copier.pending.add(keyOfName(name), this.#place);
     if (hasExtra) copier.doubt(allDatabases, { isChanged: false, since: this.#place });
     this.#beginCopying();
     return true;
   }
 
-  /** Brings in the snapshot of the server, while the changes behind it are read. */
+  /** Loads the snapshot of the server, while the changes after it are read. */
   async #beginAnew(replication: Replication): Promise<void> {
     const copier = this.#copier;
     await copier.pause();
     if (this.#isLoaded) this.#former = this.#copiedPlace;
     const former = this.#former;
     if (former !== undefined) {
-      remark('The server no longer has all changes since then: beginning anew.');
+      remark('The server no longer has all changes since the saved position: starting a full sync.');
       await this.#checkHistory(former, replication.state);
       await this.#checkKeyCount(former, replication.state);
     }
@@ -326,7 +326,7 @@ class Follower {
       unreadBytes,
       isFirst: former === undefined,
     });
-    // From here on the cluster is no more as it was there.
+    // From here on, the saved position no longer describes the cluster.
     this.#former = undefined;
     await this.#saved.delete();
     this.#settled = new SettledChanges();
@@ -334,36 +334,37 @@ class Follower {
     for (const key of extra) copier.pending.add(key, start);
     await this.#load(snapshot);
     if (this.#options.task.isInterrupted) return;
-    remark(`The snapshot is in the cluster, with ${copier.copied} keys. Now come the changes.`);
+    remark(`The snapshot is in the cluster, with ${copier.copied} keys. Now following changes.`);
     this.#beginCopying();
   }
 
-  /** A server that was set back has old values for keys that are newer here. */
+  /** A server that was rolled back has old values for keys that are newer here. */
   async #checkHistory(
     former: FollowedPlace,
     { run, histories, hasSnapshotOnly }: ServerState,
   ): Promise<void> {
     const { id, wasSetBack = this.#isLoaded && run !== this.#clients.server.run } = former;
-    // A snapshot without this history is from before it began.
+    // A snapshot without this replication id predates the replication stream.
     const reached = histories.get(id) ?? (wasSetBack && hasSnapshotOnly ? 0 : Infinity);
     const settled = this.#settled.offsetAt(performance.now());
     if (settled <= reached || this.#options.acceptsLoss === true) return;
-    // Another call must find that out, too.
+    // Save this, so that the next run detects it too.
     await this.#saved.write({ ...former, settled, wasSetBack: true });
     throw new LossUnconfirmed(
-      `${this.#name} was set back, as by an old snapshot: it lacks the last ${formatBytes(settled - reached)} of changes, which the cluster has.`,
+      `${this.#name} was rolled back, perhaps to an old snapshot: it lacks the last ${formatBytes(settled - reached)} of changes, which the cluster has.`,
     );
   }
 
   /**
-   * A server that came back empty begins its counters and lists anew, and these would replace the last copies. With `deletes` the
-   * search for extra keys finds that out; without, the cluster may have any number of its own.
+   * A server that came back empty starts its counters and lists from scratch, and they would overwrite the last copies. With
+   * `deletes`, the search for extra keys detects that. Without it the cluster may have any number of its own keys, so the server's
+   * key count is checked.
    */
   async #checkKeyCount(former: FollowedPlace, { keys, histories }: ServerState): Promise<void> {
     const { deletes, acceptsLoss = false } = this.#options;
     const [had, has] = [this.#serverKeys, keyCountOf(keys)];
     if (deletes || acceptsLoss || histories.has(former.id) || has >= had * keptShareMin) return;
-    // Another call must find that out, too.
+    // Save this, so that the next run detects it too.
     await this.#saved.write({ ...former, keys: had });
     throw new LossUnconfirmed(`${this.#name} has come back with ${has} keys, and had ${had}.`);
   }
@@ -435,7 +436,7 @@ class Follower {
     for (;;) {
       const { words, place } = await replication.next();
       const changed = await changes.by(words);
-      // Another one has begun.
+      // A newer connection has replaced this one.
       if (this.#replication !== replication) return;
       const since = this.#place;
       if (changed === 'libraries') copier.pending.add(libraries, since);
@@ -453,14 +454,14 @@ class Follower {
   }
 
   async #catchUp(): Promise<void> {
-    // Calls that come before the question is sent share its answer.
+    // Calls that come before the query is sent share its reply.
     await nextTurn();
     this.#catchingUp = undefined;
     const client = await this.#clients.server.in(0);
     const { offset } = stateIn(String(await client.ask('INFO', 'replication')));
     while (this.#place.offset < offset) {
       if (this.#replication === undefined)
-        throw new ConnectionLost(`${this.#name} has ended the connection.`);
+        throw new ConnectionLost(`${this.#name} has closed the connection.`);
       await sleep(1);
     }
   }
@@ -481,7 +482,7 @@ class Follower {
     return silentMs < silentMsMin ? 0 : silentMs;
   }
 
-  /** The place up to which the cluster has everything. */
+  /** The position up to which the cluster has everything. */
   get #copiedPlace(): FollowedPlace {
     const { id, offset, database } = this.#place;
     return { id, offset, database, ...this.#copier.oldest?.since };
@@ -515,13 +516,15 @@ class Follower {
       await this.#saved.write(place);
     } catch (error) {
       if (error instanceof KeyRefused) {
-        remark(`After a restart it would begin anew, since it can't save where it is: ${error.message}`);
+        remark(
+          `The replication position can't be saved, so a restart will need a full sync: ${error.message}`,
+        );
         this.#canSave = false;
       }
     }
   }
 
-  /** Once, however long it lasts. */
+  /** Reports an error once, however often it repeats. */
   #tellTrouble({ message }: Error): void {
     if (message !== this.#trouble) remark(`${message} Trying again.`);
     this.#trouble = message;

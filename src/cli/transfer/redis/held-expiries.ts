@@ -1,10 +1,10 @@
 /**
- * Keeps keys from expiring while the commands of a file are carried out, as Redis does while it loads one. The file has
- * instants that have long passed, and later commands rest on the key all the same: they prolong a session, or count on.
+ * Keeps keys from expiring while the commands of a file are carried out, as Redis does while it loads one. The file has expiry
+ * times that have long passed, but later commands still depend on the key: they extend a session, or increment a counter.
  *
- * A held expiry is moved far into the future, and back after the last command. So the store carries it through `RENAME`,
- * `PERSIST` and all else, and an import that goes on after an interruption still knows it. The
- * expiries of hash fields are all held, however far away they are, so that `GT` and `LT` compare like with like.
+ * A held expiry is moved far into the future, and back after the last command. So the store carries it through `RENAME`, `PERSIST`
+ * and all else, and an import that resumes after an interruption still knows it. The expiries of hash fields are all held, however
+ * far away they are, so that `GT` and `LT` compare like with like.
  */
 
 import { optionOf } from '../../../frontends/redis/command-words.ts';
@@ -33,7 +33,7 @@ export class HeldExpiries {
     return this.#keys.size + this.#hashes.size === 0;
   }
 
-  /** The expiry for a key of a snapshot. It is held only if a former reading of the file has met commands. */
+  /** The expiry for a key of a snapshot. It is held only if an earlier pass over the file found commands. */
   ofSnapshot(key: RedisKey, expiresAtMs: number): number {
     return this.#hasCommands ? this.#held(key, expiresAtMs) : expiresAtMs;
   }
@@ -43,7 +43,7 @@ export class HeldExpiries {
     return this.#hasCommands ? this.#heldField(key, expiresAtMs) : expiresAtMs;
   }
 
-  /** The words to send for a command. */
+  /** The arguments to send for a command. */
   ofCommand(words: readonly Buffer[], database: number): readonly Buffer[] {
     this.#hasCommands = true;
     const [, key] = words;
@@ -85,7 +85,7 @@ export class HeldExpiries {
 
 function note(noted: Map<string, RedisKey>, { database, key }: RedisKey): void {
   if (noted.has(nameOfKey({ database, key }))) return;
-  // The copy lets go of the chunk of the file that the name is a part of.
+  // Copy the name, so that it does not keep its whole chunk of the file in memory.
   const own = { database, key: Buffer.from(key) };
   if (isStorable(own)) noted.set(nameOfKey(own), own);
 }
@@ -114,7 +114,7 @@ function isMovable(expiresAtMs: number): boolean {
   return Number.isInteger(expiresAtMs) && expiresAtMs > 0 && expiresAtMs < movedByMs;
 }
 
-/** The word of a command that is an instant. Servers write no durations into their files. */
+/** The argument of a command that is an absolute expiry time. Servers write no durations into their files. */
 function instantIn(
   words: readonly Buffer[],
 ): { readonly at: number; readonly unitMs: number; readonly isOfFields?: boolean } | undefined {
@@ -131,7 +131,7 @@ function instantIn(
   return option < 0 ? undefined : { at: option + 1, unitMs: optionOf(words[option]) === 'exat' ? 1_000 : 1 };
 }
 
-/** The instant of `HSETEX` or `HGETEX`. Its option may follow the fields, of which each has `step` words. */
+/** The expiry time of `HSETEX` or `HGETEX`. Its option may follow the fields, of which each has `step` words. */
 function fieldInstantIn(words: readonly Buffer[], step: number): ReturnType<typeof instantIn> {
   for (let at = 2; at < words.length; at++) {
     const option = optionOf(words[at]);
@@ -142,7 +142,7 @@ function fieldInstantIn(words: readonly Buffer[], step: number): ReturnType<type
   return undefined;
 }
 
-/** The key to which a command hands the expiry of its first one. */
+/** The key to which a command hands the expiry of its first key. */
 function targetOf(words: readonly Buffer[], source: RedisKey): RedisKey | undefined {
   const [name, , second] = words;
   if (second === undefined) return undefined;

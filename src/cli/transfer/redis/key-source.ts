@@ -25,7 +25,7 @@ export class KeySource {
   readonly #server: DatabaseClients;
   readonly #wallNow: () => number;
 
-  /** `wallNow` is the clock that expiries are to be told by. */
+  /** `wallNow` is the clock from which absolute expiry times are computed. */
   constructor(server: DatabaseClients, wallNow: () => number = Date.now) {
     [this.#server, this.#wallNow] = [server, wallNow];
   }
@@ -62,7 +62,7 @@ export class KeySource {
       throw error;
     });
     if (client === undefined) return { key: stored, value: undefined };
-    // The remaining time does not depend on the clock of the server, and every version tells it.
+    // The remaining time does not depend on the clock of the server, and every version reports it.
     const [dump, left] = await Promise.all([client.ask('DUMP', key), client.ask('PTTL', key)]);
     if (dump === null || left === hasGone) return { key: stored, value: undefined };
     const expiresAtMs = Number(left) < 0 ? 0 : this.#wallNow() + Number(left);

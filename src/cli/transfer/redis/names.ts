@@ -1,4 +1,4 @@
-/** The names of all keys, some at a time. */
+/** Scans the key names of a Redis server or of a cluster, in batches. */
 
 import { databases, nameIn } from '../../../frontends/redis/database.ts';
 import { firstCursor, namesFrom, type NamesPage } from '../export-keys.ts';

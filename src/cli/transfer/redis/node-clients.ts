@@ -1,4 +1,4 @@
-/** The ways to a cluster: HTTP and the Redis protocol, at a node that changes when it doesn't answer any more. */
+/** The HTTP and Redis clients for one node of a cluster, with failover to another node when it stops responding. */
 
 import { setTimeout as sleep } from 'node:timers/promises';
 
@@ -8,16 +8,16 @@ import { DatabaseClients } from './database-clients.ts';
 import { ServerBusy, type RedisServer } from './redis-client.ts';
 import { CommandSender } from './sent-commands.ts';
 
-/** After so long another node may do better. */
+/** How long to retry at one node before failing over. */
 const patienceMsDefault = 5_000;
 const retryMs = 300;
 /** A cluster without any node that answers is given up after half a minute. */
 const triesMax = 100;
 
 export interface NodeOptions {
-  /** Finds a node that answers; called again when it does no more. */
+  /** Finds a node that answers; called again when that node stops responding. */
   readonly findNode: () => Promise<RedisServer>;
-  /** The time that a node may take. */
+  /** How long to retry at one node. */
   readonly patienceMs?: number;
 }
 
@@ -26,7 +26,7 @@ export class NodeClients implements Disposable {
   client: PatientClient;
   sender: CommandSender;
   databases: DatabaseClients;
-  /** The clock of the node minus the one here. */
+  /** The node's clock minus the local clock. */
   clockAheadMs = 0;
   #moving: Promise<void> | undefined;
 
@@ -50,7 +50,7 @@ export class NodeClients implements Disposable {
     }
   }
 
-  /** Goes to another node if one answers. Requests under way at the former node fail. */
+  /** Fails over to another node if one responds. Requests in flight at the former node fail. */
   async move(): Promise<void> {
     await (this.#moving ??= this.#move().finally(() => (this.#moving = undefined)));
   }
@@ -65,7 +65,7 @@ export class NodeClients implements Disposable {
         const mayPass = error instanceof CommandFailure && !(error instanceof KeyRefused);
         if (!mayPass || tries === triesMax) throw error;
         await sleep(retryMs);
-        // Others may have noticed before.
+        // A concurrent request may have failed over already.
         if (!(error instanceof ServerBusy) && this.client === client) await this.move();
       }
     }

@@ -1,5 +1,5 @@
 /**
- * Passes over parts of a snapshot, however long they are: none of them has to be in memory. A layout says what comes:
+ * Skips parts of an RDB snapshot without holding them in memory. A layout string describes the bytes to skip:
  *
  *   s   a string          n   a length          1, 4, 8   so many bytes
  *   f   a score that is written as text         v   values of a module, up to their end
@@ -36,7 +36,7 @@ const passers: Readonly<Record<string, Pass>> = {
   n: async (bytes) => void (await bytes.read(lengthIn)),
   f: async (bytes) => {
     const length = await bytes.read((reader) => reader.byte());
-    // The greatest lengths stand for values.
+    // The three highest lengths stand for NaN and the infinities.
     if (length < 0xfd) await bytes.pass(length);
   },
   v: async (bytes) => {
@@ -56,7 +56,7 @@ const passers: Readonly<Record<string, Pass>> = {
 
 const arrayType = 28;
 
-/** Passes over a value. Throws `RangeError` for a type that isn't known. */
+/** Skips a value. Throws `RangeError` for a type that isn't known. */
 export async function passValue(bytes: PulledBytes, type: number): Promise<void> {
   if (type === arrayType) {
     const count = await bytes.read(lengthIn);
@@ -68,7 +68,7 @@ export async function passValue(bytes: PulledBytes, type: number): Promise<void>
   await pass(bytes, layoutOf(type));
 }
 
-/** Passes over the next piece of a collection, of which a length has told the number. */
+/** Skips the next piece of a length-prefixed collection. */
 export async function passPiece(bytes: PulledBytes, type: number): Promise<void> {
   await pass(bytes, layoutOf(type).replace(/^.*\*/, ''));
 }

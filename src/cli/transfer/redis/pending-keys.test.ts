@@ -10,7 +10,7 @@ const placeOf = (offset: number): { readonly offset: number; readonly database: 
   database: 0,
 });
 
-test('a key that changes while it is copied rests for as long as its copy took, and others go on', () => {
+test('a key that changes during its copy waits as long as the copy took, while other keys continue', () => {
   const pending = new PendingKeys();
   const next = (nowMs: number): string | undefined => pending.take(nowMs)?.name;
   pending.add(keyOf('list'), placeOf(1));
@@ -23,7 +23,7 @@ test('a key that changes while it is copied rests for as long as its copy took, 
   assert.deepEqual([next(5_999), next(6_000)], [undefined, '0/list']);
 });
 
-test('the place of the oldest change that is not copied stays', () => {
+test('the position of the oldest uncopied change is kept', () => {
   const pending = new PendingKeys();
   pending.add(keyOf('a'), placeOf(1));
   pending.add(keyOf('b'), placeOf(2));

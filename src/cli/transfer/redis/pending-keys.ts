@@ -1,13 +1,13 @@
 /**
- * The keys that have changed on a server since they were copied. Only the place of a key's first change is kept, since
- * a copy has the present value. After a copy the key rests for as long as that took: a long list that changes all the
- * time leaves most of the time to the others.
+ * The queue of keys that have changed on a server since they were copied. Only the position of a key's first change is kept,
+ * because a copy reads the current value. After a copy, the key waits for as long as the copy took, so that a large, hot list
+ * leaves most of the time to other keys.
  */
 
 import { joinedElements, type ChangedElements } from './changed-elements.ts';
 import { nameOfKey, type CopiedKey, type RedisKey } from './store-keys.ts';
 
-/** A place in the stream of changes, and the database of the command behind it. */
+/** A position in the replication stream, and the database of the next command. */
 export interface StreamPlace {
   readonly offset: number;
   readonly database: number;
@@ -16,9 +16,9 @@ export interface StreamPlace {
 export interface PendingKey {
   readonly name: string;
   readonly key: CopiedKey;
-  /** The changed elements of a long collection; undefined if the whole key may have changed. */
+  /** The changed elements of a large collection; undefined if the whole key may have changed. */
   readonly elements: ChangedElements | undefined;
-  /** The place before its first change that is not copied. */
+  /** The position before its first change that is not copied. */
   readonly since: StreamPlace;
   readonly sinceMs: number;
 }
@@ -73,7 +73,7 @@ export class PendingKeys {
     if (this.#waiting.has(name)) this.#restsUntilMs.set(name, nowMs + Math.max(tookMs, restMsMin));
   }
 
-  /** Lets a key wait again whose copy failed. */
+  /** Requeues a key whose copy failed. */
   putBack(pending: PendingKey): void {
     this.#copying.delete(pending.name);
     this.#join(pending);

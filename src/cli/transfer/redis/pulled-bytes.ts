@@ -1,6 +1,6 @@
 /**
- * The bytes of a file or connection, some at a time. A function reads from them as if all were there, and is called again
- * with more if they end too early. So nothing has to be in memory but the piece that is being read.
+ * An incremental reader for a file or connection. A parser function reads as if all bytes were buffered, and is called again with
+ * more bytes if it runs out. So only the piece that is being parsed has to be in memory.
  */
 
 import { Crc64 } from '../../../frontends/redis/keys/crc64.ts';
@@ -8,12 +8,12 @@ import { DumpEnds, DumpReader } from '../../../frontends/redis/keys/packed-lists
 import { storageLimits } from '../../../storage/storage-limits.ts';
 import { CommandFailure } from '../../command-failure.ts';
 
-/** The longest piece of a file, such as an item of a list: no key here has a longer value. */
+/** The largest piece of a file, such as an item of a list: this store holds no larger value. */
 const pieceBytesMax = storageLimits.valueBytesCeiling + 1024;
-/** The longest answer of a server: Redis has strings, and so dumps, of up to 512 MiB. */
+/** The largest reply of a server: Redis has strings, and so dumps, of up to 512 MiB. */
 const answerBytesMax = 513 * 1024 * 1024;
 
-/** A piece is too long to keep in memory. The reading position stays before the piece. */
+/** A piece is too large to keep in memory. The reading position stays before the piece. */
 export class PieceTooLong extends CommandFailure {}
 
 /** The input ends within a piece. */
@@ -27,7 +27,7 @@ export class PulledBytes {
   /** The number of bytes before those of the reader. */
   #bytesBefore = 0;
 
-  /** A live source, such as a connection, may have nothing more to say before it is answered. */
+  /** A live source, such as a connection, may send nothing more until it gets a reply, so it is not read ahead. */
   constructor(source: AsyncIterable<Buffer>, { isLive = false } = {}) {
     this.#source = source[Symbol.asyncIterator]();
     this.#isLive = isLive;
@@ -52,7 +52,7 @@ export class PulledBytes {
     }
   }
 
-  /** Hands out so many bytes as they come. */
+  /** Yields this many bytes, as they arrive. */
   async *take(bytes: number): AsyncGenerator<Buffer> {
     for (let left = bytes; left > 0;) {
       const there = this.#reader.bytes.length - this.#reader.at;
@@ -65,7 +65,7 @@ export class PulledBytes {
     }
   }
 
-  /** Passes over so many bytes. */
+  /** Skips this many bytes. */
   async pass(bytes: number): Promise<void> {
     for await (const _ of this.take(bytes));
   }
@@ -86,7 +86,7 @@ export class PulledBytes {
     this.#checksum = new Crc64();
   }
 
-  /** The CRC-64 of all since then. */
+  /** The CRC-64 of all bytes read since `beginChecksum`. */
   endChecksum(): Buffer {
     this.#forget();
     const checksum = this.#checksum?.digest() ?? Buffer.alloc(0);
@@ -108,11 +108,11 @@ export class PulledBytes {
     const kept = this.#forget();
     if (!(kept.length + missingBytes <= bytesMax)) {
       throw new PieceTooLong(
-        `The input is damaged, or has a piece of more than ${bytesMax} bytes, behind byte ${this.position}.`,
+        `The input is corrupt, or has a piece of more than ${bytesMax} bytes, after byte ${this.position}.`,
       );
     }
     const parts = [kept];
-    // Twice as much as before, so that a long piece is not begun anew too often.
+    // Double the buffer, so that a large piece is not parsed again too often.
     const wanted = this.#isLive ? missingBytes : Math.max(missingBytes, kept.length);
     let fetched = 0;
     while (fetched < wanted) {
@@ -124,7 +124,7 @@ export class PulledBytes {
     if (fetched < missingBytes) {
       const end = this.position + kept.length + fetched;
       throw new InputEnds(
-        this.#isLive ? 'The connection has ended.' : `The input is cut off: it ends after ${end} bytes.`,
+        this.#isLive ? 'The connection was closed.' : `The input is cut off: it ends after ${end} bytes.`,
       );
     }
     this.#reader = new DumpReader(Buffer.concat(parts));

@@ -1,6 +1,6 @@
 /**
- * The snapshot of a server in a file, since the server does not wait until the cluster has taken it. The file holds all
- * values, so it loses its name as soon as it is open: however this process ends, the system removes it.
+ * Spools the RDB snapshot of a server to a temporary file, because the server does not wait for the cluster to load it. The file
+ * holds all values, so it is unlinked as soon as it is open: however this process exits, the system removes it.
  */
 
 import { randomUUID } from 'node:crypto';
@@ -40,12 +40,12 @@ export class ReceivedSnapshot implements AsyncDisposable {
     }
   }
 
-  /** The part that was read. */
+  /** The fraction that was read, from 0 to 1. */
   get share(): number {
     return this.#bytes === 0 ? 1 : this.#read / this.#bytes;
   }
 
-  /** All of it, from its beginning. */
+  /** The whole snapshot, from its first byte. */
   async *chunks(): AsyncGenerator<Buffer> {
     this.#read = 0;
     while (this.#read < this.#bytes) {

@@ -1,4 +1,4 @@
-/** A connection to a server that speaks the Redis protocol. Commands are sent at once, and answered in their order. */
+/** A connection to a server that speaks the Redis protocol. Commands are pipelined, and replies arrive in order. */
 
 import type { Socket } from 'node:net';
 import { addAbortSignal } from 'node:stream';
@@ -21,7 +21,7 @@ export interface RedisServer {
   readonly login?: Login | undefined;
 }
 
-/** A server that says nothing for so long is taken for dead. A followed server sends something every ten seconds. */
+/** A server that sends nothing for this long counts as dead. A followed server sends something every ten seconds. */
 const silenceMsMax = 60_000;
 
 /** The connection failed or was lost. Commands without an answer may have been carried out. */
@@ -44,7 +44,7 @@ export class RedisClient implements Disposable {
   private constructor(socket: Socket, name: string) {
     this.#socket = socket;
     this.#name = name;
-    // A connection without use ends.
+    // An idle connection is closed.
     socket.setNoDelay(true).setTimeout(silenceMsMax, () => socket.destroy());
     // The reader of the bytes gets the error.
     socket.on('error', () => undefined);
@@ -66,7 +66,7 @@ export class RedisClient implements Disposable {
     }
   }
 
-  /** The signal ends the connection. */
+  /** The signal closes the connection. */
   endWith(signal: AbortSignal): void {
     addAbortSignal(signal, this.#socket);
   }
@@ -127,8 +127,11 @@ export class RedisClient implements Disposable {
     const chunks: AsyncIterator<Buffer> = socket[Symbol.asyncIterator]();
     try {
       for (;;) {
-        // The socket's own timer begins anew with all that is sent, such as the acknowledgements of a replica.
-        const timer = setTimeout(() => socket.destroy(new Error('it is silent.')), silenceMsMax);
+        // The socket's own timer is reset by every write, such as the acknowledgements of a replica.
+        const timer = setTimeout(
+          () => socket.destroy(new Error('timed out waiting for data.')),
+          silenceMsMax,
+        );
         const next = await chunks.next().finally(() => clearTimeout(timer));
         if (next.done === true) break;
         yield next.value;
@@ -136,7 +139,7 @@ export class RedisClient implements Disposable {
     } catch (error) {
       throw new ConnectionLost(`${this.#name}: ${errorMessageOf(error)}`, { cause: error });
     }
-    throw new ConnectionLost(`${this.#name} has ended the connection.`);
+    throw new ConnectionLost(`${this.#name} has closed the connection.`);
   }
 }
 
@@ -145,7 +148,7 @@ function socketTo(address: Address, name: string): Promise<Socket> {
   return new Promise((resolve, reject) => {
     // An `import` would load too much, see `node-client.ts`.
     const { connect, isIP } = process.getBuiltinModule('node:net');
-    // A greeting has the names of servers only (RFC 6066, §3).
+    // SNI takes host names only, not IP addresses (RFC 6066, §3).
     const named = isIP(host) === 0 ? { servername: host } : {};
     const socket =
       tls === undefined

@@ -48,7 +48,7 @@ async function start(t: TestContext): Promise<RedisHarness> {
   return await startRedisHarness(t);
 }
 
-test('commands are carried out in their order, in their databases, behind a snapshot or alone', async (t) => {
+test('commands run in order and in their databases, after a snapshot or alone', async (t) => {
   const harness = await start(t);
   const empty = Buffer.concat([Buffer.from('REDIS0010'), Buffer.of(0xff)]);
   const commands = file(
@@ -70,7 +70,7 @@ test('commands are carried out in their order, in their databases, behind a snap
   assert.equal(Buffer.from(harness.node.records.get('@db2/n')?.version.value ?? '').toString(), '7');
 });
 
-test('the libraries of functions in a snapshot are loaded, and one that is wrong is named', async (t) => {
+test('the function libraries of a snapshot are loaded, and an invalid library is reported', async (t) => {
   const harness = await start(t);
   const codes = [
     "#!lua name=limits\nredis.register_function('one', function() return 1 end)",
@@ -83,7 +83,7 @@ test('the libraries of functions in a snapshot are loaded, and one that is wrong
   ]);
   const { counts } = await imported(harness, Buffer.concat([body, crc64Of(body)]));
   assert.deepEqual([counts.written, counts.refused], [1, 1]);
-  assert.match(faults.join(), /^Library of functions #!lua name=old: ERR /);
+  assert.match(faults.join(), /^Function library #!lua name=old: ERR /);
   assert.equal(await harness.ask('FCALL', 'one', '0'), ':1\r\n');
 });
 
@@ -99,14 +99,14 @@ test('commands that the store does not take are named with their key, and the ot
   assert.deepEqual([...harness.node.records.keys()], ['a', 'd']);
 });
 
-test('an import goes on behind the commands that were carried out', async (t) => {
+test('an import resumes after the commands that have run', async (t) => {
   const harness = await start(t);
   const commands = file('INCR n', 'INCR n', 'INCR n');
   await imported(harness, commands, 3);
   assert.equal(await harness.ask('GET', 'n'), '$1\r\n1\r\n');
 });
 
-test('of commands without their end the whole part is carried out, and nothing of half a transaction', async (t) => {
+test('the complete commands of a truncated file run, but nothing of an incomplete transaction', async (t) => {
   const harness = await start(t);
   const commands = file('SET a 1', 'MULTI', 'SET b 2', 'SET c 3', 'EXEC');
   const lastBytes = file('EXEC').length;
@@ -124,7 +124,7 @@ test('of commands without their end the whole part is carried out, and nothing o
   assert.deepEqual([...harness.node.records.keys()], ['a', 'b', 'c']);
 });
 
-test('commands of later servers are carried out as far as the store has what they do', async (t) => {
+test('commands of newer servers run as far as the store supports their effects', async (t) => {
   const harness = await start(t);
   harness.node.treesFromBytes = 8_192;
   const commands = [
@@ -210,12 +210,12 @@ test('no key expires before the last command, and then each has its true expiry'
   assert.equal(harness.node.records.get('@db1/copied')?.version.expiresAtMs, future);
 });
 
-test('held expiries are released by an import that goes on, and before damaged commands', async (t) => {
+test('held expiries are released by a resumed import, and before corrupt commands', async (t) => {
   const harness = await start(t);
   const future = harness.node.wallMs + 60_000;
   const commands = file(`SET a 1 PXAT ${future}`, 'SET b 1');
   const damaged = await imported(harness, Buffer.concat([commands, Buffer.from('*x\r\n')]));
-  assert.match(damaged.failure?.message ?? '', /damaged/);
+  assert.match(damaged.failure?.message ?? '', /corrupt/);
   assert.equal(damaged.next, 3);
   assert.equal(await harness.ask('PEXPIRETIME', 'a'), `:${future}\r\n`);
   // An interruption has left the first command carried out.
@@ -225,10 +225,10 @@ test('held expiries are released by an import that goes on, and before damaged c
   assert.equal(await harness.ask('PEXPIRETIME', 'a'), `:${future}\r\n`);
 });
 
-test('damaged commands end the import, and what came before is carried out', async (t) => {
+test('a corrupt command aborts the import, after the preceding commands have run', async (t) => {
   const harness = await start(t);
   const damaged = await imported(harness, Buffer.concat([file('SET a 1', 'SET b 2'), Buffer.from('*x\r\n')]));
-  assert.match(damaged.failure?.message ?? '', /damaged behind byte 54: "\*x" in the place of a command/);
+  assert.match(damaged.failure?.message ?? '', /corrupt after byte 54: "\*x" in the place of a command/);
   assert.deepEqual([...harness.node.records.keys()], ['a', 'b']);
 });
 
@@ -239,7 +239,7 @@ function snapshot(keys: string, version = 10): Buffer {
   return Buffer.concat([body, crc64Of(body)]);
 }
 
-test('behind a snapshot may be the mark of its end, or another one, and anything else is named', async (t) => {
+test('an end mark or another snapshot may follow a snapshot, and anything else is reported', async (t) => {
   const harness = await start(t);
   await imported(harness, Buffer.concat([snapshot('a'), Buffer.from('6ce932509f'.repeat(4))]));
   assert.deepEqual(faults, []);
@@ -247,12 +247,12 @@ test('behind a snapshot may be the mark of its end, or another one, and anything
   assert.deepEqual(faults, []);
   await imported(harness, Buffer.concat([snapshot('d'), Buffer.from('<html>')]));
   assert.deepEqual(faults, [
-    'The end of the input: 6 bytes behind the snapshot are no commands, and are left out',
+    'The end of the input: 6 bytes after the snapshot are not commands, and are left out',
   ]);
   assert.deepEqual([...harness.node.records.keys()], ['a', 'b', 'c', 'd']);
 });
 
-test('however many values the store lacks, the others are imported', async (t) => {
+test('supported values are imported, however many values are unsupported', async (t) => {
   const harness = await start(t);
   const arrays = Array.from({ length: 50 }, () => Buffer.of(28, 1, 0x61, 0, 0));
   const later = Buffer.of(99, 1, 0x6c, 1, 1);
@@ -260,6 +260,6 @@ test('however many values the store lacks, the others are imported', async (t) =
   const bytes = Buffer.concat([whole.subarray(0, 9), ...arrays, whole.subarray(9, -9), later]);
   const { counts, failure } = await imported(harness, bytes);
   assert.deepEqual([counts.written, counts.refused, failure], [1, 51, undefined]);
-  assert.match(faults.at(-1) ?? '', /"l" has the type 99 of a later server/);
+  assert.match(faults.at(-1) ?? '', /"l" has the type 99 of a newer server/);
   assert.deepEqual([...harness.node.records.keys()], ['b']);
 });

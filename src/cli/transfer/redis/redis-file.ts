@@ -1,6 +1,6 @@
 /**
- * The files of Redis and Valkey: a snapshot (`dump.rdb`), commands (`appendonly.aof`), or commands behind a snapshot. A
- * directory `appendonlydir` has both as files of their own (append-only-folder.ts).
+ * The files of Redis and Valkey: a snapshot (`dump.rdb`), commands (`appendonly.aof`), or commands after a snapshot. A directory
+ * `appendonlydir` has both as files of their own (append-only-folder.ts).
  */
 
 import { CommandFailure } from '../../command-failure.ts';
@@ -13,7 +13,7 @@ import { entryLeftOut, type CommandSender } from './sent-commands.ts';
 import { snapshotEntries, UnknownValue, type SnapshotEntry, type SnapshotLibrary } from './snapshot.ts';
 import { shownKeyOf, versionOfEntry } from './store-keys.ts';
 
-/** Its first line names a library. */
+/** Maximum length of a library's first line, which names the library in messages. */
 const nameBytesMax = 200;
 
 /** Whether a file that begins with these bytes is one of them. */
@@ -23,7 +23,7 @@ export function isOfRedis(start: Uint8Array): boolean {
 
 interface RedisFileOptions {
   readonly sender: CommandSender;
-  /** One for all readings of a file. */
+  /** Shared by all passes over a file. */
   readonly expiries: HeldExpiries;
 }
 
@@ -46,7 +46,7 @@ export async function* entriesOfRedis(
   const { sender, expiries } = options;
   if (!expiries.isEmpty) {
     const run = (): Promise<void> => expiries.release((...words) => sender.repeatable(...words));
-    // The next number belongs to the damaged entry, where an import of a whole input would go on.
+    // The next number belongs to the corrupt entry, where an import of the intact input would resume.
     if (damage === undefined) number++;
     yield { number, bytes: 0, name: () => 'The expiries', read: () => ({ key: undefined, run }) };
   }
@@ -84,7 +84,7 @@ async function* entriesIn(
     const left = bytes.position - from;
     // A server that sent the snapshot without knowing its length has marked its end.
     if (left !== endMarkBytes)
-      yield entryLeftOut(number, `${left} bytes behind the snapshot are no commands, and are left out`);
+      yield entryLeftOut(number, `${left} bytes after the snapshot are not commands, and are left out`);
   }
 }
 
@@ -98,7 +98,7 @@ function entryOfLibrary({ code }: SnapshotLibrary, number: number, sender: Comma
   return {
     number,
     bytes: code.length,
-    name: () => `Library of functions ${code.toString('latin1', 0, nameBytesMax).replace(/[\r\n][^]*/, '')}`,
+    name: () => `Function library ${code.toString('latin1', 0, nameBytesMax).replace(/[\r\n][^]*/, '')}`,
     read: () => ({
       key: undefined,
       run: async () => void (await sender.repeatable(0, 'FUNCTION', 'LOAD', 'REPLACE', code)),

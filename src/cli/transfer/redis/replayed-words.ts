@@ -20,7 +20,7 @@ export function replayedWords(words: Words): readonly Words[] {
   }
 }
 
-/** The options of `XADD` and `XTRIM`, each with its number of words. A threshold may have a sign as a further one. */
+/** The options of `XADD` and `XTRIM`, each with its number of arguments. A threshold may have `=` or `~` as an extra argument. */
 const streamOptions = new Map([
   ...['nomkstream', 'keepref', 'delref', 'acked'].map((name) => [name, 1] as const),
   ...['maxlen', 'minid', 'limit', 'idmpauto'].map((name) => [name, 2] as const),

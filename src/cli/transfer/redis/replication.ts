@@ -1,6 +1,6 @@
 /**
- * The changes of a Redis or Valkey server, as its replicas get them: `PSYNC` answers with a snapshot and every command since,
- * or with the commands behind a place where the replica had been. Places are counted in bytes of that stream.
+ * A client of the replication stream of a Redis or Valkey server. `PSYNC` replies with a snapshot and every later command, or with
+ * the commands after the replica's last position. A position (`Place`) is a byte offset in that stream.
  *
  * https://redis.io/docs/latest/operate/oss_and_stack/management/replication/ describes it.
  */
@@ -11,14 +11,14 @@ import { commandIn, lineIn } from './resp.ts';
 import { stateIn, type ServerState } from './server-state.ts';
 
 export interface Place {
-  /** The id of a history of changes, which a replica that takes over goes on with. */
+  /** The replication id, which a promoted replica continues after a failover. */
   readonly id: string;
   readonly offset: number;
 }
 
 export interface Change {
   readonly words: readonly Buffer[];
-  /** The place behind the command. */
+  /** The position after the command. */
   readonly place: Place;
 }
 
@@ -28,16 +28,16 @@ export interface Change {
  */
 const latestVersion = '255.255.255';
 const acknowledgeEveryMs = 1_000;
-/** A snapshot whose length isn't known beforehand has a mark behind it. */
+/** A snapshot whose length isn't known beforehand has an end mark after it. */
 export const endMarkBytes = 40;
 /** A server that loads its data, has lost its own master, or can't fork may do so a moment later. */
 const passing = /^-(?:LOADING|NOMASTERLINK|MASTERDOWN|BUSY|TRYAGAIN)\b|BGSAVE|failing over/;
 
 export class Replication implements Disposable {
   readonly id: string;
-  /** Whether the stream goes on where the replica had been. Otherwise the snapshot comes first. */
+  /** Whether this is a partial resync from the replica's last position. Otherwise the snapshot comes first. */
   readonly isContinued: boolean;
-  /** The state of the server just before. */
+  /** The state of the server just before `PSYNC`. */
   readonly state: ServerState;
   readonly #client: RedisClient;
   readonly #offset: number;
@@ -55,7 +55,7 @@ export class Replication implements Disposable {
     if (isContinued) this.#begin();
   }
 
-  /** Throws `ConnectionLost`, or `CommandFailure` if the server refuses followers. The signal ends it. */
+  /** Throws `ConnectionLost`, or `CommandFailure` if the server refuses followers. The signal closes the connection. */
   static async open(server: RedisServer, from: Place | undefined, signal: AbortSignal): Promise<Replication> {
     const client = await RedisClient.connect(server);
     client.endWith(signal);
@@ -69,7 +69,7 @@ export class Replication implements Disposable {
         return new Replication(client, { id, offset: Number(offset) }, { isContinued: false, state });
       if (kind === '+CONTINUE' && from !== undefined)
         return new Replication(client, { id, offset: from.offset }, { isContinued: true, state });
-      throw new CommandFailure('It does not answer like a server that can be followed.');
+      throw new CommandFailure('The server sent an unexpected reply to PSYNC, so it cannot be followed.');
     } catch (error) {
       client[Symbol.dispose]();
       throw error;
@@ -87,7 +87,8 @@ export class Replication implements Disposable {
       const bytes = Number(head.slice(1));
       return { bytes, chunks: this.#before(this.#client.bytes.take(bytes)) };
     }
-    if (!head.startsWith('$EOF:')) throw new CommandFailure('It sends something else than a snapshot.');
+    if (!head.startsWith('$EOF:'))
+      throw new CommandFailure('The server sent something other than a snapshot.');
     return { bytes: undefined, chunks: this.#before(untilMark(this.#client, Buffer.from(head.slice(5)))) };
   }
 
@@ -114,23 +115,23 @@ export class Replication implements Disposable {
     this.#timer = setInterval(() => this.#acknowledge(), acknowledgeEveryMs);
   }
 
-  /** A server drops replicas that it doesn't hear of. */
+  /** A server drops replicas that send no acknowledgements. */
   #acknowledge(): void {
     this.#client.send('REPLCONF', 'ACK', String(this.place.offset));
   }
 }
 
-/** The next line with something in it: empty ones only tell that the server still works on it. */
+/** The next non-empty line. Empty lines are keepalives while the server prepares its reply. */
 async function answerOf(client: RedisClient): Promise<string> {
   for (;;) {
     const line = await client.bytes.read(lineIn);
-    if (passing.test(line)) throw new ServerBusy(`It can't be followed now: ${line.slice(1)}.`);
-    if (line.startsWith('-')) throw new CommandFailure(`It lets nobody follow it: ${line.slice(1)}`);
+    if (passing.test(line)) throw new ServerBusy(`The server can't be followed now: ${line.slice(1)}.`);
+    if (line.startsWith('-')) throw new CommandFailure(`The server refuses replication: ${line.slice(1)}`);
     if (line !== '') return line;
   }
 }
 
-/** Yields the bytes before a mark. The server sends nothing behind it until it is acknowledged. */
+/** Yields the bytes before a mark. The server sends nothing after it until it is acknowledged. */
 async function* untilMark(client: RedisClient, mark: Buffer): AsyncGenerator<Buffer> {
   let held: Buffer = Buffer.alloc(0);
   for (;;) {

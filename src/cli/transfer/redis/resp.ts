@@ -11,7 +11,7 @@ import { DumpEnds, type DumpReader } from '../../../frontends/redis/keys/packed-
 
 export type Word = string | Uint8Array;
 
-/** An error that a server has answered; its first word tells the kind. */
+/** An error that a server has answered; its first word is the error code. */
 export class RedisError extends Error {}
 
 export type RedisReply = string | number | Buffer | null | RedisError | readonly RedisReply[];

@@ -1,7 +1,7 @@
 /**
- * The place of a follower in the changes of a server, saved in the cluster that it brings them to. It counts while the
- * cluster still has the keys that were copied up to there, and no other client has written them. Otherwise the follower
- * begins anew and replaces them.
+ * A follower's position in the replication stream, saved in the target cluster. It is valid while the cluster still has the keys
+ * that were copied up to there, and no other client has written them. Otherwise the follower starts a full sync and overwrites
+ * them.
  */
 
 import * as z from 'zod';
@@ -18,14 +18,14 @@ import type { NodeClients } from './node-clients.ts';
 import { isStorable, storeKeyOf, type RedisKey } from './store-keys.ts';
 
 const placeSchema = z.object({
-  /** The history of changes that it is a place of. */
+  /** The replication id to which the offset belongs. */
   id: z.string(),
   offset: z.number(),
-  /** The database of the command behind the place. */
+  /** The database of the next command. */
   database: z.number(),
   /** The server had changes up to here for a while. A server that lacks them has lost data. */
   settled: z.number().optional(),
-  /** The server was found without some of them. */
+  /** The server was found without some of the settled changes. */
   wasSetBack: z.boolean().optional(),
   /** The number of keys that the server had. */
   keys: z.number().optional(),
@@ -33,12 +33,12 @@ const placeSchema = z.object({
   refused: z.array(z.string()).optional(),
   /** The cluster has keys that the server lacks. */
   hasExtra: z.boolean().optional(),
-  /** The follower has ended, and written nothing since. */
+  /** The follower stopped cleanly, and has written nothing since. */
   isEnd: z.boolean().optional(),
 });
 export type FollowedPlace = z.infer<typeof placeSchema>;
 
-/** A follower that was killed may have copied something since it last saved its place. */
+/** A follower that was killed may have copied something since it last saved its position. */
 const unsavedMsMax = 10_000;
 
 export class SavedPlace {
@@ -68,12 +68,12 @@ export class SavedPlace {
     try {
       await this.#node.ask(({ client }) => writeVersion(client, { key: this.#key, value: undefined }));
     } catch (error) {
-      // A cluster that refuses the delete has refused the place before.
+      // A cluster that refuses the delete has refused to save the position too.
       if (!(error instanceof KeyRefused)) throw error;
     }
   }
 
-  /** The keys that have gone, and the keys that other clients have written, since the place was saved. */
+  /** The keys that have disappeared, and the keys that other clients have written, since the position was saved. */
   async changesOf(
     keys: readonly RedisKey[],
     { isEnd = false }: Pick<FollowedPlace, 'isEnd'> = {},

@@ -28,7 +28,7 @@ const passing = /^(?:BUSY|TRYAGAIN|NOT_READY|LOADING)\b/;
 /** Commands that change nothing by themselves, or are handled here. The last two keep producers from adding twice. */
 const passedOver = new Set(['multi', 'exec', 'ping', 'publish', 'replconf', 'xidmprecord', 'xcfgset']);
 
-/** The key that tells people which command it is. */
+/** The key by which messages identify a command. */
 function keyIn(words: readonly Buffer[]): Buffer {
   try {
     const [key] = keysOf(commandOf(words), words);
@@ -46,7 +46,7 @@ async function nextCommand(bytes: PulledBytes): Promise<readonly Buffer[] | unde
   } catch (error) {
     if (error instanceof InputEnds) return undefined;
     if (!(error instanceof RangeError)) throw error;
-    throw new CommandFailure(`The input is damaged behind byte ${bytes.position}: ${error.message}.`, {
+    throw new CommandFailure(`The input is corrupt after byte ${bytes.position}: ${error.message}.`, {
       cause: error,
     });
   }
@@ -78,15 +78,13 @@ export class CommandSender implements Disposable {
     this.#clients[Symbol.dispose]();
   }
 
-  /**
-   * Sets a string. Many at once are several times as quick as over HTTP, since they leave together. Throws `KeyRefused`.
-   */
+  /** Sets a string. Many at once are several times faster than over HTTP, because they are pipelined. Throws `KeyRefused`. */
   async set({ database, key }: RedisKey, value: Uint8Array, expiresAtMs: number): Promise<void> {
     const expiry = expiresAtMs === 0 ? [] : ['PXAT', String(expiresAtMs)];
     await this.repeatable(database, 'SET', key, value, ...expiry);
   }
 
-  /** Carries out a command that may as well run twice. Throws `KeyRefused`. */
+  /** Runs an idempotent command. Throws `KeyRefused`. */
   async repeatable(database: number, ...words: readonly Word[]): Promise<RedisReply> {
     return await this.#run(words, { database, isRepeatable: true });
   }
@@ -164,8 +162,7 @@ export class CommandSender implements Disposable {
       const reply = await this.#call(words, database);
       if (!(reply instanceof Error)) return reply;
       const isUnknown = reply instanceof ConnectionLost || reply.message.startsWith('UNKNOWN');
-      if (isUnknown && !isRepeatable)
-        throw new KeyRefused(`it may have been carried out or not: ${reply.message}`);
+      if (isUnknown && !isRepeatable) throw new KeyRefused(`its outcome is unknown: ${reply.message}`);
       if (!isUnknown && !passing.test(reply.message)) throw new KeyRefused(reply.message);
       // The node or the cluster is at fault, and not this command.
       if (performance.now() > endMs) throw new CommandFailure(reply.message);

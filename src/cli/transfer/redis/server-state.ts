@@ -1,18 +1,21 @@
 /** The state of a Redis server, from its answer to `INFO`. */
 
 export interface ServerState {
-  /** Another one after each start. */
+  /** The `run_id`, which changes with each start. */
   readonly run: string;
-  /** The end of all changes that it has told its replicas. */
+  /** The replication offset (`master_repl_offset`). */
   readonly offset: number;
   /** The number of keys in each database that has any. */
   readonly keys: ReadonlyMap<number, number>;
   /**
-   * The offset that the server has reached in each history of changes: its own history, and one that it has taken over
-   * from a former master or, since Redis 7, from the snapshot that it has loaded.
+   * The offset that the server has reached under each replication id: its own id, and the id that it inherited from a former
+   * master or, since Redis 7, from the snapshot that it loaded.
    */
   readonly histories: ReadonlyMap<string, number>;
-  /** After a start it has only the keys of a snapshot, which names its history if a replica followed the server by then. */
+  /**
+   * True if a restart restores only the snapshot (no AOF). The snapshot has the replication id if a replica was attached when it
+   * was taken.
+   */
   readonly hasSnapshotOnly: boolean;
 }
 
@@ -27,7 +30,7 @@ export function stateIn(info: string): ServerState {
   );
   const numberIn = (name: string): number => Number(fields.get(name) ?? -1);
   const histories = new Map<string, number>();
-  // The offset of the second one is the first that it lacks.
+  // `second_repl_offset` is the first offset that the server lacks under the inherited id.
   histories.set(fields.get('master_replid2') ?? '', numberIn('second_repl_offset') - 1);
   const offset = numberIn('master_repl_offset');
   histories.set(fields.get('master_replid') ?? '', offset);

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 
 import { SettledChanges } from './settled-changes.ts';
 
-test('changes of the last seconds may be lost, and those before may not', () => {
+test('a server may lose the changes of the last seconds, but no older changes', () => {
   const changes = new SettledChanges(7);
   assert.equal(changes.offsetAt(0), 7);
   for (let second = 0; second < 10; second++) changes.note(100 + second, 1000 * second);

@@ -1,13 +1,13 @@
 /**
- * The place up to which a server has had its changes for a while. A server that lacks some of them later was set back,
- * as by an old snapshot.
+ * Tracks the settled replication offset: the changes up to it are several seconds old. A server that later lacks some of them was
+ * rolled back, for example to an old snapshot.
  */
 
-/** Changes that a server may lose when another one takes over, or when its disk was a moment behind. */
+/** A server may lose changes younger than this in a failover, or in a crash before its fsync. */
 const settledMs = 5_000;
 
 export class SettledChanges {
-  /** The last change at some times, the latest settled one first. */
+  /** Samples of the offset over time, starting with the latest settled sample. */
   readonly #seen: { readonly atMs: number; readonly offset: number }[];
 
   constructor(offset = -1) {
@@ -20,7 +20,7 @@ export class SettledChanges {
     this.#seen.push({ atMs: nowMs, offset });
   }
 
-  /** -1 if there are none. */
+  /** The settled offset; -1 if no change has settled. */
   offsetAt(nowMs: number): number {
     while ((this.#seen[1]?.atMs ?? Infinity) <= nowMs - settledMs) this.#seen.shift();
     return this.#seen[0]?.offset ?? -1;

@@ -76,7 +76,7 @@ function shownOf(entry: SnapshotEntry): unknown {
   return entry.expiresAtMs === 0 ? value : [value, entry.expiresAtMs];
 }
 
-test('the snapshots of several servers are read, however their bytes come', async () => {
+test('the snapshots of several servers are read, however their bytes are chunked', async () => {
   const stream = /^\{"entries":\[\["1-1",\["a","b"\]\]\],.*"groups":\[\{"name":"g"/;
   for (const [server, base64] of saved) {
     for (const chunkBytes of [1, 7, 10_000]) {
@@ -134,7 +134,7 @@ function jsonOfValue(value: KeyValue): string {
 
 const keyed = fc.uniqueArray(fc.tuple(name, values), { selector: ([key]) => key, maxLength: 6 });
 
-test('all values come back from a snapshot; a long collection in parts', async () => {
+test('all values are read from a snapshot, and a large collection in parts', async () => {
   await fc.assert(
     fc.asyncProperty(keyed, fc.integer({ min: 1, max: 300 }), async (keys, chunkBytes) => {
       const found = await contentOf(snapshotOf(keys), chunkBytes);
@@ -157,7 +157,7 @@ test('all values come back from a snapshot; a long collection in parts', async (
   assert.deepEqual([firsts, read], [[0, 5_000, 10_000], items]);
 });
 
-test('what is cut off or damaged anywhere is refused', async () => {
+test('a snapshot that is truncated or corrupt anywhere is refused', async () => {
   const places = fc.tuple(keyed, fc.nat(), fc.integer({ min: 1, max: 255 }));
   await fc.assert(
     fc.asyncProperty(places, async ([keys, at, difference]) => {
@@ -199,7 +199,7 @@ const latest = {
     'wAHcK3unogEAAAFnwAL//////////wQCaHABAWbAAQABegRsYXN0/3dn570l4NgI',
 } as const;
 
-test('of the latest servers comes what the store has, and the rest is named', async () => {
+test('supported values of the latest servers are read, and the rest is reported', async () => {
   for (const [server, base64] of Object.entries(latest)) {
     const { '0/x': x, '0/h': h, ...others } = await contentOf(Buffer.from(base64, 'base64'), 5);
     const { entries, groups } = JSON.parse(String(x)) as {
@@ -228,7 +228,7 @@ test('of the latest servers comes what the store has, and the rest is named', as
   }
 });
 
-test('values of modules are passed over, and the next key is read', async () => {
+test('values of modules are skipped, and the next key is read', async () => {
   const word = (text: string): Buffer => Buffer.concat([lengthBytes(text.length), Buffer.from(text)]);
   const time = Buffer.alloc(8, 1);
   const details = [Buffer.of(0xf3, 1), time.subarray(4), Buffer.of(5), word('of a module'), Buffer.of(0)];
@@ -244,7 +244,7 @@ test('values of modules are passed over, and the next key is read', async () => 
   assert.deepEqual(found['0/r'], ['{"f":"x"}', [['f', 2 ** 48 - 1]]]);
 });
 
-test('a value of a later server is named, and what came before it is read', async () => {
+test('a value of a newer server version is reported, and the values before it are read', async () => {
   const bytes = Buffer.concat([
     Buffer.from('REDIS0099'),
     Buffer.of(0, 1, 0x61, 1, 0x78, 99, 1, 0x62, 1, 0x78, 0xff),
@@ -262,7 +262,7 @@ test('a value of a later server is named, and what came before it is read', asyn
   assert.deepEqual(found, ['x']);
 });
 
-test('a long stream comes in parts, and its groups with the last one', async () => {
+test('a large stream is read in parts, with its consumer groups in the last part', async () => {
   const stream = new Stream();
   const value = 'x'.repeat(100);
   for (let index = 1; index <= 5_500; index++)
@@ -282,7 +282,7 @@ test('a long stream comes in parts, and its groups with the last one', async () 
   assert.equal(jsonOf(joined), jsonOf(stream));
 });
 
-test('what no value here can have is passed over without being in memory, and the others come', async () => {
+test('oversized values are skipped without being buffered, and the other values are read', async () => {
   const long = storageLimits.valueBytesCeiling + 2_000;
   const chunk = Buffer.alloc(1 << 20);
   const chunks = async function* (): AsyncGenerator<Buffer> {

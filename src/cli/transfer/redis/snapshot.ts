@@ -38,13 +38,13 @@ interface SnapshotKey {
 
 interface SnapshotPart extends SnapshotKey {
   readonly stored: StoredValue;
-  /** A long collection comes in parts: so many elements came before this one. */
+  /** A large collection comes in parts: the number of elements before this part. */
   readonly first: number;
   /** On the last part of a hash whose fields all expire: when the last one does. */
   readonly lastFieldMs?: number;
 }
 
-/** Why this store can't have the value, or an element of it: all others have come before. */
+/** Why this store can't have the value, or an element of it: the other elements come in earlier entries. */
 interface SnapshotLack extends SnapshotKey {
   readonly reason: string;
 }
@@ -54,16 +54,16 @@ export type SnapshotEntry = SnapshotPart | SnapshotLack;
 /** The expiry that a field of a hash is to get, in the place of the one in the snapshot. */
 export type FieldExpiry = (key: SnapshotKey, expiresAtMs: number) => number;
 
-/** A library of functions, which is no key. */
+/** A function library, which is not a key. */
 export interface SnapshotLibrary {
   readonly code: Buffer;
 }
 
-/** A value of a later server. Its end is unknown here, so everything behind it is unreadable. */
+/** A value of a type from a newer server version. Its length is unknown, so everything after it is unreadable. */
 export class UnknownValue extends CommandFailure {
   constructor({ key }: SnapshotKey, type: number) {
     const name = JSON.stringify(keyNameOf(key.subarray(0, shownBytesMax)));
-    super(`${name} has the type ${type} of a later server, and nothing behind it can be read.`);
+    super(`${name} has the type ${type} of a newer server version, and nothing after it can be read.`);
   }
 }
 
@@ -104,12 +104,12 @@ const passedCodesOf = {
   valkey: new Map(Object.entries({ ...passedCodes, 0xf3: 's*nn' })),
 } as const;
 
-/** A part of a collection is written in one change. */
+/** A part of a collection is written in one atomic update. */
 const partElementsMax = 5_000;
 const partBytesMax = 256 * 1024;
 const limits = { bytesMax: storageLimits.valueBytesCeiling };
 
-/** All of a snapshot. Throws `CommandFailure` if it is cut off or damaged; the earlier entries may be intact. */
+/** All of a snapshot. Throws `CommandFailure` if it is truncated or corrupt; the earlier entries may be intact. */
 export async function* snapshotEntries(
   bytes: PulledBytes,
   fieldExpiry: FieldExpiry = (_, atMs) => atMs,
@@ -117,7 +117,7 @@ export async function* snapshotEntries(
   bytes.beginChecksum();
   const start = await bytes.read((reader) => reader.text(magicBytes));
   if (!magic.test(start))
-    throw new CommandFailure('This is no snapshot of Redis: it does not begin with REDIS.');
+    throw new CommandFailure('This is not a Redis snapshot: it does not begin with REDIS.');
   const maker = start.startsWith('VALKEY') ? 'valkey' : 'redis';
   const version = Number(start.replace(/\D/g, ''));
   let [database, expiresAtMs] = [0, 0];
@@ -143,7 +143,7 @@ export async function* snapshotEntries(
     } catch (error) {
       if (!(error instanceof RangeError) && !(error instanceof CommandError)) throw error;
       throw new CommandFailure(
-        `The input is damaged, or of a version that is not known here, behind byte ${from}: ${error.message}.`,
+        `The input is corrupt, or of an unknown version, after byte ${from}: ${error.message}.`,
         { cause: error },
       );
     }
@@ -153,7 +153,7 @@ export async function* snapshotEntries(
   const written = await bytes.read((reader) => Buffer.from(reader.take(checksum.length)));
   // Servers may be told to leave it out.
   if (written.equals(checksum) || written.every((byte) => byte === 0)) return;
-  throw new CommandFailure('The input is damaged: its checksum is wrong.');
+  throw new CommandFailure('The input is corrupt: its checksum is wrong.');
 }
 
 function integerOf(length: number): (reader: DumpReader) => bigint {
@@ -217,7 +217,7 @@ async function* entriesOf(
           )
         : endBehind(items, first);
       const stream = streamOfContent({ entries: items, ...end });
-      if (stream === undefined) throw new RangeError('a stream that makes no sense');
+      if (stream === undefined) throw new RangeError('an inconsistent stream');
       yield { ...about, stored: encodeCollection(stream, Infinity), first };
     }
   } else {
@@ -261,7 +261,7 @@ async function* piecesOf<Piece>(
   }
 }
 
-/** The items of all pieces, as many at a time as one change writes. A long one is alone. */
+/** Groups the items of all pieces into parts, each for one atomic update. A large item gets its own part. */
 async function* inParts<Item>(
   pieces: AsyncIterable<readonly Item[]>,
   lengthOf: (item: Item) => number,
@@ -290,7 +290,7 @@ function lengthOfEntry({ fields }: StreamEntry): number {
   return fields.reduce((sum, field) => sum + field.length, 0);
 }
 
-/** The end of a stream as it is behind some of its entries, until its own end is read. */
+/** Provisional stream metadata after some of the entries, used until the real metadata is read. */
 function endBehind(entries: readonly StreamEntry[], first: number): Omit<StreamContent, 'entries'> {
   const lastId = entries.at(-1)?.id ?? leastId;
   return { lastId, maxDeletedId: leastId, entriesAdded: first + entries.length, groups: [] };

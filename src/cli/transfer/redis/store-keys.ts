@@ -32,7 +32,7 @@ export function storeKeyOf({ database, key }: RedisKey): Buffer {
     throw refused(`a key has at most ${limits.keyBytesMax} bytes, not ${stored.length}`);
   if (key.length === 0) throw refused('a key without a name');
   if (found === firstDatabase && nameIn(found, key) === undefined)
-    throw refused('keys of database 0 that begin so are those of another one here');
+    throw refused('this prefix is reserved, and cannot be used in database 0');
   return stored;
 }
 
@@ -59,7 +59,7 @@ function refused(reason: string): StoreError {
   return new StoreError('BAD_REQUEST', reason);
 }
 
-/** Stands for all libraries of functions, where they are copied like a key. */
+/** Stands for all function libraries, where they are copied like a key. */
 export const libraries = 'The libraries of functions';
 export type CopiedKey = RedisKey | typeof libraries;
 
