@@ -78,7 +78,7 @@ async function makeIfMissing(path: string, model: string): Promise<void> {
   }
   const { mode, uid, gid } = await stat(model);
   await chmod(path, mode);
-  // Only root can give files away.
+  // Only root can change the owner of a file.
   if (process.getuid?.() === 0) await chown(path, uid, gid);
 }
 

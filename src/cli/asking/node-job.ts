@@ -51,7 +51,7 @@ export async function followJob<Name extends JobName>(
   }
 }
 
-/** Throws the failures of all nodes together, after the others have printed their results. */
+/** Throws one `CommandFailure` with the failures of all nodes, if any node failed. */
 export function failIfAny(results: readonly PromiseSettledResult<unknown>[]): void {
   const reasons = results.flatMap((result) =>
     result.status === 'fulfilled' ? [] : [errorMessageOf(result.reason)],

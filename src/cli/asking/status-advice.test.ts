@@ -11,7 +11,7 @@ const inSync = {
   owners: [],
 };
 
-/** A member that hears all others but `unheard`. */
+/** A member that reaches all other members except `unheard`. */
 function member(id: string, changes: Partial<MemberState> = {}, unheard = ''): MemberState {
   const peers = ids
     .filter((other) => other !== id)
@@ -30,13 +30,13 @@ test('a healthy cluster gets no advice', () => {
   assert.equal(adviceFor(...ids.map((id) => member(id))), '');
 });
 
-test('a member that is down is to be started or removed, once, and before any repair', () => {
+test('a down member gets one piece of advice, to start or remove it, and no advice to repair', () => {
   const advice = adviceFor(member('n1', { ae: rebuilding }, 'n3'), member('n2', {}, 'n3'), silent);
   assert.match(advice, /^Start n3\. .*: mini-dynamo remove n3$/);
   assert.match(adviceFor(member('n1', {}, 'n3')), /^Start n3\./);
 });
 
-test('a member that runs is never advised to be removed', () => {
+test('the advice never suggests removing a running member', () => {
   assert.match(
     adviceFor(member('n1', {}, 'n3'), member('n2'), member('n3')),
     /^n3 runs, but is unreachable from n1: [^\n]*$/,
@@ -45,7 +45,7 @@ test('a member that runs is never advised to be removed', () => {
   assert.match(adviceFor(silent), /^Start the nodes, or check the network/);
 });
 
-test('each cause that blocks a floor, a restart or writes has its action', () => {
+test('each cause that blocks the tombstone floor, a restart or writes gets its own advice', () => {
   const tls = { mode: 'required', certificate_expires_ms: 1_000 };
   const cases: readonly (readonly [Partial<MemberState>, RegExp])[] = [
     [{ ring: { removed: ['n4', 'n4-2'] } }, /^n4 was removed.*: mini-dynamo remove n4$/],

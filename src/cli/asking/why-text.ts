@@ -61,7 +61,7 @@ function isOfInterest(node: Node): boolean {
 
 function rowOf(node: Node): readonly string[] {
   const { id, role, copy } = node;
-  // A node that lost data can still show its copies, but a missing copy there is no evidence.
+  // A node that lost data can still show its copies, but a missing copy there does not count as "not found".
   const remark = node.witness === false ? ' (does not vouch)' : '';
   if (node.state !== 'answered') return [id, role, node.state, '-', '-', '-', '-'];
   if (node.failure !== null) return [id, role, node.failure, '-', '-', '-', '-'];

@@ -47,7 +47,7 @@ export async function bringUp(
   );
   if (portProblems.length > 0) throw new CommandFailure(`${portProblems.join('\n')}\nNothing was started.`);
 
-  // Logs come before processes too: a log that cannot be written would leave half a cluster.
+  // The logs are opened before any process starts, so that an unwritable log does not leave half a cluster.
   const logStarts = new Map<ClusterNode, number>();
   for (const node of toStart) {
     await giveRecord(cluster, node);
@@ -117,8 +117,8 @@ export async function waitUntilReady(nodes: readonly ClusterNode[], waitMs: numb
 }
 
 /**
- * Waits until every node counts every other as up. Before that, a write may become a hint for an owner that
- * already runs. Returns a sentence for each node that still misses others at the end. Throws `LoginFailure`.
+ * Waits until every node counts every other as up. Before that, a write may become a hint for an owner that already runs. Returns
+ * a sentence for each node that still does not see all other nodes at the timeout. Throws `LoginFailure`.
  */
 export async function waitUntilConnected(
   nodes: readonly ClusterNode[],

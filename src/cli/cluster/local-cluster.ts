@@ -6,9 +6,9 @@
  *   <data-dir>/<id>/node.pid    names the process that serves it (`pid-file.ts`)
  *   <data-dir>/<id>/node.log    the output of that process (`node-log.ts`)
  *
- * A node with workers keeps their folders in its own (`worker-folders.ts`), and one log for all. There is no
- * other state: commands ask the operating system and the node whether it runs, so a second terminal, a crash
- * or a reboot cannot mislead them.
+ * A node with workers keeps their folders inside its data directory (`worker-folders.ts`), and one log for all workers. There is
+ * no other state: commands ask the operating system and the node whether it runs, so a second terminal, a crash or a reboot cannot
+ * mislead them.
  */
 
 import { join, resolve } from 'node:path';
@@ -38,7 +38,7 @@ export interface LocalCluster {
   /** Absolute, because the nodes outlive the command and its working directory. */
   readonly configPath: string;
   readonly dataRoot: string;
-  /** Options that lead another command to this cluster from any folder; empty for the default cluster. */
+  /** Options that point another command at this cluster from any folder; empty for the default cluster. */
   readonly options: readonly string[];
 }
 

@@ -66,7 +66,7 @@ function problemsOfWorkers(file: NodesFile): string[] {
       'some nodes have a zone; with workers either all or none must have one (a machine is a zone)',
     );
   } else if (!zones.has(undefined) && zones.size < quorumOf(file).n && nodes.length >= quorumOf(file).n) {
-    // Only zones separate copies. A zone with two copies might keep both on one machine.
+    // Placement spreads replicas over zones, not machines, so a zone with two replicas might keep both on one machine.
     problems.push(
       `n is ${quorumOf(file).n} and there are ${zones.size} zones; with workers there must be at least n, ` +
         'or none: two replicas of a key could be on one machine',
@@ -98,10 +98,7 @@ function duplicates(file: NodesFile): string[] {
   return problems;
 }
 
-/**
- * A text that is equal for two addresses of the same place. `localhost` is the only name whose address is
- * fixed.
- */
+/** A canonical form for comparing addresses. `localhost` is the only name whose IP address is fixed. */
 function placeOf({ host, port }: Address): string {
   return formatAddress({ host: host === 'localhost' ? '127.0.0.1' : host, port });
 }

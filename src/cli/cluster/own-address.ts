@@ -1,8 +1,8 @@
 /**
  * Finds the node whose data is in a folder, for a health check that knows only the folder.
  *
- * It reads the address that the node has left in `node.pid`, or its workers in `workers.pid`, without the schema of
- * `pid-file.ts`, which takes longer to load than the check itself.
+ * The address comes from `node.pid`, or from `workers.pid` for a node with workers. The schema of `pid-file.ts` is not used,
+ * because loading it takes longer than the check itself.
  */
 
 import { readFileSync } from 'node:fs';

@@ -82,7 +82,7 @@ export class TestCluster implements AsyncDisposable {
   /** Holds the data and logs of the nodes. */
   readonly folder: string;
   readonly #keeper: Keeper;
-  /** Each node has its own nodes file, which leads to the others through the links of the keeper. */
+  /** Each node has its own nodes file, which routes its peer connections through the proxies of the keeper. */
   readonly #local: ReadonlyMap<string, LocalCluster>;
   readonly #remove: () => Promise<void>;
 
@@ -226,7 +226,7 @@ export class TestCluster implements AsyncDisposable {
   }
 }
 
-/** Writes a nodes file for each node, which leads to the others through the links of the keeper. */
+/** Writes a nodes file for each node, which routes its peer connections through the proxies of the keeper. */
 async function writeConfigs(
   options: CreateOptions & { readonly folder: string; readonly keeper: Keeper },
 ): Promise<ReadonlyMap<string, LocalCluster>> {

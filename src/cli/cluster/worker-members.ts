@@ -60,7 +60,7 @@ export function workersOf(entry: NodeEntry): number {
   return entry.workers ?? 1;
 }
 
-/** The problems of one entry with its workers, each to follow the name of the entry. */
+/** The problems of one entry with its workers, each phrased to follow the name of the entry in a message. */
 export function workerProblems(entry: NodeEntry): string[] {
   if (!hasWorkers(entry)) return [];
   const problems: string[] = [];

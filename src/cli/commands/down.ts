@@ -132,7 +132,7 @@ async function elsewhere(
   if (typeof log !== 'string') return undefined;
   const folder = dirname(log);
   const answers = `${nameOf(node)} still answers, with its data in ${folder}`;
-  // Only `up` and `start` name the folder after the node, so no command fits other folders.
+  // Only `up` and `start` name the folder after the node, so for any other folder there is no command to suggest.
   if (basename(folder) !== node.id) return answers;
   const place = ['--config', cluster.configPath, '--data-dir', dirname(folder)];
   return `${answers}: ${printedCommand(command, node.id, ...place)}`;

@@ -116,7 +116,7 @@ async function importFile(task: LongTask, file: string | undefined, options: Imp
   failUnlessDone(result);
   // The incremental AOF is empty if the server has had no writes since its last base file.
   const mayBeEmpty = areForeign || options.from > 1 || file?.endsWith('.incr.aof') === true;
-  // The export of an empty store is empty, so that is no failure.
+  // The export of an empty store is empty, so that is not a failure.
   if (!mayBeEmpty && sumOf(counts) === 0) remark('The input is empty.');
   if (counts.refused === 0) return;
   const text =

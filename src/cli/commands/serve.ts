@@ -240,7 +240,7 @@ async function untilStopped(
   const life: { running?: RunningNode } = {};
   const gone = openPromise<string>();
   let outcome: 'asked' | 'gone' = 'asked';
-  // The parts of a node take half a second to load, and other commands don't need them.
+  // Imported late: the modules of a node take half a second to load, and other commands don't need them.
   const { composeNode } = await import('../node/compose-node.ts');
   const running = await composeNode(settings, {
     observer,

@@ -108,8 +108,8 @@ function refuseNewNodes({ settings, file, options }: LocalCluster, ids: readonly
 }
 
 /**
- * Only its folder shows that a member outside the nodes file belongs to this machine. A lost folder is replaced by an
- * empty one: the node gets the cluster record and its data from the other members. Returns the new folders.
+ * Creates empty folders for local members that have lost theirs, and returns them. A member outside the nodes file counts as local
+ * only if it has a folder here. It gets the cluster record and its data from the other members.
  */
 async function renewFolders(ids: readonly string[], options: ClusterLocation): Promise<readonly string[]> {
   const renewed: string[] = [];
@@ -137,10 +137,7 @@ async function joinAll(ids: readonly string[], options: StartOptions): Promise<r
   return joining;
 }
 
-/**
- * Reports a node that answers but cannot meet a quorum. Its peers are absent, so this is no failure of the
- * start.
- */
+/** Reports a node that answers but cannot meet a quorum. Its peers are absent, so this is not a failure of the start. */
 async function remarkUnlessReady(node: ClusterNode): Promise<void> {
   let reason = '';
   const ready = await waitUntil(

@@ -63,7 +63,7 @@ export async function checkCluster(disk: Disk, settings: ServeSettings): Promise
   throw new FormerMember(reason);
 }
 
-/** The cluster id with which more than half of the other members answer; an empty disk has none of its own. */
+/** The cluster id that a majority of the other members report, for an empty disk that has no cluster id. */
 function idOfMajority(rings: readonly (Ring | undefined)[]): string | null {
   const ids = rings.map((ring) => ring?.cluster_id ?? null);
   return ids.find((id) => ids.filter((other) => other === id).length > ids.length / 2) ?? null;

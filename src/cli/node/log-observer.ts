@@ -36,7 +36,7 @@ export function createLogObserver(options: LogObserverOptions): Observer {
   const format = options.format === 'json' ? formatJson : formatText;
   let lostLines = 0;
 
-  /** `lines`: the number of lines that count as lost if this line is lost. */
+  /** If the write fails, `lines` is added to the count of lost lines. */
   function write(line: Omit<Line, 'time'>, lines: number): void {
     const time = new Date(options.nowMs()).toISOString();
     const fields = { ...options.fields, ...line.fields };

@@ -133,8 +133,8 @@ async function refuseSecond(dataDirectory: string): Promise<void> {
 }
 
 /**
- * Checks the address and the data of every worker before the first one starts. Otherwise a single failure
- * could leave the others with new, empty data.
+ * Checks the address and the data of every worker before the first one starts. Otherwise a single failure could leave the other
+ * workers with new, empty data.
  */
 async function refuseWorkers({ config, node, nodes, dataDirectory, listen }: ServeSettings): Promise<void> {
   for (const { id, worker } of nodes.filter((other) => other.worker?.node === node.worker?.node)) {

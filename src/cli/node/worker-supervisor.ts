@@ -13,7 +13,7 @@ import { openPromise } from '../../core/open-promise.ts';
 import type { CancelTimer, Clock } from '../../ports/clock.ts';
 import type { Observer } from '../../ports/observer.ts';
 
-/** A started process. Its `WorkerEvents` hear about its progress. */
+/** A started process. Its `WorkerEvents` are notified when it serves or exits. */
 export interface WorkerProcess {
   readonly pid: number;
   /** Asks the worker to stop cleanly. */

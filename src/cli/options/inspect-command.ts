@@ -37,7 +37,7 @@ export async function findMember({ config, dataDir, addr }: InspectOptions): Pro
   return new AnyMember([addr], { nodes: [], tls: undefined });
 }
 
-/** The modules take a while to load, and a health check does not need them. */
+/** Imports its modules late: they take a while to load, and a health check does not need them. */
 async function memberOf(settings: ClusterSettings): Promise<AnyMember> {
   const { AnyMember } = await import('../cluster/any-member.ts');
   const { firstAnswering } = await import('../asking/first-answering.ts');

@@ -55,7 +55,7 @@ export interface SweepResult {
 const blockSeedsMax = 8;
 const untilSeedsMax = 400;
 
-/** Judges all seeds, or those up to the lowest that fails. */
+/** Checks all seeds, or stops after the lowest failing seed. */
 export async function sweepSeeds(options: SweepOptions): Promise<SweepResult> {
   const totals: SweepTotals = {
     seeds: 0,

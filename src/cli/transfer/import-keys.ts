@@ -54,7 +54,7 @@ export interface ImportOptions {
   readonly skips?: boolean;
   /** The entries come from another kind of store, and many may be unsupported. Only refusals by the cluster abort the import. */
   readonly areForeign?: boolean;
-  /** Values replace newer ones. */
+  /** Whether imported values overwrite newer values in the cluster. */
   readonly overwrites: boolean;
   /** The part of the file that was read, from 0 to 1. */
   readonly share: () => number;

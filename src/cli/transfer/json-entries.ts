@@ -17,13 +17,13 @@ const bracketBytesMax = 256;
 
 interface OpenEntry {
   readonly number: number;
-  /** Its last line. */
+  /** The line that closes the entry: a brace with the indentation of the opening brace. */
   readonly end: string;
   readonly parts: Buffer[];
   length: number;
 }
 
-/** Each entry has the number of its first line. Throws `CommandFailure` for one over the limit. */
+/** Each entry has the number of its first line. Throws `CommandFailure` for an entry over the limit. */
 export async function* jsonEntries(
   lines: AsyncIterable<WrittenLine>,
   entryBytesMax: number,
@@ -59,8 +59,8 @@ function withoutComma(bytes: Buffer): Buffer {
 }
 
 /**
- * Removes a bracket of the array that stands beside an entry. An array on a single line is left as it is, and the parser reports
- * it.
+ * Removes a bracket of the enclosing array from the line of an entry. An array on a single line is left as it is, and the parser
+ * reports it.
  */
 function withoutBracket(bytes: Buffer): Buffer {
   const start = bytes.subarray(0, bracketBytesMax).toString('latin1');

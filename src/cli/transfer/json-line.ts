@@ -7,8 +7,8 @@
  * `sorted_set`, `list` or `stream`, in the JSON that HTTP shows, and become the same type again. A large collection has several
  * lines: `first` says how many of its elements came before.
  *
- * A hash whose fields expire has `field_expires_at_ms`. If all fields of the whole hash do, `last_field_expires_at_ms` says when
- * the last field expires.
+ * A hash whose fields expire has `field_expires_at_ms`. If all of its fields expire, `last_field_expires_at_ms` says when the last
+ * field expires.
  */
 
 import { StoreError } from '../../core/errors.ts';
@@ -57,7 +57,7 @@ export function lineOf(key: KeyVersion & { readonly value: Uint8Array }): string
   return `{${fields.join(',')}}\n`;
 }
 
-/** Reads a line. Throws `BAD_REQUEST` and others that say what is wrong with it. */
+/** Parses a line. Throws a `StoreError`, such as `BAD_REQUEST`, that says what is wrong with the line. */
 export function keyOfLine(line: Uint8Array): KeyVersion {
   const fields = fieldsOf(line);
   const text = (name: string): string | undefined => {
@@ -87,8 +87,8 @@ export function keyOfLine(line: Uint8Array): KeyVersion {
 }
 
 /**
- * Spreadsheets and databases write long numbers as text. A later time than the store can hold, which Redis allows,
- * becomes its latest time.
+ * Parses an expiry time, also from a string, because spreadsheets and databases quote large numbers. Redis allows later times than
+ * this store can hold; they are clamped to `wallMsMax`.
  */
 function expiryOf(value: unknown, name: string): number {
   const number = typeof value === 'string' && /^\d+$/.test(value) ? Number(value) : (value ?? 0);
@@ -109,7 +109,7 @@ function contentOf(
   const expiries = fields.get('field_expires_at_ms') ?? undefined;
   if (expiries !== undefined && name !== 'hash') throw invalid('field_expires_at_ms is for a hash');
   const contentType = text('content_type') ?? '';
-  // A request could not carry it.
+  // The content type must fit into an HTTP header.
   if (!/^[ -~]*$/.test(contentType)) throw invalid('content_type must be printable ASCII');
   if (name === 'value_base64') return { value: decodeBase64(text(name) ?? '', name), contentType };
   if (name === 'value') {
@@ -143,7 +143,7 @@ function fieldsOf(line: Uint8Array): ReadonlyMap<string, unknown> {
     text = utf8.decode(line);
     value = JSON.parse(text);
   } catch (cause) {
-    // The text is in another encoding if `JSON.parse` did not get it.
+    // Any error other than a `SyntaxError` comes from the UTF-8 decoder.
     const isText = cause instanceof SyntaxError;
     throw new StoreError(
       'BAD_REQUEST',
@@ -174,8 +174,8 @@ function fieldsOf(line: Uint8Array): ReadonlyMap<string, unknown> {
 }
 
 /**
- * The fields of a hash as the line has them. `JSON.parse` puts names that look like numbers first, so it gets every
- * name with a mark before it.
+ * The fields of a hash in their written order. `JSON.parse` moves names that look like numbers to the front, so every name is
+ * prefixed with `~` before parsing.
  */
 function hashInOrder(json: string): ReadonlyMap<string, unknown> {
   let marked = '';

@@ -35,7 +35,7 @@ export interface MergeOptions {
   readonly task: LongTask;
   /** The partition of the backup to begin with. */
   readonly from: number;
-  /** Values of the backup replace newer ones. */
+  /** Whether values of the backup overwrite newer values in the cluster. */
   readonly overwrites: boolean;
 }
 

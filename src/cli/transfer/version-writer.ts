@@ -168,7 +168,7 @@ async function writeWhole(client: PatientClient, write: KeyVersion): Promise<Wri
     return 'expired';
   }
   if (reply.status === 204) {
-    // Nothing was written if the key had this very version, or a delete found nothing.
+    // Nothing was written if the key had exactly this version, or a delete found nothing.
     const { etag } = reply.headers;
     return etag === undefined || (version !== undefined && etag === `"${version}"`) ? 'newer' : 'written';
   }

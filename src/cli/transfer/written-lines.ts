@@ -68,7 +68,7 @@ export async function* writtenLines(source: Chunks, lineBytesMax: number): Async
   yield* line();
 }
 
-/** The ends of the lines of a chunk, each once. */
+/** The positions of all CR and LF bytes in a chunk, in order. */
 function* lineEnds(chunk: Buffer, from: number): Generator<number> {
   let feed = chunk.indexOf(lineFeed, from);
   let carriage = chunk.indexOf(carriageReturn, from);

@@ -112,7 +112,7 @@ function endOfStream(
   isEmpty: boolean,
 ): readonly (readonly Word[])[] {
   const { lastId, maxDeletedId, entriesAdded, groups } = content;
-  // Only a group or an entry makes a stream.
+  // An empty stream is created by adding a consumer group and destroying it again.
   const made: Word[][] = [
     ['XGROUP', 'CREATE', key, 'none', '0', 'MKSTREAM'],
     ['XGROUP', 'DESTROY', key, 'none'],

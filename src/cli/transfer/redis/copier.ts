@@ -132,7 +132,7 @@ export class Copier {
     return isWaiting ? undefined : this.pending.take(performance.now());
   }
 
-  /** One key after the other, as long as there are any. */
+  /** Copies pending keys one at a time, until none is ready. */
   async #copyFrom(first: PendingKey): Promise<void> {
     this.#copying++;
     for (let next: PendingKey | undefined = first; next !== undefined; next = this.#next()) {
@@ -172,7 +172,7 @@ export class Copier {
     const { server, source, node } = this.#options;
     const { name, elements } = pending;
     const mayRemove = (): Promise<boolean> => this.#mayRemove(key.database);
-    // The set is replaced when a database is flushed. Keep the old set, so that this key is not added to the new set.
+    // `#long` is replaced when a database is flushed. Keep the old set, so that this key is not added to the new set.
     const long = this.#long;
     if (elements !== undefined && long.has(name)) {
       const { sender } = node;

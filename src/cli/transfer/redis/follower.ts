@@ -230,7 +230,7 @@ class Follower {
         await this.#listen();
       } catch (error) {
         if (this.#over.signal.aborted) return await new Promise(() => undefined);
-        // Without a first contact something is wrong with the address.
+        // If the server was never reached, the address is probably wrong, so do not retry.
         const mayPass = error instanceof ServerBusy || (error instanceof ConnectionLost && this.#wasReached);
         if (!mayPass) throw error;
         this.#tellTrouble(error);

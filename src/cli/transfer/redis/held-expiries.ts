@@ -69,7 +69,7 @@ export class HeldExpiries {
     });
   }
 
-  /** All expiries of a key move once one has, so that `GT` and `LT` compare like with like. */
+  /** Once one expiry of a key is held, all of its later expiries are held too, so that `GT` and `LT` compare like with like. */
   #held(key: RedisKey, expiresAtMs: number): number {
     if (!isMovable(expiresAtMs)) return expiresAtMs;
     if (expiresAtMs < Date.now() + heldWithinMs) note(this.#keys, key);

@@ -9,7 +9,7 @@ import { LongTask } from '../long-task.ts';
 import { ReceivedSnapshot } from './received-snapshot.ts';
 import { Replication } from './replication.ts';
 
-test('a snapshot has no name in its folder, so a killed follower leaves no values there', async (t) => {
+test('the snapshot file is unlinked, so a killed follower leaves no values there', async (t) => {
   const [server, folder] = [await FollowedServer.start(t), await temporaryFolder(t)];
   await server.change('SET', 'a', 'secret');
   const address = { host: '127.0.0.1', port: server.port };

@@ -61,7 +61,7 @@ export class Replication implements Disposable {
     client.endWith(signal);
     try {
       const state = stateIn(String(await client.ask('INFO')));
-      // Redis refuses the last option, after it has taken the others.
+      // Redis refuses the `version` option, but only after it has applied the other options.
       await client.call('REPLCONF', 'capa', 'eof', 'capa', 'psync2', 'version', latestVersion);
       client.send('PSYNC', from?.id ?? '?', String(from === undefined ? -1 : from.offset + 1));
       const [kind, id = from?.id ?? '', offset] = (await answerOf(client)).split(' ');

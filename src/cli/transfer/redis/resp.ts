@@ -1,7 +1,7 @@
 /**
  * Commands and replies of the Redis protocol (RESP 2), for `PulledBytes.read`:
  *
- *   command   *<words>, and each word as $<bytes> with its bytes behind
+ *   command   *<words>, and each word as $<bytes> followed by its bytes
  *   reply     +text, -error, :number, $<bytes> with its bytes, *<replies>; $-1 and *-1 are null
  *
  * Lines end with CR LF. https://redis.io/docs/latest/develop/reference/protocol-spec/

@@ -23,9 +23,9 @@ import { shownKeyOf, storeKeyOf, type RedisKey } from './store-keys.ts';
 
 const patienceMsDefault = 60_000;
 const pauseMs = 500;
-/** Nothing was done, and the command may work a moment later. */
+/** Transient errors: the command had no effect, and a retry may succeed. */
 const passing = /^(?:BUSY|TRYAGAIN|NOT_READY|LOADING)\b/;
-/** Commands that change nothing by themselves, or are handled here. The last two keep producers from adding twice. */
+/** Commands to skip: they change no data, or are handled here. The last two only serve the deduplication of stream producers. */
 const passedOver = new Set(['multi', 'exec', 'ping', 'publish', 'replconf', 'xidmprecord', 'xcfgset']);
 
 /** The key by which messages identify a command. */

@@ -51,7 +51,7 @@ interface SnapshotLack extends SnapshotKey {
 
 export type SnapshotEntry = SnapshotPart | SnapshotLack;
 
-/** The expiry that a field of a hash is to get, in the place of the one in the snapshot. */
+/** Maps the expiry of a hash field in the snapshot to the expiry to store. */
 export type FieldExpiry = (key: SnapshotKey, expiresAtMs: number) => number;
 
 /** A function library, which is not a key. */
@@ -75,7 +75,7 @@ const versionWithChecksum = 5;
 /** The last versions whose types are all known here, of Redis 8.8 and Valkey 9.1. */
 const knownVersions = { redis: 14, valkey: 80 } as const;
 
-/** Codes in the place of the type of a value. */
+/** Opcodes, which appear where the type of a value would. */
 const codes = {
   functions: 0xf5,
   expiryMs: 0xfc,
@@ -109,7 +109,7 @@ const partElementsMax = 5_000;
 const partBytesMax = 256 * 1024;
 const limits = { bytesMax: storageLimits.valueBytesCeiling };
 
-/** All of a snapshot. Throws `CommandFailure` if it is truncated or corrupt; the earlier entries may be intact. */
+/** Reads all entries of a snapshot. Throws `CommandFailure` if it is truncated or corrupt; the earlier entries may be intact. */
 export async function* snapshotEntries(
   bytes: PulledBytes,
   fieldExpiry: FieldExpiry = (_, atMs) => atMs,
@@ -151,7 +151,7 @@ export async function* snapshotEntries(
   if (version < versionWithChecksum) return;
   const checksum = bytes.endChecksum();
   const written = await bytes.read((reader) => Buffer.from(reader.take(checksum.length)));
-  // Servers may be told to leave it out.
+  // A server with `rdbchecksum no` writes zeros instead.
   if (written.equals(checksum) || written.every((byte) => byte === 0)) return;
   throw new CommandFailure('The input is corrupt: its checksum is wrong.');
 }

@@ -63,7 +63,7 @@ function refused(reason: string): StoreError {
 export const libraries = 'The libraries of functions';
 export type CopiedKey = RedisKey | typeof libraries;
 
-/** One text for each key, whatever its bytes. */
+/** A unique string for each key, whatever its bytes. */
 export function nameOfKey(copied: CopiedKey): string {
   return copied === libraries
     ? libraries
