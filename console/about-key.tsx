@@ -1,4 +1,4 @@
-/** The right side: who wrote the key last, who holds it, what happens to it now, and who else has it open. */
+/** The right pane: the key's last writer, its replicas, its recent writes, and who else has it open. */
 
 import type { JSX } from 'preact';
 import type { ActivityPage } from '../src/frontends/http/console-answers.ts';
@@ -30,11 +30,11 @@ interface Why {
   readonly hints: readonly (Copy & { readonly holder: string; readonly target: string })[];
 }
 
-/** Tells the windows of one user apart. */
+/** Distinguishes the browser windows of one user. */
 const ownWindow = Math.random().toString(36).slice(2);
 const everyMs = 2_000;
 
-/** Asks again and again while the key is open, which also tells others that it is. */
+/** Polls the key's activity while the key is open. Polling also registers this window as a viewer. */
 export function useActivity(name: string, isChanged: boolean): ActivityPage | undefined {
   const read = async (): Promise<{ readonly name: string; readonly activity?: ActivityPage }> => {
     if (name === '') return { name };
@@ -52,7 +52,7 @@ export function AboutKey({
 }: {
   readonly name: string;
   readonly activity: ActivityPage | undefined;
-  /** Requests for this key that failed lately. */
+  /** Requests for this key that failed recently. */
   readonly failures: readonly NotedRequest[];
 }): JSX.Element {
   const why = useWhy(name);
@@ -100,7 +100,7 @@ export function AboutKey({
   );
 }
 
-/** A newer version than that of the client that is remembered was written by another one. */
+/** If the newest version is later than the remembered write, an unknown client wrote it. */
 function lastWriter(activity: ActivityPage | undefined, why: Why | undefined): JSX.Element | string {
   const writer = activity?.writer ?? undefined;
   const newest = why?.newest ?? undefined;
@@ -171,7 +171,7 @@ function heldOf(copy: Copy | null): string {
   return what + (copy.newest ? 'newest' : 'older');
 }
 
-/** Undefined for a user who may not see it, and while the node does not tell. */
+/** Polls `/debug/why`. Undefined if the user lacks the permission, and while the request fails. */
 function useWhy(name: string): Why | undefined {
   const { value, problem } = useReading(() => ask<Why>(`debug/why?${keyQueryOf(name)}`), [name], everyMs);
   return problem === '' ? value : undefined;

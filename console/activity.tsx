@@ -1,4 +1,4 @@
-/** The lower part: a command line, requests that failed or took long, queues and messages. */
+/** The bottom pane: a command line, failed and slow requests, BullMQ queues, and pub/sub messages. */
 
 import type { JSX } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
@@ -16,7 +16,7 @@ export type Tab = 'commands' | 'failed' | 'slow' | 'queues' | 'messages';
 
 export interface FoundQueues {
   readonly queues: readonly QueueCounts[];
-  /** The share of all keys that the search has looked at. */
+  /** The fraction of all keys that the search has scanned. */
   readonly share: number;
 }
 
@@ -28,7 +28,7 @@ interface ActivityProps {
   readonly onOpen: (name: string) => void;
 }
 
-/** Pauses between searches for queues: short while the tab of queues is open. */
+/** Intervals between scans for queues: short while the Queues tab is open. */
 const lookMs = { rarely: 5_000, often: 1_000 } as const;
 
 export function Activity({ seen, found, tab, onTab, onOpen }: ActivityProps): JSX.Element {
@@ -99,7 +99,7 @@ const client: Column<NotedRow> = { title: 'Client', kind: 'wide', cell: (request
 const node: Column<NotedRow> = { title: 'Node', kind: 'wide', cell: (request) => request.node };
 const cause: Column<NotedRow> = { title: 'Why', kind: 'wide grow', cell: (request) => request.cause };
 
-/** The request, and below it on a narrow screen a text in place of the other columns. */
+/** The column for the request. On a narrow screen it also shows `narrowText`, in place of the hidden columns. */
 function requestColumn(narrowText: (request: NotedRequest) => string): Column<NotedRow> {
   return {
     title: 'Request',
@@ -151,7 +151,7 @@ function Requests({
   );
 }
 
-/** A request for a key leads to that. */
+/** Shows a request, as a link to its key if it has a key. */
 function Request({ onOpen, ...request }: NotedRow): JSX.Element {
   if (request.key === undefined && request.key_base64 === undefined) return <>{request.request}</>;
   return (
@@ -161,7 +161,7 @@ function Request({ onOpen, ...request }: NotedRow): JSX.Element {
   );
 }
 
-/** The queues that are known so far. While the node is away their last counts stay. */
+/** The queues found so far. Their last counts stay while the node is unreachable. */
 export function useQueues(tab: Tab): FoundQueues {
   const [search] = useState(() => new QueueSearch());
   const read = async (): Promise<FoundQueues> => ({
@@ -223,7 +223,7 @@ interface Heard {
 
 const heardMax = 200;
 
-/** Messages of clients to clients, which come while this is shown. */
+/** The pub/sub tab. It is subscribed only while it is shown. */
 function Messages(): JSX.Element {
   const [pattern, setPattern] = useState('*');
   const [wanted, setWanted] = useState('*');

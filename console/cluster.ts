@@ -1,4 +1,4 @@
-/** The state of the cluster and the requests of the last minutes, renewed every second while the page is seen. */
+/** Polls the cluster state and the recent requests every second while the page is visible. */
 
 import { useEffect, useState } from 'preact/hooks';
 import type {
@@ -19,22 +19,22 @@ export interface Readiness {
   readonly message: string;
 }
 
-/** The latest answers of the node. */
+/** The node's latest replies. */
 export interface Seen {
-  /** Undefined for a user who may not see the figures of the nodes, and before the first answer. */
+  /** Undefined for a user without the monitor permission, and before the first reply. */
   readonly cluster: ClusterFigures | undefined;
   readonly requests: RequestsPage;
   readonly caches: CachesPage['caches'];
   readonly person: UserPage | undefined;
-  /** Whether reads and writes work, for users who may not see figures. */
+  /** Whether reads and writes work, for users without the monitor permission. */
   readonly ready: Readiness | undefined;
-  /** The node of this page does not answer. */
+  /** The node that serves this page is unreachable. */
   readonly isAbsent: boolean;
   readonly atMs: number;
 }
 
 const everyMs = 1_000;
-/** A node that has not answered by then counts as away. */
+/** A node that has not replied within this timeout counts as unreachable. */
 const answerMs = 5_000;
 const nothingNoted: RequestsPage = { failed_last_minute: 0, failed: [], slow: [] };
 const nothing: Seen = {
@@ -77,13 +77,13 @@ async function look(last: Seen): Promise<Seen> {
     ]);
     return { cluster, requests, caches, person, ready, isAbsent: false, atMs: Date.now() };
   } catch (error) {
-    // The rights of the user have changed, or it has to log in again.
+    // The user's permissions have changed, or the user must authenticate again.
     if (error instanceof Refusal && error.status < 500) return { ...last, person: undefined };
     return error instanceof Absence ? { ...last, isAbsent: true } : last;
   }
 }
 
-/** `ready` answers 503 with its reasons. */
+/** `/ready` replies with 503 when there is no quorum, and the body is needed then too. */
 async function readiness(): Promise<Seen['ready']> {
   try {
     const reply = await fetch('ready', { signal: AbortSignal.timeout(answerMs) });

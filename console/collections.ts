@@ -25,10 +25,10 @@ export interface CollectionKind {
   readonly title: string;
   readonly element: string;
   readonly columns: readonly string[];
-  /** The first column is a place, which follows from the order. */
+  /** Whether the first column shows each element's position. */
   readonly hasPlaces: boolean;
   readonly read: (name: string, from: string) => Promise<Page>;
-  /** Elements that have a text in them, or the one with that value. */
+  /** Finds the elements that contain a text, or in a list the items that equal it. */
   readonly find: (name: string, text: string) => Promise<readonly Element[]>;
   readonly planner: Planner;
 }
@@ -100,7 +100,7 @@ function pairsOf(reply: Reply): readonly Element[] {
   return items.flatMap((id, at) => (at % 2 === 0 ? [{ id, cells: [id, items[at + 1] ?? ''] }] : []));
 }
 
-/** Adds the third cell to the fields of a hash. */
+/** Adds the expiry to each field of a hash, as its third cell. */
 async function withExpiries(name: string, fields: readonly Element[]): Promise<readonly Element[]> {
   if (fields.length === 0) return fields;
   const times = listOf(
@@ -135,7 +135,7 @@ async function scanned(
   return { elements: elementsOf(found), next: next === '0' ? undefined : next };
 }
 
-/** Looks until there is a screen full of them, or for some seconds. */
+/** Scans until a page of matches is found, or for five seconds. */
 async function searched(
   scan: Scan,
   name: string,
@@ -156,7 +156,7 @@ async function searched(
   return found;
 }
 
-/** Another person has changed what an edit would replace. */
+/** Another client has changed an element that an edit would replace. */
 export class Overtaken extends Error {
   /** The index of the edit. */
   readonly edit: number;
@@ -171,8 +171,8 @@ export class Overtaken extends Error {
 }
 
 /**
- * Checks and changes atomically. The words come as they are, since JSON could not hold all bytes: the checks and then the
- * calls, each list after its length. Returns the number of a check that fails, and what it found.
+ * Runs the checks and then the commands, atomically. Both come as plain arguments, since JSON cannot hold all bytes; each list is
+ * preceded by its length. If a check fails, returns its number and the value that it found.
  */
 const script = `
 local at = 0
@@ -192,7 +192,7 @@ end
 for each = 1, tonumber(take()) do call() end
 return 'OK'`;
 
-/** Makes all of these edits, or none. Throws `Overtaken`, and an `Error` if an edit would overwrite another element. */
+/** Applies all edits atomically. Throws `Overtaken`, and an `Error` if an edit would overwrite another element. */
 export async function applyEdits(name: string, kind: CollectionKind, edits: readonly Edit[]): Promise<void> {
   const { checks, calls } = kind.planner.plan(edits);
   const wordsOf = (call: Call): Call => [call.length, ...call];
@@ -208,11 +208,11 @@ export async function applyEdits(name: string, kind: CollectionKind, edits: read
   if (failed === undefined) return;
   if (failed.freeName !== undefined)
     throw new Error(`There is a ${kind.element} “${failed.freeName}” already. Change or remove that one.`);
-  // A set answers 0 for a member that is gone.
+  // `SISMEMBER` returns 0 for a removed member.
   throw new Overtaken(failed.edit, found === null || found === 0 ? undefined : textOf(found));
 }
 
-/** A call as one would type it. */
+/** Formats a command as a user would type it. */
 export function commandText(name: string, [command = '', ...words]: Call): string {
   return [typed(command), name, ...words.map(typed)]
     .map((word) => (word === '' || /[\s"']/.test(word) ? JSON.stringify(word) : word))

@@ -1,4 +1,4 @@
-/** Redis commands as `redis-cli` takes and answers them, with completion and history. */
+/** A command line for Redis commands, with the syntax and output of `redis-cli`, completion and history. */
 
 import type { JSX } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
@@ -26,7 +26,7 @@ export function CommandLine({ node }: { readonly node: string }): JSX.Element {
   const [text, setText] = useState('');
   const [answers, setAnswers] = useState<readonly Answered[]>([]);
   const [history, setHistory] = useState<readonly string[]>(storedHistory);
-  /** Commands that the arrows have gone back. */
+  /** The position in the history that the arrow keys have reached. */
   const [back, setBack] = useState(0);
   const log = useRef<HTMLDivElement>(null);
   useEffect(() => {
@@ -138,7 +138,7 @@ function replyText(reply: Reply, indent = ''): string {
     .join('\n');
 }
 
-/** Commands may hold secrets, so they are forgotten with the window. */
+/** Commands may contain secrets, so the history lasts only as long as the browser tab. */
 function storedHistory(): readonly string[] {
   try {
     return JSON.parse(sessionStorage.getItem(storageKey) ?? '[]') as readonly string[];
@@ -151,6 +151,6 @@ function store(history: readonly string[]): void {
   try {
     sessionStorage.setItem(storageKey, JSON.stringify(history));
   } catch {
-    // The browser keeps nothing for this page.
+    // The browser allows no storage for this page.
   }
 }

@@ -1,13 +1,13 @@
-/** Splits a typed line into the words of a command, with the quotes and escapes of `redis-cli`. */
+/** Splits a typed line into the arguments of a command, with the quotes and escapes of `redis-cli`. */
 
 import { base64Of } from './key-names.ts';
 import type { Word } from './node.ts';
 
-/** A word is bare text that may end with one quoted part. */
+/** An argument is unquoted text that may end with one quoted part. */
 const word = /([^ \t\r\n"']*)(?:"((?:\\.|[^"\\])*)"|'((?:\\'|\\(?!')|[^'\\])*)')?(?:[ \t\r\n]+|$)/suy;
 const letters: Readonly<Record<string, string>> = { n: '\n', r: '\r', t: '\t', b: '\b', a: '\u0007' };
 
-/** Throws if a quote is not closed, or not followed by a blank. */
+/** Throws if a quote is not closed, or not followed by a space. */
 export function wordsOf(line: string): readonly Word[] {
   const text = line.trimStart();
   const words: Word[] = [];

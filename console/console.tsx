@@ -1,6 +1,6 @@
 /**
- * The console: one screen to work with. Above is whether all is well, on the left are the keys, in the middle is what one of them
- * holds, on the right what happens to it, and below what failed, what is slow and which jobs wait.
+ * The web console, a single screen: cluster health at the top, the keys on the left, the selected key's value in the middle, its
+ * replicas and recent writes on the right, and failed requests, slow requests and queues at the bottom.
  */
 
 import { render, type JSX } from 'preact';
@@ -15,7 +15,7 @@ import { Keys, useKeyTree } from './keys.tsx';
 import { isQueueName } from './queues.ts';
 import { troubleOf } from './trouble.ts';
 
-/** A phone shows one of them at a time. */
+/** The panes. A phone shows one at a time. */
 const parts = [
   ['keys', 'Keys'],
   ['value', 'Value'],
@@ -43,7 +43,7 @@ function Console(): JSX.Element {
     document.title = trouble === undefined ? 'mini-dynamo' : `${trouble.what.title} – mini-dynamo`;
   }, [trouble?.what.title]);
   useEffect(() => {
-    // A page that is only being watched turns to the failed requests.
+    // Switch to the failed requests, unless the user is working with the page.
     if (!isUntouched.current || !hasFailures) return;
     setTab('failed');
     if (chosen === '') setPart('activity');
@@ -123,7 +123,7 @@ function Console(): JSX.Element {
   );
 }
 
-/** Follows the key in the address, and the shortcuts of the keyboard. */
+/** Listens for changes of the key in the URL, and for keyboard shortcuts. */
 function useWindowEvents(onKey: (name: string) => void): void {
   useEffect(() => {
     const follow = (): void => onKey(keyOfAddress());
@@ -136,12 +136,12 @@ function useWindowEvents(onKey: (name: string) => void): void {
   }, []);
 }
 
-/** A queue is several keys; this one is there from its beginning to its end. */
+/** A queue consists of several keys. Its `meta` key exists for the queue's whole lifetime. */
 function queueKeyOf(name: string): string {
   return isQueueName(name) ? `${name}:meta` : name;
 }
 
-/** The key in the address, so that a link or a reload leads back to it. */
+/** The key in the URL fragment, which lets a link or a reload open the same key. */
 function keyOfAddress(): string {
   const [, name = ''] = /^#key=(.+)$/.exec(location.hash) ?? [];
   try {
@@ -151,7 +151,7 @@ function keyOfAddress(): string {
   }
 }
 
-/** The first stop of the focus in each part. Single letters have no function, so typing is never in the way. */
+/** The element that F6 focuses in each pane. There are no single-letter shortcuts, so none interferes with typing. */
 const stops = [
   ['.keys', '#key'],
   ['.value', '.value :is(textarea, input, button)'],

@@ -1,9 +1,9 @@
-/** The properties with which each kind of value shows and edits a key. */
+/** The props shared by the editors of all value types. */
 
 import type { AboutPage } from '../src/frontends/http/console-answers.ts';
 
 export type AboutValue = AboutPage['keys'][number] & {
-  /** The media type of a text that is about to be made. */
+  /** The media type for a new text value. */
   readonly newType?: string | undefined;
 };
 

@@ -1,29 +1,29 @@
 /**
  * Turns the edited rows of a collection into checks and commands that give exactly the table that was shown.
  *
- * Edits are planned together, since one row may take the name that another gives up. Elements are written before others
- * are removed: a collection that is empty for a moment would lose its expiry.
+ * Edits are planned together, since one row may be renamed to another row's old name. Elements are written before others are
+ * removed: a collection that is empty for a moment would lose its expiry.
  */
 
 import { wordOf, type Word } from './node.ts';
 import { msOfDuration } from './text.ts';
 
-/** An element as the table shows it; `cells` are those that can be edited. */
+/** An element as the table shows it, with its editable cells. */
 export interface Element {
   /** The name by which the store finds it: a field, a position or a member. */
   readonly id: string;
   readonly cells: readonly string[];
-  /** When a field of a hash expires, in wall milliseconds. Its third cell shows that, and is empty for never. */
+  /** When a field of a hash expires, in wall milliseconds. Its third cell shows the expiry, and is empty for never. */
   readonly expiresAtMs?: number;
 }
 
-/** `before` is undefined for a new element, and `after` for one that is removed. */
+/** `before` is undefined for a new element, and `after` for a removed element. */
 export interface Edit {
   readonly before: Element | undefined;
   readonly after: readonly string[] | undefined;
 }
 
-/** A command without its key, which is always the same. */
+/** A command without its key argument, which is the same for all commands of a plan. */
 export type Call = readonly Word[];
 
 export interface Check {
@@ -43,14 +43,14 @@ export interface Plan {
 
 export interface Planner {
   readonly plan: (edits: readonly Edit[]) => Plan;
-  /** The name of an element, which no other may have; absent for lists. */
+  /** Returns an element's unique name; absent for lists. */
   readonly nameOf?: (cells: readonly string[]) => string;
 }
 
 /** The commands of a collection whose elements have names. */
 interface NamedElements {
   readonly nameAt: number;
-  /** The command that reads an element, and its reply for these cells, or for no element. */
+  /** The command that reads an element, and its expected reply for given cells or for a missing element. */
   readonly read: string;
   readonly reply: (cells: readonly string[] | undefined) => string | undefined;
   readonly write: (cells: readonly string[], before: Element | undefined) => Call;
@@ -65,7 +65,7 @@ export const hashPlanner: Planner = namedPlanner({
   remove: 'HDEL',
 });
 
-/** A field keeps its expiry, also under a new name, unless that cell was edited. */
+/** A field keeps its expiry, even when it is renamed, unless the expiry cell was edited. */
 function writeField(
   [name = '', value = '', expires = '']: readonly string[],
   before: Element | undefined,
@@ -99,7 +99,7 @@ export const sortedSetPlanner: Planner = namedPlanner({
   remove: 'ZREM',
 });
 
-/** Marks an item that is about to go from its list, since lists remove by value. */
+/** A placeholder for list items to be removed, since `LREM` removes by value and not by position. */
 const removedItem = '\u0000removed by the console\u0000';
 
 export const listPlanner: Planner = {

@@ -8,11 +8,11 @@ export interface RequestCount {
   readonly isLowerBound: boolean;
 }
 
-/** A node lists so many failures of one second, and by default so many slow requests. Shorter lists are complete. */
+/** A node lists up to 50 failures per second, and by default 128 slow requests. Shorter lists are complete. */
 const failuresListedMin = 50;
 const slowListedMin = 128;
 
-/** The failures of the last ten minutes. Those of the last minute are all counted. */
+/** The number of failures in the last ten minutes. Only the last minute is counted exactly. */
 export function failedCount({ failed, failed_last_minute: lastMinute }: RequestsPage): RequestCount {
   const count = Math.max(failed.length, lastMinute);
   return { count, isLowerBound: count > failed.length || count >= failuresListedMin };

@@ -1,4 +1,4 @@
-/** The top of the page: one sentence of health, the nodes, and an alarm if something is wrong. */
+/** The page header: a one-sentence health summary, the nodes, and an alarm if something is wrong. */
 
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
@@ -39,7 +39,7 @@ export function Top({ seen }: { readonly seen: Seen }): JSX.Element {
   );
 }
 
-/** A state has a shape and a word, so it can be told without colours. */
+/** A node's state as a shape, so that it does not depend on colour. */
 export function Mark({ member }: { readonly member: Pick<Member, 'state'> }): JSX.Element {
   return <i class={isWell(member) ? 'mark' : 'mark down'} />;
 }
@@ -72,7 +72,7 @@ function Health({ seen }: { readonly seen: Seen }): JSX.Element {
   );
 }
 
-/** The present load of all nodes. */
+/** The current request rate and average latency across all nodes. */
 function loadOf({ members }: ClusterFigures): string {
   const latest = members.flatMap(({ recent }) => {
     const rate = recent?.requests.at(-1);
@@ -192,7 +192,7 @@ export function Alarm({ seen }: { readonly seen: Seen }): JSX.Element | null {
   );
 }
 
-/** One sees at once what goes on and what is over. */
+/** One client's failures, with a chart of the last minute that shows whether they continue. */
 function HurtClient({ hurt }: { readonly hurt: Hurt }): JSX.Element {
   const highest = Math.max(1, ...hurt.seconds);
   const bars = hurt.seconds.flatMap((count, second) =>

@@ -1,12 +1,12 @@
 /**
- * Formats JSON by its tokens. Numbers, escapes and the order of fields stay as they were written, which they would not
- * through `JSON.parse`: it rounds 1234567890123456789.
+ * Formats JSON token by token. This preserves numbers, escapes and the order of fields, unlike `JSON.parse`, which rounds
+ * 1234567890123456789.
  */
 
 /** A value as it was written: the text of a string, number or literal, the items of an array, or fields by their quoted names. */
 export type JsonTree = string | readonly JsonTree[] | ReadonlyMap<string, JsonTree>;
 
-/** JSON on one line: without blanks, or with one after each comma and colon, as Python writes it. */
+/** JSON on one line: without spaces, or with a space after each comma and colon, as Python writes it. */
 export type LineStyle = 'compact' | 'spaced';
 
 const token = /"[^"\\]*(?:\\.[^"\\]*)*"|[{}[\],:]|[^\s"{}[\],:]+/g;
@@ -24,7 +24,7 @@ export function isJson(text: string): boolean {
   }
 }
 
-/** The style that `oneLineJson` restores a text by. Undefined for any other layout, and for what is not JSON. */
+/** The style in which `oneLineJson` reproduces the text. Undefined for any other layout, and for invalid JSON. */
 export function lineStyleOf(text: string): LineStyle | undefined {
   if (!isJson(text)) return undefined;
   return (['compact', 'spaced'] as const).find((style) => oneLineJson(text, style) === text);
@@ -38,12 +38,12 @@ export function oneLineJson(text: string, style: LineStyle): string {
     .join('');
 }
 
-/** JSON of one line on several; undefined for any other text. */
+/** Pretty-prints single-line JSON; undefined for any other text. */
 export function prettyJson(text: string): string | undefined {
   return lineStyleOf(text) === undefined ? undefined : indented(tokensOf(text));
 }
 
-/** Undefined for what is not JSON, or is nested too deeply. */
+/** Undefined for invalid JSON, and for JSON that is nested too deeply. */
 export function treeOf(text: string): JsonTree | undefined {
   if (!isJson(text)) return undefined;
   const tokens = tokensOf(text).filter((each) => each !== ',' && each !== ':');
@@ -77,7 +77,7 @@ export function isFields(tree: JsonTree): tree is ReadonlyMap<string, JsonTree> 
   return tree instanceof Map;
 }
 
-/** The same token for all ways to escape a string. Other tokens stay. */
+/** Normalizes the escapes of a string token. Other tokens are returned unchanged. */
 export function normalString(leaf: string): string {
   return leaf.startsWith('"') ? JSON.stringify(JSON.parse(leaf)) : leaf;
 }

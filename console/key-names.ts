@@ -1,4 +1,4 @@
-/** Keys as people see and type them, and as requests name them. */
+/** Converts between keys as users see and type them, and keys as requests name them. */
 
 const base64Prefix = 'base64:';
 
@@ -8,15 +8,15 @@ export interface KeyFields {
 }
 
 /**
- * A key as text. One that is not UTF-8, or looks like this, is base64 behind a prefix. So is one with a line end: a field
- * leaves that out, and another key would be read, written or deleted.
+ * A key as text. It is shown as `base64:…` if it is not UTF-8, already has that prefix, or contains a line break. An input field
+ * drops line breaks, so a different key would be read, written or deleted.
  */
 export function nameOf({ key: text, key_base64: encoded }: KeyFields): string {
   if (text !== undefined && !text.startsWith(base64Prefix) && !/[\r\n]/.test(text)) return text;
   return base64Prefix + (encoded ?? base64Of(new TextEncoder().encode(text)));
 }
 
-/** Throws for what looks like base64 and is none. */
+/** Throws if the text after `base64:` is not valid base64. */
 export function bytesOf(name: string): Uint8Array<ArrayBuffer> {
   if (!name.startsWith(base64Prefix)) return new TextEncoder().encode(name);
   try {
@@ -33,9 +33,9 @@ export function fieldsOfKey(name: string): KeyFields {
   return name.startsWith(base64Prefix) ? { key_base64: base64Of(bytesOf(name)) } : { key: name };
 }
 
-/** The address of a key. */
+/** The URL path of a key. */
 export function pathOf(name: string): string {
-  // Browsers take these two for a way up, however they are escaped.
+  // Browsers resolve these two names as relative path segments, however they are escaped.
   if (name === '.' || name === '..') throw new Error('Browsers cannot send this key; use mini-dynamo get.');
   return `kv/${escaped(name)}`;
 }

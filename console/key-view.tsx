@@ -1,4 +1,4 @@
-/** The middle: one key with its expiry and its value, by its type. */
+/** The middle pane: one key with its expiry, and the editor for its type. */
 
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';

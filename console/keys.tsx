@@ -1,4 +1,4 @@
-/** The keys: a tree by `/` and `:`, a search by pattern and type, and for each key in sight its type and the time it has left. */
+/** The left pane: a key tree split at `/` and `:`, a search by pattern and type, and the type and TTL of each visible key. */
 
 import type { JSX } from 'preact';
 import { useEffect, useMemo, useReducer, useRef, useState } from 'preact/hooks';
@@ -26,7 +26,7 @@ export const types: readonly (readonly [type: string, name: string])[] = [
   ['stream', 'Stream'],
 ];
 
-/** Rows that are drawn above and below those in sight. */
+/** Extra rows rendered above and below the visible rows. */
 const spareRows = 10;
 const refreshMs = 4_000;
 const typingMs = 250;
@@ -38,7 +38,7 @@ interface KeysProps {
   readonly onChoose: (name: string) => void;
 }
 
-/** The tree of keys, which the calling view draws again after each change. */
+/** The key tree. The calling component is rendered again whenever the tree changes. */
 export function useKeyTree(): KeyTree {
   const [, redraw] = useReducer((count: number) => count + 1, 0);
   const tree = useMemo(() => new KeyTree(() => redraw(undefined)), []);
@@ -102,7 +102,7 @@ export function Keys(props: KeysProps): JSX.Element {
   );
 }
 
-/** The keys of a queue are one row, which opens its jobs. A search still finds each of them. */
+/** The keys of a queue collapse into one row, which opens its jobs. A search still finds the individual keys. */
 function queueRowOf(row: Row, queues: readonly QueueCounts[]): Row | undefined {
   const queue = row.kind === 'branch' && !row.isOpen && queues.find(({ name }) => `${name}:` === row.name);
   if (!queue) return undefined;
@@ -113,7 +113,7 @@ interface TreeProps extends KeysProps {
   readonly rows: readonly Row[];
 }
 
-/** Only rows in sight are drawn. The focus stays at the tree, which names the row that the arrows have reached. */
+/** Only visible rows are rendered. The focus stays on the tree, and `aria-activedescendant` names the current row. */
 function Tree({ rows, queues, chosen, onChoose, tree }: TreeProps): JSX.Element {
   const list = useRef<HTMLDivElement>(null);
   const [top, setTop] = useState(0);
@@ -213,7 +213,7 @@ function TreeRow({
 }): JSX.Element {
   const label = row.kind === 'branch' ? lastPartOf(row.name) : row.label;
   return (
-    // The tree itself listens to keys.
+    // The tree handles the keyboard events.
     <div
       id={id}
       role="treeitem"
@@ -255,7 +255,7 @@ function lastPartOf(name: string): string {
   return /[^/:]*[/:]$/.exec(name)?.[0] ?? name;
 }
 
-/** The texts of the badges. The node is asked once for all keys that have come into sight, and again after a while. */
+/** The data for the badges. One request covers all keys that have become visible, and it is repeated periodically. */
 function useAbout(names: readonly string[]): ReadonlyMap<string, AboutKey> {
   const [about, setAbout] = useState<ReadonlyMap<string, AboutKey & { readonly atMs: number }>>(new Map());
   const wanted = names
@@ -274,7 +274,7 @@ function useAbout(names: readonly string[]): ReadonlyMap<string, AboutKey> {
               ...entries,
             ]);
           }),
-        // The next look at the tree asks again.
+        // The next render of the tree retries.
         () => undefined,
       );
     }, 50);

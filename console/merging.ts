@@ -1,17 +1,17 @@
-/** Compares two values line by line, and proposes one that has the content of both. */
+/** Diffs two values line by line, and proposes a merged value. */
 
 import { isFields, normalString, prettyJson, textOfTree, treeOf, type JsonTree } from './json-text.ts';
 
-/** A line of both values, or of one alone. */
+/** A row of the diff: a line from both values, or from only one. */
 export interface Pair {
   readonly left: string | undefined;
   readonly right: string | undefined;
 }
 
-/** Longer texts are not compared: it would take as many steps as both have lines, multiplied. */
+/** Longer texts are not diffed: the cost is the product of their line counts. */
 const linesMax = 1_500;
 
-/** The lines of both beside each other, by their longest common part. */
+/** Aligns the lines of two texts by their longest common subsequence. */
 export function aligned(left: string, right: string): readonly Pair[] {
   const [one, other] = [left.split('\n'), right.split('\n')];
   if (one.length > linesMax || other.length > linesMax) {
@@ -21,7 +21,7 @@ export function aligned(left: string, right: string): readonly Pair[] {
     }));
   }
   const width = other.length + 1;
-  /** The number of lines that both have in common from here on. */
+  /** The length of the longest common subsequence from each pair of positions on. */
   const common = new Uint16Array((one.length + 1) * width);
   const at = (row: number, column: number): number => common[row * width + column] ?? 0;
   for (let row = one.length - 1; row >= 0; row--) {
@@ -43,7 +43,7 @@ export function aligned(left: string, right: string): readonly Pair[] {
   return withChangedLines(pairs);
 }
 
-/** Pairs lines that were changed: as many of one value as of the other, in the same place. */
+/** Pairs changed lines: a run of differing lines is paired if both values have the same number of lines in it. */
 function withChangedLines(pairs: readonly Pair[]): readonly Pair[] {
   const joined: Pair[] = [];
   for (let at = 0; at < pairs.length;) {
@@ -61,11 +61,11 @@ function withChangedLines(pairs: readonly Pair[]): readonly Pair[] {
   return joined;
 }
 
-/** One value for all of these, the latest last: lists are joined, and of single values the latest is taken. */
+/** Merges values, given oldest first: arrays are combined, and for scalars the latest wins. */
 export function mergedText(texts: readonly string[]): string {
   const trees = texts.map(treeOf).filter((tree) => tree !== undefined);
   if (trees.length === texts.length) return prettyJson(textOfTree(trees.reduce(mergedTree))) ?? '';
-  // Some values are no JSON, so all are joined line by line.
+  // Some values are not JSON, so all are merged line by line.
   return texts.reduce((earlier, later) =>
     aligned(earlier, later)
       .map((pair) => pair.right ?? pair.left)

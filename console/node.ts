@@ -1,13 +1,13 @@
-/** Asks the node that serves the console. Addresses are relative, since a proxy may show the node below a path of its own. */
+/** HTTP client for the node that serves the console. URLs are relative, since a proxy may serve the node under a path prefix. */
 
 import { bytesOf, nameOf } from './key-names.ts';
 
-/** A busy node may take long. The alarm tells much sooner that it is away. */
+/** A busy node may be slow. The alarm reports an unreachable node much sooner than this timeout. */
 const patienceMs = 30_000;
-/** A node takes so many commands in one request. */
+/** The maximum number of commands in one request. */
 const commandsMax = 1_000;
 
-/** The node answers, and refuses. */
+/** The node replied with an error. */
 export class Refusal extends Error {
   readonly status: number;
   readonly code: string;
@@ -19,10 +19,10 @@ export class Refusal extends Error {
   }
 }
 
-/** No answer came. The request may have taken effect all the same. */
+/** No reply arrived. The request may still have taken effect. */
 export class Absence extends Error {}
 
-/** One word of a command. Bytes that are no text travel as base64. */
+/** One argument of a command. Binary data is sent as base64. */
 export type Word = string | number | { readonly base64: string };
 export type Reply =
   | string
@@ -32,7 +32,7 @@ export type Reply =
   | { readonly error: string }
   | readonly Reply[];
 
-/** Sends a request. Throws `Refusal`, `Absence`, or an `AbortError` that the caller has asked for. */
+/** Sends a request. Throws `Refusal`, `Absence`, or an `AbortError` if the caller aborts. */
 export async function send(path: string, init: RequestInit = {}): Promise<Response> {
   const signal = init.signal ?? AbortSignal.timeout(patienceMs);
   let reply: Response;
@@ -68,7 +68,7 @@ export async function post<Page>(path: string, body: object, signal?: AbortSigna
   });
 }
 
-/** Runs Redis commands, one after the other. Errors are replies. */
+/** Runs Redis commands in order. Errors are returned as replies. */
 export async function runAll(
   commands: readonly (readonly Word[])[],
   signal?: AbortSignal,
@@ -81,13 +81,13 @@ export async function runAll(
   return replies;
 }
 
-/** Runs one. Throws its error. */
+/** Runs one command. Throws on an error reply. */
 export async function run(...words: readonly Word[]): Promise<Reply> {
   const [reply = null] = await runAll([words]);
   return checked(reply);
 }
 
-/** A reply that is no error. Throws the others. */
+/** Returns the reply, or throws if it is an error. */
 export function checked(reply: Reply): Exclude<Reply, { readonly error: string }> {
   if (isError(reply)) throw new Refusal(400, reply.error.split(' ', 1)[0] ?? '', reply.error);
   return reply;
@@ -97,7 +97,7 @@ export function isError(reply: Reply | undefined): reply is { readonly error: st
   return typeof reply === 'object' && reply !== null && 'error' in reply;
 }
 
-/** A reply with several values. */
+/** The items of an array reply; empty for any other reply. */
 export function listOf(reply: Reply | undefined): readonly Reply[] {
   return Array.isArray(reply) ? (reply as readonly Reply[]) : [];
 }
@@ -105,13 +105,13 @@ export function listOf(reply: Reply | undefined): readonly Reply[] {
 /** A value as people see and type it. */
 export function textOf(reply: Reply | undefined): string {
   if (reply === null || reply === undefined) return '';
-  // A text that looks like base64 is encoded, or it would be taken for other bytes when it is saved.
+  // Text that starts with `base64:` is encoded, or saving it would decode it to other bytes.
   if (typeof reply !== 'object')
     return String(reply).startsWith('base64:') ? nameOf({ key: String(reply) }) : String(reply);
   return 'base64' in reply ? `base64:${reply.base64}` : JSON.stringify(reply);
 }
 
-/** Entries of a reply that has names and values in turn. */
+/** Converts a reply of alternating names and values to an object. */
 export function fieldsOf(reply: Reply | undefined): Readonly<Record<string, Reply>> {
   const items = listOf(reply);
   const fields: Record<string, Reply> = {};
@@ -119,7 +119,7 @@ export function fieldsOf(reply: Reply | undefined): Readonly<Record<string, Repl
   return fields;
 }
 
-/** The word for a name that people have typed. */
+/** Converts a name that the user typed to a command argument. */
 export function wordOf(name: string): Word {
   if (!name.startsWith('base64:')) return name;
   return { base64: btoa(Array.from(bytesOf(name), (byte) => String.fromCharCode(byte)).join('')) };

@@ -13,11 +13,11 @@ export interface QueueRules {
   readonly hasPausedList: boolean;
   /** From 6.3.15 on a job with a priority keeps it when it is retried. */
   readonly retriesByPriority: boolean;
-  /** Before 5.79.2 a retry can leave the parent of a job with a failure that is over, so the console offers none in flows. */
+  /** Before 5.79.2 a retry can leave a stale failure on the job's parent, so the console offers no retry in flows. */
   readonly retriesInFlows: boolean;
 }
 
-/** The rules for a `version` such as `bullmq:5.81.6`; undefined for any other library, and for versions but 5 and 6. */
+/** The rules for a `version` such as `bullmq:5.81.6`; undefined for any other library, and for versions other than 5 and 6. */
 export function rulesOf(version: string): QueueRules | undefined {
   const [, ...numbers] = /^bullmq:([56])\.(\d+)\.(\d+)$/.exec(version) ?? [];
   if (numbers.length === 0) return undefined;
@@ -67,7 +67,7 @@ local eventsMax = call('HGET', meta, 'opts.maxLenEvents')
 call('XADD', events, 'MAXLEN', '~', eventsMax, '*', 'event', 'waiting', 'jobId', id, 'prev', 'failed')
 return 1`;
 
-/** Where both lists have jobs they are joined, as version 6 does. Version 5 would overwrite one of them. */
+/** Where both lists have jobs they are joined, as version 6 does. Version 5 would overwrite one of the lists. */
 const pauseScript = `${prelude}
 local function move(from, to)
   if call('EXISTS', from) == 0 then return end
@@ -91,12 +91,12 @@ else
 end
 call('XADD', events, '*', 'event', ARGV[4])`;
 
-/** Lets failed jobs wait again, in this order and each atomically. Returns how many do. */
+/** Moves failed jobs back to waiting, in the given order and each atomically. Returns how many were moved. */
 export async function retryJobs(queue: string, ids: readonly string[]): Promise<number> {
   return (await runScript(retryScript, queue, ids)).filter((reply) => reply === 1).length;
 }
 
-/** Workers of a paused queue finish the jobs that they have, and start no others. */
+/** Workers of a paused queue finish their active jobs, and start no new jobs. */
 export async function pauseQueue(queue: string, state: 'paused' | 'resumed'): Promise<void> {
   await runScript(pauseScript, queue, [state]);
 }

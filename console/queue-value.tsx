@@ -1,4 +1,4 @@
-/** The jobs of a queue. Those that failed come first, since they wait for a person. */
+/** Shows the jobs of a BullMQ queue. Failed jobs come first, since they need attention. */
 
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
@@ -16,7 +16,7 @@ interface Queue {
   readonly counts: QueueCounts | undefined;
   readonly jobs: Jobs;
   readonly outcome: string;
-  /** Lets failed jobs wait again. */
+  /** Moves failed jobs back to waiting. */
   readonly retry: (ids: readonly string[]) => void;
   readonly pause: (state: 'paused' | 'resumed') => void;
 }
@@ -27,7 +27,7 @@ function useQueue(name: string): Queue {
   const read = (): Promise<[readonly QueueCounts[], Jobs]> => Promise.all([countsOf([name]), jobsOf(name)]);
   const { value, problem } = useReading(read, [name, changes], refreshMs);
   const [[counts], jobs] = value ?? [[], { failed: [], active: [], waiting: [] }];
-  /** Tells what came of a change, and shows the queue as it is then. */
+  /** Shows the result of an action, and reloads the queue. */
   const tell = (change: Promise<string>): void => {
     change
       .catch(messageOf)
@@ -139,7 +139,7 @@ export function QueueValue({
   );
 }
 
-/** The first line of a group also heads its columns. */
+/** A group of jobs. Its first row is also the header of its columns. */
 function Group({
   title,
   count,
@@ -171,7 +171,7 @@ function Group({
   );
 }
 
-/** A job in a line. A click shows all there is to know of it. */
+/** One row for a job. A click expands its details. */
 function JobRow({
   job,
   cells: [time, attempt, text],

@@ -1,4 +1,4 @@
-/** The queues of BullMQ, by the keys that it keeps: https://docs.bullmq.io. */
+/** Reads BullMQ queues directly from their keys (https://docs.bullmq.io). */
 
 import type { TreePage } from '../src/frontends/http/console-answers.ts';
 import { escaped, nameOf } from './key-names.ts';
@@ -58,15 +58,15 @@ const jobFields = [
   ...['failedReason', 'stacktrace', 'pb', 'parentKey'],
 ];
 
-/** Looks for queues a few thousand keys at a time, since the node has no list of them. */
+/** Scans for queues a few thousand keys at a time, since the node has no list of queues. */
 export class QueueSearch {
-  /** The share of all keys that was looked at; it stays 1 after the first round. */
+  /** The fraction of all keys scanned; it stays 1 after the first full scan. */
   share = 0;
   #cursor = '';
   #known: ReadonlySet<string> = new Set();
   #seen = new Set<string>();
 
-  /** The names that are known after a further look. */
+  /** Scans one more page, and returns all known queue names. */
   async look(): Promise<readonly string[]> {
     const { branches, share, cursor } = await ask<TreePage>(
       `keys/tree?prefix=${escaped(queuePrefix)}${this.#cursor}`,
@@ -75,7 +75,7 @@ export class QueueSearch {
     this.#cursor = cursor === null ? '' : `&cursor=${cursor}`;
     this.share = cursor === null ? 1 : Math.min(1, this.share + share);
     if (cursor === null) {
-      // All keys were looked at, so queues that were not among them are gone.
+      // The scan is complete, so queues that it did not find no longer exist.
       this.#known = this.#seen;
       this.#seen = new Set();
     }
@@ -127,7 +127,7 @@ export async function jobsOf(queue: string): Promise<Jobs> {
   const lists = await runAll([
     ['ZRANGE', `${queue}:failed`, 0, jobsShown - 1, 'REV'],
     ['LRANGE', `${queue}:active`, 0, jobsShown - 1],
-    // Jobs wait at the end from which they are taken.
+    // Workers take jobs from the end of the list.
     ['LRANGE', `${queue}:wait`, -jobsShown, -1],
     ['LRANGE', `${queue}:paused`, -jobsShown, -1],
   ]);
@@ -153,7 +153,7 @@ function jobOf(id: string, values: readonly string[]): Job {
     addedMs: Number(field('timestamp')),
     beganMs: Number(field('processedOn')),
     endedMs: Number(field('finishedOn')),
-    // Releases before 5 have another name for it.
+    // BullMQ before version 5 calls this field `attemptsMade`.
     attempts: Number(field('atm') || field('attemptsMade') || 0),
     // BullMQ stores 0 for a job that is tried once.
     attemptsMax: (parsed(field('opts')) as { attempts?: number } | undefined)?.attempts || 1,

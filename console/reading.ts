@@ -1,6 +1,6 @@
 /**
- * Reads something from the node for a view. One request is on its way at a time, so a slow node gets no more requests than it
- * answers, and its answers are still shown. A failed read is tried again, and a hidden page asks nothing.
+ * Polls the node for a view. Only one request is in flight at a time, so requests do not pile up on a slow node, and its late
+ * replies are still shown. A failed read is retried, and a hidden page sends no requests.
  */
 
 import { useEffect, useState } from 'preact/hooks';
@@ -9,15 +9,15 @@ import { messageOf, Refusal } from './node.ts';
 const retryMs = 2_000;
 
 export interface Reading<Value> {
-  /** The latest answer; undefined before the first. It stays while reads fail. */
+  /** The latest result; undefined before the first. It is kept while reads fail. */
   readonly value: Value | undefined;
   /** Why the latest read failed; empty if it succeeded. */
   readonly problem: string;
-  /** Shows a value that the view has read by itself. */
+  /** Shows a value that the view has fetched on its own. */
   readonly show: (value: Value) => void;
 }
 
-/** Reads at once, whenever one of `inputs` changes, and `everyMs` after each answer if that is given. */
+/** Reads at once, whenever one of `inputs` changes, and `everyMs` after each reply if that is given. */
 export function useReading<Value>(
   read: () => Promise<Value>,
   inputs: readonly unknown[],
@@ -38,7 +38,7 @@ export function useReading<Value>(
       } catch (error) {
         if (isOver) return undefined;
         setProblem(messageOf(error));
-        // A user without the right would be refused again and again.
+        // A user without the permission would be refused on every retry.
         return error instanceof Refusal && error.status === 403 ? undefined : (everyMs ?? retryMs);
       }
     };
@@ -55,7 +55,7 @@ export function useReading<Value>(
   return { value, problem, show };
 }
 
-/** Resolves after this time, and once the page is in sight. */
+/** Resolves after the delay, and once the page is visible. */
 export async function rest(durationMs: number): Promise<void> {
   await new Promise((resolve) => setTimeout(resolve, durationMs));
   if (document.hidden)

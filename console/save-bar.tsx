@@ -1,4 +1,4 @@
-/** The lower edge of a value: what is changed and not saved, as one sees it and as a command, and the button that saves it. */
+/** The bar below a value: the unsaved changes, their equivalent Redis commands, and the Save button. */
 
 import { createContext, type ComponentChildren, type JSX } from 'preact';
 import { useContext, useEffect, useState } from 'preact/hooks';
@@ -8,11 +8,11 @@ export interface Change {
   readonly what: string;
   readonly from: string;
   readonly to: string;
-  /** The Redis command that does the same; empty if none does. */
+  /** The equivalent Redis command; empty if there is none. */
   readonly command: string;
 }
 
-/** Hears whether there is something to lose. */
+/** Notified whether there are unsaved changes. */
 export const Unsaved = createContext<(isChanged: boolean) => void>(() => undefined);
 
 const shownMax = 2;
@@ -30,11 +30,11 @@ export function SaveBar({
   children,
 }: {
   readonly changes: readonly Change[];
-  /** False until the value was read that this would replace. */
+  /** False until the value to be replaced has been read. */
   readonly isReady: boolean;
   /** False for changes that the console only proposes: leaving the key loses nothing. */
   readonly isTyped?: boolean;
-  /** Why this can't be saved as it is. */
+  /** Why the changes cannot be saved yet. */
   readonly problem?: string;
   /** The result of the last read or write. */
   readonly outcome: string;
@@ -42,7 +42,7 @@ export function SaveBar({
   readonly discardLabel?: string;
   readonly onSave: () => Promise<void>;
   readonly onDiscard: () => void;
-  /** The text in the place of the changes. */
+  /** Content shown above the changes. */
   readonly children?: ComponentChildren;
 }): JSX.Element {
   const [isSaving, setSaving] = useState(false);
@@ -102,7 +102,7 @@ export function SaveBar({
   );
 }
 
-/** The explanation where nothing can be saved. */
+/** A status line for views without a Save button. */
 export function Outcome({ text }: { readonly text: string }): JSX.Element | null {
   if (text === '') return null;
   return (

@@ -1,4 +1,4 @@
-/** A key with several values: side by side, with what only one of them has marked, and a proposal that has all. */
+/** Shows the siblings of a key side by side, highlights their differences, and proposes a merged value. */
 
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
@@ -35,7 +35,7 @@ interface Found {
 }
 
 export function Siblings({ name, about, version, mayWrite, onSaved }: EditorProps): JSX.Element {
-  /** Typed text, with the values that it was made of: it replaces only these. */
+  /** The edited text, with the siblings that it is based on. Saving replaces only those siblings. */
   const [edited, setEdited] = useState<{ readonly text: string; readonly found: Found | undefined }>();
   const [outcome, setOutcome] = useState('');
   const { value, problem } = useReading(() => read(name), [version]);
@@ -115,7 +115,7 @@ export function Siblings({ name, about, version, mayWrite, onSaved }: EditorProp
   );
 }
 
-/** Undefined if the key has one value, or none, by now. */
+/** Undefined if the key no longer has several siblings. */
 async function read(name: string): Promise<Found | undefined> {
   const reply = await send(pathOf(name), { headers: { Accept: 'application/json' } });
   if (reply.status !== 300) return undefined;
@@ -123,7 +123,7 @@ async function read(name: string): Promise<Found | undefined> {
   return { siblings, context: reply.headers.get('x-causal-context') ?? '' };
 }
 
-/** The merged text in the layout and with the type of the latest value. It expires with the one that lives longest. */
+/** The merged text, with the layout and type of the latest sibling and the latest expiry of all siblings. */
 function joinedSibling(
   text: string,
   latest: Sibling,
@@ -148,7 +148,7 @@ function nodeOf(tag: string): string {
   return /^"?\d+-\d+-(.+)\.[^.]+$/.exec(tag)?.[1] ?? 'a node';
 }
 
-/** Values beside each other. Two of them are compared line by line. */
+/** Shows values side by side. Exactly two values are diffed line by line. */
 export function Sides({ sides }: { readonly sides: readonly Side[] }): JSX.Element {
   const [left, right] = sides;
   const pairs = sides.length === 2 && left && right ? aligned(left.text, right.text) : undefined;

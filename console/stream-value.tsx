@@ -1,4 +1,4 @@
-/** A stream: first the groups that read it and what they have not acknowledged, since that may hang, then its latest entries. */
+/** Shows a stream: first its consumer groups and their pending entries, which may be stuck, then its latest entries. */
 
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
@@ -10,7 +10,7 @@ import { entriesAtOnce, readStream, type Entry, type Group, type Held, type Stre
 import { Table } from './table.tsx';
 import { countOf, durationOf, several, sizeOf, timeOf } from './text.ts';
 
-/** A consumer that holds entries for so long without a word needs a look. */
+/** A consumer with pending entries is flagged once it has been idle this long. */
 const silentMs = 60_000;
 const refreshMs = 3_000;
 const emptyStream: Stream = { groups: [], entries: [], held: [], group: '' };
@@ -163,7 +163,7 @@ function HeldEntries({
   readonly held: readonly Held[];
   readonly change: Change | undefined;
 }): JSX.Element {
-  /** The consumer that was heard last takes over. */
+  /** Entries are claimed for the most recently active consumer. */
   const awake = group.consumers.toSorted((left, right) => left.idleMs - right.idleMs)[0]?.name ?? '';
   const [key, groupName] = [wordOf(name), wordOf(group.name)];
   return (
@@ -213,13 +213,13 @@ function HeldEntries({
   );
 }
 
-/** The time of an entry that got its id from the clock. */
+/** Shows an id as a time if it was generated from the clock. */
 function shownId(id: string): string {
   const [ms = '', number = '0'] = id.split('-');
   return Number(ms) > 1e12 ? `${timeOf(Number(ms))}.${ms.slice(-3)}-${number}` : id;
 }
 
-/** A column for each field, as most entries of a stream have the same. */
+/** One column per field, since most entries of a stream have the same fields. */
 function Entries({ entries }: { readonly entries: readonly Entry[] }): JSX.Element {
   const names = [...new Set(entries.flatMap(({ fields }) => fields.map(([name]) => name)))].slice(0, 8);
   return (

@@ -1,11 +1,11 @@
-/** Streams: the groups that read them, what these have not acknowledged, and the entries. */
+/** Reads a stream: its consumer groups, their pending entries, and its entries. */
 
 import { fieldsOf, isError, listOf, runAll, textOf, wordOf, type Reply, type Word } from './node.ts';
 
 export interface Group {
   readonly name: string;
   readonly pending: number;
-  /** Null if that can't be told, after entries were deleted. */
+  /** Null if the lag is unknown because entries were deleted. */
   readonly lag: number | null;
   readonly consumers: readonly { readonly name: string; readonly pending: number; readonly idleMs: number }[];
 }
@@ -26,14 +26,14 @@ export interface Stream {
   readonly groups: readonly Group[];
   readonly entries: readonly Entry[];
   readonly held: readonly Held[];
-  /** The name of the group that these are held in. */
+  /** The consumer group whose pending entries are in `held`. */
   readonly group: string;
 }
 
 export const entriesAtOnce = 100;
 const heldMax = 50;
 
-/** `wanted` is the group whose entries are shown; else it is the first that has some. */
+/** `wanted` is the group whose pending entries are read. The default is the first group with pending entries. */
 export async function readStream(name: string, from: string, wanted: string): Promise<Stream> {
   const key = wordOf(name);
   const [latest = null, groupList = null] = await runAll([

@@ -20,7 +20,7 @@ import { msOfDuration, several, sizeOf } from './text.ts';
 const linesShownMax = 6;
 
 interface ShownPage extends Page {
-  /** The place of the first element; undefined for elements that a search has found. */
+  /** The position of the first element; undefined for elements that a search has found. */
   readonly start?: number;
 }
 
@@ -112,7 +112,7 @@ function Table(props: TableProps): JSX.Element {
   );
 }
 
-/** A page of elements, or the elements with a text in them. They are read again after each change of the key, and when a field has expired. */
+/** Reads a page of elements, or the results of a search. Reads again when the key changes or a field expires. */
 function usePage(
   { kind, name, version, about: { type, elements } }: TableProps,
   { from, sought }: { readonly from: string; readonly sought: string },
@@ -132,7 +132,7 @@ interface Editing {
   readonly drop: (id: string) => void;
   readonly add: () => void;
   readonly save: () => Promise<void>;
-  /** Takes another client's changes as the basis of the next attempt. */
+  /** Accepts the other client's value as the base for the next save. */
   readonly accept: () => void;
   readonly discard: () => void;
 }
@@ -184,7 +184,7 @@ function Facts({
   onFind,
   onAdd,
 }: TableProps & {
-  /** Gets an empty text when the search has ended. */
+  /** Called with an empty text when the search is cleared. */
   readonly onFind: (text: string) => void;
   readonly onAdd: () => void;
 }): JSX.Element {
@@ -253,7 +253,7 @@ function Heads({
   );
 }
 
-/** New elements first, then those of the page. `start` is the place of the first, unless they were found one by one. */
+/** New elements first, then the page. `start` is the position of the page's first element; undefined for search results. */
 function Rows({
   kind,
   elements,
@@ -313,16 +313,16 @@ function classOf(column: string | undefined): string {
 
 function placeOf(kind: CollectionKind, { id }: Element, at: number | undefined): string {
   if (!kind.hasPlaces) return '';
-  // A list counts from 0, as its commands do, and people count the places of a sorted set from 1.
+  // List positions count from 0, as in the Redis commands. Ranks in a sorted set count from 1.
   if (kind.title === 'List') return Number(id).toLocaleString('en');
   return at === undefined ? '' : (at + 1).toLocaleString('en');
 }
 
 function changeOf(name: string, kind: CollectionKind, { before, after }: Edit): Change {
-  // No single command removes the item at a place.
+  // No single command removes the item at a position.
   const [call] =
     kind.title === 'List' && after === undefined ? [] : kind.planner.plan([{ before, after }]).calls;
-  // The cell that has changed says more than the whole row.
+  // Show only the changed cell, not the whole row.
   const at = after?.findIndex((cell, index) => cell !== before?.cells[index]) ?? 0;
   return {
     what:
@@ -414,13 +414,13 @@ function Cell({
 }: {
   readonly label: string;
   readonly text: string;
-  /** Stands for an empty text. */
+  /** Shown when the text is empty. */
   readonly placeholder: string;
   readonly onEdit: ((text: string) => void) | undefined;
 }): JSX.Element {
-  // A field keeps its kind when its last line end is deleted, and so keeps the focus.
+  // A textarea stays a textarea when its last line break is deleted, so that it keeps the focus.
   const [hadLines] = useState(text.includes('\n'));
-  // No field keeps a carriage return.
+  // Inputs drop carriage returns, so such a text is read-only.
   if (onEdit === undefined || text.includes('\r')) return <span class="cell">{text || placeholder}</span>;
   const field = {
     'aria-label': label,
@@ -434,7 +434,7 @@ function Cell({
   return <textarea {...field} rows={Math.min(text.split('\n').length, linesShownMax)} />;
 }
 
-/** Arrows go from row to row, in the same column. */
+/** The arrow keys move between rows, within the same column. */
 function walkRows(event: KeyboardEvent): void {
   const step = { ArrowDown: 1, ArrowUp: -1 }[event.key];
   const { target } = event;

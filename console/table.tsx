@@ -1,12 +1,12 @@
-/** A table whose columns say what a row shows in them. */
+/** A generic table. Each column renders its own cell of a row. */
 
 import type { ComponentChild, ComponentChildren, JSX } from 'preact';
 
 export interface Column<Row> {
   readonly title: ComponentChild;
-  /** `n` for numbers, `wide` for a column that narrow screens leave out, `grow` for one that takes the room that is left. */
+  /** `n` for numbers, `wide` for a column that narrow screens hide, `grow` for a column that takes the remaining width. */
   readonly kind?: string;
-  /** Whether its cells name their rows. */
+  /** Whether the column's cells are row headers. */
   readonly isName?: boolean;
   readonly cell: (row: Row) => ComponentChildren;
 }
@@ -15,7 +15,7 @@ interface TableProps<Row> {
   readonly columns: readonly Column<Row>[];
   readonly rows: readonly Row[];
   readonly keyOf: (row: Row) => string;
-  /** The key of a row that stands out. */
+  /** The key of the highlighted row. */
   readonly chosen?: string;
 }
 

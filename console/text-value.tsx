@@ -1,4 +1,4 @@
-/** A text or JSON value, editable as long as all of it can be shown. */
+/** The editor for a text or JSON value. A value that is too large to show in full is read-only. */
 
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
@@ -12,17 +12,17 @@ import { Outcome, SaveBar, type Change } from './save-bar.tsx';
 import { Sides } from './siblings.tsx';
 import { sizeOf } from './text.ts';
 
-/** A longer value would make the page slow; its beginning is shown. */
+/** A larger value would slow the page down, so only its first bytes are shown. */
 const wholeBytesMax = 256 * 1024;
 const beginningBytes = 16 * 1024;
 
-/** The version that was read. A write replaces just this one, and keeps its type and expiry. */
+/** The version that was read. A write replaces only this version, and keeps its type and expiry. */
 interface Stored {
   readonly shown: string;
   readonly etag: string;
   /** Set for a key that keeps siblings. */
   readonly context: string | null;
-  /** Undefined if the writer gave none. */
+  /** Undefined if the writer sent no content type. */
   readonly type: string | undefined;
   readonly expiresAt: string | null;
   readonly lineEnd: string;
@@ -32,7 +32,7 @@ interface Stored {
   readonly about: string;
 }
 
-/** Typed text, with the version that was shown when the typing began. Later reads don't change what it may replace. */
+/** The edited text, with the version that was shown when editing began. A save is conditional on that version. */
 interface Draft {
   readonly text: string;
   readonly over: Stored | undefined;
@@ -42,7 +42,7 @@ const utf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 
 export function TextValue({ name, about, version, mayWrite, onSaved }: EditorProps): JSX.Element {
   const [draft, setDraft] = useState<Draft>();
-  /** Changes that others have saved while this was edited. */
+  /** The version that another client saved during the edit. */
   const [other, setOther] = useState<Stored>();
   const [isSaved, setSaved] = useState(false);
   const isNew = about.type === null;
@@ -152,10 +152,10 @@ async function read(name: string, bytes: number): Promise<Stored> {
   const value = new Uint8Array(await reply.arrayBuffer());
   const type = headers.get('content-type') ?? '';
   const text = decoded(value);
-  // Redis clients give their JSON no type.
+  // Redis clients store JSON without a content type.
   const isOfJson = text !== undefined && (/json/.test(type) || (/^\s*[{[]/.test(text) && isJson(text)));
   const pretty = isOfJson ? prettyJson(text) : undefined;
-  // A text field has only one kind of line end, which a write has to turn back.
+  // A textarea normalizes line endings, so a write must restore the original ones.
   const lineEnd = text?.includes('\r\n') === true ? '\r\n' : '\n';
   const canEdit = text !== undefined && !/[\r\n]/.test(text.replaceAll(lineEnd, ''));
   const hasType = headers.get('x-stored-type') !== 'none';
@@ -173,7 +173,7 @@ async function read(name: string, bytes: number): Promise<Stored> {
   };
 }
 
-/** The first bytes of a value as text, without a character that the cut has split. Other bytes stay in base64. */
+/** The first bytes of a value as text, without a truncated last character. Binary data stays in base64. */
 function beginningOf(shown: string): string {
   try {
     return new TextDecoder('utf-8', { fatal: true }).decode(bytesOf(shown), { stream: true });
@@ -190,7 +190,7 @@ function decoded(value: Uint8Array): string | undefined {
   }
 }
 
-/** Writes over the version that was read and no other, or makes a new key. Throws a `Refusal` of 412 if there is another one. */
+/** Replaces the version that was read, or creates a new key. Throws a `Refusal` with status 412 if the key has changed. */
 async function write(
   name: string,
   text: string,
@@ -216,7 +216,8 @@ async function write(
   try {
     await put(over === undefined ? { 'If-None-Match': '*' } : { 'If-Match': over.etag });
   } catch (error) {
-    // Keys that several regions write, or that keep siblings, take no condition. What was read is still replaced, and no more.
+    // Active-active keys and keys with siblings refuse conditions. The causal context still replaces only the version that was
+    // read.
     if (!(error instanceof Refusal) || error.status !== 400) throw error;
     await put(over === undefined ? {} : { 'X-Causal-Context': over.etag });
   }

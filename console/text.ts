@@ -1,4 +1,4 @@
-/** Numbers, times and sizes as people read them. */
+/** Formats and parses numbers, times and sizes for display. */
 
 const second = 1_000;
 const units: readonly (readonly [name: string, ms: number])[] = [
@@ -19,7 +19,7 @@ export function durationOf(ms: number): string {
 }
 
 const day = 86_400 * second;
-/** The units that can be typed. A lone capital M is none: it is a month for some, and a minute for others. */
+/** The units that can be typed. A capital M alone is refused: it could mean month or minute. */
 const typedUnits: readonly (readonly [names: RegExp, ms: number])[] = [
   [/^(?:ms|msecs?|millis|milliseconds?)$/i, 1],
   [/^(?:s|secs?|seconds?)$/i, second],
@@ -33,7 +33,7 @@ const typedUnits: readonly (readonly [names: RegExp, ms: number])[] = [
 
 /**
  * Whole milliseconds of `4 d 9 h`, `10 min` or `1 month`, which has 30 days; `Infinity` for `never`. Undefined for any
- * other text, for no time at all, and for `1.000 s`, whose dot may separate thousands.
+ * other text, for a zero duration, and for `1.000 s`, whose dot may separate thousands.
  */
 export function msOfDuration(text: string): number | undefined {
   const words = text.trim().replace(/^in /i, '');
@@ -46,7 +46,7 @@ export function msOfDuration(text: string): number | undefined {
   return ms >= 1 && ms <= Number.MAX_SAFE_INTEGER ? Math.round(ms) : undefined;
 }
 
-/** `14:03:02` of today, and with its date of any other day. */
+/** `14:03:02` for today; with the date for any other day. */
 export function timeOf(ms: number): string {
   const date = new Date(ms);
   const time = date.toLocaleTimeString('en-GB');
@@ -54,7 +54,7 @@ export function timeOf(ms: number): string {
   return `${date.toLocaleDateString('en-GB', { day: 'numeric', month: 'short' })}, ${time}`;
 }
 
-/** `1,204`, and `902k` from ten thousand on, where every digit would only be in the way. */
+/** `1,204`, and compact (`902k`) from ten thousand on. */
 export function countOf(count: number): string {
   if (count < 10_000) return count.toLocaleString('en');
   return count.toLocaleString('en', { notation: 'compact', maximumSignificantDigits: 3 }).replace('K', 'k');
@@ -77,7 +77,7 @@ export function joined(names: readonly string[]): string {
   return names.length < 2 ? last : `${names.slice(0, -1).join(', ')} and ${last}`;
 }
 
-/** A text that a pattern takes as it is. */
+/** Escapes a text so that a glob pattern matches it literally. */
 export function escapedGlob(text: string): string {
   return text.replaceAll(/[*?[\]\\]/g, String.raw`\$&`);
 }

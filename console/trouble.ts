@@ -1,6 +1,6 @@
 /**
- * An alarm in three parts: what is wrong, whom it hurts, and what to do. Who reads it has five seconds, so each part has a
- * heading that says it all.
+ * Builds the console's alarm, in three parts: what is wrong, which clients are affected, and what to do. Each part has a heading
+ * that is enough on its own, for a reader in a hurry.
  */
 
 import type { ClusterFigures, RequestsPage } from '../src/frontends/http/console-answers.ts';
@@ -27,12 +27,12 @@ export interface Trouble {
     readonly command: string | undefined;
     readonly further: string;
   };
-  /** Nodes with consoles of their own, while the node of this page is away. */
+  /** Other nodes' consoles, offered while this page's node is unreachable. */
   readonly others: readonly { readonly id: string; readonly url: string }[];
 }
 
 const minuteMs = 60_000;
-/** Something that was there so lately is still going on. */
+/** Failures count as ongoing if the latest is more recent than this. */
 const goesOnMs = 10_000;
 const clientsMax = 3;
 
@@ -48,7 +48,7 @@ const advice: readonly (readonly [codes: RegExp, title: string, text: string])[]
   [/CLOCK/, 'Set the clock', 'The clock of a node differs from those of the others.'],
 ];
 
-/** Undefined while all is well. */
+/** Undefined while the cluster is healthy. */
 export function troubleOf(seen: Seen): Trouble | undefined {
   const { cluster, requests, isAbsent } = seen;
   if (isAbsent) return ownAbsence(seen);
@@ -84,7 +84,7 @@ export function troubleOf(seen: Seen): Trouble | undefined {
   };
 }
 
-/** The alarm of a user who may not see the nodes, and so can only tell an operator. */
+/** The alarm for a user without the monitor permission, who can only notify an operator. */
 function troubleWithoutFigures({ ready, requests }: Seen): Trouble | undefined {
   const fails = ready === undefined ? '' : failingOf(ready);
   if (fails === '' && requests.failed_last_minute === 0) return undefined;
@@ -104,7 +104,7 @@ function troubleWithoutFigures({ ready, requests }: Seen): Trouble | undefined {
   };
 }
 
-/** Empty while both work. */
+/** Empty while both reads and writes work. */
 function failingOf({ read, write }: Pick<Readiness, 'read' | 'write'>): string {
   if (read) return write ? '' : 'Writes fail';
   return write ? 'Reads fail' : 'Reads and writes fail';
@@ -143,7 +143,7 @@ function whatIsDown({ members, quorum: { n, r, w }, read, write }: ClusterFigure
   const since = Number.isFinite(shortestMs) && shortestMs >= 1_000 ? `For ${durationOf(shortestMs)}. ` : '';
   const fails = failingOf({ read, write });
   const works = `Reads and writes go on through ${joined(up)}.`;
-  // With more nodes than copies it depends on the keys.
+  // With more nodes than replicas, the effect of another failure depends on the key.
   const isLast = members.length <= n && up.length - 1 < Math.max(r, w) && up.length > 1;
   const next = isLast ? ' If one more node stops, they fail.' : '';
   return {
@@ -259,7 +259,7 @@ function branchOf(requests: readonly NotedRequest[]): string {
     : `${names.length} keys`;
 }
 
-/** Advice for requests that want more copies than there are nodes. */
+/** Advice for requests whose quorum is larger than the number of nodes that are up. */
 function quorumAdvice(requests: readonly NotedRequest[], { members }: ClusterFigures): string | undefined {
   const up = members.filter(({ state }) => state !== 'down').length;
   const [, letter, count] = /[?&]([rw])=(\d+)/.exec(requests[0]?.request ?? '') ?? [];
@@ -277,7 +277,7 @@ function outcomesOf(requests: readonly NotedRequest[]): string {
 
 function sentence(text: string): string {
   if (text === '') return '';
-  // Names of nodes keep their letters.
+  // Do not capitalize a node id.
   const first = /^[a-z]+\d/.test(text) ? text.charAt(0) : text.charAt(0).toUpperCase();
   return `${first}${text.slice(1)}${/[.!?]$/.test(text) ? '' : '.'}`;
 }

@@ -1,5 +1,5 @@
 /**
- * Caches with their sizes, in a nodes file and in a request that changes them:
+ * The schema of cache size limits, in a nodes file and in a request that changes them:
  *
  *   "caches": { "cache:": "2 GB", "page:": "500 MB" }
  */

@@ -1,16 +1,16 @@
-/** Redis commands that come by HTTP. The frontend for Redis runs them, and that for HTTP only hands them on. */
+/** The interface through which the HTTP frontend passes Redis commands to the Redis frontend, which runs them. */
 
 import type { User } from './access/users.ts';
 
 export interface CallsByHttp {
   readonly calls: readonly (readonly Buffer[])[];
-  /** Whether they are one step, as between `MULTI` and `EXEC`. */
+  /** Whether they are one transaction, as between `MULTI` and `EXEC`. */
   readonly areTogether: boolean;
-  /** Commands that change anything are refused: a foreign web page may have sent the request. */
+  /** Commands that change anything are refused: a cross-origin page may have sent the request. */
   readonly isReadOnly?: boolean;
   readonly user: User | undefined;
   readonly address: string;
-  /** The client's label for people; the console by default. */
+  /** The client's display name; the console by default. */
   readonly client?: string;
 }
 

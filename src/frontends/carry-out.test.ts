@@ -23,7 +23,7 @@ async function storeWithCart(): Promise<Store & { readonly node: MemoryNode }> {
   return { ...storeOf(node, () => node.wallMs), node, after };
 }
 
-/** Work that answers with the value that it sees. */
+/** An operation that returns the value that it reads. */
 function workOf(way: Way, change?: Change): Work<string> {
   const changes = change === undefined ? [] : [{ key, change }];
   return {
@@ -36,7 +36,7 @@ function workOf(way: Way, change?: Change): Work<string> {
 const answerOf = (outcome: ChangeOutcome<string>): string =>
   outcome.kind === 'done' ? outcome.answer : outcome.kind;
 
-test('each way shows the work what it says, and writes what it says', async () => {
+test('each mode reads and writes as specified', async () => {
   for (const [way, change, seen, left, asked] of [
     ['change', put, 'old', 'new', { changes: 1, gets: 0 }],
     ['read', undefined, 'old', 'old', { changes: 0, gets: 1 }],
@@ -56,7 +56,7 @@ test('each way shows the work what it says, and writes what it says', async () =
   }
 });
 
-test('work that is unfinished goes on, on every way', async () => {
+test('an unfinished operation continues in every mode', async () => {
   for (const way of ['change', 'read', 'plain read', 'plain write', 'no key'] as const) {
     let parts = 3;
     const { decide } = workOf(way);
@@ -85,7 +85,7 @@ test('a plain write on which the node has thrown may have been stored', async ()
   assert.equal(answerOf(await carryOut(store, workOf('plain write', put))), 'unknown');
 });
 
-test('no other file of the frontends asks the node for a change, or for keys at one moment', () => {
+test('no other frontend file calls the node for an atomic update or a multi-key read', () => {
   const asking = readdirSync(import.meta.dirname, { recursive: true, encoding: 'utf8' }).filter(
     (file) =>
       /(?<!\.test)\.ts$/.test(file) &&
@@ -96,7 +96,7 @@ test('no other file of the frontends asks the node for a change, or for keys at 
   assert.deepEqual(asking, ['carry-out.ts']);
 });
 
-test('plain writes of several keys share a batch, each has its outcome, and an unknown one decides', async () => {
+test('plain writes of several keys share a batch, each has its own outcome, and any unknown outcome makes the result unknown', async () => {
   const store = await storeWithCart();
   const outcomes: Record<string, WriteOutcome> = {
     a: { kind: 'refused', code: 'OVERLOADED', message: '' },

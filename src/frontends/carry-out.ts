@@ -1,9 +1,10 @@
 /**
- * Carries out work on the values of keys. Redis' commands, transactions and scripts, clients that wait for a key, and
- * conditional writes over HTTP all reach the store here. Only plain reads and writes that a frontend takes straight from
- * its socket go to the gathering by themselves.
+ * Executes operations on the values of keys. Redis commands, transactions and scripts, blocking commands, and conditional HTTP
+ * writes all reach the store through this file. Only plain reads and writes that a frontend parses directly from its socket go
+ * straight to `RequestGathering`.
  *
- * The work says once what it makes of the values. Its way says where these come from, and how the result is written.
+ * An operation (`Work`) has one function that computes its result from the values. Its mode (`Way`) selects how the values are read
+ * and how the result is written.
  */
 
 import { equalBytes } from '../core/bytes.ts';
@@ -32,24 +33,24 @@ import {
 import { refusalOf } from '../replica/requests/version-check.ts';
 import { RequestGathering } from './request-gathering.ts';
 
-/** On the plain ways each key is read and written by itself, so work can have only the keys that it names. */
+/** The execution mode. In the plain modes each key is read and written separately, so an operation can use only the keys that it names. */
 export type Way =
-  /** The owners agree on the values of all keys, and on their changes. */
+  /** An atomic update of all keys, under consensus. */
   | 'change'
-  /** Sees all keys at one moment. */
+  /** Reads all keys at one point in time. */
   | 'read'
   /** Reads from R replicas. */
   | 'plain read'
-  /** Writes to W replicas, without a look at the values. */
+  /** Writes to W replicas, without reading the values. */
   | 'plain write'
   /** Reads, and deletes by plain writes that win over what was read. Siblings count as one value. */
   | 'plain delete'
   /**
-   * Reads a value, and writes it again with another expiry, for keys that each region writes by itself
-   * (core/ring/homes.ts). The write is stamped as of some seconds ago, so it replaces no write that comes meanwhile.
+   * Reads a value and rewrites it with a new expiry, for active-active keys (core/ring/homes.ts). The write's timestamp is a few
+   * seconds in the past, so it replaces no concurrent write.
    */
   | 'touch'
-  /** Sees no value. */
+  /** Reads no value. */
   | 'no key';
 
 export interface Work<Answer> extends Omit<ChangeTogetherRequest<Answer>, 'decide'> {
@@ -58,33 +59,33 @@ export interface Work<Answer> extends Omit<ChangeTogetherRequest<Answer>, 'decid
   readonly decide: (held: KeysToChange, time: TimeBounds) => DecisionOnKeys<Answer> | 'unfinished';
   /** For plain reads, and for plain writes that follow no read. */
   readonly options?: Pick<RequestOptions, 'quorumMode' | 'context'> | undefined;
-  /** Sees the outcome of each plain read as it comes. Returns it, or a refusal in its place. */
+  /** Called with the outcome of each plain read. Returns the outcome, or a refusal to replace it. */
   readonly onRead?: (read: ReadOutcome) => ReadOutcome;
-  /** Sees the outcome of each plain write, by its place among the changes: some may be stored though others fail. */
+  /** Called with the outcome of each plain write and its index in `changes`: some writes may be stored while others fail. */
   readonly onWritten?: (outcome: WriteOutcome, at: number) => void;
 }
 
-/** The node as a frontend reaches it. */
+/** A frontend's access to the node. */
 export interface Store {
   readonly node: NodeApi;
   readonly gathering: RequestGathering;
   /** Wall milliseconds. */
   readonly wallNow: () => number;
-  /** Calls `callback` after at least so many milliseconds, 2^31 - 1 at most; returns the function that prevents it. */
+  /** Calls `callback` after at least `delayMs`, which is at most 2^31 - 1; returns a function that cancels the timer. */
   readonly after: (delayMs: number, callback: () => void) => () => void;
 }
 
 /** The store of a frontend in a real process. Plain reads and writes go to `requests`. */
 export function storeOf(node: NodeApi, wallNow: () => number, requests = node.requests): Store {
   const after: Store['after'] = (delayMs, callback) => {
-    // A timer alone keeps no process running.
+    // The timer must not keep the process alive.
     const timer = setTimeout(callback, delayMs).unref();
     return () => clearTimeout(timer);
   };
   return { node, gathering: new RequestGathering(requests), wallNow, after };
 }
 
-/** An error of `decide` refuses a change, and rejects any other work. */
+/** Runs an operation. If `decide` throws, an atomic update is refused; in any other mode the promise rejects. */
 export function carryOut<Answer>(store: Store, work: Work<Answer>): Promise<ChangeOutcome<Answer>> {
   switch (work.way) {
     case 'change':
@@ -103,7 +104,7 @@ async function changeAgain<Answer>({ node }: Store, work: Work<Answer>): Promise
     return work.decide(held, time);
   };
   const outcome = await node.changeTogether({ ...work, decide });
-  // A refusal that came before the earlier attempts were looked for says nothing about them.
+  // If the retry was refused before it checked for earlier attempts, their outcome is still unknown.
   const isOpen = outcome.kind === 'refused' && !isDecided;
   return isOpen ? { ...outcome, kind: 'unknown', attempts: work.retryOf ?? [] } : outcome;
 }
@@ -127,7 +128,7 @@ async function plainly<Answer>(store: Store, work: Work<Answer>, tries = 2): Pro
   );
   if (failed?.kind === 'unavailable') return { ...failed, kind: 'refused' };
   const trees = reads.map((read) => store.node.pagesOf(read));
-  // Work mostly asks with the very arrays that it has named, which are found quickest.
+  // `decide` usually passes the same arrays that the operation named, so try identity before comparing bytes.
   const placeOf = (each: Uint8Array): number =>
     keys.includes(each) ? keys.indexOf(each) : keys.findIndex((named) => equalBytes(named, each));
   const held = (each: Uint8Array): HeldValue | undefined => {
@@ -138,7 +139,7 @@ async function plainly<Answer>(store: Store, work: Work<Answer>, tries = 2): Pro
   };
   const pages = trees.filter((tree) => tree !== undefined);
   const decision = await decided(store, work, { held, pages: pages[0] && PagesBehind.all(pages) });
-  // Calls to peers end when the members change, and pages of an older version may be gone.
+  // RPCs are aborted when the membership changes, and pages of an older version may have been freed.
   if (decision === undefined) return tries > 1 ? await plainly(store, work, tries - 1) : withoutPages;
   if (decision.changes.length === 0) return done(decision);
   if (way === 'touch' && pages.length > 0) return notTouched;
@@ -146,7 +147,7 @@ async function plainly<Answer>(store: Store, work: Work<Answer>, tries = 2): Pro
   return failure ?? done(decision);
 }
 
-/** Stands for the values of a key that has several. */
+/** A placeholder value for a key with siblings. */
 const several = heldOf({ value: new Uint8Array(0), contentType: '', expiresAtMs: 0, dot: noDot });
 
 const notTouched = {
@@ -173,7 +174,7 @@ function readEach(
   });
 }
 
-/** Makes changes by plain writes, and resolves to the worst failure. `readOf` tells what was read of a key before. */
+/** Applies changes as plain writes, and resolves to the worst failure. `readOf` returns the earlier read of a key. */
 function writeEach(
   { gathering }: Store,
   work: Work<unknown>,
@@ -183,7 +184,7 @@ function writeEach(
   let missing = changes.length;
   let failure: ChangeOutcome<never> | undefined;
   return new Promise((resolve) => {
-    // The node was asked, so the extent of the write is unknown.
+    // The write was passed to the node, so its outcome is unknown.
     const onThrown = (error: unknown): void =>
       resolve({ kind: 'unknown', ...refusalOf(error), attempts: [] });
     for (const [at, changed] of changes.entries()) {
@@ -208,7 +209,7 @@ function plainWriteOf(
   // The write wins over the version that was read, even if clocks are wrong.
   const context = options?.context ?? (read && newestOf(read)?.dot);
   if (change.kind === 'delete') return deleteFor({ key, client, context }, onOutcome);
-  // A value that was read is only touched: it keeps its bytes.
+  // A write after a read is a `touch`, which keeps the value's bytes.
   const version = read?.kind === 'found' ? read.version : undefined;
   const content = version ?? change;
   assert('value' in content && change.kind !== 'keep', 'a plain write has a short value');
@@ -220,7 +221,7 @@ function done<Answer>({ answer }: DecisionOnKeys<Answer>): ChangeOutcome<Answer>
   return { kind: 'done', answer, dot: undefined, acknowledged: 0, required: 0 };
 }
 
-/** Plain writes go by this node's clock. Reads do too, but tell a TTL from where an atomic update counts it. */
+/** Plain writes use this node's clock. Reads do too, but report a TTL from the same time as an atomic update would. */
 function timeWithoutRound({ node, wallNow }: Store, way: Way): TimeBounds {
   const time = exactTime(wallNow());
   if (way !== 'read' && way !== 'plain read') return time;
@@ -230,7 +231,7 @@ function timeWithoutRound({ node, wallNow }: Store, way: Way): TimeBounds {
     : { ...time, latestMs: Math.max(latestMs, time.nowMs) };
 }
 
-/** Decides on values that were read, and lets others run between the parts. Undefined if a page can't be had. */
+/** Runs `decide` on the values that were read, and yields between time slices. Undefined if a page cannot be fetched. */
 async function decided<Answer>(
   store: Store,
   { decide, way }: Work<Answer>,
@@ -243,7 +244,7 @@ async function decided<Answer>(
   };
   const loaded = pages && new PagesBehind(() => pages.isLacking, load);
   const run = (): ReturnType<typeof decide> => {
-    // Loaded pages may be of another moment, so a long decision begins anew after them.
+    // Newly loaded pages may be from another point in time, so a long-running `decide` restarts after each load.
     const version = String(loads);
     const now = Object.assign((key: Uint8Array) => held(key), {
       keysAfter: held.keysAfter,

@@ -1,6 +1,6 @@
 /**
- * Messages between the frontends of two regions (replica/regions/home-requests.ts): a head of names and values, and parts of
- * any bytes behind it.
+ * The encoding of requests and replies that frontends forward between regions (replica/regions/home-requests.ts): a JSON head,
+ * followed by binary parts.
  *
  *   u32 length · head (JSON) · for each part: u32 length · bytes
  */
@@ -39,8 +39,8 @@ export function unpacked<Head extends object>(content: Uint8Array): ForwardedCon
 }
 
 /**
- * The region that decides on all of these keys, by their names in the store; undefined if that is this one. Throws `BAD_REQUEST`
- * if several do.
+ * The home region of these keys, given by their names in the store; undefined if it is this region. Throws `BAD_REQUEST` if the
+ * keys have different home regions.
  */
 export function homeAwayOf(node: NodeApi, keys: readonly Uint8Array[]): string | undefined {
   const { home } = node.members.regions;

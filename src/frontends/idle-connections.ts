@@ -1,6 +1,6 @@
 /**
- * Idle client connections stay open while there is room. On a full node those unused for longest give
- * way to new ones, so that many idle clients can't keep others out.
+ * Idle client connections stay open until the node reaches its connection limit. Then the connections that have been idle longest
+ * are closed, so that idle clients cannot lock out new clients.
  */
 
 import { clientLimits } from './client-limits.ts';

@@ -32,7 +32,7 @@ function storeOf(keys: readonly string[]): Pick<NodeApi, 'scan'> {
   };
 }
 
-/** A page for somebody who may read what begins with `own/`. */
+/** A page for a user who may read the prefix `own/`. */
 async function pageOf(
   store: Pick<NodeApi, 'scan'>,
   { from = start, limit }: { readonly from?: Token; readonly limit: number },
@@ -50,11 +50,11 @@ const names = (prefix: string): fc.Arbitrary<string[]> =>
     { maxLength: 40 },
   );
 
-test('a page and its cursor are the same whatever others have stored', async () => {
+test('a page and its cursor are the same whatever other users have stored', async () => {
   const property = fc.asyncProperty(
     ...[names('own/'), names('secret/'), names('secret/'), fc.integer({ min: 1, max: 12 })],
     async (own, some, others, limit) => {
-      // The place of a secret key itself is where a curious user would ask.
+      // A curious user would probe the exact position of a secret key.
       for (const key of ['', ...some.slice(0, 5)]) {
         const from = key === '' ? start : tokenOfText(key);
         assert.deepEqual(
@@ -76,7 +76,7 @@ async function walk(store: Pick<NodeApi, 'scan'>, limit: number, now?: () => num
   return pages;
 }
 
-test('a walk lists each readable key once, in pages of about the limit', async () => {
+test('a scan lists each readable key once, in pages of about the limit', async () => {
   const property = fc.asyncProperty(names('own/'), names('secret/'), async (own, secret) => {
     const pages = await walk(storeOf([...own, ...secret]), 7);
     assert.deepEqual(pages.flatMap(({ keys }) => keys).toSorted(), own.toSorted());
@@ -85,7 +85,7 @@ test('a walk lists each readable key once, in pages of about the limit', async (
   await fc.assert(property, { numRuns: 200 });
 });
 
-test('a long walk through keys of others stops at a round position, and goes on from there', async () => {
+test('a long scan through forbidden keys stops at a fixed position, and continues from there', async () => {
   const secret = Array.from({ length: 1_000 }, (_, index) => `secret/${index}`);
   const own = ['own/1', 'own/2', 'own/3'];
   let nowMs = 0;

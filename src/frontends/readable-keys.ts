@@ -1,9 +1,9 @@
 /**
  * Lists keys for a user who may read only some of them.
  *
- * The end of a page gives away the position of the next key, even of a forbidden one. So here a page ends at a key that
- * the user may read, or at the end of the store. A long walk through keys of others stops after some time, at one of a
- * few thousand round positions.
+ * A page's cursor reveals the position of the next key, even of a forbidden key. So here a page ends at a key that the user may
+ * read, or at the end of the store. A long scan through forbidden keys stops after a time limit, at one of a few thousand fixed
+ * positions.
  */
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
@@ -13,10 +13,10 @@ import type { NodeApi } from '../replica/node-api.ts';
 import type { KeyEntry, ScanOutcome, ScanRequest } from '../replica/requests/request-outcomes.ts';
 import { clientLimits } from './client-limits.ts';
 
-/** The positions at which a long walk may stop, as bits of the upper half of a token. */
+/** The positions at which a long scan may stop, as a mask for the upper half of a token. */
 const roundPositions = 0xfff00000;
 
-/** A page of about `limit` keys that pass `isShown`. Its `next` depends on such keys alone, unless the search took long. */
+/** A page of about `limit` keys that pass `isShown`. Its `next` depends only on those keys, unless the time limit was reached. */
 export async function scanReadable(
   node: Pick<NodeApi, 'scan'>,
   request: ScanRequest & { readonly isShown: (entry: KeyEntry) => boolean },

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { readFor, writeFor } from '../replica/requests/client-request.ts';
 import { RequestGathering } from './request-gathering.ts';
 
-test('all of a turn is handed over in one go, behind which the node sends at once', async () => {
+test('all requests of a tick are passed in one batch, and the node then flushes at once', async () => {
   const calls: string[] = [];
   const gathering = new RequestGathering({
     put: (writes) => void calls.push(`put ${writes.length}`),

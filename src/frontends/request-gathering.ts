@@ -1,10 +1,8 @@
 /**
- * Gathers the reads and writes of all connections within one turn of the event loop and
- * passes them to the node together.
+ * Batches the reads and writes of all connections within one tick of the event loop, and passes them to the node together.
  *
- * A pipeline arrives in one piece, and a busy node finds many connections with input. One
- * message to each peer then carries all their requests. This delays none of them, since messages
- * leave at the end of the turn anyway.
+ * A pipeline arrives in one piece, and a busy node finds many connections with input. One RPC to each peer then carries all their
+ * requests. This adds no latency, since RPCs are sent at the end of the tick anyway.
  */
 
 import { limits } from '../core/limits.ts';
@@ -43,7 +41,7 @@ export class RequestGathering {
     this.#atEndOfTurn = atEndOfTurn;
   }
 
-  /** Queues a read until the end of this turn, or until there are as many as one message takes. */
+  /** Queues a read until the end of this tick, or until the batch fills one RPC. */
   read(read: GatheredRead): void {
     if (this.#reads.push(read) >= keysAtOnceMax) this.#sendReads();
     else this.#sendLater();
@@ -56,7 +54,7 @@ export class RequestGathering {
     );
   }
 
-  /** Queues a write, as `read` does a read. */
+  /** Queues a write, like `read`. */
   write(write: GatheredWrite): void {
     if (this.#writes.push(write) >= keysAtOnceMax) this.#sendWrites();
     else this.#sendLater();

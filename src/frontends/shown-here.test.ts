@@ -8,20 +8,20 @@ import { untilShownHere } from './shown-here.ts';
 const key = Buffer.from('{a}lock');
 const never = (): (() => void) => () => undefined;
 
-test('a key that has gone from its group is shown by its absence, and a new one by its version', async () => {
+test('a key deleted from its key group counts as replicated when it is missing, and a new key when its version arrives', async () => {
   const node = withGroups(new MemoryNode(), ['{}']);
   await untilShownHere({ node, after: never }, [{ key, dot: undefined, isGone: true }]);
   const written = await node.put({ key, value: Buffer.from('1') });
   assert.ok(written.kind === 'stored');
   const { dot } = written;
   await untilShownHere({ node, after: never }, [
-    // One that is there tells of all in its group.
+    // One existing key is enough to check its whole group.
     { key, dot: undefined, isGone: true },
     { key, dot, isGone: false },
   ]);
 });
 
-test('an answer does not wait for long', async () => {
+test('a reply waits for replication only until the timeout', async () => {
   const node = new MemoryNode();
   const waits: number[] = [];
   const soon = (delayMs: number, callback: () => void): (() => void) => {

@@ -1,7 +1,7 @@
 /**
- * Holds back the answer to a change that another region has made until this one shows it, so that a client with the answer never
- * reads an older value. The record leaves that region with the answer or before, so this takes next to no time. While it is missing
- * the client gets its answer all the same, a moment later.
+ * Delays the reply to a forwarded write until the write has replicated to this region, so that the client never reads an older
+ * value afterwards. The home region sends the record with the reply or before it, so the wait is usually negligible. If the record
+ * does not arrive, the reply is sent anyway after `shownHereMsMax`.
  */
 
 import { compareDots, type Dot } from '../core/record/dot.ts';
@@ -10,21 +10,21 @@ import { newestOf, type ReadOutcome } from '../replica/requests/request-outcomes
 import type { Store } from './carry-out.ts';
 import { clientLimits } from './client-limits.ts';
 
-/** A key as a change has left it. */
+/** A key's state after a write. */
 export interface ChangedKey {
   /** Its name in the store. */
   readonly key: Uint8Array;
-  /** Undefined for a key that has gone from its group, where no version tells of that. */
+  /** Undefined for a key that was deleted from its key group, which leaves no version. */
   readonly dot: Dot | undefined;
   readonly isGone: boolean;
 }
 
-/** Resolves once reads here show these versions or later ones, or after a moment. */
+/** Resolves once local reads return these versions or later ones, or after the timeout. */
 export async function untilShownHere(
   { node, after }: Pick<Store, 'node' | 'after'>,
   changes: readonly ChangedKey[],
 ): Promise<void> {
-  /** By their records: all keys of a group come in one. */
+  /** One key per record is enough: all keys of a key group arrive in one record. */
   const awaited = new Map<string, ChangedKey>();
   for (const change of changes) {
     const record = keyText(keyBytes(node.groupOf(change.key) ?? change.key));

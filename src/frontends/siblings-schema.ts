@@ -59,7 +59,7 @@ export const siblingListSchema = z
 /** In a nodes file the field is left out if no key keeps siblings. */
 export const siblingsSchema = siblingListSchema.min(1, { error: listError });
 
-/** The form that people write. */
+/** Converts the prefixes back to the format of a nodes file. */
 export function siblingsJson(
   prefixes: readonly SiblingPrefix[],
 ): readonly (string | { readonly prefix: string; readonly redis: string })[] {

@@ -1,4 +1,4 @@
-/** Refuses clients that come without TLS, or without a good certificate, to a node that wants it: each in its protocol. */
+/** Refuses clients that connect without TLS or without a valid certificate, with an error in their own protocol. */
 
 import type { Socket } from 'node:net';
 import { lingeringClose } from './http/client-connection.ts';
@@ -11,13 +11,13 @@ interface PlainProtocol {
   readonly accept: (socket: Socket) => void;
 }
 
-/** Redis and HTTP, as protocols of a port. */
+/** Redis and HTTP handlers that refuse a client without TLS. */
 export const plainRefusals = refusals({
   code: 'TLS_REQUIRED',
   message: 'this node speaks TLS only: connect with https:// or rediss://',
 });
 
-/** Redis and HTTP for a client without a good certificate. */
+/** Redis and HTTP handlers that refuse a client without a valid certificate. */
 export function certificateRefusals(reason: string): readonly PlainProtocol[] {
   return refusals({ code: 'CERTIFICATE_REFUSED', message: `this node wants a certificate: ${reason}` });
 }

@@ -1,7 +1,7 @@
 /**
- * Checks logins and knows the users. Both frontends ask it before they serve a request.
+ * Authentication and authorization. Both frontends call it before they serve a request.
  *
- * In a cluster without users every client may do everything. `users` is then undefined, and a request checks only that.
+ * In a cluster without users every client may do everything. `users` is then undefined, and a request needs no other check.
  */
 
 import type { Observer } from '../../ports/observer.ts';
@@ -15,7 +15,7 @@ export interface AccessOptions {
   /** None by default. */
   readonly users?: Users | undefined;
   readonly observer: Observer;
-  /** Milliseconds of a clock that never jumps. */
+  /** Milliseconds on a monotonic clock. */
   readonly now?: () => number;
 }
 
@@ -28,7 +28,7 @@ export interface RefusedRequest {
   readonly reason: string;
 }
 
-/** Something that was allowed, and that people will ask about. It names no keys either. */
+/** An administrative action, for the audit log. It names no keys. */
 export interface Act {
   /** Undefined where there are no users. */
   readonly user: string | undefined;
@@ -45,7 +45,7 @@ export class Access {
   readonly #observer: Observer;
   readonly #now: () => number;
   readonly #passwords: PasswordCheck;
-  /** When each refusal was logged last, and how often it came since; the oldest first. */
+  /** When each kind of refusal was last logged, and how often it has occurred since; oldest first. */
   readonly #logged = new Map<string, { readonly atMs: number; count: number }>();
 
   constructor({ users, observer, now = () => performance.now() }: AccessOptions) {
@@ -56,7 +56,7 @@ export class Access {
     this.#passwords = new PasswordCheck(now);
   }
 
-  /** They change when their file does. */
+  /** The current users. They are replaced when the users file changes. */
   get users(): Users | undefined {
     return this.#users;
   }
@@ -67,7 +67,7 @@ export class Access {
     for (const judgeAgain of this.#onChange) judgeAgain();
   }
 
-  /** Calls back whenever the users have changed; returns the function that ends that. */
+  /** Calls back whenever the users change; returns a function that unsubscribes. */
   onChange(judgeAgain: () => void): () => void {
     this.#onChange.add(judgeAgain);
     return () => void this.#onChange.delete(judgeAgain);
@@ -78,7 +78,7 @@ export class Access {
     return new Access({ users, observer: this.#observer, now: this.#now });
   }
 
-  /** Finds the user of a login: at once if it is known, and otherwise after a check. Logs a failure. */
+  /** Authenticates a client: synchronously if the result is cached, otherwise after a password check. Logs failures. */
   login(users: Users, credentials: Credentials, address: string): Login | Promise<Login> {
     const login = this.#passwords.login(users, credentials, address);
     const noted = (result: Login): Login => {
@@ -90,15 +90,15 @@ export class Access {
     return login instanceof Promise ? login.then(noted) : noted(login);
   }
 
-  /** Logs an act that changes, deletes or copies the whole store, with its user, before the act begins. */
+  /** Logs an action that changes, deletes or copies the whole store, with its user, before the action starts. */
   asked({ user, address, act }: Act): void {
     this.#observer.log('info', 'operator.asked', `${user ?? 'somebody'} asked for ${act}`, { address });
   }
 
-  /** Counts a refusal, and logs it unless the same one was logged lately. */
+  /** Counts a refusal, and logs it unless the same refusal was logged recently. */
   refused({ user, address, reason }: RefusedRequest): void {
     this.#observer.count('access.refused');
-    // Strangers can think of any number of names and, by IPv6, have any number of addresses.
+    // Unauthenticated clients can invent any number of names and, with IPv6, use any number of addresses.
     const known = user !== undefined && this.users?.named(user) !== undefined ? user : '';
     const source = JSON.stringify([known, sourceOf(address), reason]);
     const nowMs = this.#now();

@@ -1,13 +1,13 @@
 /**
- * Runs a few checks at once and lets the others wait.
+ * A queue that limits the number of concurrent password checks.
  *
- * Addresses take turns: an address that sends a thousand passwords delays each other address by one check, not by a
+ * Addresses are served round-robin: an address that sends a thousand passwords delays each other address by one check, not by a
  * thousand.
  */
 
 export class CheckQueue {
   readonly #atOnceMax: number;
-  /** The checks that wait, by their address; the address whose turn it is comes first. */
+  /** The waiting checks by address; the next address to serve comes first. */
   readonly #waiting = new Map<string, (() => Promise<void>)[]>();
   #running = 0;
 
@@ -15,7 +15,7 @@ export class CheckQueue {
     this.#atOnceMax = atOnceMax;
   }
 
-  /** Resolves or rejects as `check` does, which begins at once or when it has its turn. */
+  /** Queues `check`, and resolves or rejects with its result. */
   run(source: string, check: () => Promise<void>): Promise<void> {
     return new Promise((resolve, reject) => {
       const checks = this.#waiting.get(source) ?? [];

@@ -30,7 +30,7 @@ test('a password is checked against its hash in the usual notation, however its 
   assert.notEqual((await hashPassword('Zoë', quick)).text, made.text);
 });
 
-test('a hash that would take too much memory or time is none', () => {
+test('a hash that would take too much memory or time is refused', () => {
   const [salt, hash] = ['A'.repeat(22), 'A'.repeat(43)];
   assert.ok(parsePasswordHash(`$scrypt$ln=17,r=8,p=1$${salt}$${hash}`) !== undefined);
   for (const cost of ['ln=30,r=8,p=1', 'ln=0,r=8,p=1', 'ln=14,r=8,p=99', 'ln=14,r=0,p=1']) {
@@ -39,7 +39,7 @@ test('a hash that would take too much memory or time is none', () => {
   assert.equal(parsePasswordHash('secret'), undefined);
 });
 
-test('a password is checked once, also for clients that come together, and again when its user changes', async () => {
+test('a password is checked once, even for concurrent clients, and again when its user changes', async () => {
   const passwords = new PasswordCheck(() => 0);
   const alice = { name: 'alice', secret: 'right' };
   const users = new Users([await userWith('alice', 'right')]);
@@ -52,7 +52,7 @@ test('a password is checked once, also for clients that come together, and again
   assert.equal(await kindOf(passwords.login(changed, { name: 'alice', secret: 'new' }, '10.0.0.1')), 'known');
 });
 
-test('an address that guesses has to wait, but not for whom it has let in before, nor for one wrong password', async () => {
+test('an address that guesses is blocked, except for cached credentials; repeating one wrong password does not block it', async () => {
   let nowMs = 0;
   const passwords = new PasswordCheck(() => nowMs);
   const users = new Users([await userWith('alice', 'right'), await userWith('bob', 'right')]);
@@ -73,7 +73,7 @@ test('an address that guesses has to wait, but not for whom it has let in before
   assert.equal(await login('one more'), 'wrong');
 });
 
-test('right passwords that come together are all let in, and only wrong ones count', async () => {
+test('concurrent correct passwords are all accepted, and only wrong passwords count', async () => {
   const passwords = new PasswordCheck(() => 0);
   const names = Array.from({ length: 3 * clientLimits.loginFailuresMax }, (_, index) => `service${index}`);
   const users = new Users(await Promise.all(names.map((name) => userWith(name, `secret of ${name}`))));
@@ -88,7 +88,7 @@ test('right passwords that come together are all let in, and only wrong ones cou
   assert.deepEqual(new Set(await Promise.all(wrong)), new Set(['wrong']));
 });
 
-test('guesses that come together count together, and many checks do not pile up', async () => {
+test('concurrent guesses all count, and the queue of checks is bounded', async () => {
   const passwords = new PasswordCheck(() => 0, 1);
   const users = new Users([await userWith('alice', 'right')]);
   const guess = (secret: string, address: string): Login | Promise<Login> =>
@@ -128,7 +128,7 @@ test('a token belongs to one user, with or without its name', async () => {
   assert.equal(await kindOf(passwords.login(users, { name: undefined, secret: ci.token }, '')), 'wrong');
 });
 
-test('a name may come in either Unicode form, and a secret with the line end of its file', async () => {
+test('a name may be in either Unicode form, and a secret may end with a line break', async () => {
   const passwords = new PasswordCheck(() => 0);
   const token = newToken();
   const users = new Users([

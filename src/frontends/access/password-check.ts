@@ -1,9 +1,9 @@
 /**
  * Checks names and passwords.
  *
- * A check is made to be slow, so it runs beside the event loop, waits for its turn, and its result is remembered:
- * clients send their password with each request. An address that has guessed too often has to wait. A user who has
- * logged in before may still log in from there.
+ * A password check is slow by design, so it is queued and runs off the event loop. Its result is cached, because clients send their
+ * password with each request. An address with too many wrong guesses is blocked for a while, but cached credentials still work from
+ * that address.
  */
 
 import { isUtf8 } from 'node:buffer';
@@ -16,7 +16,7 @@ import { isPassword, parsePasswordHash, tokenHashOf } from './password-hash.ts';
 import type { User, Users } from './users.ts';
 
 export interface Credentials {
-  /** Undefined for a token, which names its user by itself. */
+  /** Undefined for a token, which identifies its user. */
   readonly name: string | undefined;
   /** The password or token. */
   readonly secret: string;
@@ -27,13 +27,13 @@ export type Login =
   | { readonly kind: 'wrong' }
   /** Too many wrong passwords came from this address. */
   | { readonly kind: 'blocked'; readonly waitMs: number }
-  /** Too many others are being checked. */
+  /** Too many password checks are queued. */
   | { readonly kind: 'busy' };
 
 const wrong: Login = { kind: 'wrong' };
-/** The event loop keeps a core for itself, and the disk two of the four threads that Node has for both. */
+/** Leaves one core for the event loop, and two of the four threads in Node's pool for disk I/O. */
 const usualChecksAtOnce = availableParallelism() > 2 ? 2 : 1;
-/** A secret that a program has read from a file often ends in a line end, which is never part of a name or secret. */
+/** A secret read from a file often ends with a line break, which is never part of a name or secret. */
 const lineEnd = /\r?\n$/;
 /** Checked in place of the password of an unknown user, so that known and unknown names take equally long. */
 const decoy = parsePasswordHash(`$scrypt$ln=14,r=8,p=5$${'A'.repeat(22)}$${'A'.repeat(43)}`);
@@ -45,7 +45,7 @@ export class PasswordCheck {
   /** The outcomes of earlier checks by the digest of name, stored hash and password, the oldest first. */
   readonly #right = new Set<string>();
   readonly #wrong = new Set<string>();
-  /** Checks that run or wait, by their address and digest; clients that open many connections at once share one. */
+  /** Running and queued checks, by address and digest. A client that opens many connections at once needs only one check. */
   readonly #checking = new Map<string, Promise<void>>();
   readonly #queue: CheckQueue;
 
@@ -54,9 +54,9 @@ export class PasswordCheck {
     this.#queue = new CheckQueue(checksAtOnce);
   }
 
-  /** The login; at once for a token, and for a password that was checked before. */
+  /** Authenticates a client; synchronously for a token and for a cached password. */
   login(users: Users, given: Credentials, address: string): Login | Promise<Login> {
-    // As the file of users has them, see `passwordFor` and `usersSchema`.
+    // Normalize as in the users file; see `passwordFor` and `usersSchema`.
     const name = given.name?.replace(lineEnd, '').normalize('NFC');
     const secret = given.secret.replace(lineEnd, '');
     const owner = users.withToken(tokenHashOf(secret));
@@ -87,7 +87,7 @@ export class PasswordCheck {
       if (this.#checking.size >= clientLimits.loginsWaitingMax) return { kind: 'busy' };
       check = this.#queue
         .run(source, async () => {
-          // Others may have been checked meanwhile, this one from another address among them.
+          // While this check waited, the same password may have been checked for another address, or this address blocked.
           if ((remembered() ?? blocked()) !== undefined) return;
           const isRight = (await isPassword(secret, hash)) && user !== undefined;
           remember(isRight ? this.#right : this.#wrong, digest);
@@ -100,7 +100,7 @@ export class PasswordCheck {
   }
 }
 
-/** The text of a name or password as a client sent it: some still send latin1. */
+/** Decodes a name or password as UTF-8, or as latin1, which some clients still send. */
 export function textOfSecret(bytes: Buffer = Buffer.alloc(0)): string {
   return bytes.toString(isUtf8(bytes) ? 'utf8' : 'latin1');
 }

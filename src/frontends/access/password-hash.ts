@@ -5,7 +5,7 @@
  *   $sha256$<hash>                         a token
  *
  * People choose passwords that can be guessed, so each guess has to be expensive. A token is 256 random bits, too
- * many to guess, so a quick hash is enough, and a program can send it with each request at no cost.
+ * many to guess, so a fast hash is enough, and a program can send it with each request at no cost.
  */
 
 import { createHash, randomBytes, scrypt, timingSafeEqual } from 'node:crypto';
@@ -36,7 +36,7 @@ const derive: (
   options: { readonly N: number; readonly r: number; readonly p: number; readonly maxmem: number },
 ) => Promise<Buffer> = promisify(scrypt);
 
-/** Hashes a password with a salt of its own. It runs beside the event loop. */
+/** Hashes a password with a new random salt, off the event loop. */
 export async function hashPassword(password: string, cost = usualCost): Promise<PasswordHash> {
   const salt = randomBytes(16);
   const hash = await hashOf(password, cost, salt);
@@ -54,7 +54,7 @@ export function parsePasswordHash(text: string): PasswordHash | undefined {
   return { text, cost, salt: Buffer.from(salt, 'base64'), hash: Buffer.from(hash, 'base64') };
 }
 
-/** Whether a password is the right one. It takes the same time for any wrong one. */
+/** Whether a password matches the hash. The comparison takes constant time. */
 export async function isPassword(password: string, { cost, salt, hash }: PasswordHash): Promise<boolean> {
   return timingSafeEqual(await hashOf(password, cost, salt), hash);
 }

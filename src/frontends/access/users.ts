@@ -1,30 +1,30 @@
 /**
- * The users of a cluster, and what each may do: read or write the keys that begin with certain bytes, or everything.
+ * The users of a cluster and their permissions: to read or write keys with certain prefixes, or to do everything.
  *
- * A user who may write a key may read it too, since most changes answer with the former value.
+ * A user who may write a key may read it too, since most updates return the previous value.
  */
 
 import { equalRanges } from '../../core/bytes.ts';
 import { literalStartOf } from '../../core/glob.ts';
 import type { PasswordHash } from './password-hash.ts';
 
-/** A user as its file describes it. */
+/** A user's entry in the users file. */
 export interface UserEntry {
   readonly name: string;
   readonly password?: PasswordHash | undefined;
   /** The hash of a generated token, see `tokenHashOf`. */
   readonly token?: string | undefined;
-  /** Beginnings of keys; an empty one stands for all keys. */
+  /** Key prefixes; the empty prefix matches all keys. */
   readonly read: readonly string[];
   readonly write: readonly string[];
-  /** Beginnings of channels to which the user may publish, and listen; none by default. */
+  /** Prefixes of the channels to which the user may publish and subscribe; none by default. */
   readonly channels?: readonly string[];
-  /** Whether the user may see the figures of the nodes. */
+  /** Whether the user may see the nodes' statistics. */
   readonly isMonitor: boolean;
   readonly isAdmin: boolean;
 }
 
-/** Clients without a login are this user if it needs no password, as in Redis. */
+/** Unauthenticated clients act as this user if it has no password, as in Redis. */
 export const defaultUser = 'default';
 
 export class User {
@@ -51,7 +51,7 @@ export class User {
     this.#readable = [...this.#writable, ...read.map(bytesOf)];
     this.#channels = (isAdmin ? [''] : channels).map(bytesOf);
     const isKnown = password !== undefined || token !== undefined;
-    // The empty token marks a user who needs a login, and matches no secret.
+    // The empty token marks a user who must authenticate, and matches no secret.
     this.rights = { name, read, write, channels, isMonitor, isAdmin, ...(isKnown ? { token: '' } : {}) };
   }
 
@@ -63,12 +63,12 @@ export class User {
     return beginsWithOne(key, this.#writable);
   }
 
-  /** Whether the user may publish to a channel and listen to it. */
+  /** Whether the user may publish to a channel and subscribe to it. */
   mayUseChannel(channel: Uint8Array): boolean {
     return beginsWithOne(channel, this.#channels);
   }
 
-  /** Whether every channel that matches a pattern is one of these. */
+  /** Whether the user may use every channel that the pattern can match. */
   mayUsePattern(pattern: Uint8Array): boolean {
     return beginsWithOne(literalStartOf(pattern), this.#channels);
   }
@@ -86,18 +86,18 @@ export class User {
     return this.password === undefined && this.token === undefined;
   }
 
-  /** Whether a login as the other user still counts for this one. */
+  /** Whether both entries have the same password and token, so that an earlier authentication stays valid. */
   hasSecretsOf(other: User): boolean {
     return this.password?.text === other.password?.text && this.token === other.token;
   }
 }
 
-/** All users at one time. */
+/** An immutable snapshot of all users. */
 export class Users {
   readonly entries: readonly UserEntry[];
   readonly #byName: ReadonlyMap<string, User>;
   readonly #byToken: ReadonlyMap<string, User>;
-  /** The user of clients without a login; undefined if they have none. */
+  /** The user for unauthenticated clients; undefined if authentication is required. */
   readonly anonymous: User | undefined;
 
   constructor(entries: readonly UserEntry[]) {
@@ -117,7 +117,7 @@ export class Users {
     return this.#byToken.get(hash);
   }
 
-  /** The present state of a logged-in user; undefined once the user is removed or has another secret. */
+  /** The current entry of an authenticated user; undefined once the user is removed or its secret has changed. */
   presentOf(user: User): User | undefined {
     const present = this.#byName.get(user.name);
     return present === user || present?.hasSecretsOf(user) === true ? present : undefined;

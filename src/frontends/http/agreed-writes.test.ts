@@ -22,7 +22,7 @@ function fieldsOf(reply: Reply): Readonly<Record<string, unknown>> {
   return JSON.parse(reply.body.toString()) as Record<string, unknown>;
 }
 
-test('a write with a condition happens only where it holds, and says which version there is then', async (t) => {
+test('a conditional write applies only if its condition holds, and reports the current version', async (t) => {
   const { request, node, held } = await startWithValue(t);
   const start = new Map(node.records);
   const bare = held.slice(1, -1);
@@ -74,7 +74,7 @@ test('a write with a condition happens only where it holds, and says which versi
   }
 });
 
-test('expiry, type and time of a conditional write count; a plain write asks nobody to agree', async (t) => {
+test('a conditional write honours expiry, type and timeout; a plain write uses no consensus', async (t) => {
   const { request, node } = await startHarness(t);
   const headers = { 'If-None-Match': '*', 'Content-Type': 'text/plain' };
   await request('PUT', '/kv/lock?ttl=30000&timeout=700&mode=strict', { headers, body: 'me' });
@@ -90,7 +90,7 @@ test('expiry, type and time of a conditional write count; a plain write asks nob
   assert.equal(node.changes.length, asked);
 });
 
-test('what makes no sense together is refused before anybody is asked', async (t) => {
+test('incompatible options are refused before any replica is contacted', async (t) => {
   const { request, node, held } = await startWithValue(t);
   const match = { 'If-Match': held };
   const refusals: [method: string, target: string, Headers, message: RegExp][] = [
@@ -154,7 +154,7 @@ test('numbers of 64 bits are added exactly, and keep their type', async (t) => {
   }
 });
 
-test('an addition that would leave less than the least value changes nothing', async (t) => {
+test('an addition whose sum would be below the minimum changes nothing', async (t) => {
   const { request, node } = await startHarness(t);
   for (const [held, query, left] of [
     ['3', 'add=-3&least=0', '0'],
@@ -182,7 +182,7 @@ test('an addition that would leave less than the least value changes nothing', a
   }
 });
 
-test('the time of a counter runs from its first addition', async (t) => {
+test('the TTL of a counter counts from its first addition', async (t) => {
   const { request, node } = await startHarness(t);
   const add = async (): Promise<string> => (await request('POST', '/kv/n?add=1&ttl=1000')).body.toString();
   assert.equal(await add(), '1');
@@ -196,7 +196,7 @@ test('the time of a counter runs from its first addition', async (t) => {
   assert.equal(await add(), '9', 'a key that never expires goes on so');
 });
 
-test('a write without an answer names its attempts, and with them it applies once', async (t) => {
+test('a write with an unknown outcome lists its attempts, and a retry with them applies once', async (t) => {
   const { request, node } = await startHarness(t);
   const first = { wallMs: 5, counter: 1, actor: 'n2.x' };
   const second = { ...first, counter: 2 };
@@ -218,7 +218,7 @@ test('a write without an answer names its attempts, and with them it applies onc
     assert.equal(retryOf, '"5-1-n2.x", "5-2-n2.x"');
     const again = { headers: { ...headers, 'X-Retry-Of': retryOf }, ...body };
 
-    // Refused at the door: the earlier attempts are as open as before.
+    // A retry that is refused at admission leaves the outcome of the earlier attempts unknown.
     node.changing = async () => ({ kind: 'refused', code: 'OVERLOADED', message: 'busy' });
     const busy = await request(method, target, again);
     assert.deepEqual([busy.status, fieldsOf(busy)['outcome']], [503, 'unknown']);
@@ -239,7 +239,7 @@ test('a write without an answer names its attempts, and with them it applies onc
   assert.equal(anew.body.toString(), '42');
 });
 
-test('what nobody can tell any more names no attempts', async (t) => {
+test('an outcome that can no longer be determined lists no attempts', async (t) => {
   const { request, node } = await startHarness(t);
   node.changing = async () => ({
     kind: 'unknown',
@@ -252,7 +252,7 @@ test('what nobody can tell any more names no attempts', async (t) => {
   assert.equal(reply.headers['x-retry-of'], undefined);
 });
 
-test('a repeated write does not take the version of one that came after it', async (t) => {
+test('a retried write does not report the version of a later write', async (t) => {
   const { request, node, held } = await startWithValue(t);
   const [record] = node.records.values();
   assert.ok(record !== undefined);
@@ -281,7 +281,7 @@ test('a read with If-Match is answered only by that version', async (t) => {
   }
 });
 
-test('collections are read as JSON, or as stored by who asks for that type', async (t) => {
+test('collections are read as JSON, or as stored if Accept names their type', async (t) => {
   const { request, node } = await startHarness(t);
   const binary = (text: string): string => Buffer.from(text).toString('latin1');
   const stored = encodeValue(
@@ -322,7 +322,7 @@ test('collections are read as JSON, or as stored by who asks for that type', asy
   assert.deepEqual([odd.body.toString(), odd.headers['content-type']], ['text', contentType]);
 });
 
-test('the ttl of an atomic update counts from the time of the majority, and that of a plain write from the own', async (t) => {
+test("the TTL of an atomic update counts from the majority's time, and the TTL of a plain write from the local clock", async (t) => {
   const { request, node } = await startHarness(t);
   node.majorityAheadMs = 240;
   await request('PUT', '/kv/lock?ttl=1000', { body: 'holder', headers: { 'If-None-Match': '*' } });

@@ -1,9 +1,9 @@
 /**
- * Writes that depend on what the key holds: those with `If-Match` or `If-None-Match`, and `?add=`. The owners
- * of the key agree on each, so nothing comes between the look at the value and the write.
+ * Atomic updates over HTTP: writes with `If-Match` or `If-None-Match` (compare-and-set), and `?add=`. Each runs under consensus, so
+ * no other write comes between reading the value and writing it.
  *
- * An answer without an agreement names its attempts in `X-Retry-Of`. The same request with that header finds
- * out whether one of them took effect, and is carried out only if none did.
+ * A reply with an unknown outcome lists its attempts in `X-Retry-Of`. A retry with that header checks whether one of the attempts
+ * took effect, and is applied only if none did.
  */
 
 import type { IncomingHttpHeaders, OutgoingHttpHeader } from 'node:http';
@@ -20,10 +20,10 @@ import { versionHeaders, type Replicas } from './key-headers.ts';
 import type { KeyRequestOptions } from './request-options.ts';
 import { fits64Bits, integerIn, type WholeNumber } from '../values/whole-number.ts';
 
-/** The condition of a request on the present value. */
+/** A request's condition on the current value. */
 interface Agreement {
   readonly isMet: (held: HeldValue | undefined) => boolean;
-  /** Attempts of the same request that got no answer. */
+  /** Earlier attempts of the same request whose outcome is unknown. */
   readonly retryOf: readonly Dot[];
 }
 
@@ -32,7 +32,7 @@ export type AgreedWrite = Partial<Agreement> & {
   readonly request: PutRequest & Pick<KeyRequestOptions, 'ttlMs'>;
 } & (
     | { readonly kind: 'put' | 'delete' }
-    /** The expiry of the request is that of a key which is not there yet. A sum below `least` is refused. */
+    /** The request's expiry applies only if the key is new. A sum below `least` is refused. */
     | { readonly kind: 'add'; readonly by: WholeNumber; readonly least: WholeNumber | undefined }
   );
 
@@ -41,7 +41,7 @@ interface Answer {
   readonly isThere: boolean;
   /** The number that an addition leaves, as text. */
   readonly sum?: string;
-  /** Why the condition does not hold, if the version alone doesn't tell. */
+  /** Why the condition failed, if the version alone does not explain it. */
   readonly reason?: string;
 }
 
@@ -68,7 +68,7 @@ export function attemptsIn({ 'x-retry-of': header }: IncomingHttpHeaders): reado
   return dots;
 }
 
-/** Throws `BAD_REQUEST` for headers that only a plain write can have. */
+/** Throws `BAD_REQUEST` for options that apply only to plain writes. */
 export function checkAgreedOptions({ r, w, quorumMode, context, writtenAs }: PutRequest): void {
   const isQuorum = r !== undefined || w !== undefined || quorumMode === 'sloppy';
   if (!isQuorum && context === undefined && writtenAs === undefined) return;
@@ -79,10 +79,10 @@ export function checkAgreedOptions({ r, w, quorumMode, context, writtenAs }: Put
   );
 }
 
-/** The client of a change. */
+/** The client of an atomic update. */
 export type Asker = Pick<KeyExchange, 'isGone' | 'waitsUntilMs' | 'sendError'>;
 
-/** Has the owners agree on a change. If they don't, answers the client and resolves to undefined. */
+/** Runs an atomic update under consensus. On failure, sends the error to the client and resolves to undefined. */
 export async function agree<Result>(
   store: Store,
   client: Asker,
@@ -100,7 +100,7 @@ export async function agree<Result>(
   return undefined;
 }
 
-/** The work of a request for one key. */
+/** Builds the `Work` for a single-key request. */
 export function workOnKey<Result>(
   { key, timeoutMs }: PutRequest,
   decideOn: (held: HeldValue | undefined, time: TimeBounds) => Decision<Result>,
@@ -112,7 +112,7 @@ export function workOnKey<Result>(
   return { key, timeoutMs, decide };
 }
 
-/** Carries a write out and answers it. */
+/** Runs an atomic update and sends the reply. */
 export async function writeAgreed(store: Store, reply: KeyExchange, write: AgreedWrite): Promise<void> {
   const work = workOnKey(write.request, (held, time) => decisionOf(write, held, time));
   const outcome = await agree(store, reply, { ...work, retryOf: write.retryOf });
@@ -165,8 +165,8 @@ function sumOf(held: HeldValue | undefined, by: WholeNumber): string {
 }
 
 /**
- * The version that an earlier attempt made. Writes that are agreed on together share the dot of their
- * attempt, and the last of them keeps it: another one gets a dot below, which no value has any more.
+ * The version that an earlier attempt created. Updates in one batch share the dot of their attempt, and the last update keeps it.
+ * Any other update gets a lower dot, which matches no stored value.
  */
 function versionOf(attempt: Dot, held: HeldValue | undefined, { kind, request }: AgreedWrite): Dot {
   if (held === undefined || !held.isVersion(attempt)) return attempt;
@@ -190,11 +190,11 @@ export function sendConflict(
   reply.sendError({ code: 'CONDITION_FAILED', message, details }, versionHeaders(dot, replicas));
 }
 
-/** Whether a value is one of those that a condition names. Throws `BAD_REQUEST`. */
+/** Returns a test of whether a value matches the header's tags. Throws `BAD_REQUEST`. */
 function matcherOf(name: string, header: string): (held: HeldValue | undefined) => boolean {
   if (header.trim() === '*') return (held) => held !== undefined;
   const dots = dotsOfEntityTags(header);
-  // A tag that this store never gave out is a mistake: a condition with it would always hold, or never.
+  // A tag that this store never issued is a mistake: a condition with it would always hold, or never.
   if (dots === undefined)
     throw badRequest(`${name} must be * or the ETag of an answer for this key, or several`);
   return (held) => held !== undefined && dots.some(held.isVersion);

@@ -1,7 +1,7 @@
 /**
  * CORS for the web pages that `allowedOrigins` in nodes.json names (https://fetch.spec.whatwg.org/#http-cors-protocol).
  *
- * No reply has `Access-Control-Allow-Credentials`: such a page sends its own token, and can't read with the login of its reader.
+ * No reply has `Access-Control-Allow-Credentials`: such a page sends its own token, and cannot use its visitor's credentials.
  */
 
 import type { IncomingHttpHeaders, OutgoingHttpHeader } from 'node:http';
@@ -24,7 +24,7 @@ export function corsHeadersFor(
   return ['Access-Control-Allow-Origin', origin, 'Access-Control-Expose-Headers', '*', 'Vary', 'Origin'];
 }
 
-/** The further headers of the reply to a preflight request; undefined for any other request. */
+/** The additional headers of the reply to a preflight request; undefined for any other request. */
 export function preflightHeadersFor(
   method: string,
   headers: IncomingHttpHeaders,

@@ -1,8 +1,7 @@
 /**
- * The schema of each route's answer. `/openapi.json` shows them, and the command line reads answers by them.
+ * The response schema of each route. `/openapi.json` publishes the schemas, and the CLI parses responses with them.
  *
- * A schema names the fields that programs may rely on; a debug page has more. A field that nodes of earlier releases don't tell
- * has a default.
+ * A schema names the fields that programs may rely on; a debug route returns more. A field that older releases omit has a default.
  */
 
 import * as z from 'zod';
@@ -32,7 +31,7 @@ import {
 import { offerFields } from './regions-routes.ts';
 import { antiEntropySchema, floorSchema, hintsSchema, loadSchema, peersSchema } from './status-figures.ts';
 
-/** Null until a region has told the figure. */
+/** Null until a region has reported the value. */
 const figure = z.number().nullable();
 const regionsSchema = z.object({
   here: z.string().nullable(),
@@ -115,9 +114,9 @@ export const answerTable = {
     founding: z.number(),
     cluster_id: z.string().nullable().default(null),
     partitions_per_node: z.record(z.string(), z.number()),
-    /** Former members that may come back, to hand over the records that only they have. */
+    /** Removed members that may return, to hand over records that only they have. */
     removed: z.array(z.string()).default([]),
-    /** The place of the key that the query names. */
+    /** The placement of the key in the query. */
     key: z.object({ owners: z.array(z.string()), fallbacks: z.array(z.string()) }).optional(),
   }),
   'GET /debug/scrub': runningJob,

@@ -1,7 +1,7 @@
 /**
- * The answers of nodes as JSON: the command line reads them by these schemas, and `/openapi.json` shows them.
+ * Schemas of JSON responses. The CLI parses responses with them, and `/openapi.json` publishes them.
  *
- * A field that nodes of earlier releases don't tell has a default.
+ * A field that older releases omit has a default.
  */
 
 import * as z from 'zod';
@@ -19,7 +19,7 @@ const wishSchema = z
 
 const memberSchema = z.object({
   id: z.string(),
-  /** The node that it is a worker of, or its own id. */
+  /** The id of the node that this worker belongs to, or the member's own id. */
   node: z.string(),
   clients: z.string(),
   zone: z.string(),
@@ -32,7 +32,7 @@ const memberSchema = z.object({
   heard_by: z.array(z.string()),
   to_fetch: z.number(),
   gains: z.number(),
-  /** The version of its program, and the latest level that it speaks. Null if unknown, as for nodes that are down. */
+  /** Its release, and the highest compatibility level that it supports. Null if unknown, as for nodes that are down. */
   program: z.string().nullable().default(null),
   speaks: z.number().nullable().default(null),
 });
@@ -45,7 +45,7 @@ const removedSchema = z.object({
   to_hand_over: z.number().nullable(),
 });
 
-/** The settings that all nodes share. Nodes of earlier versions don't tell them. */
+/** The cluster-wide settings. Older releases omit them. */
 const settingsFields = {
   settings: z
     .object({
@@ -53,11 +53,11 @@ const settingsFields = {
       groups: z.array(z.string()).default([]),
     })
     .default({ siblings: [], groups: [] }),
-  /** The names of the settings on which the members have agreed. */
+  /** The names of the settings that are stored in the cluster record. */
   settings_agreed: z.array(z.string()).default([]),
-  /** Keys with a home of their own, where there are several regions. */
+  /** Key prefixes that have their own home region. */
   homes: z.array(z.object({ prefix: z.string(), home: z.string(), is_open: z.boolean() })).default([]),
-  /** Groups outside of which keys from before may still lie. */
+  /** Key groups whose older keys may still be stored outside the group. */
   groups_taking_in: z.array(z.string()).default([]),
 };
 export const clusterSettingsSchema = z.object(settingsFields);
@@ -66,12 +66,12 @@ export type ClusterSettingsPage = z.infer<typeof clusterSettingsSchema>;
 export const clusterSchema = z.object({
   ...settingsFields,
   version: z.number(),
-  /** Null until the cluster has one. */
+  /** Null until the cluster has an id. */
   cluster_id: z.string().nullable().default(null),
   level: z.number().default(firstLevel),
   changing: z.boolean(),
   members: z.array(memberSchema),
-  /** Former members that may come back. Nodes of earlier versions await none. */
+  /** Removed members that may return. Older releases omit the field. */
   removed: z.array(removedSchema).default([]),
   record: z.unknown(),
 });
@@ -108,7 +108,7 @@ export const keysSchema = z.object({
   partial: z.literal(true).optional(),
 });
 
-/** Whether the cluster can do without a node now. */
+/** Whether the cluster can tolerate stopping this node now. */
 export const spareSchema = z.object({
   spare: z.boolean(),
   /** False if waiting does not help. */
@@ -116,7 +116,7 @@ export const spareSchema = z.object({
   waiting_for: z.array(z.string()),
 });
 
-/** A long task of a node. */
+/** A long-running maintenance task. */
 export const jobSchema = z.object({ number: z.int(), state: z.string(), error: z.string() });
 
 const heldSchema = z.looseObject({
@@ -135,7 +135,7 @@ const heldSchema = z.looseObject({
 const copySchema = heldSchema.extend({ siblings: z.array(heldSchema).optional() });
 
 export const whySchema = z.looseObject({
-  /** Nodes of earlier versions have no groups. */
+  /** Older releases have no key groups. */
   group: z.string().nullish(),
   token: z.string(),
   partition: z.number(),
@@ -143,7 +143,7 @@ export const whySchema = z.looseObject({
   newest: z
     .looseObject({ ts: z.number(), counter: z.number(), actor: z.string(), writer_id: z.string() })
     .nullable(),
-  /** The type of the value; nodes of an earlier release don't tell it. */
+  /** The collection's type and size; older releases omit it. */
   collection: z.object({ type: z.string(), elements: z.number(), bytes: z.number() }).nullish(),
   owners: z.array(z.string()),
   fallbacks: z.array(z.string()),

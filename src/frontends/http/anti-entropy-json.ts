@@ -1,6 +1,6 @@
 /**
- * `/debug/ae`: the fields of the Go demo, followed by the state of each other owner
- * and of what this node vouches for.
+ * `/debug/ae`: anti-entropy status. The fields of the Go demo come first, then the state of each other replica, and whether this
+ * node vouches for its partitions.
  */
 
 import { textOfToken } from '../../core/ring/token.ts';
@@ -10,7 +10,7 @@ import { keyFieldsOf } from '../values/json-key.ts';
 
 const unreadableShownMax = 100;
 
-/** `user` learns the names of no keys but its own; without one they are all there. */
+/** Lists only the keys that `user` may read; all keys if there is no user. */
 export function antiEntropyJson(status: AntiEntropyStatus, user?: User): Record<string, unknown> {
   const { isEnabled, intervalMs, doubted, lastRound, owners, hygiene, unreadable } = status;
   const named =
@@ -29,7 +29,7 @@ export function antiEntropyJson(status: AntiEntropyStatus, user?: User): Record<
     last_peer: lastRound?.peer ?? '',
     last_pulled: lastRound?.fetched ?? 0,
     last_run_unix: Math.floor((lastRound?.atWallMs ?? 0) / 1_000),
-    // All differing records are fetched, as fast as client requests leave room for.
+    // There is no limit per tick: all differing records are fetched, as fast as the client load allows.
     max_per_tick: 0,
     total_errors: total((owner) => owner.errors),
     total_pulled: total((owner) => owner.fetched),

@@ -1,13 +1,13 @@
 /**
- * Copies of this node's store, for `mini-dynamo backup`.
+ * Routes that copy this node's store, for `mini-dynamo backup`.
  *
- *   POST   /debug/backup                         makes a copy; `GET` tells when it is done, and what is in it.
- *                                                With `?moment=common` it waits at its end (common-moment.ts)
- *   GET    /debug/backup/file?copy=&path=&from=  a piece of one of its files; empty at the end
- *   DELETE /debug/backup?copy=                   removes it
- *   POST   /debug/backup/done                    notes that a backup of the whole cluster is finished, for the metric
+ *   POST   /debug/backup                         starts a copy; `GET` reports its progress and its files.
+ *                                                With `?moment=common` it waits for the other nodes (common-moment.ts)
+ *   GET    /debug/backup/file?copy=&path=&from=  a chunk of a file of the copy; empty at the end
+ *   DELETE /debug/backup?copy=                   removes the copy
+ *   POST   /debug/backup/done                    records that a cluster-wide backup has finished, for the metric
  *
- * A copy holds every write that was acknowledged before it was asked for.
+ * A copy holds every write that was acknowledged before the copy was requested.
  */
 
 import * as z from 'zod';

@@ -18,7 +18,7 @@ function chunk(bytes: Uint8Array | string): Buffer {
   return Buffer.concat([Buffer.from(`${body.length.toString(16)}\r\n`), body, Buffer.from('\r\n')]);
 }
 
-test('a body comes together from pieces, whether its length is announced or not', async (t) => {
+test('a body is assembled from chunks, with or without a declared length', async (t) => {
   const harness = await startHarness(t, { valueBytesMax: 4 * mebibyte });
   const value = Buffer.alloc(3 * mebibyte + 17);
   for (let index = 0; index < value.length; index++) value[index] = (index * 31) >>> 8;
@@ -51,7 +51,7 @@ test('a value at the limit is stored, one byte more is refused without reading i
   );
 });
 
-test('a client that sends all of a long body before it reads gets the refusal', async (t) => {
+test('a client that sends all of a large body before it reads gets the refusal', async (t) => {
   // However long a busy machine takes to send it.
   const harness = await startHarness(t, { valueBytesMax: mebibyte, limits: { lingerMs: 60_000 } });
   const body = Buffer.alloc(24 * mebibyte, 'x');
@@ -97,7 +97,7 @@ test('a body in one-byte chunks takes no more memory than twice its length', asy
   assert.equal(harness.node.puts[0]?.value.length, count);
 });
 
-test('a client that expects 100 Continue gets it only for a body that would be taken', async (t) => {
+test('a client that expects 100 Continue gets it only for a body that would be accepted', async (t) => {
   const harness = await startHarness(t, { valueBytesMax: 1000 });
   const client = await harness.connect();
   const head = (target: string, length: number): string =>
@@ -153,7 +153,7 @@ test('bodies share a budget, charged for received bytes instead of announced one
   await nothingLeft(harness);
 });
 
-test('a value counts until its write has come to an end', async (t) => {
+test('a value counts toward the budget until its write has finished', async (t) => {
   const harness = await startHarness(t);
   let finish: () => void = () => assert.fail('no write has started');
   harness.node.write = () =>

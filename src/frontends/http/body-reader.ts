@@ -5,9 +5,8 @@
  * limits the memory of all bodies together. It is charged for allocated memory (at most eight times the
  * received bytes), not for announced lengths: otherwise thirty idle uploads could lock out all other clients.
  *
- * The pieces are copied into one growing buffer, because a million one-byte chunks would cost a hundred
- * times their size as objects. The buffer grows to the announced length once an eighth of it has
- * arrived; without one it doubles.
+ * Chunks are copied into one growing buffer, because a million one-byte chunks would cost a hundred times their size as objects.
+ * The buffer grows to the declared length once an eighth of the body has arrived. Without a declared length it doubles.
  */
 
 import type { IncomingMessage } from 'node:http';
@@ -16,14 +15,14 @@ import { StoreError } from '../../core/errors.ts';
 import { sizeText } from '../../core/size-text.ts';
 import type { BodyLimits, FrontendLoad } from './key-exchange.ts';
 
-/** A body on its way in, which its connection can fail. */
+/** A body that is being received. Its connection can make it fail. */
 export interface PendingBody {
-  /** The parser has all of it, even if its reader has not seen the end yet. */
+  /** The parser has the whole body, even if the reader has not seen the end yet. */
   readonly complete: boolean;
   fail(error: StoreError): void;
 }
 
-/** The reply to the request whose body it is. */
+/** The reply to the request that the body belongs to. */
 export interface BodyReply {
   /** The client sends its body only after a `100 Continue`. */
   awaitsContinue: boolean;
@@ -32,7 +31,7 @@ export interface BodyReply {
   readonly clientConnection: { receiving(body: PendingBody | undefined): void } | undefined;
 }
 
-/** Every growth copies the body and clears new memory, by far the largest cost of a long body. */
+/** Every growth copies the body and clears new memory, by far the largest cost of a large body. */
 const announcedGrowthFactor = 8;
 const noBytes = new Uint8Array(0);
 
@@ -57,7 +56,7 @@ export class BodyReader implements PendingBody {
   /** Bytes announced by the client; NaN for a chunked body. */
   readonly #announcedBytes: number;
   #buffer: Uint8Array = noBytes;
-  /** False while the buffer is the first piece, which the parser allocated. */
+  /** False while the buffer is the first chunk, which the parser allocated. */
   #isOwnBuffer = false;
   #length = 0;
   #settled = false;
@@ -77,8 +76,8 @@ export class BodyReader implements PendingBody {
   }
 
   /**
-   * The whole body, or undefined when the client went away. Rejects with `VALUE_TOO_LARGE`,
-   * `OVERLOADED`, or the error with which the connection ends it (`REQUEST_TIMEOUT`, `BAD_REQUEST`).
+   * The whole body, or undefined when the client disconnected. Rejects with `VALUE_TOO_LARGE`,
+   * `OVERLOADED`, or the error with which the connection aborts the body (`REQUEST_TIMEOUT`, `BAD_REQUEST`).
    */
   read(): Promise<Uint8Array | undefined> {
     return new Promise((resolve, reject) => {
@@ -105,7 +104,7 @@ export class BodyReader implements PendingBody {
     const length = this.#length + chunk.length;
     if (length > this.#limits.bodyBytesMax) return this.fail(tooLarge(this.#limits.bodyBytesMax));
     if (this.#length === 0) {
-      // The parser never reuses a piece, so the body of a small value needs no copy.
+      // The parser never reuses a chunk, so the body of a small value needs no copy.
       if (!this.#charge(chunk.length)) return this.fail(overloaded());
       this.#buffer = chunk;
     } else {
@@ -134,7 +133,7 @@ export class BodyReader implements PendingBody {
     this.#reply.clientConnection?.receiving(undefined);
   }
 
-  /** Makes room for `length` bytes, and for more to come. */
+  /** Grows the buffer to at least `length` bytes. Returns false if the budget is exhausted. */
   #grow(length: number): boolean {
     const isAnnounced = !Number.isNaN(this.#announcedBytes);
     const end = isAnnounced ? this.#announcedBytes : this.#limits.bodyBytesMax;

@@ -1,10 +1,10 @@
-/** Caches that stay within their size: how large they are, and others for the whole cluster. */
+/** Reports and changes the size limits of the cluster's caches. */
 
 import type { CacheLimit } from '../../core/caches/cache-limits.ts';
 import { badRequest } from '../../core/errors.ts';
 import type { NodeApi } from '../../replica/node-api.ts';
 
-/** Answers as `cachesJson`. */
+/** Sets the limits, and returns `cachesJson`. */
 export async function changeCaches(node: NodeApi, limits: readonly CacheLimit[]): Promise<object> {
   const caches = node.caches;
   if (caches === undefined) throw badRequest('this node keeps no caches');
@@ -12,7 +12,7 @@ export async function changeCaches(node: NodeApi, limits: readonly CacheLimit[])
   return cachesJson(node);
 }
 
-/** Sizes are of the whole cluster, with each key once. */
+/** Sizes are cluster-wide, and count each key once. */
 export function cachesJson(node: NodeApi): object {
   const { caches = [], goneKeys = 0, goneBytes = 0 } = node.caches?.status() ?? {};
   return {

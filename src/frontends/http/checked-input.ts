@@ -1,9 +1,9 @@
-/** Checks the JSON of a request by its schema. The first problem is told with its field: `record.ts: must be integer`. */
+/** Validates a request's JSON against a schema. The error names the first invalid field: `record.ts: must be integer`. */
 
 import * as z from 'zod';
 import { badRequest } from '../../core/errors.ts';
 
-/** For a route whose body says nothing: none, `null` or `{}`. */
+/** The schema of an empty body: none, `null` or `{}`. */
 export const nothing = z.strictObject({}).nullable();
 
 /** A schema for a whole number. */
@@ -18,7 +18,7 @@ export function wholeNumber(min: number, max: number = Number.MAX_SAFE_INTEGER):
     .refine(Number.isInteger, notWhole);
 }
 
-/** `input` in the form of `schema`. Throws `BAD_REQUEST`. */
+/** Parses `input` with `schema`. Throws `BAD_REQUEST`. */
 export function checkedInput<Output>(schema: z.ZodType<Output>, input: unknown): Output {
   const result = schema.safeParse(input, { error: problemOf });
   if (result.success) return result.data;
@@ -51,5 +51,5 @@ function problemOf(issue: z.core.$ZodRawIssue): string {
   }
 }
 
-/** The unit of a length: of a text or of a list. */
+/** The wording for length limits of strings and arrays. */
 const verbs: Readonly<Record<string, string>> = { string: 'have a length', array: 'have a number of items' };

@@ -14,7 +14,7 @@ function gets(count: number, target = (index: number) => `/kv/k${index}`): Buffe
   return Buffer.concat(Array.from({ length: count }, (_, index) => requestText('GET', target(index))));
 }
 
-test('pipelined reads run side by side and are answered in order', async (t) => {
+test('pipelined reads run concurrently and are answered in order', async (t) => {
   const harness = await startHarness(t);
   const reads = holdReads(harness.node);
   const client = await harness.connect();
@@ -84,7 +84,7 @@ test('no more requests of one connection run than its pipeline limit', async (t)
   await nothingLeft(harness);
 });
 
-test('reads start only while the output cap has room for the longest value of each', async (t) => {
+test('reads start only while the output cap has space for a maximum-size value per read', async (t) => {
   const harness = await startHarness(t, { valueBytesMax: 1000, limits: { outputBytesMax: 3000 } });
   const reads = holdReads(harness.node);
   const client = await harness.connect();
@@ -115,7 +115,7 @@ test('nothing more is read from a connection while its requests wait', async (t)
   client.send(gets(10));
   await until(() => harness.frontend.load.requests === 10);
   client.send(gets(10));
-  // If the server had read on, it would have done so within this many rounds of another client.
+  // If the server had kept reading, it would have done so within this many round trips of another client.
   for (let round = 0; round < 5; round++) {
     assert.equal((await harness.request('PUT', '/kv/a', { body: 'x' })).status, 204);
   }
@@ -128,7 +128,7 @@ test('nothing more is read from a connection while its requests wait', async (t)
   await nothingLeft(harness);
 });
 
-test('a connection that pipelines more than may wait is closed', async (t) => {
+test('a connection that exceeds the limit of held requests is closed', async (t) => {
   const harness = await startHarness(t, { limits: { heldMax: 10 } });
   const reads = holdReads(harness.node);
   const client = await harness.connect();
@@ -141,7 +141,7 @@ test('a connection that pipelines more than may wait is closed', async (t) => {
   await nothingLeft(harness);
 });
 
-test('past the limit of requests under way the answer is OVERLOADED, and the first are served', async (t) => {
+test('past the limit of requests in flight the reply is OVERLOADED, and earlier requests are served', async (t) => {
   const harness = await startHarness(t, { limits: { requestsMax: 2 } });
   const reads = holdReads(harness.node);
   const [first, second] = [await harness.connect(), await harness.connect()];
@@ -158,7 +158,7 @@ test('past the limit of requests under way the answer is OVERLOADED, and the fir
   await nothingLeft(harness);
 });
 
-test('past that limit a connection that pipelines is closed', async (t) => {
+test('past the limit of requests in flight a pipelining connection is closed', async (t) => {
   const harness = await startHarness(t, { limits: { requestsMax: 2 } });
   const reads = holdReads(harness.node);
   const client = await harness.connect();
@@ -218,7 +218,7 @@ test('a slow reader at the byte cap is served to the end', async (t) => {
   await nothingLeft(harness);
 });
 
-test('values that nobody takes fill a common budget, past which a read is refused', async (t) => {
+test('unread replies fill a shared budget, past which a read is refused', async (t) => {
   const valueBytes = 8 << 20;
   const harness = await startHarness(t, {
     valueBytesMax: valueBytes,
@@ -255,7 +255,7 @@ test('a value that no longer fits the common budget is not queued', async (t) =>
   assert.equal(harness.node.gets.length, 2);
 });
 
-test('a client that takes nothing of a reply is disconnected after a while', async (t) => {
+test('a client that reads nothing of a reply is disconnected after a while', async (t) => {
   const valueBytes = 16 << 20;
   const harness = await startHarness(t, { valueBytesMax: valueBytes, limits: { stallMs: 100 } });
   harness.node.read = async () => found(new Uint8Array(valueBytes));
@@ -266,7 +266,7 @@ test('a client that takes nothing of a reply is disconnected after a while', asy
   await nothingLeft(harness);
 });
 
-test('the same goes for a page of the operator', async (t) => {
+test('a client that does not read the reply of an operator route is disconnected too', async (t) => {
   const harness = await startHarness(t, { valueBytesMax: 16 << 20, limits: { stallMs: 200 } });
   await harness.request('PUT', '/kv/a', { body: Buffer.alloc(16 << 20) });
   const client = await harness.connect();
@@ -276,7 +276,7 @@ test('the same goes for a page of the operator', async (t) => {
   await nothingLeft(harness);
 });
 
-test('a slow coordinator is not the fault of its client', async (t) => {
+test('a client is not disconnected while it waits for a slow coordinator', async (t) => {
   const harness = await startHarness(t, { limits: { stallMs: 30 } });
   harness.node.read = async ({ key }) => {
     await new Promise((resolve) => setTimeout(resolve, 150));
@@ -300,7 +300,7 @@ test('a client that disconnects leaves nothing behind, whatever was waiting or r
   running.socket.resetAndDestroy();
   inspecting.socket.resetAndDestroy();
   await until(() => harness.frontend.load.requests === 8);
-  // A connection with held requests isn't read, so its end is noticed when they move on.
+  // A connection with held requests is not read, so its close is noticed only when those requests start.
   waiting.close();
   harness.node.read = undefined;
   for (const read of reads) read.answer();
@@ -327,7 +327,7 @@ test('a client that closes its side after its requests is answered', async (t) =
   }
 });
 
-test('on a full node the longest idle clients are closed, but none that waits for a reply', async (t) => {
+test('at the connection limit the longest idle clients are closed, but none that waits for a reply', async (t) => {
   // Connections note the time of their last reply in whole seconds.
   t.mock.timers.enable({ apis: ['Date'], now: Math.floor(Date.now() / 1_000) * 1_000 });
   const harness = await startHarness(t);

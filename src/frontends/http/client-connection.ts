@@ -1,14 +1,12 @@
 /**
  * One client connection: decides which of its pipelined requests may run, and limits its queued replies.
  *
- * A client may send any number of requests without waiting (RFC 9112, §9.3.2). Reads run side by side,
- * but a write runs alone, so that a pipelined GET sees the PUT before it. One socket read can hold two
- * thousand GETs of 8 MiB values. A request therefore starts only while the connection's output cap has
- * room for the longest value for every running request, so the cap holds before any value is fetched.
- * Other requests are held, and the socket is not read until they have started.
+ * A client may send any number of requests without waiting (RFC 9112, §9.3.2). Reads run concurrently, but a write runs alone, so
+ * that a pipelined GET sees the PUT before it. One socket read can hold two thousand GETs of 8 MiB values. So a request starts only
+ * if the connection's output cap leaves space for a maximum-size value per running request, and the cap holds before any value is
+ * fetched. Other requests are held, and the socket is not read until they have started.
  *
- * A client that reaches the cap and takes no byte for `readStallMs` asks
- * without reading, and is disconnected.
+ * A client that reaches the cap and reads nothing for `readStallMs` is disconnected.
  */
 
 import type { Socket } from 'node:net';
@@ -22,7 +20,7 @@ import { STATUS_CODES } from './node-http.ts';
 import type { NotedReplies } from './noted-replies.ts';
 
 export interface PipelineLimits {
-  /** Requests of one connection that are running, or whose replies have not left yet. */
+  /** Requests of one connection that are running, or whose replies have not been flushed yet. */
   readonly pipelineMax: number;
   /** Held requests of one connection. */
   readonly heldMax: number;
@@ -30,7 +28,7 @@ export interface PipelineLimits {
   readonly outputBytesTotalMax: number;
   /** Running and held requests of all connections. */
   readonly requestsMax: number;
-  /** Longest body of a reply. */
+  /** Maximum size of a reply body. */
   readonly replyBytesMax: number;
   readonly stallMs: number;
   readonly readStallMs: number;
@@ -43,9 +41,9 @@ export interface ConnectionContext {
   readonly load: FrontendLoad;
   readonly observer: Observer;
   readonly notes: NotedReplies;
-  /** Whether so many requests wait in the node that this connection should not start a second one. */
+  /** Whether the node's admission queue is so long that a connection should run only one request at a time. */
   readonly isCrowded: () => boolean;
-  /** Serves a request whose turn has come, and answers through the reply, now or later. */
+  /** Serves a request that may start, and replies now or later. */
   readonly serve: (reply: ClientReply) => void;
 }
 
@@ -57,7 +55,7 @@ export class ClientConnection implements ReplyConnection {
   readonly #context: ConnectionContext;
   #held: ClientReply[] = [];
   #running = 0;
-  /** A request other than GET and HEAD is running, so nothing may run beside it. */
+  /** A request other than GET and HEAD is running, so nothing may run concurrently. */
   #writing = false;
   #answered = 0;
   #queuedBytes = 0;
@@ -114,7 +112,7 @@ export class ClientConnection implements ReplyConnection {
     this.#updateReading();
   }
 
-  /** Whether the clients' untaken replies leave room for this many more bytes. */
+  /** Whether this many more bytes fit into the output budget of all connections. */
   mayQueue(bodyBytes: number): boolean {
     const { limits, load } = this.#context;
     return load.outputBytes + bodyBytes <= limits.outputBytesTotalMax;
@@ -134,7 +132,7 @@ export class ClientConnection implements ReplyConnection {
     this.#context.load.outputBytes += reply.queuedBytes;
   }
 
-  /** The reply has left, or never will. */
+  /** The reply has been flushed, or never will be. */
   closed(reply: ClientReply): void {
     if (this.#gone) return;
     const { load } = this.#context;
@@ -191,7 +189,7 @@ export class ClientConnection implements ReplyConnection {
     this.#updateReading();
   }
 
-  /** The socket was silent in both directions for the time set. */
+  /** The socket was idle in both directions until its timeout. */
   timedOut(): void {
     if (this.#body?.complete === false) {
       this.fail({ code: 'REQUEST_TIMEOUT', message: 'the body did not arrive in time' });
@@ -245,7 +243,7 @@ export class ClientConnection implements ReplyConnection {
       if (mustPause) this.#socket.pause();
       else this.#socket.resume();
     }
-    // Requests are held although none is running: the client must first take its replies.
+    // Requests are held although none is running: the client must first read its replies.
     const stalled = this.#held.length > 0 && this.#running === 0;
     if (stalled !== this.#stalled) {
       this.#stalled = stalled;
@@ -294,7 +292,7 @@ function failIncomplete(body: PendingBody, error: ErrorReply): void {
 }
 
 /**
- * Sends an error as a whole reply, or this text, and closes the connection so that it arrives. Later calls do nothing.
+ * Sends an error as a complete reply, or a raw text, and closes the connection without losing it. Later calls do nothing.
  *
  * Closing a socket with unread input makes the kernel send a reset, which can overtake the reply. So
  * only the sending side is closed at first, and input is discarded until the client closes too, or

@@ -1,8 +1,8 @@
 /**
- * The reply object of every request on the client port, with the ways to send it.
+ * The reply object of every request on the client port, with its send methods.
  *
- * It carries the state by which its connection limits its queues. A reply leaves in one write with an
- * explicit `Content-Length`. Once the client is gone, sending does nothing.
+ * It carries the state that its connection needs to limit its queues. A reply is sent in one write with an explicit
+ * `Content-Length`. Once the client has disconnected, sending does nothing.
  */
 
 import type { IncomingMessage, OutgoingHttpHeader } from 'node:http';
@@ -16,8 +16,8 @@ import { waitsUntilMsOf } from './key-headers.ts';
 import { ServerResponse } from './node-http.ts';
 
 /**
- * `held`: waits for its turn. `running`: a handler works on it. `answered`: its bytes are on their way
- * to the client. `closed`: they have left, or the connection is gone.
+ * `held`: waiting to start. `running`: a handler is working on it. `answered`: written to the socket, but not flushed. `closed`:
+ * flushed, or the connection has closed.
  */
 export type ReplyPhase = 'held' | 'running' | 'answered' | 'closed';
 
@@ -27,13 +27,13 @@ export interface ReplyConnection {
   readonly failed: boolean;
   readonly stopping: boolean;
   readonly lingerMs: number;
-  /** Whether the clients' untaken replies leave room for this many more bytes. */
+  /** Whether this many more bytes fit into the output budget of all connections. */
   mayQueue(bodyBytes: number): boolean;
   /** Registers the body being received, so that it fails if the client's bytes are invalid or stop coming. */
   receiving(body: PendingBody | undefined): void;
   /** A reply with this body is about to be written to the socket. */
   answering(reply: ClientReply, bodyBytes: number): void;
-  /** The reply has left, or never will. */
+  /** The reply has been flushed, or never will be. */
   closed(reply: ClientReply): void;
   /** Starts the held requests that may run now. */
   pump(): void;
@@ -50,12 +50,12 @@ export class ClientReply extends ServerResponse<IncomingMessage> implements KeyE
   awaitsContinue = false;
   /** The client sent an `Expect` that this server does not know. */
   expectsUnknown = false;
-  /** The user who asks; undefined where there are no users. */
+  /** The authenticated user; undefined if the cluster has no users. */
   user: User | undefined = undefined;
   token: Token | undefined = undefined;
-  /** On a clock that never jumps. */
+  /** On the monotonic clock. */
   beganAtMs = 0;
-  /** The error with which it is answered. */
+  /** The error that was sent, if any. */
   failure: ErrorReply | undefined = undefined;
 
   /** The CORS headers of a reply to an allowed origin, a flat list. */
@@ -131,9 +131,9 @@ export class ClientReply extends ServerResponse<IncomingMessage> implements KeyE
   }
 
   /**
-   * Refuses a request whose body was not read to its end. A short remainder is skipped, and the connection
-   * stays open. With a long one the reply leaves at once and the remaining input is discarded for a limited
-   * time: closing immediately would reset the connection before the client reads the reply.
+   * Refuses a request whose body was not fully read. A small remainder is skipped, and the connection stays open. With a large
+   * remainder the reply is sent at once and the input is discarded for a limited time: closing immediately would reset the
+   * connection before the client reads the reply.
    */
   refuse(error: ErrorReply, further?: readonly OutgoingHttpHeader[]): void {
     const broken = this.clientConnection?.failed === true || hasLongBody(this.req);
@@ -163,17 +163,17 @@ function latin1Of(bytes: Uint8Array): string {
   return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('latin1');
 }
 
-/** Whether the rest of the body may be longer than is worth skipping. */
+/** Whether the rest of the body may be too large to skip. */
 function hasLongBody(request: IncomingMessage): boolean {
   if (request.complete) return false;
   if (request.headers['transfer-encoding'] !== undefined) return true;
   return Number(request.headers['content-length'] ?? 0) > clientLimits.httpSkippedBodyBytesMax;
 }
 
-/** Reads and discards input until the end, a byte limit, or so long a silence; then calls `done` once. */
+/** Discards input until the body ends, a byte limit is reached, or nothing arrives for `lingerMs`; then calls `done` once. */
 function discardBody(request: IncomingMessage, lingerMs: number, done: () => void): void {
   let discardedBytes = 0;
-  // Many programs send all of a body before they look for an answer.
+  // Many clients send the whole body before they read the reply.
   const timer = setTimeout(finish, lingerMs);
   request.on('data', onData).once('end', finish).once('close', finish);
   // A client that has closed its side sends no more, whether its request is complete or not.

@@ -25,7 +25,7 @@ const figures: MemberFigures = {
   remarks: ['n2: its disk is full'],
 };
 
-test('a node sums itself up, with the sentences of status but those on floors', async (t) => {
+test('a node summarizes itself with the remarks of status, except those on tombstone floors', async (t) => {
   const { request } = await startHarness(t);
   const own = figuresSchema.parse(JSON.parse(String((await request('GET', '/debug/figures')).body)));
   assert.deepEqual(
@@ -56,7 +56,7 @@ test('a node sums itself up, with the sentences of status but those on floors', 
   assert.doesNotMatch(own.remarks.join('\n'), /floor/);
 });
 
-test('the cluster is its members in order, each with what it says of itself', async (t) => {
+test('the cluster summary lists the members in order, each with its own statistics', async (t) => {
   const others: OtherMembers = {
     urlOf: (id) => `http://${id}.test:9001`,
     figuresOf: async () => figures,
@@ -97,7 +97,7 @@ test('the cluster is its members in order, each with what it says of itself', as
   assert.ok((await ask()).remarks.includes('n2 is up, but its figures cannot be read from here.'));
 });
 
-test('of a node that is down an operator learns who keeps its writes', () => {
+test('the remark on a node that is down names the nodes that store its hints', () => {
   const away = { id: 'n3' as NodeId, state: 'down' as const, silentMs: 5_000 };
   const members = [
     { id: 'n1' as NodeId, figures: { ...figures, hints: { n3: 12 } } },

@@ -1,8 +1,8 @@
 /**
- * `GET /debug/cluster`: all members in a few figures and sentences, for the console and for scripts.
+ * `GET /debug/cluster`: a summary of all members, for the console and for scripts.
  *
- * Each member sums itself up in `GET /debug/figures`. The node that is asked for the cluster reads that page
- * of the others. Cells and sentences are those of `mini-dynamo status`.
+ * Each member summarizes itself in `GET /debug/figures`. The node that gets the cluster request fetches that summary from the other
+ * members. Table cells and remarks are the same as in `mini-dynamo status`.
  */
 
 import type * as z from 'zod';
@@ -31,18 +31,18 @@ import { floorJson, loadJson } from './status-routes.ts';
 export { figuresSchema };
 export type MemberFigures = z.infer<typeof figuresSchema>;
 
-/** The other members, as this node reaches their pages. */
+/** Access to the HTTP routes of the other members. */
 export interface OtherMembers {
-  /** The address of a member for people, such as `http://127.0.0.1:9002`. */
+  /** A member's URL for links, such as `http://127.0.0.1:9002`. */
   urlOf(id: NodeId): string | undefined;
   /**
-   * Its page `/debug/figures`, for the user of this `Authorization`: all members know the same users. Undefined or a
-   * rejection when it does not answer with it.
+   * Fetches a member's `/debug/figures` with the client's `Authorization` header: all members have the same users. Resolves to
+   * undefined, or rejects, if the member does not return it.
    */
   figuresOf(id: NodeId, authorization?: string): Promise<MemberFigures | undefined>;
-  /** The command that starts it again; undefined if that is unknown. */
+  /** The command that restarts a member; undefined if unknown. */
   startOf?(id: NodeId): string | undefined;
-  /** Any page of it, as it answers. */
+  /** Fetches any path from a member, without validating the response. */
   pageOf(id: NodeId, path: string, authorization?: string): Promise<unknown>;
 }
 
@@ -74,7 +74,7 @@ function figuresOf(node: NodeApi, recent: RecentFigures): MemberFigures {
   const load = loadSchema.parse(loadJson(node));
   const floor = floorSchema.parse(floorJson(node.floor()));
   const healing = antiEntropySchema.parse(antiEntropyJson(node.antiEntropy()));
-  // That a node differs from one that is down goes without saying.
+  // Differences from a replica that is down are expected, and are not reported.
   const down = new Set<string>(node.peers().flatMap((peer) => (peer.up ? [] : [peer.id])));
   const owners = healing.owners.filter((owner) => !down.has(owner.id) && !isWriting(owner));
   const lasting = { ...healing, owners };
@@ -92,14 +92,14 @@ function figuresOf(node: NodeApi, recent: RecentFigures): MemberFigures {
     remarks: [
       ...(health.ok ? [] : [`${id}: ${health.message}`]),
       ...loadRemarks(id, load),
-      // Why a floor stands still is no trouble of the moment; `status` tells it.
+      // A stalled tombstone floor is not urgent, so only `status` reports it.
       ...healingRemarks(id, lasting, undefined),
       ...hintRemarks(id, { count: hints.count, last_error: hints.lastError }),
     ],
   };
 }
 
-/** While clients write, owners differ by writes under way, and are compared all the time. */
+/** Whether a replica differs only by writes in flight: it was compared recently, without errors or a backlog. */
 function isWriting({
   unfinished,
   ahead,
@@ -113,10 +113,10 @@ const differsAfterMs = 10_000;
 
 interface MemberView {
   readonly id: NodeId;
-  /** `silent`: it is connected, but its figures did not come. */
+  /** `silent`: the member is connected, but did not return its statistics. */
   readonly state: 'up' | 'slow' | 'silent' | 'down';
   readonly figures: MemberFigures | undefined;
-  /** Milliseconds since it was heard; undefined when never. */
+  /** Milliseconds since the member was last heard from; undefined if never. */
   readonly silentMs: number | undefined;
 }
 
@@ -162,12 +162,12 @@ async function clusterOf(
 
 async function viewOf({ id, up, suspect, silentMs }: PeerStatus, others: OtherMembers): Promise<MemberView> {
   if (!up) return { id, state: 'down', figures: undefined, silentMs };
-  // A member that ends meanwhile gives no answer, or half of one.
+  // A member that exits meanwhile sends no reply, or a truncated reply.
   const figures = await others.figuresOf(id).catch(() => undefined);
   return { id, state: figures === undefined ? 'silent' : suspect ? 'slow' : 'up', figures, silentMs };
 }
 
-/** Tells an operator since when a member does not answer, and who keeps its hints. */
+/** Remarks on how long a member has been down, and which nodes store hints for it. */
 export function absenceRemarks(
   { id, state, silentMs }: Omit<MemberView, 'figures'>,
   members: readonly Pick<MemberView, 'id' | 'figures'>[],

@@ -3,7 +3,7 @@
 import { clientLimits } from '../client-limits.ts';
 import { TimeSlices } from '../time-slices.ts';
 
-/** The arguments of a command, or why it has none that can be sent. */
+/** The arguments of a command, or an error message if the command is invalid. */
 export type ParsedCommand = readonly Buffer[] | string;
 
 /** The arguments that a route takes. */
@@ -14,7 +14,7 @@ export interface ArgumentForm {
   readonly otherBytes: (value: unknown) => Buffer | undefined;
 }
 
-/** A wrong command costs no more than a valid one, and does not affect the others. */
+/** An invalid command costs no more than a valid one, and does not affect the others. */
 export async function parseCommands(
   commands: readonly unknown[],
   form: ArgumentForm,

@@ -1,5 +1,5 @@
 /**
- * `POST /commands`: Redis commands for programs that speak HTTP alone, such as the console.
+ * `POST /commands`: Redis commands for HTTP-only clients, such as the console.
  *
  *   {"commands":[["HSET","user:1","name","Ada"],["HGETALL","user:1"]]}      {"replies":[1,["name","Ada"]]}
  */
@@ -56,7 +56,7 @@ export function commandsRoutes(
       if (typeof command === 'string') throw badRequest(`commands.${at}: ${command}`);
       return command;
     });
-    // The client has given up, and may have written again through another node.
+    // The client's deadline has passed, and it may have retried through another node.
     if (wallNow() > (reply.waitsUntilMs ?? Infinity)) throw new StoreError(tooLate.code, tooLate.message);
     const replies = await redis.run({ calls, areTogether, user: reply.user, address: reply.remoteAddress });
     return { type: jsonType, body: await bytesOfJson(fieldJson('replies', arrayJson(eachReply(replies)))) };

@@ -1,14 +1,15 @@
 /**
- * The moment at which the copies of several nodes end. No step over several keys takes effect then, so a backup has each step
- * whole or not at all (replica/steps/ledger-hold.ts).
+ * Makes the backup copies of several nodes end at one consistent point. No multi-key transaction commits at that point, so a backup
+ * contains each transaction completely or not at all (replica/steps/ledger-hold.ts).
  *
- *   POST /debug/backup/moment  {"to":"meet"}     whether this node has copied all but the end
- *                              {"to":"hold"}     no step takes effect any more
- *                              {"to":"mark"}     the copy ends here, unless there is another mark
- *                              {"to":"release"}  steps go on; false if they did so before
+ *   POST /debug/backup/moment  {"to":"meet"}     whether this node has copied all but the log's tail
+ *                              {"to":"hold"}     pauses transaction commits
+ *                              {"to":"mark"}     the copy ends here, unless a later mark follows
+ *                              {"to":"release"}  resumes commits; false if they had resumed already
  *                              {"to":"finish"}   the copy may end at the last mark
  *
- * Each goes to all nodes before the next one does. A hold expires after `?hold_ms=`, in case the command is gone.
+ * Each request goes to all nodes before the next request is sent. The pause expires after `?hold_ms=`, in case the backup command
+ * has died.
  */
 
 import { StoreError } from '../../core/errors.ts';
@@ -22,23 +23,23 @@ export class CommonMoment {
   readonly #operator: CopiesWithOthers;
   #mark: (() => void) | undefined;
   #finish: () => void = () => undefined;
-  /** Ends the wait for a common moment, perhaps before this copy has come to its end. */
+  /** Set by `finish`, which may arrive before this node's copy is ready. The copy then does not wait. */
   #isOver = false;
   #release: () => boolean = () => false;
-  /** Gives the copy up if the command falls silent. */
+  /** Aborts the copy if the backup command stops sending requests. */
   #silence: NodeJS.Timeout | undefined;
 
   constructor(operator: CopiesWithOthers) {
     this.#operator = operator;
   }
 
-  /** Copies the store, and waits at the end for the others. */
+  /** Copies the store, and then waits for the other nodes. */
   async copyTo(path: string): Promise<void> {
     this.#isOver = false;
     await this.#operator.backup(path, (mark) => this.#meet(mark));
   }
 
-  /** Waits for the common moment, unless the client that wants the backup has gone. */
+  /** Waits for `finish`. Rejects if the backup command stops sending requests. */
   async #meet(mark: () => void): Promise<void> {
     if (this.#isOver) return;
     this.#mark = mark;

@@ -6,7 +6,7 @@ import { startHarness } from '../../../test/support/frontends/test-harness.ts';
 const folder = new URL('../../../console/', import.meta.url);
 const browser = { Accept: 'text/html,application/xhtml+xml,*/*;q=0.8', 'Accept-Language': 'en' };
 
-test('a browser is sent to the console, and a program gets what it always got', async (t) => {
+test('a browser is redirected to the console, and other clients are not', async (t) => {
   const { request } = await startHarness(t);
   const sent = await request('GET', '/', { headers: browser });
   assert.deepEqual([sent.status, sent.headers['location']], [302, 'ui']);
@@ -42,7 +42,7 @@ test('the playground is served beside the console, under the same policy', async
   assert.deepEqual([sent.status, sent.headers['location']], [302, 'playground/']);
   const page = await request('GET', '/ui/playground/', { headers: browser });
   const parts = Array.from(String(page.body).matchAll(/(?:href|src)="(\w+\.\w+)"/g), ([, name = '']) => name);
-  // The README is there too, but a checkout with a public remote links to that.
+  // The README is there too, but a checkout with a public remote links to the remote.
   assert.deepEqual(parts.slice(0, 3), ['icon.svg', 'playground.css', 'playground.js']);
   for (const name of ['', ...parts, 'worker.js', 'README.txt']) {
     const { status, headers } = await request('GET', `/ui/playground/${name}`);
@@ -51,7 +51,7 @@ test('the playground is served beside the console, under the same policy', async
   }
 });
 
-test('each key has a name of its own that fits into one line', async () => {
+test('each key has a unique single-line name', async () => {
   const { nameOf, pathOf } = (await import(String(new URL('key-names.ts', folder)))) as {
     readonly nameOf: (entry: { readonly key?: string; readonly key_base64?: string }) => string;
     readonly pathOf: (name: string) => string;

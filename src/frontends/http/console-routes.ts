@@ -1,8 +1,8 @@
 /**
- * The files of the console at `/ui`, and of the playground at `/ui/playground/`. By themselves they read nothing of the store.
+ * Serves the static files of the console at `/ui`, and of the playground at `/ui/playground/`. They contain no stored data.
  *
- * The pages of the store are refused to foreign pages (`page-guard.ts`), but a link to the console may stand
- * anywhere. Its policy allows no code and no request beyond this node, and no page may frame it.
+ * Cross-origin requests to the store are refused (`page-guard.ts`), but any site may link to the console. Its Content Security
+ * Policy allows scripts and requests only from and to this node, and forbids framing.
  */
 
 import type { OutgoingHttpHeader } from 'node:http';
@@ -38,7 +38,7 @@ export function consoleRoutes(): readonly Route[] {
     ...files.map(([path, page, file, type]) =>
       route(`GET ${path}`, 'user', async () => guarded(type, await pageFile(page, file))),
     ),
-    // Its files are beside it, as in a folder. Browsers take the run in the fragment along.
+    // The playground's URLs are relative and need the trailing slash. Browsers keep the fragment, which encodes the run.
     route('GET /ui/playground', 'user', () => ({ status: 302, headers: ['Location', 'playground/'] })),
   ];
 }
@@ -52,17 +52,16 @@ function guarded(type: string, body: string | Uint8Array): Answer {
   return { type, body, headers };
 }
 
-/** Whether a path belongs to the console alone. */
+/** Whether a path belongs to the console. */
 export function isConsolePath(path: string): boolean {
   return path === '/' || path === '/ui' || path.startsWith('/ui/');
 }
 
 /**
- * Where a browser that opens `/` or `/ui/` is sent; undefined for any other request, such as one of a
- * program, which names no HTML.
+ * The redirect for a browser that opens `/` or `/ui/`; undefined for other paths, and for clients that do not accept HTML.
  */
 export function consoleRedirect(path: string, accept: string | undefined): OutgoingHttpHeader[] | undefined {
   if ((path !== '/' && path !== '/ui/') || accept?.includes('text/html') !== true) return undefined;
-  // Relative, since a proxy may show the node below a path of its own.
+  // Relative, since a proxy may serve the node under a path prefix.
   return ['Location', path === '/' ? 'ui' : '../ui', 'Vary', 'Accept', 'Cache-Control', 'no-store'];
 }

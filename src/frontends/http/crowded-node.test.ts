@@ -1,6 +1,6 @@
 /**
- * Both frontends while many requests wait for their turn in the node: they report clients that have
- * gone, and stop reading from connections with a running request.
+ * Tests both frontends while the node's admission queue is long: they report clients that have disconnected, and stop reading from
+ * connections with a running request.
  */
 
 import assert from 'node:assert/strict';
@@ -15,7 +15,7 @@ const missing: ReadOutcome = { kind: 'missing', digest: undefined, answered: 2, 
 async function until(condition: () => boolean): Promise<void> {
   for (let look = 0; !condition(); look++) {
     assert.ok(look < 20_000, 'what was waited for did not happen');
-    // That a client has gone may show after seconds, which others can use.
+    // Detecting a disconnect can take seconds, so sleep and leave the CPU to other tests.
     await new Promise((resolve) => setTimeout(resolve, 5));
   }
 }
@@ -33,7 +33,7 @@ const ways = [
   { name: 'node:http', requests: pair },
 ];
 for (const { name, requests } of ways) {
-  test(`a client that closes its connection is gone for all that waits: ${name}`, async (t) => {
+  test(`waiting requests see that their client has disconnected: ${name}`, async (t) => {
     const harness = await startHarness(t);
     const reads = heldReads(harness.node);
     const client = await harness.connect();
@@ -46,13 +46,13 @@ for (const { name, requests } of ways) {
   });
 }
 
-test('a client that closes its connection is gone for all that waits: Redis', async (t) => {
+test('waiting requests see that their client has disconnected: Redis', async (t) => {
   const harness = await startRedisHarness(t);
   const reads = heldReads(harness.node);
   const client = await harness.connect();
   client.send(Buffer.concat([multibulk('GET', 'a'), multibulk('GET', 'b')]));
   await until(() => reads.waiting() === 2);
-  // The node has read a setting by itself.
+  // The node has also read one of its own settings.
   const waiting = harness.node.gets.flatMap(({ client: asker }) => asker ?? []);
   assert.equal(waiting.length, 2);
   assert.ok(waiting.every((one) => !one.isGone));

@@ -30,7 +30,7 @@ test('a list of tags names the latest of their versions', () => {
   assert.deepEqual(latestOfEntityTags(`"${text}", W/${entityTagOf(later)},${text}`), later);
 });
 
-test('what is no tag of ours names no version', () => {
+test('a tag that this store did not issue names no version', () => {
   for (const header of [
     '',
     '*',
@@ -48,12 +48,12 @@ test('what is no tag of ours names no version', () => {
     assert.ok(!namesVersion(header, dot), header);
 });
 
-test('any version is meant by a star alone, not by one among tags', () => {
+test('a star matches any version only on its own, not in a list of tags', () => {
   assert.ok(namesVersion(' * ', dot));
   for (const header of ['"a,*,b"', '"*"', '"a", *', '*, "a"']) assert.ok(!namesVersion(header, dot), header);
 });
 
-test('a long header that is no list is judged at once', () => {
+test('a long header that is not a list is refused quickly', () => {
   for (const header of [`${' '.repeat(16_000)}"`, `x${' '.repeat(16_000)}"`, '"'.repeat(15_999)]) {
     assert.ok(!namesVersion(header, dot));
   }

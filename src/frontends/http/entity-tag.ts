@@ -20,7 +20,7 @@ export function entityTagOf(dot: Dot): string {
   return `"${formatDot(dot)}"`;
 }
 
-/** The versions that a tag or a list of tags names; undefined when there is none, or a member names none. */
+/** The versions that a list of tags names; undefined if the list is empty or has an invalid tag. */
 export function dotsOfEntityTags(header: string): readonly Dot[] | undefined {
   const dots: Dot[] = [];
   for (const text of opaqueTagsOf(header) ?? []) {
@@ -31,13 +31,13 @@ export function dotsOfEntityTags(header: string): readonly Dot[] | undefined {
   return dots.length === 0 ? undefined : dots;
 }
 
-/** The latest of them. */
+/** The latest version that a list of tags names. */
 export function latestOfEntityTags(header: string): Dot | undefined {
   return dotsOfEntityTags(header)?.reduce((latest, dot) => (compareDots(dot, latest) > 0 ? dot : latest));
 }
 
 /**
- * Whether the condition of a read names the version. Weak tags do, since proxies make them of strong ones.
+ * Whether a read's conditional header matches the version. Weak tags match too, since proxies weaken strong tags.
  */
 export function namesVersion(header: string, dot: Dot): boolean {
   if (header.trim() === '*') return true;

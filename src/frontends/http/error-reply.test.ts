@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { prefersJson, renderError } from './error-reply.ts';
 
-test('JSON is for those who name it; without a word the default decides', () => {
+test('an error is JSON if Accept names JSON; otherwise the default applies', () => {
   const cases: [string | undefined, boolean, boolean][] = [
     // Accept, with text as the default, with JSON as the default
     [undefined, false, true],
@@ -25,7 +25,7 @@ test('JSON is for those who name it; without a word the default decides', () => 
   }
 });
 
-test('an error of the request is one line, one of the quorum is JSON with its numbers', () => {
+test('a client error is one line of text, and a quorum error is JSON with the replica counts', () => {
   const missing = renderError({ code: 'NOT_FOUND', message: 'not found' }, undefined);
   assert.equal(missing.status, 404);
   assert.equal(missing.body, 'not found\n');
@@ -48,7 +48,7 @@ test('an error of the request is one line, one of the quorum is JSON with its nu
   assert.deepEqual(unmet.headers.slice(4), ['Cache-Control', 'no-store', 'Retry-After', 1]);
 });
 
-test('the length is that of the bytes, not of the characters', () => {
+test('Content-Length counts bytes, not characters', () => {
   const { headers, body } = renderError({ code: 'BAD_REQUEST', message: 'ä' }, undefined);
   assert.equal(headers[3], Buffer.byteLength(body));
 });

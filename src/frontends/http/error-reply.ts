@@ -10,9 +10,9 @@ import type { IncomingHttpHeaders, OutgoingHttpHeader } from 'node:http';
 import { errorCodeOf, errorMessageOf, type ErrorCode } from '../../core/errors.ts';
 import type { Silence } from '../../replica/requests/request-outcomes.ts';
 
-/** Further fields of the JSON form of an error. */
+/** Additional fields of the JSON form of an error. */
 export interface ErrorDetails {
-  /** What became of a write. */
+  /** Whether a failed write may have taken effect. */
   readonly outcome?: 'not-applied' | 'unknown';
   /** The replicas that stored a write or answered a read, and how many had to. */
   readonly acknowledged?: number;
@@ -25,10 +25,10 @@ export interface ErrorDetails {
 
 export interface ErrorReply {
   readonly code: ErrorCode;
-  /** One line for a person. */
+  /** One human-readable line. */
   readonly message: string;
   readonly details?: ErrorDetails;
-  /** Where another status than that of the code says more. */
+  /** Overrides the code's usual HTTP status. */
   readonly status?: number;
 }
 
@@ -76,7 +76,7 @@ export function renderError(error: ErrorReply, accept: string | undefined, path 
     'Cache-Control',
     'no-store',
   ];
-  // Browsers ask their user for a name and password upon this (RFC 7617).
+  // This header makes browsers prompt for a name and password (RFC 7617).
   if (error.code === 'LOGIN_REQUIRED') {
     headers.push('WWW-Authenticate', 'Basic realm="mini-dynamo", charset="UTF-8"');
   }
@@ -91,7 +91,7 @@ export function httpStatusOf(code: ErrorCode): HttpStatus {
   return statuses[code];
 }
 
-/** The details that tell why a write missed its quorum. */
+/** The details that explain why a write missed its quorum. */
 export function silenceDetails(silence: Silence | undefined): ErrorDetails {
   return silence === undefined ? {} : { timed_out: silence.isTimeout, silent: silence.replicas };
 }
@@ -102,8 +102,8 @@ export function errorReplyOf(error: unknown): ErrorReply {
 }
 
 /**
- * Refuses a request before any of it was done. A write is told so, and what became of earlier attempts that
- * it names in `X-Retry-Of` is as open as it was.
+ * Refuses a request before any of it was executed. A write gets the outcome `not-applied`, or `unknown` if it names earlier
+ * attempts in `X-Retry-Of`, since those attempts may have taken effect.
  */
 export function refuseUndone(reply: RefusableRequest, error: ErrorReply): void {
   const { method, requestHeaders } = reply;
@@ -122,7 +122,7 @@ export function prefersJson(accept: string | undefined, otherwise: boolean): boo
   return json >= text;
 }
 
-/** How much an `Accept` header wants one of these types, 0 to 1. */
+/** The highest quality value that an `Accept` header gives to any of these types, 0 to 1. */
 export function qualityOf(accept: string, names: readonly string[]): number {
   let quality = 0;
   for (const range of accept.toLowerCase().split(',')) {
@@ -142,9 +142,9 @@ function weightOf(parameters: readonly string[]): number {
   return 1;
 }
 
-/** One second: longer than the choice of new routes after a node's death, shorter than a user's patience. */
+/** One second: enough to route around a dead node, and short enough for a waiting user. */
 const soon = 1;
-/** Compaction or a person frees space, which takes more than a second. */
+/** Compaction or an operator frees space, which takes more than a second. */
 const later = 10;
 
 /**

@@ -1,8 +1,8 @@
 /**
- * Answers that go on for as long as their client stays: server-sent events.
+ * Server-sent events: replies that stay open until the client disconnects.
  *
- * A stream has a comment whenever it would be silent for long: by these each end notices that the other has gone. A client that does
- * not read is cut off. Streams are admitted within a budget of heap.
+ * An idle stream sends periodic comments, so that each side notices when the other side is gone. A client that does not read is
+ * disconnected. Streams are admitted within a heap budget.
  */
 
 import { badRequest } from '../../core/errors.ts';
@@ -11,13 +11,13 @@ import { clientLimits } from '../client-limits.ts';
 import type { ClientReply } from './client-reply.ts';
 import { heapCosts, type HeapBudget } from './heap-budget.ts';
 
-/** A silent stream gets a comment after so long: proxies and clients take one for dead after half a minute or more. */
+/** The maximum time between writes: proxies and clients drop a stream that is idle for half a minute or more. */
 const silenceMsMax = 15_000;
 
-/** A stream with less unsent output than this is not the one that fills the memory. */
+/** When the total output budget is exceeded, only streams with more unsent bytes than this are disconnected. */
 const modestBytes = 64 * 1024;
 
-/** What a stream is about. */
+/** The subscriptions of a stream. */
 export interface StreamSubjects {
   /** Keys or channels. */
   readonly names: readonly Uint8Array[];
@@ -28,7 +28,7 @@ export interface StreamSubjects {
 interface OpenStream {
   /** The time of the last event or comment. */
   sentAtMs: number;
-  /** Bytes that the client had not taken at that time. */
+  /** Bytes that were still unsent at `sentAtMs`. */
   unsentBytes: number;
 }
 
@@ -60,7 +60,7 @@ export class EventStreams {
       release();
       throw error;
     }
-    // A client that has closed its side listens no more, and others may wait for its turn.
+    // A client that has closed its side no longer listens, and other clients may be waiting for its lock (`/keys/turn`).
     const leave = (): void => void reply.destroy();
     const close = (): void => {
       if (!this.#forget(reply)) return;
@@ -69,13 +69,13 @@ export class EventStreams {
       release();
     };
     this.#open.set(reply, { sentAtMs: 0, unsentBytes: 0 });
-    // A pipelined reply that never got the socket has no event of its own.
+    // A pipelined reply that never got the socket emits no `close` event.
     socket.once('end', leave).once('close', close);
     reply.once('close', close);
-    // It counts as answered, so that it holds up no other request.
+    // The stream counts as answered, so that it blocks no other request.
     reply.clientConnection?.answering(reply, 0);
     const type = 'text/event-stream; charset=utf-8';
-    // Proxies that gather answers would hold events back.
+    // Buffering proxies would delay events.
     reply.sendHead(200, ['Content-Type', type, 'Cache-Control', 'no-store', 'X-Accel-Buffering', 'no']);
     if (reply.method === 'HEAD') return void reply.end();
     this.send(reply, beginning);
@@ -91,19 +91,19 @@ export class EventStreams {
       reply.req.socket.destroy();
       return;
     }
-    // Bytes wait outside the heap.
+    // A `Buffer` keeps queued bytes outside the heap.
     reply.write(typeof events === 'string' ? Buffer.from(events) : events);
     this.#unsentBytes += reply.writableLength - stream.unsentBytes;
     stream.unsentBytes = reply.writableLength;
     stream.sentAtMs = Date.now();
   }
 
-  /** Ends all streams, as the node stops. */
+  /** Closes all streams when the node stops. */
   end(): void {
     for (const reply of this.#open.keys()) reply.end();
   }
 
-  /** Returns false if the stream was forgotten before. */
+  /** Returns false if the stream was already removed. */
   #forget(reply: ClientReply): boolean {
     this.#unsentBytes -= this.#open.get(reply)?.unsentBytes ?? 0;
     if (!this.#open.delete(reply)) return false;
@@ -114,7 +114,7 @@ export class EventStreams {
     return true;
   }
 
-  /** Sends a comment where there was nothing for long. */
+  /** Sends a keep-alive comment on idle streams. */
   #keepOpen(): void {
     const silentSinceMs = Date.now() - (2 * silenceMsMax) / 3;
     for (const [reply, { sentAtMs }] of this.#open) {

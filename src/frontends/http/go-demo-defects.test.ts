@@ -39,7 +39,7 @@ test('keys that are not valid UTF-8 do not collide (defect 10)', async (t) => {
   assert.equal(JSON.parse(found.body.toString()).record.key_base64, '/w==');
 });
 
-test('a record stamped ahead of the clock is refused, and later writes still win (defect 11)', async (t) => {
+test('a record with a timestamp ahead of the clock is refused, and later writes still win (defect 11)', async (t) => {
   const { request, node } = await startHarness(t);
   for (const ts of [node.wallMs + hourMs, Date.UTC(9999, 0)]) {
     const record = { key: 'k', value: 'aGk=', ts, writer_id: 'n2' };
@@ -56,7 +56,7 @@ test('a record stamped ahead of the clock is refused, and later writes still win
   assert.equal((await request('GET', '/kv/k')).status, 404);
 });
 
-test('a refused write says so, and one that may surface later says that (defect 13)', async (t) => {
+test('a refused write is reported as not applied, and a write that may still appear as unknown (defect 13)', async (t) => {
   const { request, node } = await startHarness(t);
   const dot = { wallMs: 1, counter: 0, actor: 'n1.x' };
   node.write = async () => ({
@@ -72,7 +72,7 @@ test('a refused write says so, and one that may surface later says that (defect 
   assert.equal(JSON.parse(reply.body.toString()).outcome, 'unknown');
 });
 
-test('a hint for a node that is no member is refused (defect 14)', async (t) => {
+test('a hint for a node that is not a member is refused (defect 14)', async (t) => {
   const { request, node } = await startHarness(t);
   for (const [hintFor, writer] of [
     ['n9', 'n2'],

@@ -1,9 +1,9 @@
 /**
- * Limits what a client connection may take of the node: header bytes, time and silence. Handles
- * connections that break a limit or send invalid input.
+ * An HTTP server with limits per connection: header size, request time and idle time. Handles connections that exceed a limit or
+ * send invalid input.
  *
  * A request that cannot be parsed is answered once, after all earlier ones, and the connection is
- * closed. A socket error is counted and ends that connection only. The server never listens itself, so
+ * closed. A socket error is counted and closes that connection only. The server never listens itself, so
  * nothing here relies on it to accept sockets.
  */
 
@@ -22,7 +22,7 @@ export interface HttpTimeouts {
   readonly headersMs: number;
   readonly requestMs: number;
   readonly keepAliveMs: number;
-  /** Interval at which the first two are checked. */
+  /** Interval at which `headersMs` and `requestMs` are checked. */
   readonly checkMs: number;
   /** How long idle connections are kept when the node stops. */
   readonly lateRequestMs: number;
@@ -49,14 +49,13 @@ export interface GuardedServer {
   readonly accept: (socket: Socket) => void;
   /** Closes connections that have been idle longest; false when none is idle. */
   readonly closeIdle: () => boolean;
-  /** Closes connections as they finish, and idle ones after a moment; cuts off the rest after the grace time. */
+  /** Closes connections as they finish, and idle ones after `lateRequestMs`; destroys the rest after the grace period. */
   readonly close: (graceMs: number) => Promise<void>;
 }
 
 /**
- * Creates a server whose connections keep to the limits. Ordinary requests go to
- * `plain.serve`. The first other request moves its connection to `node:http` for good, and its
- * requests go, in turn, to `context.serve`.
+ * Creates a server that enforces the limits. Ordinary requests go to `plain.serve`. The first other request moves its connection to
+ * `node:http` permanently, and from then on its requests go to `context.serve`, in order.
  */
 export function createGuardedServer(
   context: ConnectionContext,
@@ -143,8 +142,8 @@ export function createGuardedServer(
   server.emit('listening');
 
   async function close(graceMs: number): Promise<void> {
-    // A request may be on its way on a connection that looks idle. It is answered that nothing was done, which its client
-    // could not know of a connection that is gone.
+    // A request may be in flight on a connection that looks idle. Waiting lets the node reply that nothing was applied, which the
+    // client could not conclude from a closed connection.
     const ending = setTimeout(() => {
       for (const connection of connections) connection.stop();
     }, timeouts.lateRequestMs);
@@ -155,7 +154,7 @@ export function createGuardedServer(
     clearTimeout(ending);
     clearTimeout(bound);
     closed = true;
-    // Ends the timeout check. The callback ignores the error that the server never listened.
+    // Stops the timeout check. The callback ignores the error that the server never listened.
     server.close(() => {});
   }
 

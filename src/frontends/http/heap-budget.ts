@@ -22,7 +22,7 @@ export const heapCosts = {
   streamName: 1_024,
   /** A prefix or pattern. It is charged more than it takes, since every change or message is compared with it. */
   streamPattern: 4_096,
-  /** The open questions about a watched key, to its owners and from other nodes. */
+  /** The pending RPCs for a watched key, to its replicas and from other nodes. */
   watchedKey: 6_144,
 } as const;
 
@@ -78,7 +78,7 @@ export function heapBudgetsFor(heapBytes: number = heapLimitBytes()): HeapBudget
   };
 }
 
-/** V8's own figure includes the young generation, which can be larger than a small `--max-old-space-size`. */
+/** V8's own limit includes the young generation, which can be larger than a small `--max-old-space-size`. */
 function heapLimitBytes(): number {
   const flags = [process.env['NODE_OPTIONS'] ?? '', ...process.execArgv].join(' ');
   const mebibytes = Number([...flags.matchAll(/--max[-_]old[-_]space[-_]size=(\d+)/g)].at(-1)?.[1]);

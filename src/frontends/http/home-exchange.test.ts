@@ -1,4 +1,4 @@
-/** Requests to a region that isn't the home of its keys. */
+/** Tests requests to a region that is not the home region of their keys. */
 
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
@@ -20,7 +20,7 @@ async function startRegions(t: TestContext, siblings: readonly SiblingPrefix[] =
   return { us: await startHarness(t, { node: follower }), eu: await startHarness(t, { node: home }), way };
 }
 
-test('a write is answered as its home answers it, and reads stay near unless they ask for the newest value', async (t) => {
+test("a write gets the home region's reply, and reads stay local unless they ask for the home region", async (t) => {
   const { us, eu } = await startRegions(t);
   const written = await us.request('PUT', '/kv/a%20b', {
     body: 'far',
@@ -40,7 +40,7 @@ test('a write is answered as its home answers it, and reads stay near unless the
   assert.equal((await us.request('GET', '/kv/a%20b?read=near')).status, 400);
 });
 
-test('counters, conditions, items, deletes and changes of several keys go home whole', async (t) => {
+test('counters, conditions, items, deletes and transactions are forwarded to the home region', async (t) => {
   const { us, eu } = await startRegions(t);
   const json = { 'Content-Type': 'application/json' };
   assert.equal((await us.request('POST', '/kv/n?add=5')).body.toString(), '5');
@@ -67,7 +67,7 @@ test('counters, conditions, items, deletes and changes of several keys go home w
   assert.equal((await eu.request('GET', '/kv/m')).status, 404);
 });
 
-test('a value of any length crosses, in one piece or many', async (t) => {
+test('a value of any size is forwarded, whether it arrives in one chunk or many', async (t) => {
   const { us, eu, way } = await startRegions(t);
   const body = Buffer.alloc(1 << 20, 'long');
   assert.equal((await us.request('PUT', '/kv/long', { body })).status, 204);
@@ -78,7 +78,7 @@ test('a value of any length crosses, in one piece or many', async (t) => {
   assert.equal(way.sent.length, length, 'what is too long is refused here');
 });
 
-test('a client knows whether anything may have been changed', async (t) => {
+test('a failed forwarded write reports whether it may have been applied', async (t) => {
   const { us, way } = await startRegions(t);
   const put = async (headers: Record<string, string>): Promise<readonly unknown[]> => {
     const { status, body, headers: told } = await us.request('PUT', '/kv/a', { body: 'x', headers });
@@ -88,7 +88,7 @@ test('a client knows whether anything may have been changed', async (t) => {
   way.answer = { kind: 'refused', code: 'HOME_AWAY', message: 'cut off' };
   assert.deepEqual(await put({}), [503, 'HOME_AWAY', 'not-applied', undefined]);
   const retryOf = '"1797951738978-0-n1.jn1xkt"';
-  // Nobody has looked for the earlier attempt.
+  // The earlier attempt was never checked.
   assert.deepEqual(await put({ 'X-Retry-Of': retryOf }), [503, 'HOME_AWAY', 'unknown', retryOf]);
   way.answer = { kind: 'answered', content: Buffer.from('?') };
   const [, , outcome] = await put({ Accept: 'application/json' });
@@ -98,15 +98,15 @@ test('a client knows whether anything may have been changed', async (t) => {
   assert.deepEqual(await put({ 'X-Retry-Of': retryOf }), [503, 'QUORUM_NOT_MET', 'unknown', retryOf]);
 });
 
-test('what came from another region goes to no third one', async (t) => {
+test('a request from another region is not forwarded again', async (t) => {
   const { us, eu, way } = await startRegions(t);
-  // The home has moved, and its former one believes that its follower is it.
+  // The home region has moved, and each region believes that the other region is the home region.
   Object.assign(eu.node.members.regions.home, { isAway: true, awayOf: () => 'us' });
   assert.equal((await us.request('PUT', '/kv/a', { body: 'x' })).status, 204);
   assert.equal(way.sent.length, 1);
 });
 
-test('siblings are written at home, and what was read nearby is their context', async (t) => {
+test('siblings are written in the home region, with the context of a local read', async (t) => {
   const { us, eu } = await startRegions(t, [{ prefix: 'cart/', redis: 'refuse' }]);
   for (const body of ['one', 'two'])
     assert.equal((await us.request('PUT', '/kv/cart/1', { body })).status, 204);
@@ -118,7 +118,7 @@ test('siblings are written at home, and what was read nearby is their context', 
   assert.equal((await us.request('DELETE', '/kv/cart/1')).status, 204);
 });
 
-test('a write that fails at its home is noted here with the outcome that the home gave', async (t) => {
+test('a write that fails in its home region is recorded locally with the same outcome', async (t) => {
   const { us, eu } = await startRegions(t);
   eu.node.write = async () => ({ kind: 'refused', code: 'DISK_FULL', message: 'the disk is full' });
   assert.equal((await us.request('PUT', '/kv/a', { body: 'x' })).status, 507);

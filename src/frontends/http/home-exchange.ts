@@ -1,6 +1,6 @@
 /**
- * Requests for keys on which another region decides: they go there whole, and its answer comes back as it is. The other end
- * answers them like those of its own clients.
+ * Forwards HTTP requests to the key's home region, and relays the reply unchanged. The home region serves them like requests from
+ * its own clients.
  */
 
 import type { IncomingHttpHeaders, OutgoingHttpHeader } from 'node:http';
@@ -20,7 +20,7 @@ import { keyIn, keyOfPath, type RequestTarget } from './key-path.ts';
 const service = 'http';
 const noBody = new Uint8Array(0);
 
-/** Headers about the connection of the client, or about its user, whom its own region knows. */
+/** Headers that are not forwarded: they describe the client's connection, or its user, whom this region authenticates. */
 const leftHere = new Set(
   'authorization connection content-length cookie expect host keep-alive te transfer-encoding'.split(' '),
 );
@@ -34,7 +34,7 @@ interface RequestHead {
 interface ReplyHead {
   readonly status: number;
   readonly headers: OutgoingHttpHeader[];
-  /** The error of such a reply as fields, with its own headers. Nodes of earlier releases neither send nor read it. */
+  /** An error reply in structured form, with its extra headers. Older releases neither send nor read this field. */
   readonly failure?: Failure | undefined;
 }
 
@@ -45,7 +45,7 @@ interface Failure {
 
 type Exchange = Pick<KeyExchange, 'method' | 'requestHeaders' | 'send' | 'refuse'>;
 
-/** The region to which a request for a key goes; undefined if it is answered here. */
+/** The region to forward a request to; undefined if the request is served locally. */
 export function homeOfRequest(
   node: NodeApi,
   { method }: Pick<KeyExchange, 'method'>,
@@ -58,7 +58,7 @@ export function homeOfRequest(
   return key && homeAwayOf(node, [key]);
 }
 
-/** Has a request for a key answered there. Never rejects. */
+/** Forwards a `/kv` request to the home region. Never rejects. */
 export function sendKeyRequestHome(
   store: Store & BodyRoom,
   reply: KeyExchange,
@@ -80,7 +80,7 @@ interface HomeRequest extends HomeTarget {
   readonly body: Uint8Array;
 }
 
-/** Has a request answered there. Rejects if the answer can't be understood. */
+/** Forwards a request to the home region and relays the reply. Rejects if the reply is malformed. */
 export async function sendHome(
   { node, after }: Store,
   reply: Exchange,
@@ -124,7 +124,7 @@ export async function sendHome(
   }
 }
 
-/** Answers what other regions send. */
+/** Serves requests that other regions forward. */
 export function serveOtherRegions(
   node: NodeApi,
   handle: (exchange: KeyExchange, target: RequestTarget) => void,
@@ -137,7 +137,7 @@ export function serveOtherRegions(
   });
 }
 
-/** A request that came whole from another region, and goes back whole. */
+/** A request forwarded from another region. Its body and its reply are each sent in one piece. */
 class DistantExchange implements KeyExchange {
   readonly method: string;
   readonly requestHeaders: IncomingHttpHeaders;

@@ -36,7 +36,7 @@ function sendEndlessly({ socket }: RawClient, bytes: Uint8Array): void {
   sendOn();
 }
 
-/** Sends bytes on a new connection and expects one refusal, then the end. */
+/** Sends bytes on a new connection and expects one refusal, then a close. */
 async function isRefused(harness: Harness, bytes: string | Uint8Array, status: number): Promise<void> {
   const client = await harness.connect();
   client.send(bytes);
@@ -59,7 +59,7 @@ test('a very long URL is refused', async (t) => {
   await isRefused(harness, `GET /kv/${'a'.repeat(100_000)} HTTP/1.1\r\nHost: h\r\n\r\n`, 431);
 });
 
-test('a refusal reaches a client that is still sending, which is cut off after a while', async (t) => {
+test('a refusal reaches a client that is still sending, which is disconnected after a while', async (t) => {
   const harness = await startHarness(t);
   const client = await harness.connect({ halfOpen: true });
   client.send(`GET /kv/a HTTP/1.1\r\nHost: h\r\nX: `);
@@ -69,7 +69,7 @@ test('a refusal reaches a client that is still sending, which is cut off after a
   assert.equal(await client.closed(), '');
 });
 
-test('a refused upload is taken and thrown away, so that the refusal arrives', async (t) => {
+test('a refused upload is read and discarded, so that the refusal arrives', async (t) => {
   const harness = await startHarness(t, { limits: { lingerMs: 60_000 } });
   const client = await harness.connect();
   client.send(requestText('GET', '/health'));
@@ -82,7 +82,7 @@ test('a refused upload is taken and thrown away, so that the refusal arrives', a
   assert.equal(await client.closed(), '');
 });
 
-test('a request that comes whole after its time is not served any more', async (t) => {
+test('a request that completes after its timeout is not served', async (t) => {
   const harness = await startHarness(t, { ...shortTimeouts, limits: { lingerMs: 60_000 } });
   const client = await harness.connect();
   client.send('PUT /kv/a HTTP/1.1\r\nHost: h\r\n');
@@ -93,7 +93,7 @@ test('a request that comes whole after its time is not served any more', async (
   assert.equal(harness.node.records.size, 0);
 });
 
-test('a body of 2 GiB is refused at its announcement', async (t) => {
+test('a body of 2 GiB is refused by its declared length', async (t) => {
   const harness = await startHarness(t);
   await isRefused(harness, 'PUT /kv/a HTTP/1.1\r\nHost: h\r\nContent-Length: 2147483648\r\n\r\nabc', 413);
   await isRefused(harness, `PUT /kv/a HTTP/1.1\r\nHost: h\r\nContent-Length: ${'9'.repeat(19)}\r\n\r\n`, 413);
@@ -105,7 +105,7 @@ test('a body of 2 GiB is refused at its announcement', async (t) => {
   nothingStored(harness);
 });
 
-test('a long body where none belongs is not read to its end', async (t) => {
+test('a large body on a request that takes none is not read to its end', async (t) => {
   const harness = await startHarness(t);
   for (const [method, status] of [
     ['GET', 404],
@@ -120,7 +120,7 @@ test('a long body where none belongs is not read to its end', async (t) => {
   }
 });
 
-test('a length that is no number or does not fit is refused', async (t) => {
+test('a Content-Length that is not a number or is out of range is refused', async (t) => {
   const harness = await startHarness(t);
   for (const length of ['-1', '1e3', '0x10', '99999999999999999999999', '5, 6', '+5', '5 5']) {
     await isRefused(harness, `PUT /kv/a HTTP/1.1\r\nHost: h\r\nContent-Length: ${length}\r\n\r\nhello`, 400);
@@ -172,7 +172,7 @@ test('a silent body times out by the stall limit too', async (t) => {
   await isRefused(harness, 'PUT /kv/a HTTP/1.1\r\nHost: h\r\nContent-Length: 10\r\n\r\nabc', 408);
 });
 
-test('an idle connection is closed without a word', async (t) => {
+test('an idle connection is closed without a reply', async (t) => {
   const harness = await startHarness(t, { timeouts: { keepAliveMs: 20 } });
   const client = await harness.connect();
   client.send(requestText('GET', '/health'));
@@ -180,7 +180,7 @@ test('an idle connection is closed without a word', async (t) => {
   assert.equal(await client.closed(), '');
 });
 
-test('random bytes end in a refusal or a cut connection', async (t) => {
+test('random bytes cause a refusal or a closed connection', async (t) => {
   const harness = await startHarness(t, shortTimeouts);
   const noise = fc.uint8Array({ minLength: 1, maxLength: 300 });
   const almost = noise.map((bytes) =>
@@ -209,7 +209,7 @@ test('two Host headers or none are refused', async (t) => {
   await isRefused(harness, `GET /kv/a HTTP/1.1\r\nHost: a\r\n${'a:\r\n'.repeat(1_500)}Host: b\r\n\r\n`, 400);
 });
 
-test('paths that climb are refused on every route', async (t) => {
+test('paths with dot segments are refused on every route', async (t) => {
   const { request } = await startHarness(t);
   for (const target of [
     '/kv/../debug/ring',
@@ -263,7 +263,7 @@ test('nothing runs after a request that made the connection unusable', async (t)
   assert.equal((await harness.request('GET', '/kv/good')).status, 200);
 });
 
-test('a broken chunk ends the request that it belongs to', async (t) => {
+test('a malformed chunk fails its request', async (t) => {
   const harness = await startHarness(t);
   const head = 'PUT /kv/a HTTP/1.1\r\nHost: h\r\nTransfer-Encoding: chunked\r\n\r\n';
   for (const chunks of ['zz\r\n', '5\r\nhelloXX', '-1\r\n', 'ffffffffffffffffff\r\n']) {
@@ -287,7 +287,7 @@ test('control characters in the request line and headers are refused', async (t)
   }
 });
 
-test('a request target in another form is reduced, or refused', async (t) => {
+test('a request target in another form is reduced to its path, or refused', async (t) => {
   const harness = await startHarness(t);
   await harness.request('PUT', '/kv/a', { body: 'x' });
   assert.equal((await harness.request('GET', 'http://elsewhere:1/kv/a')).body.toString(), 'x');
@@ -301,7 +301,7 @@ test('a request target in another form is reduced, or refused', async (t) => {
   await isRefused(harness, `${connect}Content-Length: 10\r\n\r\nhalf`, 501);
 });
 
-test('what cannot be done is refused with the status that says why', async (t) => {
+test('an unsupported request is refused with the matching status', async (t) => {
   const harness = await startHarness(t);
   const host = 'Host: h\r\n';
   for (const [request, status] of [
@@ -325,7 +325,7 @@ test('what cannot be done is refused with the status that says why', async (t) =
   }
 });
 
-test('a method is known, allowed, or neither', async (t) => {
+test('a disallowed method and an unknown method get different errors', async (t) => {
   const { request } = await startHarness(t);
   for (const [method, target, status, allowed] of [
     ['OPTIONS', '/kv/a', 204, 'GET, HEAD, PUT, POST, DELETE, OPTIONS'],
@@ -355,7 +355,7 @@ test('percent garbage is refused, raw high bytes never crash', async (t) => {
   await othersAreServed(harness);
 });
 
-test('nonsense after good requests is answered after them', async (t) => {
+test('malformed input after valid requests is answered after them', async (t) => {
   const harness = await startHarness(t);
   const client: RawClient = await harness.connect();
   client.send(

@@ -5,7 +5,7 @@ import { until, requestText, startHarness } from '../../../test/support/frontend
 
 const missing: ReadOutcome = { kind: 'missing', digest: undefined, answered: 2, required: 2 };
 
-test('stopping closes idle connections, and tells a request that was on its way that nothing was done', async (t) => {
+test('stopping closes idle connections, and tells a late request that nothing was applied', async (t) => {
   const harness = await startHarness(t);
   const [idle, plain, other] = [await harness.connect(), await harness.connect(), await harness.connect()];
   for (const client of [idle, plain]) {
@@ -25,7 +25,7 @@ test('stopping closes idle connections, and tells a request that was on its way 
   assert.equal(await idle.closed(), '');
 });
 
-test('stopping lets a request under way finish and answers later ones STOPPING', async (t) => {
+test('stopping lets a request in flight finish and answers later ones STOPPING', async (t) => {
   const harness = await startHarness(t);
   let finish: () => void = () => assert.fail('no read has started');
   harness.node.read = () =>

@@ -1,5 +1,5 @@
 /**
- * The HTTP frontend of a node: keys, and all other routes, on one server.
+ * The HTTP frontend of a node: `/kv` and all other routes on one server.
  *
  * It does not listen. The owner of the port inspects the first bytes of a connection, puts them back by
  * `unshift`, and passes the socket to `accept`. The listener must have `allowHalfOpen: true`, as that
@@ -61,26 +61,26 @@ export interface HttpFrontendConfig {
   readonly partsCounters?: () => Readonly<Record<string, number>>;
   /** For `/metrics`; the process is not measured by default. */
   readonly processFigures?: () => Promise<ProcessFigures>;
-  /** The configured names of a node that listens on the loopback only; undefined for any other node. */
+  /** The configured names of a node that listens on loopback only; undefined for any other node. */
   readonly loopbackNames?: readonly string[] | undefined;
   /** Other origins whose pages may use the node, as `parseOrigin` returns them; none by default. */
   readonly allowedOrigins?: readonly string[];
-  /** Knows who may come in; everybody by default. */
+  /** Authentication and permissions; open to all clients by default. */
   readonly access?: Access;
-  /** The pages of the other members; none can be read by default. */
+  /** Access to the other members' routes; none by default. */
   readonly others?: OtherMembers;
   /** Collects spans of requests for keys; none by default. */
   readonly tracing?: Tracing | undefined;
-  /** Copies of the store for backups; without them, there are no such routes. */
+  /** Copies of the store for backups; without this option there are no backup routes. */
   readonly copies?: CopiesOfStore;
-  /** The requests of the last minutes, also those of other frontends. */
+  /** The recent requests, shared with the other frontends. */
   readonly memory?: RequestMemory;
-  /** Runs Redis commands; there are none by default. */
+  /** Runs Redis commands; without this option there are no Redis routes. */
   readonly redis?: CommandsByHttp;
   /** For nodes that join through this one; no settings by default. */
   readonly joinTerms?: JoinTerms;
   readonly timeouts?: Partial<HttpTimeouts>;
-  /** Overrides for those of `core/limits.ts`. */
+  /** Overrides for the default limits. */
   readonly limits?: Partial<PipelineLimits> & {
     readonly bodyBytesInFlightMax?: number;
     readonly stopGraceMs?: number;
@@ -97,7 +97,7 @@ export interface HttpFrontend {
   readonly closeIdle: () => boolean;
   /** The current load, for the operator and tests. */
   readonly load: Readonly<FrontendLoad>;
-  /** All routes beside those of keys. */
+  /** All routes outside `/kv`. */
   readonly routes: readonly Route[];
   /**
    * Refuses new requests, lets the running ones finish within a time limit, and closes every
@@ -215,7 +215,7 @@ function admitBrowser(reply: ClientReply, { path }: RequestTarget, config: HttpF
   return fault === undefined;
 }
 
-/** The configuration with what it leaves out. */
+/** Fills in the defaults of the configuration. */
 function withDefaults(
   { node, config, observer }: Pick<Parameters<typeof createHttpFrontend>[0], 'node' | 'config' | 'observer'>,
   wallNow: () => number,

@@ -1,6 +1,6 @@
 /**
  * Records as JSON, in the format of the Go demo from which this project grew. `ts` is the dot's wall milliseconds, `counter`
- * orders versions within the same millisecond, and `writer_id` is the node that stamped the version.
+ * orders versions within the same millisecond, and `writer_id` is the node that assigned the timestamp.
  */
 
 import { nodeOfActor } from '../../core/record/dot.ts';
@@ -30,7 +30,7 @@ export function recordJsonOf(record: StoredRecord): Record<string, unknown> {
     value: encodeBase64(value),
     ...digestJsonOf(record.version),
     ...(contentType === '' ? {} : { content_type: contentType }),
-    // The value is then the top of a tree, and the rest of the collection is in pages of their own.
+    // The value is then the root of a tree, and the rest of the collection is in separate pages.
     ...(isTree === true ? { is_tree: true, collection: shapeOf(record.version) } : {}),
   };
 }

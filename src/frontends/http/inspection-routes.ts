@@ -1,10 +1,9 @@
 /**
  * `POST /internal/get`, `/internal/put` and `/internal/keys`: the records on this node's own disk, as JSON.
  *
- * They never ask another node, so an operator can see which replica holds which record. A put
- * merges a record stamped by the caller, like any other. It cannot replace a newer version; a stamp
- * too far ahead of the clock is refused, since it would make later writes vanish; and a hint is
- * kept only for a member of the cluster.
+ * These routes never contact another node, so an operator can see which replica holds which record. A put merges a record with the
+ * caller's timestamp, like any other record, so it cannot replace a newer version. A timestamp too far ahead of the clock is
+ * refused, since it would hide later writes. A hint is stored only for a member of the cluster.
  */
 
 import * as z from 'zod';
@@ -99,7 +98,7 @@ function inspectionRecordOf(fields: z.infer<typeof recordBody>, valueBytesMax: n
   };
 }
 
-/** The opaque text at the end of an earlier page; the store checks it. */
+/** The opaque cursor of the previous page; the store validates it. */
 function cursorOf(text: string): ScanCursor {
   return text as ScanCursor;
 }

@@ -1,16 +1,16 @@
-/** Checks members that want to join, and gives them the zone that fits the cluster. */
+/** Validates members that ask to join, and assigns their zones. */
 
 import { isNodeId, type NodeId } from '../../core/config.ts';
 import { badRequest } from '../../core/errors.ts';
 import type { ClusterMember, ClusterRecord } from '../../core/ring/cluster-record.ts';
 
-/** Tells the latest level of a cluster that a node which wants to join speaks. */
+/** Carries the highest compatibility level that a joining node supports. */
 export const spokenLevelHeader = 'x-mini-dynamo-level';
 
-/** Tells the cluster id of a member that joins again, to announce another address. */
+/** Carries the cluster id of a member that rejoins to announce a new address. */
 export const clusterIdHeader = 'x-mini-dynamo-cluster';
 
-/** Throws `BAD_REQUEST` if the node that asks belongs to another cluster. */
+/** Throws `BAD_REQUEST` if the joining node belongs to another cluster. */
 export function checkCluster({ id }: ClusterRecord, claimed: string | readonly string[] | undefined): void {
   if (claimed === undefined || claimed === id) return;
   const here = id === undefined ? 'one that has no id yet' : `cluster ${id}`;
@@ -27,7 +27,7 @@ export interface JoiningMember {
   readonly clients?: string;
   readonly zone?: string;
   readonly weight?: number;
-  /** The node that it is a worker of. */
+  /** The node that this worker belongs to. */
   readonly node?: string;
 }
 
@@ -73,8 +73,8 @@ function refuseAddress(
 }
 
 /**
- * Copies of a key go to different zones. Where each machine is a zone, a new one is too. Where people have named
- * them, only they know where it stands.
+ * Replicas of a key go to different zones. If each node is its own zone, so is the new node. If operators have named the zones,
+ * they must name the new node's zone too.
  */
 function zoneFor(
   { members }: ClusterRecord,

@@ -9,7 +9,7 @@ import { StoreError } from '../../core/errors.ts';
 import { TimeSlices } from '../time-slices.ts';
 
 export const jsonLimits = {
-  /** Values and field names in a body: 1,000 changes with all their fields have 21,000. Each can cost a schema error. */
+  /** Values and field names in a body: 1,000 updates with all their fields have 21,000. Each can cost a schema error. */
   valuesMax: 2 ** 15,
   /** The same in a body of Redis commands: a pipeline of 250,000 `SET`s. Parsing it takes some tenths of a second. */
   commandValuesMax: 2 ** 20,
@@ -20,7 +20,7 @@ export const jsonLimits = {
 export interface JsonSurvey {
   /** Values and field names. An empty array or object counts twice. */
   readonly values: number;
-  /** The start and end offset of each number that a double would change, in turn. */
+  /** The start and end offset of each number that a double would change, alternately. */
   readonly inexact: readonly number[];
 }
 
@@ -42,7 +42,7 @@ export async function surveyJson(bytes: Uint8Array, valuesMax: number): Promise<
 
 /**
  * The numbers at the offsets `asText` become strings with the digits as sent. An empty body is null. Any Content-Type is read as
- * JSON, since `curl -d` calls JSON a form. Throws `BAD_REQUEST`.
+ * JSON, since `curl -d` labels JSON as a form. Throws `BAD_REQUEST`.
  */
 export function parseJson(bytes: Uint8Array, asText: JsonSurvey['inexact'] = []): unknown {
   try {

@@ -1,4 +1,4 @@
-/** `POST /keys/about`: the type of each of some keys, its version, its expiry and the number of its values, without the values. */
+/** `POST /keys/about`: the type, version, expiry, size and sibling count of the given keys, without their values. */
 
 import * as z from 'zod';
 import { StoreError } from '../../core/errors.ts';
@@ -18,7 +18,7 @@ interface AboutKey {
   readonly version: string;
   readonly expiresAtMs: number;
   readonly values: number;
-  /** Of the value, on each replica. */
+  /** The size of the value on one replica. */
   readonly bytes: number;
   /** Undefined for a text. */
   readonly elements: number | undefined;
@@ -44,7 +44,7 @@ export function keyAboutRoute(node: NodeApi): Route {
   });
 }
 
-/** Undefined for a key that is not there. */
+/** Undefined for a missing key. */
 export async function typeOfKey(node: NodeApi, key: Uint8Array): Promise<AboutKey | undefined> {
   if (node.siblings.keys.has(keyBytes(key))) {
     const read = await node.siblings.read({ key });

@@ -12,7 +12,7 @@ import type { ErrorReply } from './error-reply.ts';
 /** The load of all connections together, which they share and update. */
 export interface FrontendLoad {
   requests: number;
-  /** Bytes of replies that clients have not taken yet. */
+  /** Bytes of replies that clients have not read yet. */
   outputBytes: number;
   /** Bytes of request bodies in memory. */
   bodyBytes: number;
@@ -26,26 +26,26 @@ export interface BodyLimits {
   readonly bodyBytesInFlightMax: number;
 }
 
-/** The memory that bodies may take, and what they take now. */
+/** The memory limits for request bodies, and their current use. */
 export interface BodyRoom {
   readonly load: FrontendLoad;
   readonly bodyLimits: BodyLimits;
 }
 
-/** A body on its way in. */
+/** A body that is being received. */
 export interface IncomingBody {
-  /** The whole body, or undefined when the client went away. Rejects when the body is refused. */
+  /** The whole body, or undefined when the client disconnected. Rejects when the body is refused. */
   read(): Promise<Uint8Array | undefined>;
   /** Returns the body's bytes to the budget. */
   release(): void;
 }
 
 export interface KeyExchange {
-  /** The user who asks; undefined where there are no users. */
+  /** The authenticated user; undefined if the cluster has no users. */
   user?: User | undefined;
-  /** That of the key, once it is known, so that it is reckoned once. */
+  /** The key's token, cached so that it is computed only once. */
   token?: Token | undefined;
-  /** Of a request that is traced. */
+  /** Set if the request is traced. */
   readonly span?: Span | undefined;
   readonly method: string | undefined;
   readonly requestHeaders: IncomingHttpHeaders;
@@ -58,14 +58,14 @@ export interface KeyExchange {
    * start. It is still answered, since it may be listening (RFC 9112, §9.6).
    */
   readonly isGone: boolean;
-  /** The time of `X-Counts-Until`: a write is not stamped later. */
+  /** The deadline from `X-Counts-Until`: a write gets no later timestamp. */
   readonly waitsUntilMs: number | undefined;
   /**
    * Receives a body that has not arrived yet. Throws `VALUE_TOO_LARGE` if its
    * announced length is over the limit.
    */
   receiveBody(load: FrontendLoad, limits: BodyLimits): IncomingBody;
-  /** Whether the clients' untaken replies leave room for this many more bytes. */
+  /** Whether this many more bytes fit into the output budget of all connections. */
   mayQueue(bodyBytes: number): boolean;
   /**
    * Sends the whole reply. `headers` is a complete flat list (name, value, …),

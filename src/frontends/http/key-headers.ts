@@ -1,5 +1,5 @@
 /**
- * The headers of a `/kv` request, and those of its reply that tell of versions and replicas.
+ * Parses the headers of a `/kv` request, and builds the reply headers about versions and replicas.
  *
  * Headers that the store cannot honour are refused instead of ignored. A `Content-Encoding` is not stored, so
  * a later reply without it would mislabel the bytes.
@@ -35,7 +35,7 @@ export function hasBody(headers: IncomingHttpHeaders): boolean {
   return headers['transfer-encoding'] !== undefined || Number(headers['content-length'] ?? 0) > 0;
 }
 
-/** Until when a client waits for its write; NaN for a header that is no time. */
+/** The deadline in `X-Counts-Until`; NaN if the header is not a valid time. */
 export function waitsUntilMsOf(headers: IncomingHttpHeaders): number | undefined {
   const header = headers['x-counts-until'];
   if (header === undefined) return undefined;
@@ -67,7 +67,7 @@ export function causalContextOf(headers: IncomingHttpHeaders): Dot | undefined {
   return dot;
 }
 
-/** Replicas that had answered when a reply left, and how many had to. */
+/** How many replicas had responded when the reply was sent, and how many were required. */
 export type Replicas =
   | { readonly answered: number; readonly required: number }
   | { readonly acknowledged: number; readonly required: number };

@@ -14,7 +14,7 @@ function codeOf(action: () => unknown): string {
   return 'nothing thrown';
 }
 
-test('any bytes survive percent-encoding, whichever of them are escaped', () => {
+test('any bytes survive percent-encoding, whichever bytes are escaped', () => {
   const unreserved = /[A-Za-z0-9/_~-]/;
   fc.assert(
     fc.property(fc.uint8Array({ minLength: 1, maxLength: 64 }), fc.boolean(), (key, upperCase) => {
@@ -95,7 +95,7 @@ test('an empty key is missing, a key at the limit fits, one byte more does not',
   );
 });
 
-test('only /kv and what is under it are keys', () => {
+test('only /kv and the paths under it are key paths', () => {
   assert.deepEqual(
     ['/kv', '/kv/', '/kv/a', '/kvx', '/KV/a', '/health'].map((path) => isKeyPath(path)),
     [true, true, true, false, false, false],

@@ -50,7 +50,7 @@ export function keyOfPath(path: string): Uint8Array {
   return checkKeyLength(percentDecode(path.slice(prefix.length)));
 }
 
-/** The key of a path; undefined if it has no valid one. */
+/** The key of a path; undefined if the path has no valid key. */
 export function keyIn(path: string): Uint8Array | undefined {
   try {
     return keyOfPath(path);

@@ -1,4 +1,4 @@
-/** Answers to requests for a key, the same for plain keys and for those that keep siblings. */
+/** Builds the replies to `/kv` requests, for plain keys and for keys with siblings. */
 
 import type { OutgoingHttpHeader } from 'node:http';
 import type { Dot } from '../../core/record/dot.ts';
@@ -21,21 +21,21 @@ export const clientsNotReading: ErrorReply = {
 const noGuards: readonly string[] = [];
 const asItIsCalled = ['X-Content-Type-Options', 'nosniff'] as const;
 const ofNobody = [...asItIsCalled, 'Content-Security-Policy', 'sandbox allow-scripts'] as const;
-/** Types of which some browser makes a page: `text/xsl` is XML, and `multipart/x-mixed-replace` may have any part. */
+/** Types that some browser renders as a page: `text/xsl` is XML, and `multipart/x-mixed-replace` may contain any type. */
 const pages = /html|xml|xsl|multipart/i;
-/** Usual types that no browser takes for a page. */
+/** Common types that no browser renders as a page. */
 const harmless: ReadonlySet<string> = new Set([defaultContentType, 'text/plain', 'application/json']);
 
 /**
- * Keeps a browser that opens a value from running it as a page of this node: that page could do whatever its
- * reader may do here.
+ * Headers that stop a browser from running a value as a page of this node's origin. Such a page would have all the permissions of
+ * its visitor.
  */
 function guardsOf(contentType: string): readonly string[] {
   if (harmless.has(contentType)) return noGuards;
   return pages.test(contentType) ? ofNobody : asItIsCalled;
 }
 
-/** Answers a read with the value, or with 304 if the client has it. `headers` is a list of the caller's own. */
+/** Replies to a read with the value, or with 304 if the client has this version. Appends to `headers`. */
 export function sendValue(
   reply: KeyExchange,
   version: Pick<Version, 'dot' | 'expiresAtMs'> & ReadValue,
@@ -47,7 +47,7 @@ export function sendValue(
   const shown = isKnown ? undefined : shownValueOf(version, accept);
   const { isCollection, isJson } = shown ?? shownFormOf(version.contentType, accept);
   const tag = entityTagOf(version.dot);
-  // A strong tag would promise the bytes that were stored.
+  // A strong tag would imply that the body equals the stored bytes.
   headers.push('ETag', isJson ? `W/${tag}` : tag, ...askBeforeReuse);
   if (version.expiresAtMs !== 0) headers.push('X-Expires-At', version.expiresAtMs);
   if (isCollection) headers.push('Vary', 'Accept');
@@ -62,15 +62,15 @@ export function sendValue(
 }
 
 /**
- * The type under which a value is stored, where the one that it is shown with doesn't tell: a program must not replace a
- * hash by JSON unawares, or take text for bytes.
+ * The value of `X-Stored-Type`, set if the reply's Content-Type differs from the stored type. Without it a client might overwrite a
+ * hash with its JSON form, or mistake untyped text for binary data.
  */
 export function storedTypeOf(contentType: string, isJson: boolean): string | undefined {
   if (contentType === '') return 'none';
   return isJson ? contentType : undefined;
 }
 
-/** Answers a read that has no value to show. */
+/** Replies to a read that found no value or no quorum. */
 export function sendNoValue(
   reply: KeyExchange,
   outcome: Omit<Missing, 'digest'> | Unavailable,
@@ -102,7 +102,7 @@ export function sendWritten(
   reply.sendError({ code, message, details }, headers);
 }
 
-/** `sent` means that the node was asked to write, so the extent of the write is unknown. */
+/** `sent` means that the write was passed to the node, so its outcome is unknown. */
 export function refuseWrite(reply: KeyExchange, error: unknown, sent: boolean): void {
   const description = errorReplyOf(error);
   if (sent && description.code !== 'BAD_REQUEST')
@@ -112,7 +112,7 @@ export function refuseWrite(reply: KeyExchange, error: unknown, sent: boolean): 
 
 const noBody = new Uint8Array(0);
 
-/** Receives the body of a write, if it has `room` for one, and has `write` carry it out and answer. Never rejects. */
+/** Receives the body of a write if `room` is given, then calls `write`, which applies it and replies. Never rejects. */
 export async function answerWrite(
   reply: KeyExchange,
   room: BodyRoom | undefined,
@@ -124,7 +124,7 @@ export async function answerWrite(
     if (room !== undefined && reply.wholeBody === undefined)
       incoming = reply.receiveBody(room.load, room.bodyLimits);
     const body = incoming === undefined ? (reply.wholeBody ?? noBody) : await incoming.read();
-    // A client that went away in the middle of its body has written nothing.
+    // A client that disconnected in the middle of its body has written nothing.
     if (body === undefined) return;
     sent = true;
     await write(body);

@@ -11,7 +11,7 @@ import { accessWith } from '../../../test/support/access/known-users.ts';
 import { connect } from '../../client/client.ts';
 
 interface Stream {
-  /** Resolves once this has come behind what was heard last. */
+  /** Resolves once this text has arrived after the previous match. */
   readonly hears: (text: string) => Promise<void>;
   readonly end: () => void;
 }
@@ -43,7 +43,7 @@ test('a stream names the keys that have changed, and those below a prefix', asyn
   assert.equal((await request('POST', '/keys/watch', { body: '{}' })).status, 400);
 });
 
-test('who wants to change a key gets a turn when the one before has ended', async (t) => {
+test('a client gets the lock on a key when the previous holder releases it', async (t) => {
   const harness = await startHarness(t);
   const turnAt = async (...keys: readonly string[]): Promise<Stream> =>
     await openStream(harness, '/keys/turn', { keys: keys.map((key) => ({ key })) });
@@ -59,7 +59,7 @@ test('who wants to change a key gets a turn when the one before has ended', asyn
   other.end();
 });
 
-test('streams tell nobody of keys that he may not read', async (t) => {
+test('streams do not reveal keys that the user may not read', async (t) => {
   const { access } = accessWith({ alice: { read: ['cart/'] } });
   const harness = await startHarness(t, { access });
   const isTold = async (path: string, body: object, answer: string): Promise<void> => {
@@ -74,7 +74,7 @@ test('streams tell nobody of keys that he may not read', async (t) => {
   await isTold('/keys/turn', { keys: [{ key: 'cart/1' }] }, '403');
 });
 
-test('a client that watches many keys has one connection for them, and hears of each change', async (t) => {
+test('a client that watches many keys has one connection for them, and is notified of each change', async (t) => {
   const harness = await startHarness(t);
   const db = connect(`http://127.0.0.1:${harness.port}`);
   await db.put('stock/1', 1);
@@ -94,14 +94,14 @@ test('a client that watches many keys has one connection for them, and hears of 
   const streams = harness.sockets.length;
   await db.put('stock/2', 5);
   await until(() => seen.length === 7);
-  // The loops run side by side.
+  // The loops run concurrently.
   assert.deepEqual(new Set(seen.slice(5).map(String)), new Set(['stock/2 alone,5', 'stock/2,5']));
   assert.ok(streams <= 8, `${streams} connections`);
   ending.abort();
   await Promise.all(watching);
 });
 
-test('streams of every kind are refused beyond their share of the heap, until others end', async (t) => {
+test('streams of every kind are refused beyond their share of the heap, until other streams close', async (t) => {
   // 128 KiB for streams, of which 100 keys take most.
   const harness = await startHarness(t, { limits: { heapBytes: 1 << 20 } });
   const keys = Array.from({ length: 100 }, (_, at) => ({ key: `key/${at}` }));
@@ -130,7 +130,7 @@ test('a watch is refused while the node watches too many keys', async (t) => {
   assert.match(body.toString(), /at most 42 keys/);
 });
 
-test('pipelined streams that never got their connection end with it', async (t) => {
+test('pipelined streams that never got the socket close with their connection', async (t) => {
   const harness = await startHarness(t);
   const client = await harness.connect();
   for (const [at, key] of ['a', 'b'].entries()) {

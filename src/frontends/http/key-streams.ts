@@ -1,14 +1,15 @@
 /**
- * Streams about keys, for clients that show or change them:
+ * Event streams about keys: change notifications and advisory locks.
  *
  *   POST /keys/watch  {"keys":[{"key":"stock/1"}],"prefixes":["cart/"]}    an event for each key that may have changed
- *   POST /keys/turn   {"keys":[{"key":"stock/1"}]}                         an event when it is the client's turn to change them
+ *   POST /keys/turn   {"keys":[{"key":"stock/1"}]}                         an event when the client gets the lock on the keys
  *
- * An event of `watch` names its key as `POST /keys` does, and `{}` stands for all keys. That comes first, and whenever a change may
- * have been missed: who then reads the keys knows them all. The empty prefix stands for all keys that the user may read.
+ * A `watch` event names its key as `POST /keys` does. The event `{}` means that any key may have changed: it is sent first, and
+ * whenever a change may have been missed, and the client should then read its keys again. The empty prefix matches all keys that
+ * the user may read.
  *
- * Turns only save time: those who change a key at once would disturb each other, and read in vain. A turn ends with its stream,
- * or after a while (client/update-turns.ts).
+ * The locks are only an optimization: clients that update a key concurrently would conflict and have to retry. A lock is released
+ * when its stream closes, or after a timeout (client/update-turns.ts).
  */
 
 import * as z from 'zod';
@@ -28,9 +29,9 @@ import type { HeapBudgets } from './heap-budget.ts';
 import { routeWithBody, type Route } from './route.ts';
 
 const keysMax = 1_000;
-/** For so many of usual length. */
+/** Enough for `keysMax` keys of typical length. */
 const bodyBytesMax = 1 << 20;
-/** Several owners tell of one change. */
+/** Events are coalesced for this long, because several replicas report the same change. */
 const gatheringMs = 10;
 
 const keys = z.array(z.strictObject(keyFields)).max(keysMax);
@@ -116,7 +117,7 @@ function takeTurn(
   });
 }
 
-/** The changes that one client wants to hear of. */
+/** One client's subscription to key changes. */
 class WatchStream implements KeyNewsListener {
   readonly #isReadable: (key: Uint8Array) => boolean;
   readonly #send: (events: string) => void;

@@ -36,7 +36,7 @@ test('a value is read back as it was written, under its version', async (t) => {
   assert.equal(get.headers['x-replicas-required'], '2');
 });
 
-test('a value is any bytes, whether it leaves with its head or apart', async (t) => {
+test('a value may be any bytes, whether it is sent with the headers or separately', async (t) => {
   const { request } = await startHarness(t);
   for (const length of [256, clientLimits.httpInlineBodyBytesMax, clientLimits.httpInlineBodyBytesMax + 1]) {
     const value = Buffer.from(Array.from({ length }, (_, index) => index & 0xff));
@@ -45,7 +45,7 @@ test('a value is any bytes, whether it leaves with its head or apart', async (t)
   }
 });
 
-test('a hash of Redis is shown as JSON, under the version that it has', async (t) => {
+test('a Redis hash is shown as JSON, under its stored version', async (t) => {
   const { request, node } = await startHarness(t);
   const stored = encodeValue(new Hash(new Map(Object.entries({ b: '\xc3\xa9', 1: 'x' }))));
   await node.put({ key: Buffer.from('h'), ...stored });
@@ -79,7 +79,7 @@ test('a deleted key is not found, and the tombstone has a version', async (t) =>
   assert.equal(get.headers['etag'], deleted.headers['etag']);
 });
 
-test('a key that never existed is deleted all the same, and missing without a version', async (t) => {
+test('deleting a key that never existed succeeds, and a missing key has no version', async (t) => {
   const { request } = await startHarness(t);
   const get = await request('GET', '/kv/a', { headers: json });
   assert.equal(get.status, 404);
@@ -97,7 +97,7 @@ test('HEAD is GET without the body', async (t) => {
   assert.equal((await request('HEAD', '/kv/b')).status, 404);
 });
 
-test('a content type is stored and returned; one that is no header text is refused', async (t) => {
+test('a content type is stored and returned; an invalid content type is refused', async (t) => {
   const { request } = await startHarness(t);
   await request('PUT', '/kv/a', { body: 'x', headers: { 'Content-Type': 'text/plain; charset=utf-8' } });
   assert.equal((await request('GET', '/kv/a')).headers['content-type'], 'text/plain; charset=utf-8');
@@ -108,7 +108,7 @@ test('a content type is stored and returned; one that is no header text is refus
   assert.equal((await request('GET', '/kv/b')).status, 404);
 });
 
-test('a browser takes no value for a page of the node, nor for a page at all unless it is called one', async (t) => {
+test("a browser never runs a value in the node's origin, and renders it as a page only if its type says so", async (t) => {
   const { request } = await startHarness(t);
   const page = 'sandbox allow-scripts';
   for (const [type, policy, sniffing] of [
@@ -138,7 +138,7 @@ test('an empty key is a missing key for every method', async (t) => {
   }
 });
 
-test('other methods are told which are allowed', async (t) => {
+test('an unsupported method gets the list of allowed methods', async (t) => {
   const { request } = await startHarness(t);
   for (const method of ['PATCH', 'TRACE']) {
     const reply = await request(method, '/kv/a');
@@ -183,7 +183,7 @@ test('quorum, timeout, context and expiry of a request reach the coordinator', a
   assert.equal((await request('GET', '/kv/a')).status, 404);
 });
 
-test('a write takes along until when its client waits', async (t) => {
+test("a write carries its client's deadline", async (t) => {
   const { request, node } = await startHarness(t);
   const put = node.put.bind(node);
   const until: unknown[] = [];
@@ -206,7 +206,7 @@ test('a write takes along until when its client waits', async (t) => {
   assert.equal((await request('POST', '/kv/a?add=1', wrong)).status, 400);
 });
 
-test('options that make no sense are refused before anything is written', async (t) => {
+test('invalid options are refused before anything is written', async (t) => {
   const { request, node } = await startHarness(t);
   for (const target of ['/kv/a?w=4', '/kv/a?x=1', '/kv/a?mode=lax', '/kv/a?timeout=0', '/kv/%zz', '/kv/%f']) {
     assert.equal((await request('PUT', target, { body: 'x' })).status, 400, target);
@@ -218,7 +218,7 @@ test('options that make no sense are refused before anything is written', async 
   assert.equal(node.puts.length, 0);
 });
 
-test('a read that prefers to wait is answered as soon as there is something new, or after that time', async (t) => {
+test('a long poll returns as soon as the key changes, or after its wait', async (t) => {
   const { request, node, frontend } = await startHarness(t);
   const readNews = (tag?: string): Promise<Reply> => {
     const known = tag === undefined ? {} : { 'If-None-Match': tag };
@@ -262,7 +262,7 @@ test('If-None-Match spares the body of a version that the client has', async (t)
   assert.equal(other.status, 200);
 });
 
-test('the ETag of a GET names the value until that changes, however often its owners write it again', async (t) => {
+test('an ETag matches until the value changes, however often consensus rewrites it', async (t) => {
   const { request, node } = await startHarness(t);
   const key = Buffer.from('a');
   const writeAgain = (wallMs: number, repeats: boolean): void => {
@@ -289,7 +289,7 @@ test('the ETag of a GET names the value until that changes, however often its ow
   }
 });
 
-test('a proxy may keep a value if it asks each time, and nothing else', async (t) => {
+test('a proxy may cache only values, and must revalidate them', async (t) => {
   const { request } = await startHarness(t);
   const etag = (await request('PUT', '/kv/a', { body: 'x' })).headers['etag'] ?? '';
   const known = { 'If-None-Match': `W/${etag}` };
@@ -317,7 +317,7 @@ test('a proxy may keep a value if it asks each time, and nothing else', async (t
   }
 });
 
-test('what the store cannot honour is refused, not ignored', async (t) => {
+test('headers that the store cannot honour are refused, not ignored', async (t) => {
   const { request, node } = await startHarness(t);
   const refusals: [string, Record<string, string>, number][] = [
     ['PUT', { 'Content-Encoding': 'gzip' }, 415],
@@ -358,7 +358,7 @@ test('a write that missed its quorum is unknown, never failed', async (t) => {
   assert.equal(full.body.toString(), '1 of 2 replicas\n');
 });
 
-test('a refused write says that it is nowhere', async (t) => {
+test('a refused write is reported as not applied', async (t) => {
   const { request, node } = await startHarness(t);
   for (const [code, status] of [
     ['CLOCK_SKEW', 400],
@@ -372,7 +372,7 @@ test('a refused write says that it is nowhere', async (t) => {
   }
 });
 
-test('a read without its quorum is unavailable, with how many answered', async (t) => {
+test('a read without its quorum is unavailable, with the number of replicas that answered', async (t) => {
   const { request, node } = await startHarness(t);
   node.read = async () => tooFewAnswered;
   const reply = await request('GET', '/kv/a');
@@ -381,7 +381,7 @@ test('a read without its quorum is unavailable, with how many answered', async (
   assert.deepEqual(jsonOf(reply), { code: 'QUORUM_NOT_MET', message: 'No.', answered: 1, required: 2 });
 });
 
-test('requests of several connections within one turn go to the store together', async (t) => {
+test('requests of several connections within one tick reach the store in one batch', async (t) => {
   const { connect, node, sockets } = await startHarness(t);
   const clients = await Promise.all([connect(), connect(), connect(), connect()]);
   for (const client of clients) {
@@ -406,7 +406,7 @@ test('requests of several connections within one turn go to the store together',
   assert.deepEqual(node.gathered, [4, 4]);
 });
 
-test('of requests that go together one whose outcome cannot be told leaves the others alone', async (t) => {
+test('a failure to send one reply does not affect the other requests of its batch', async (t) => {
   const { connect, node, request, sockets } = await startHarness(t);
   assert.equal((await request('PUT', '/kv/good', { body: 'value' })).status, 204);
   const [bad, good] = [await connect(), await connect()];
@@ -425,8 +425,7 @@ test('of requests that go together one whose outcome cannot be told leaves the o
   const outcomes = new Map([['bad', odd]]);
   const found = await node.get({ key: Buffer.from('good') });
   t.mock.method(node.requests, 'get', (reads: ReadRequest[]) => {
-    // All outcomes arrive at once, as the answers of a peer do. An exception of
-    // the first must not hit the second.
+    // All outcomes arrive at once, as a peer's replies do. An exception for the first request must not affect the second.
     setImmediate(() => {
       for (const read of reads) read.onOutcome(outcomes.get(Buffer.from(keyOf(read)).toString()) ?? found);
     });
@@ -438,7 +437,7 @@ test('of requests that go together one whose outcome cannot be told leaves the o
   assert.equal((await good.reply()).body.toString(), 'value');
 });
 
-test('what a node throws becomes a reply, and a write of it is unknown', async (t) => {
+test('an exception in the node becomes an error reply, with an unknown outcome for a write', async (t) => {
   const { request, node } = await startHarness(t);
   const boom = (): never => {
     throw new Error('boom');

@@ -5,14 +5,14 @@
  *   GET     200 or 404               R replicas answered; 304 when `If-None-Match` names the version
  *   HEAD    like GET, without a body
  *   DELETE  204                      also for a key that never existed
- *   POST    200                      the number that `?add=` leaves; 204 for items (`part-exchange.ts`)
+ *   POST    200                      the sum after `?add=`; 204 for items (`part-exchange.ts`)
  *
  * Every outcome carries `ETag` (the version's dot), `X-Replicas-Answered` and `X-Replicas-Required`. A
  * proxy may keep a value, but must revalidate it before each use. A client that returns an `ETag` as
  * `X-Causal-Context` makes its next write win over that version.
  *
  * A write that missed its quorum is answered with 503 or 507 and `outcome: "unknown"`, because some
- * replicas may have it; only `outcome: "not-applied"` promises that none has. Writes with a condition are in
+ * replicas may have it; only `outcome: "not-applied"` guarantees that none has. Conditional writes are in
  * `agreed-writes.ts`, and keys that keep siblings in `sibling-exchange.ts`.
  */
 
@@ -72,7 +72,7 @@ export interface KeyHandlerOptions extends Store, BodyRoom {
 
 type Mutable<Type> = { -readonly [Field in keyof Type]: Type[Field] };
 
-/** The methods that do something to a key. */
+/** The methods that read or write a key. */
 const keyMethods: readonly string[] = ['GET', 'HEAD', 'PUT', 'POST', 'DELETE'];
 const allowed = [...keyMethods, 'OPTIONS'].join(', ');
 const noValue = new Uint8Array(0);
@@ -93,14 +93,14 @@ export class KeyHandler {
     this.#siblings = new SiblingExchange({ ...options, readPlain, replicas: this.#replicas });
   }
 
-  /** Answers a request for a path under `/kv`, or has the home of its key do that. Never throws or rejects. */
+  /** Serves a `/kv` request, or forwards it to the key's home region. Never throws or rejects. */
   handle(exchange: KeyExchange, target: RequestTarget): void {
     const region = homeOfRequest(this.#node, exchange, target);
     if (region === undefined) return this.handleHere(exchange, target);
     void sendKeyRequestHome(this.#options, exchange, { region, target });
   }
 
-  /** Answers a request that came from another region, and sends it to no third one. */
+  /** Serves a request in this region. A request from another region is never forwarded again. */
   handleHere(exchange: KeyExchange, target: RequestTarget): void {
     const { tracing } = this.#options;
     const traced = tracing === undefined ? exchange : tracedExchange(exchange, tracing);
@@ -138,7 +138,7 @@ export class KeyHandler {
   async #getNews(reply: KeyExchange, request: PutRequest, waitMs: number): Promise<void> {
     const { 'if-none-match': known } = reply.requestHeaders;
     const look = async (): Promise<Look<ReadOutcome>> => {
-      // One change may wake thousands, who read together.
+      // One write may wake thousands of clients, so their reads are batched.
       const outcome = await this.#options.gathering.get(request);
       switch (outcome.kind) {
         case 'found': {
@@ -160,7 +160,7 @@ export class KeyHandler {
     }
   }
 
-  /** Answers with some items of a long collection, and with the whole of any other value. */
+  /** Replies with a range of a large collection, or with the whole value of any other key. */
   async #getPart(reply: KeyExchange, request: PutRequest, first: number): Promise<void> {
     const { key } = request;
     const { 'if-match': wanted, 'if-none-match': known } = reply.requestHeaders;
@@ -208,13 +208,13 @@ export class KeyHandler {
     }
   }
 
-  /** Returns a value, or throws `NOT_SUPPORTED` if some member could not read it. */
+  /** Returns the value, or throws `NOT_SUPPORTED` if a member with an older release could not read it. */
   #checked(value: Uint8Array, contentType = ''): Uint8Array {
     if (isExpiringHash({ value, contentType })) checkFieldExpiry(this.#node);
     return value;
   }
 
-  /** Adds to a number, or items to a collection. Throws for a wrong request. */
+  /** Increments a number, or appends items to a collection. Throws for an invalid request. */
   #add(
     reply: KeyExchange,
     { add, least, ...request }: PutRequest & Pick<KeyRequestOptions, 'add' | 'least' | 'ttlMs'>,
@@ -252,7 +252,7 @@ export class KeyHandler {
   }
 }
 
-/** A plain read or write that the node carries out together with others. */
+/** A plain read or write that is passed to the node in a batch. */
 class GatheredRequest implements GatheredRead, GatheredWrite {
   readonly source: Uint8Array;
   readonly keyStart = 0;
@@ -305,7 +305,7 @@ class GatheredRequest implements GatheredRead, GatheredWrite {
   }
 }
 
-/** Sends the result of a read, with all of a long collection unless the answer is that the client has it. */
+/** Sends the result of a read. A large collection is loaded in full, unless the reply is 304. */
 async function sendWhole(
   reply: KeyExchange,
   node: Pick<NodeApi, 'pagesOf' | 'wallNow'>,
@@ -334,7 +334,7 @@ function sendRead(reply: KeyExchange, outcome: ShownRead): void {
   sendValue(reply, version, replicaHeaders(outcome), (tags) => isNamed(outcome, tags));
 }
 
-/** Whether a list of tags names the value, also by the dot that it had before its owners wrote it again. */
+/** Whether a list of tags matches the value, including the dot that the value had before a consensus rewrite. */
 function isNamed({ version, record }: Extract<ReadOutcome, { kind: 'found' }>, header: string): boolean {
   if (namesVersion(header, version.dot)) return true;
   return record !== undefined && dotsOfEntityTags(header)?.some((dot) => isValueOf(record, dot)) === true;

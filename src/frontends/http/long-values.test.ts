@@ -8,7 +8,7 @@ import { startHarness } from '../../../test/support/frontends/test-harness.ts';
 import { decodeCollection } from '../values/collection-codec.ts';
 import { storedOf } from '../values/key-value.ts';
 
-test('a long collection looks over HTTP as a short one does', async (t) => {
+test('a large collection looks the same over HTTP as a small collection', async (t) => {
   const { node, request } = await startHarness(t);
   const items = Array.from({ length: 2_000 }, (_, index) => `item ${index}`);
   const change = storedOf(new List(items), 0);
@@ -42,7 +42,7 @@ test('a long collection looks over HTTP as a short one does', async (t) => {
   }
 });
 
-test('the JSON of a long collection is made in turns, so that the node serves others meanwhile', async (t) => {
+test('the JSON of a large collection is built in time slices, so that the node serves other clients meanwhile', async (t) => {
   const { node, request, frontend } = await startHarness(t);
   const names = Array.from({ length: 12_000 }, (_, index) => (index % 100 === 0 ? `é${index}` : `${index}`));
   const binary = names.map((name) => Buffer.from(name).toString('latin1'));
@@ -68,7 +68,7 @@ test('the JSON of a long collection is made in turns, so that the node serves ot
   }
 });
 
-test('parts keep to the conditions of any read, also with a tag that a proxy has changed', async (t) => {
+test('range reads honour conditions, even with a tag that a proxy has changed', async (t) => {
   const { node, request } = await startHarness(t);
   const write = async (length: number): Promise<void> => {
     const change = storedOf(new List(Array.from({ length }, (_, index) => `${index}`)), 0);

@@ -1,7 +1,7 @@
 /**
- * A long task that an operator started, with its progress and result. Only one task of a kind runs at a time.
+ * A long-running task that an operator started, with its progress and result. Only one task of a kind runs at a time.
  *
- * It continues when the operator's connection is gone, and its result stays until the next one starts.
+ * The task continues if the operator disconnects, and its result is kept until the next task starts.
  */
 
 import { errorMessageOf, StoreError } from '../../core/errors.ts';

@@ -2,7 +2,7 @@
  * Maintenance on an operator's request. `POST /debug/repair`, `/debug/scrub` and `/debug/compact` start
  * a task and answer at once; `GET` of the same path returns its progress and result.
  *
- * A repair compares records with every other owner that is up, in both directions, even where the sums
+ * A repair compares records with every other replica that is up, in both directions, even where the sums
  * already match. `{}` covers all partitions, `{"partition": 5}` or `{"key": "cart/1"}` one of them.
  * Only one task of each kind runs at a time.
  */
@@ -72,7 +72,7 @@ export function jobJson<Report>(
   return { number, state, error, ...(report === undefined ? {} : reportJson(report)) };
 }
 
-/** The progress of a repair with each other owner. */
+/** The progress of a repair with each other replica. */
 function repairJson(report: RepairReport): Record<string, unknown> {
   return {
     ok: report.peers.every((peer) => peer.state === 'done'),
@@ -92,7 +92,7 @@ function scrubReportJson(report: ScrubReport): Record<string, unknown> {
   return { records, bytes, corrupt, sum_mismatches: sumMismatches };
 }
 
-/** The scrubs of a node, under `/debug/persist`. */
+/** The scrub status in `/debug/persist`. */
 export function scrubJson({ periodMs, newest, completed }: ScrubStatus): Record<string, unknown> {
   const base = { days: periodMs / 86_400_000, completed };
   if (newest === undefined) return { ...base, state: 'idle' };

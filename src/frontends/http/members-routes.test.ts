@@ -77,7 +77,7 @@ test('a member joins, the plan says what moves, and only this plan is applied', 
   assert.equal((await ask(harness, 'POST', '/cluster/cancel', {})).status, 400);
 });
 
-test('the level rises when the operator says so, and a node that does not speak it may not join', async (t) => {
+test('an operator raises the compatibility level, and a node that does not support it cannot join', async (t) => {
   const harness = await startHarness(t);
   const before = await ask(harness, 'GET', '/cluster');
   const upgraded = await ask(harness, 'POST', '/cluster/upgrade');
@@ -85,7 +85,7 @@ test('the level rises when the operator says so, and a node that does not speak 
     [before.body.level, upgraded.status, upgraded.body],
     [1, 202, { version: 2, level: latestLevel }],
   );
-  // Release 0.1.0 says nothing of levels.
+  // Release 0.1.0 sends no compatibility level.
   const older = await ask(harness, 'POST', '/cluster/members', { members: [n4] });
   assert.equal(older.status, 400);
   assert.match(
@@ -129,7 +129,7 @@ test('settings of all nodes change by one request, and a node that joins gets th
   assert.deepEqual(await join('n5'), { n: 3 });
 });
 
-test('a body that is wrong is refused with its field, and other faults with their reason', async (t) => {
+test('an invalid body is refused with its field, and other errors with their reason', async (t) => {
   const harness = await startHarness(t);
   const wishes = (...all: readonly unknown[]): unknown => ({ wishes: all });
   const members = (...all: readonly unknown[]): unknown => ({ members: all });
@@ -171,7 +171,7 @@ test('a body that is wrong is refused with its field, and other faults with thei
 });
 
 // Orange-OpenSource/casskop#170
-test('two members that restart may come back with the address of each other', async (t) => {
+test('two restarting members may swap their addresses', async (t) => {
   const harness = await startHarness(t);
   const { node } = harness;
   const [peer] = node.peers();
@@ -194,7 +194,7 @@ test('without a majority the answer is 503 with the silent members', async (t) =
   assert.deepEqual(answer, { status: 503, body: { code: 'NO_MAJORITY', message: 'silent: n2, n3' } });
 });
 
-test('a member that nobody hears can be replaced, but has nothing to hand over', async (t) => {
+test('an unreachable member can be replaced, but cannot hand over its data', async (t) => {
   const harness = await startHarness(t);
   const { members } = harness.node;
   await ask(harness, 'POST', '/cluster/members', { members: [n4] });
@@ -223,7 +223,7 @@ test('lost members are given up without a vote, if the loss is accepted', async 
   );
 });
 
-test('workers of a node join with it, leave with it, and are replaced by as many', async (t) => {
+test('the workers of a node join and leave with it, and are replaced by the same number of workers', async (t) => {
   const harness = await startHarness(t);
   const workers = (node: string, count: number, zone?: string): unknown => ({
     members: Array.from({ length: count }, (_, index) => ({

@@ -1,11 +1,11 @@
 /**
- * `/cluster`: who is a member and who owns what, and changes of both while the cluster runs.
+ * `/cluster`: membership and partition ownership, and online changes to both.
  *
- * Members note wishes, `GET /cluster/plan` shows what they would move, and `POST /cluster/apply` begins exactly
- * that. A change is answered with 202 and the new version of the cluster record. It ends by itself, however long
- * its data take to move; `GET /cluster` tells how far it is.
+ * An operator stages membership changes ("wishes"), `GET /cluster/plan` shows which partitions they would move, and `POST
+ * /cluster/apply` starts exactly that plan. The reply to a change is 202 with the new version of the cluster record. The change
+ * completes automatically, however long the data takes to move; `GET /cluster` reports its progress.
  *
- * Workers of a node come and go together: a wish for the node is one for all of them.
+ * The workers of a node join and leave together: a staged change for the node applies to all its workers.
  */
 
 import * as z from 'zod';
@@ -34,13 +34,13 @@ import { errorReplyOf, httpStatusOf } from './error-reply.ts';
 import { checkCluster, clusterIdHeader, joiningMembers, spokenLevelHeader } from './joining-members.ts';
 import { json, route, routeWithBody, type Answer, type Route } from './route.ts';
 
-/** Facts for a joining node, besides the cluster record. */
+/** The settings and requirements for a joining node, besides the cluster record. */
 export interface JoinTerms {
   /** The settings that all nodes share, as fields of a nodes file. */
   readonly settings: Readonly<Record<string, unknown>>;
-  /** Whether peers only speak with a node that shows a certificate. */
+  /** Whether peers require a certificate. */
   readonly needsCertificate: boolean;
-  /** Whether users, or the certificates for clients, are in a nodes file that it must have too. */
+  /** Whether the joining node needs the nodes file, because it configures users or client TLS. */
   readonly needsNodesFile: boolean;
 }
 
@@ -174,8 +174,8 @@ export function membersRoutes({
 }
 
 /**
- * Throws `BAD_REQUEST` if a new node does not speak the level of the cluster. Releases that know of no levels don't say
- * what they speak, and refuse unknown fields. So it stands in a header.
+ * Throws `BAD_REQUEST` if a new node does not support the cluster's compatibility level. The level is sent in a header, because
+ * releases without compatibility levels refuse unknown fields. Those releases send no level.
  */
 function checkLevel({ level }: ClusterRecord, reply: ClientReply): void {
   const speaks = Number(reply.requestHeaders[spokenLevelHeader] ?? firstLevel);
@@ -202,7 +202,7 @@ function checkTerms(terms: JoinTerms, fields: z.infer<typeof joinBody>): void {
   }
 }
 
-/** 409 means that the cluster has changed meanwhile, or changes now. */
+/** Runs a cluster change and replies with 202. 409 means that the cluster has changed meanwhile, or a change is in progress. */
 export async function answerChange(
   reply: ClientReply,
   change: () => Promise<object>,
@@ -218,7 +218,7 @@ export async function answerChange(
   }
 }
 
-/** Throws `BAD_REQUEST` if the other owners of some partition may lack writes. */
+/** Throws `BAD_REQUEST` if the remaining replicas of some partition may lack writes. */
 function refuseLoss({ owners }: ClusterRecord, lost: readonly NodeId[], quorum: QuorumSettings): void {
   const partitions = owners.flatMap((owning, partition) => {
     const left = owning.filter((owner) => !lost.includes(owner)).length;
@@ -234,7 +234,7 @@ function versionOf({ version }: ClusterRecord): { readonly version: number } {
   return { version };
 }
 
-/** The wishes for all workers of the named nodes. Throws `BAD_REQUEST`; unknown ids are left to the members. */
+/** Expands staged changes to all workers of the named nodes. Throws `BAD_REQUEST`; unknown ids are refused later. */
 function wishesOf(
   record: ClusterRecord,
   wishes: readonly WishFields[],
@@ -253,7 +253,7 @@ function wishesOf(
       }
       return workers.map((worker, index): [NodeId, MemberWish] => {
         const replacedBy = successors[index];
-        // Only a member that is still there can hand over what it has.
+        // Only a member that is up can hand over its data.
         const going = go ?? (replacedBy === undefined ? undefined : isAlive(worker) ? 'leave' : 'remove');
         if (going === 'leave' && !isAlive(worker) && record.members.some((member) => member.id === worker)) {
           throw badRequest(
@@ -276,7 +276,7 @@ function workersOf({ members, removed = [] }: ClusterRecord, name: string): read
       `${name} is a worker of ${named.node}: name ${named.node}, since its workers come and go together`,
     );
   }
-  // One that was removed already may be given up for good.
+  // A member that was already removed can still be given up permanently.
   const workers = [...members, ...removed].filter((member) => member.id === name || member.node === name);
   return workers.length === 0 ? [name as NodeId] : workers.map((member) => member.id);
 }
@@ -326,7 +326,7 @@ function clusterJson(
   };
 }
 
-/** The shared settings as a nodes file would tell them now. */
+/** The current cluster-wide settings, in the format of a nodes file. */
 function withAgreed(
   { siblings, groups, ...others }: JoinTerms['settings'],
   { settings }: ClusterRecord,
@@ -341,7 +341,7 @@ function withAgreed(
   };
 }
 
-/** The settings in force, and which of them the members have agreed on: nodes files tell the others. */
+/** The effective settings, and which of them are stored in the cluster record. The rest come from nodes files. */
 function settingsJson({ record, settings }: Pick<MembersApi, 'record' | 'settings'>): object {
   return {
     settings: { siblings: siblingsJson(settings.siblings), groups: settings.groups },
@@ -394,13 +394,13 @@ function planJson(node: NodeApi): object {
   };
 }
 
-/** Bytes that a partition takes on this disk on average; undefined if it has none. */
+/** The average size of a partition on this node's disk; undefined if the node owns no partition. */
 function partitionBytes(node: NodeApi): number | undefined {
   const own = node.ring().partitionsPerNode.find((owner) => owner.id === node.id)?.partitions ?? 0;
   return own === 0 ? undefined : node.storage().liveBytes / own;
 }
 
-/** Partitions that get several new owners at once. Requests there may have to wait until they are filled. */
+/** Counts the partitions that get several new owners at once. Requests for them may have to wait until the data has arrived. */
 function crowdedIn({ owners }: ClusterRecord, plan: Plan): number {
   return plan.owners.filter(
     (after, partition) => after.filter((owner) => owners[partition]?.includes(owner) !== true).length > 1,

@@ -30,7 +30,7 @@ async function listen(
   };
 }
 
-test('messages come as events, text as text and other bytes in base64', async (context) => {
+test('pub/sub messages arrive as events: text as text, and other bytes in base64', async (context) => {
   const harness = await startHarness(context);
   const next = await listen(context, `${urlOf(harness)}/messages?channel=new+york&pattern=ch%61t/*`);
   assert.equal(await next(), ': subscribed');
@@ -43,7 +43,7 @@ test('messages come as events, text as text and other bytes in base64', async (c
   assert.equal(await next(), 'data: {"channel":"chat/1","pattern":"chat/*","message_base64":"/w=="}');
 });
 
-test('a request that names no channel, or something else, is told what there is', async (context) => {
+test('a request without a channel, or with an unknown parameter, is told the valid parameters', async (context) => {
   const harness = await startHarness(context);
   for (const [method, query] of [
     ['GET', ''],
@@ -60,7 +60,7 @@ test('a request that names no channel, or something else, is told what there is'
   assert.equal(harness.node.messages.count('channels'), 0);
 });
 
-test('users have the channels of their right, and lose a stream with it', async (context) => {
+test('users may use only their permitted channels, and a stream closes when the permission is revoked', async (context) => {
   const { access } = accessWith({ ada: { channels: ['chat/'] }, bob: { write: [''] } });
   const harness = await startHarness(context, { access });
   const as = (user: string): Record<string, string> => ({ authorization: `Bearer ${user}-token` });
@@ -88,7 +88,7 @@ test('users have the channels of their right, and lose a stream with it', async 
   await assert.rejects(next());
 });
 
-test('a client goes on at another node when its node stops, and tells that it was away', async (context) => {
+test('a subscriber fails over when its node stops, and reports the gap', async (context) => {
   const [first, second] = [await startHarness(context), await startHarness(context)];
   const db = connect([urlOf(first), urlOf(second)], {
     environment: {

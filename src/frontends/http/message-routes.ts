@@ -1,10 +1,10 @@
 /**
- * `/messages`: the messages of channels, as `PUBLISH` and `SUBSCRIBE` of Redis have them.
+ * `/messages`: pub/sub over HTTP, on the same channels as Redis' `PUBLISH` and `SUBSCRIBE`.
  *
  *   POST /messages?channel=news                       the body is the message; answers {"delivered":2}
  *   GET  /messages?channel=news&pattern=chat/*        server-sent events, each with the JSON of one message
  *
- * A stream begins with a comment once its subscriptions hold.
+ * A stream starts with a comment once its subscriptions are active.
  */
 
 import { badRequest, StoreError } from '../../core/errors.ts';
@@ -27,7 +27,7 @@ interface MessageRoutesOptions {
   readonly valueBytesMax: number;
 }
 
-/** The names of a query. Channels and patterns are any bytes. */
+/** The channels and patterns in a query. Both may be any bytes. */
 interface Names {
   readonly channels: readonly Uint8Array[];
   readonly patterns: readonly Uint8Array[];
@@ -58,9 +58,9 @@ export function messageRoutes(
   ];
 }
 
-/** How a stream shows messages. */
+/** How a stream formats pub/sub messages. */
 export interface StreamForm {
-  /** The first bytes of the stream, sent once its subscriptions hold. */
+  /** The first bytes of the stream, sent once its subscriptions are active. */
   readonly beginning: string;
   /** Streams that have the same function share its result. */
   readonly eventOf: (message: ChannelMessage, pattern: Uint8Array | undefined) => Uint8Array;
@@ -106,7 +106,7 @@ export class MessageStreams {
         unsubscribe();
         throw error;
       }
-      // The head of the answer confirms the subscriptions.
+      // The response headers confirm the subscriptions, so they are held back until the subscriptions are active.
       const subscribed = messages.whenSubscribed();
       if (subscribed !== undefined) reply.req.socket.cork();
       void subscribed?.then(() => reply.req.socket.uncork());
@@ -119,7 +119,7 @@ export class MessageStreams {
     message: ChannelMessage,
     pattern: Uint8Array | undefined,
   ): Uint8Array {
-    // A message is delivered to one pattern after the other.
+    // A message is delivered pattern by pattern, so only the current pattern's events are cached.
     const events = this.#events.get(message)?.filter((event) => event.pattern === pattern) ?? [];
     const known = events.find((event) => event.form === form);
     const bytes = known?.bytes ?? form(message, pattern);
@@ -127,7 +127,7 @@ export class MessageStreams {
     return bytes;
   }
 
-  /** Whether the client may listen to these, by the users of today. */
+  /** Whether the client may subscribe to these channels and patterns, by its current permissions. */
   #areAllowed(reply: ClientReply, { channels, patterns }: Names): boolean {
     const { users } = this.#options.access;
     if (users === undefined) return true;
@@ -149,7 +149,7 @@ function eventOf({ channel, content }: ChannelMessage, pattern: Uint8Array | und
   return Buffer.from(`data: ${JSON.stringify(fields)}\n\n`);
 }
 
-/** Text as it is, and other bytes in base64 under another name. */
+/** A field with the bytes as text, or as `<name>_base64` if they are not UTF-8. */
 function fieldOf(name: string, bytes: Uint8Array): Record<string, string> {
   const text = utf8TextOf(bytes);
   return text === undefined ? { [`${name}_base64`]: encodeBase64(bytes) } : { [name]: text };
@@ -162,7 +162,7 @@ function namesIn(query: string): Names {
   for (const part of query.split('&')) {
     const equals = part.indexOf('=');
     const [name, value] = [part.slice(0, Math.max(equals, 0)), part.slice(equals + 1)];
-    // Forms and libraries write a blank as a plus.
+    // Forms and libraries encode a space as a plus.
     const bytes = percentDecode(value.replaceAll('+', ' '));
     if (name === 'channel') channels.push(bytes);
     else if (name === 'pattern') patterns.push(bytes);

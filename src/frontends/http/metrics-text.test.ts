@@ -53,7 +53,7 @@ test('each metric has its help, its type and then its samples, as Prometheus wan
   for (const { name, type } of metrics) assert.equal(name.endsWith('_total'), type === 'counter', name);
 });
 
-test('times are histograms in seconds, by operation and outcome', () => {
+test('durations are histograms in seconds, by operation and outcome', () => {
   const node = new MemoryNode();
   node.durations.ofRead({ kind: 'missing', digest: undefined, answered: 2, required: 2 }).add(0.75);
   node.durations.ofWrite({ kind: 'refused', code: 'CLOCK_SKEW', message: '' }).add(7_000);
@@ -76,7 +76,7 @@ test('times are histograms in seconds, by operation and outcome', () => {
   }
 });
 
-test('what an operator is woken for is there, also while it is 0', () => {
+test('the metrics that alerts use are present even while they are 0', () => {
   const node = new MemoryNode();
   node.counters = () => ({ 'puts.unknown': 3, 'admission.refused.late': 5, 'admission.refused.full': 2 });
   const names = [
@@ -115,7 +115,7 @@ test('what an operator is woken for is there, also while it is 0', () => {
   ]);
 });
 
-test('a partition whose deletes were never forgotten lags from the start of the node', () => {
+test('a partition without a tombstone floor lags from the start of the node', () => {
   const node = new MemoryNode();
   const floor = node.floor();
   node.floor = () => ({ ...floor, partitions: floor.partitions.filter(({ floorMs }) => floorMs === 0) });
@@ -124,7 +124,7 @@ test('a partition whose deletes were never forgotten lags from the start of the 
   assert.deepEqual(linesAbout(linesOf(node, { process: undefined }), lag), []);
 });
 
-test('a metric without a value is left out, and a label keeps its line whatever it contains', () => {
+test('a metric without a value is omitted, and a label is escaped so that it stays on one line', () => {
   const process = { ...processFigures, disk: undefined, version: 'a"b\\c\nd' };
   const lines = linesOf(new MemoryNode(), { process });
   assert.deepEqual(linesAbout(lines, 'mini_dynamo_disk_free_bytes'), []);
@@ -133,7 +133,7 @@ test('a metric without a value is left out, and a label keeps its line whatever 
   ]);
 });
 
-test('how far two regions are behind one another is what GET /cluster/regions tells', async () => {
+test('the region lag metrics match GET /cluster/regions', async () => {
   const node = new MemoryNode();
   const lines = (): readonly string[] =>
     linesOf(node).filter((line) => line.startsWith('mini_dynamo_region_'));

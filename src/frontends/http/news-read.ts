@@ -1,6 +1,6 @@
 /**
- * A `GET` with `Prefer: wait=2` (RFC 7240) waits for news: if all that it could answer is 304, or 404, it answers when
- * that changes, or after so many seconds. So a client that watches a key hears of each change at once, through any node.
+ * Long polling. A `GET` with `Prefer: wait=2` (RFC 7240) that would return 304 or 404 waits until the key changes, for at most that
+ * many seconds. So a client that watches a key learns of each change at once, through any node.
  */
 
 import type { IncomingHttpHeaders } from 'node:http';
@@ -13,7 +13,7 @@ import type { FrontendLoad } from './key-exchange.ts';
 
 const { watchedKeysMax } = heapBudgetsFor();
 
-/** How long a request wants to wait, within the limit; 0 for one that doesn't. */
+/** The wait that a request asks for, capped at the limit; 0 if it asks for none. */
 export function waitMsOf({ prefer }: IncomingHttpHeaders): number {
   if (prefer === undefined) return 0;
   const text = Array.isArray(prefer) ? prefer.join() : prefer;
@@ -21,13 +21,13 @@ export function waitMsOf({ prefer }: IncomingHttpHeaders): number {
   return Math.min(Number(seconds ?? 0) * 1_000, clientLimits.newsWaitMsMax);
 }
 
-/** One read of the key, and how the next change of it shows. */
+/** The result of one read of the key, with the data needed to detect the next change. */
 export interface Look<Outcome> {
   readonly outcome: Outcome;
   readonly isNews: boolean;
-  /** Without it the key is read once more at first. */
+  /** The version to watch from. Without it, the watch starts with one more read. */
   readonly version?: VersionDigest | undefined;
-  /** When the value expires, which writes no version; 0 for never. */
+  /** When the value expires; 0 for never. Expiry writes no version, so it needs a timer. */
   readonly expiresAtMs?: number | undefined;
 }
 
@@ -37,7 +37,7 @@ interface NewsWanted<Outcome> {
   readonly look: () => Promise<Look<Outcome>>;
 }
 
-/** Looks until there are news, the time is over, or the client has gone. */
+/** Reads the key until it has changed, the wait times out, or the client disconnects. */
 export async function readNews<Outcome>(
   node: Pick<NodeApi, 'watch' | 'watchedKeys' | 'wallNow'>,
   { key, client }: KeyRequest,
@@ -60,11 +60,11 @@ export async function readNews<Outcome>(
       if (expiresInMs > 0 && expiresInMs < waitMs) timers.push(setTimeout(lookAgain, expiresInMs));
       if (node.watchedKeys() < watchedKeysMax) endWatch ??= node.watch(key, version, lookAgain);
       if (isDue) continue;
-      // Any number of clients may wait, and keep no request out.
+      // Waiting clients do not count toward the request limit, so they cannot lock out other requests.
       load.requests--;
       await new Promise<void>((resolve) => (wake = resolve));
       load.requests++;
-      // A watch misses no change, so this read still holds. A node without room for one reads again at the end.
+      // A watch misses no change, so the last read is still current. If the watch limit was reached, read again instead.
       if (!isDue && endWatch !== undefined) return outcome;
     }
   } finally {

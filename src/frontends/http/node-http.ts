@@ -1,6 +1,6 @@
 /**
- * The parts of `node:http` that the server needs. An `import` of that module loads all that it names, WebSockets and `fetch` too,
- * which takes a fifth of the start of a node.
+ * The parts of `node:http` that the server needs. An `import` would load all the module's exports, including WebSockets and
+ * `fetch`, which takes a fifth of a node's startup time.
  */
 
 export const { createServer, ServerResponse, STATUS_CODES } = process.getBuiltinModule('node:http');

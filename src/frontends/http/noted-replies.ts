@@ -1,4 +1,4 @@
-/** Notes the requests for keys that failed or took long, and who wrote which key, as their replies leave. */
+/** Records failed and slow requests for keys, and the writer of each key, when their replies are sent. */
 
 import type { IncomingHttpHeaders } from 'node:http';
 import { tokenOf, type Token } from '../../core/ring/token.ts';
@@ -30,7 +30,7 @@ const shownOption = /^(?:r|w|mode|timeout|ttl|expires_at|add|least|read|regions|
 export class NotedReplies {
   readonly #recent: RecentRequests;
   readonly #activity: KeyActivity;
-  /** By the headers of a client, which a connection keeps from one request to the next. */
+  /** Client names, cached by the headers object, which a connection reuses between requests. */
   readonly #names = new WeakMap<IncomingHttpHeaders, string>();
 
   constructor({ recent, activity }: { readonly recent: RecentRequests; readonly activity: KeyActivity }) {
@@ -85,14 +85,14 @@ export class NotedReplies {
     };
   }
 
-  /** The user, or the program that the client names, or its address. */
+  /** The user's name, or else the program in `User-Agent`, or else the client's address. */
   #nameOf({ user, requestHeaders, remoteAddress }: AnsweredRequest): string {
     if (user?.isForStrangers === false) return user.name;
     let name = this.#names.get(requestHeaders);
     if (name === undefined) {
       const { 'user-agent': agent = '' } = requestHeaders;
       name = agent.startsWith('Mozilla/') ? 'a browser' : (agent.split(/[ /]/, 1)[0] ?? '');
-      // So many programs run on Node that the word tells none apart.
+      // Too many programs run on Node for this name to identify a client.
       if (/^(?:|node|undici)$/.test(name)) name = remoteAddress;
       this.#names.set(requestHeaders, name);
     }
@@ -111,12 +111,15 @@ function failureOf(request: AnsweredRequest, { code, message, details = {} }: Er
   return { code, message, outcome, acknowledged, required };
 }
 
-/** Whether a request is about keys. An open console looks at keys all the time, and its failures would hide those of clients. */
+/**
+ * Whether a request is a client's request for keys. The console's polling is excluded, since its failures would crowd out the
+ * clients' failures.
+ */
 function isOfClient(url: string): boolean {
   return url.startsWith('/k') && !/^\/keys\/(?:tree|about|activity)\b/.test(url);
 }
 
-/** Whether the client asked to wait for news. */
+/** Whether the request is a long poll. */
 function isWaiting({ requestHeaders }: AnsweredRequest): boolean {
   return requestHeaders['prefer'] !== undefined;
 }

@@ -5,7 +5,7 @@ import { startHarness } from '../../../test/support/frontends/test-harness.ts';
 import type { OpenApi } from './openapi.ts';
 import { descriptions } from './route-descriptions.ts';
 
-test('every route is in the document, with what it is for, its body and its answer', async (t) => {
+test('every route is in the document, with its summary, body and response', async (t) => {
   const { request, frontend } = await startHarness(t, {
     redis: { commands: [], run: () => Promise.resolve(Buffer.alloc(0)) },
   });

@@ -1,8 +1,8 @@
 /**
- * The HTTP API as OpenAPI 3.1, for generators of clients and for people: `/openapi.json`, and the same as a page at `/openapi`.
+ * The HTTP API as OpenAPI 3.1: `/openapi.json` for client generators, and `/openapi` as an HTML page.
  *
- * It is printed from the table of routes: their paths, permissions and bodies. `route-descriptions.ts` adds what a route is for,
- * and `answer-table.ts` its answer. Only `/kv` is no route of the table.
+ * The document is generated from the route table: paths, permissions and bodies. `route-descriptions.ts` adds the summaries, and
+ * `answer-table.ts` the response schemas. Only `/kv` is not in the route table.
  */
 
 import * as z from 'zod';
@@ -18,7 +18,7 @@ type Json = Readonly<Record<string, unknown>>;
 
 const answers: Readonly<Partial<Record<string, z.ZodType>>> = answerTable;
 
-/** Routes that show the others. */
+/** The routes that serve the API description. */
 export function openApiRoutes(
   routes: () => readonly Route[],
   processFigures: (() => Promise<ProcessFigures>) | undefined,
@@ -26,7 +26,7 @@ export function openApiRoutes(
   let made: Promise<OpenApi> | undefined;
   const make = async (): Promise<OpenApi> =>
     openApiOf(routes(), (await processFigures?.())?.version ?? 'unknown');
-  // Anybody may ask, and making it takes tens of milliseconds.
+  // The document is cached: it needs no authentication, and takes tens of milliseconds to build.
   const present = (): Promise<OpenApi> => (made ??= make());
   return [
     route('GET /openapi.json', 'none', async () => json(await present())),
@@ -125,7 +125,7 @@ function operationOf(
   };
 }
 
-/** A generated client reads the first media type of a response, so that is the one which comes without an `Accept` header. */
+/** A generated client uses the first media type of a response, so the type sent without an `Accept` header comes first. */
 function responsesOf(path: string, { answer, status = 200, others = {}, isProbe }: Description): object {
   const isForRedis = isRedisPath(path);
   const schema = { $ref: `#/components/schemas/${isForRedis ? 'RedisError' : 'Error'}` };
@@ -199,13 +199,13 @@ function parametersOf(place: 'query' | 'header', schema: z.ZodObject | undefined
   });
 }
 
-/** As it is sent. What a schema checks beyond the type has no place there. */
+/** The JSON Schema of the input form. Checks that JSON Schema cannot express are omitted. */
 function jsonSchemaOf(schema: z.ZodType): Record<string, unknown> {
   const { $schema: _, ...type } = z.toJSONSchema(schema, { io: 'input', unrepresentable: 'any' });
   return type;
 }
 
-/** The document for people. */
+/** Renders the document as HTML. */
 function pageOf({ paths }: OpenApi): Answer {
   const rows = Object.entries(paths).flatMap(([path, methods]) =>
     Object.entries(methods).map(([method, { summary, ...details }]) => {

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { accessWith } from '../../../test/support/access/known-users.ts';
 import { startHarness } from '../../../test/support/frontends/test-harness.ts';
 
-test('the log names who changes or copies everything, and no key', async (context) => {
+test('the log names the user who changes or copies the whole store, and no key', async (context) => {
   const { access, logged } = accessWith({ ops: { isAdmin: true } });
   const harness = await startHarness(context, { access });
   const headers = { Authorization: 'Bearer ops-token' };

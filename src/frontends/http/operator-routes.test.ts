@@ -55,7 +55,7 @@ test('ready says which quorum cannot be met', async (t) => {
   assert.deepEqual(JSON.parse(reply.body.toString()), node.readyNow);
 });
 
-test('a node says whether it may be restarted, and what for it has to wait', async (t) => {
+test('a node reports whether it may be restarted, and what it is waiting for', async (t) => {
   const { request, node } = await startHarness(t);
   const yes = await request('GET', '/spare');
   assert.equal(yes.status, 200);
@@ -70,7 +70,7 @@ test('a node says whether it may be restarted, and what for it has to wait', asy
   });
 });
 
-test('keys are listed page by page, by prefix where that is asked for', async (t) => {
+test('keys are listed page by page, optionally by prefix', async (t) => {
   const harness = await startHarness(t);
   for (const path of ['cart/1', 'cart/2', 'a%FF', 'b'])
     await harness.request('PUT', `/kv/${path}`, { body: '' });
@@ -100,7 +100,7 @@ test('keys are listed page by page, by prefix where that is asked for', async (t
   assert.equal((await harness.request('GET', '/keys')).status, 503);
 });
 
-test('a record is inspected as it lies on this node, tombstones included', async (t) => {
+test('a record is inspected as it is stored on this node, tombstones included', async (t) => {
   const harness = await startHarness(t);
   assert.deepEqual(await posted(harness, '/internal/get', { key: 'k' }), { found: false });
   await harness.request('PUT', '/kv/k?ttl=1000', { body: 'hi', headers: { 'Content-Type': 'text/x' } });
@@ -151,7 +151,7 @@ test('a hint put by inspection is kept for its target', async (t) => {
   assert.equal(harness.node.records.size, 0);
 });
 
-test('wrong input names its field and changes nothing', async (t) => {
+test('invalid input names its field and changes nothing', async (t) => {
   const harness = await startHarness(t);
   const record = { key: 'k', value: 'aGk=', ts: 2000, writer_id: 'n2' };
   const cases: [string, unknown, RegExp][] = [
@@ -193,7 +193,7 @@ test('wrong input names its field and changes nothing', async (t) => {
   assert.equal(harness.node.records.size + harness.node.hinted.length, 0);
 });
 
-test('a wrong request is told as JSON to those who accept it', async (t) => {
+test('an invalid request gets a JSON error if the client accepts JSON', async (t) => {
   const { request } = await startHarness(t);
   const reply = await request('POST', '/internal/get', { body: '{"key":5}', headers: json });
   assert.equal(reply.status, 400);
@@ -276,7 +276,7 @@ test('the ring shows who owns a key of any bytes', async (t) => {
   }
 });
 
-test('the pages of the Go demo keep their names', async (t) => {
+test('the routes of the Go demo keep their names', async (t) => {
   const paths = { log: '/data/n1/log', snapshot: '/data/n1/checkpoint', hints: '/data/n1/hints' };
   const harness = await startHarness(t, { paths });
   const names = async (target: string): Promise<string[]> =>
@@ -307,7 +307,7 @@ test('the pages of the Go demo keep their names', async (t) => {
   assert.equal(hints['wal'], paths.hints);
 });
 
-test('the load shows what is under way and waits, what may, and what was refused', async (t) => {
+test('/debug/load shows running, queued and refused requests, and the limit', async (t) => {
   const harness = await startHarness(t);
   harness.node.counters = () => ({
     'admission.queued': 40,
@@ -331,7 +331,7 @@ test('the load shows what is under way and waits, what may, and what was refused
   });
 });
 
-test('the metrics have every counter, and what is under way', async (t) => {
+test('the metrics include every counter, and the requests in flight', async (t) => {
   const { request, node } = await startHarness(t);
   node.counters = () => ({ 'puts.acknowledged': 7, 'admission.refused.late': 5 });
   const reply = await request('GET', '/metrics');
@@ -351,7 +351,7 @@ test('the metrics have every counter, and what is under way', async (t) => {
   );
 });
 
-test('the stability floor shows how far it has come, and what holds it', async (t) => {
+test('/debug/floor shows the tombstone floor, and what holds it back', async (t) => {
   const page = (await get(await startHarness(t), '/debug/floor')) as Record<string, unknown>;
   assert.deepEqual(page, {
     promise_ms: 2_000,
@@ -367,7 +367,7 @@ test('the stability floor shows how far it has come, and what holds it', async (
   });
 });
 
-test('anti-entropy shows its last round, each other owner, and what this node can vouch for', async (t) => {
+test('/debug/ae shows the last anti-entropy session, each other replica, and whether this node vouches', async (t) => {
   const page = (await get(await startHarness(t), '/debug/ae')) as Record<string, unknown>;
   assert.deepEqual(page, {
     enabled: true,
@@ -417,7 +417,7 @@ test('anti-entropy shows its last round, each other owner, and what this node ca
   });
 });
 
-/** Waits until a task has ended. */
+/** Waits until a task has finished. */
 async function ended(harness: Harness, target: string): Promise<unknown> {
   for (;;) {
     const job = (await get(harness, target)) as { state: string };
@@ -425,7 +425,7 @@ async function ended(harness: Harness, target: string): Promise<unknown> {
   }
 }
 
-test('a repair is about everything, a partition, or the partition of a key', async (t) => {
+test('a repair covers all partitions, one partition, or the partition of a key', async (t) => {
   const harness = await startHarness(t);
   assert.deepEqual(await get(harness, '/debug/repair'), { number: 0, state: 'idle', error: '' });
   for (const body of [{}, { partition: 9 }, { key: 'a' }]) {
@@ -444,7 +444,7 @@ test('a repair is about everything, a partition, or the partition of a key', asy
   }
 });
 
-test('long work is begun once at a time, shows how far it is, and says why it failed', async (t) => {
+test('maintenance tasks run one at a time, and report their progress and errors', async (t) => {
   const harness = await startHarness(t);
   const work = openPromise<void>();
   harness.node.work = work.promise;
@@ -478,7 +478,7 @@ test('long work is begun once at a time, shows how far it is, and says why it fa
   });
 });
 
-test('why tells what each node holds of a key, what is on its way, and how it came', async (t) => {
+test("/debug/why reports each node's copy of a key, the pending hints, and how each copy arrived", async (t) => {
   const harness = await startHarness(t);
   const fixed = {
     group: null,
@@ -537,7 +537,7 @@ test('why tells what each node holds of a key, what is on its way, and how it ca
   }
 });
 
-test('peers are listed with what is known of them', async (t) => {
+test('peers are listed with their status', async (t) => {
   assert.deepEqual(await get(await startHarness(t), '/debug/peers'), {
     id: 'n1',
     incarnation: 7,
@@ -580,7 +580,7 @@ test('/debug/peers shows the expiry of the certificates and the encrypted peers'
   assert.match(body.toString(), /^mini_dynamo_client_certificate_expires_timestamp_seconds 5$/m);
 });
 
-test('an unknown path is not found, a known one tells its methods', async (t) => {
+test('an unknown path is not found, and a known path lists its methods', async (t) => {
   const { request } = await startHarness(t);
   for (const target of ['/', '/kvx', '/health/', '/Health', '/%68ealth', '/internal', '/metrics/']) {
     const reply = await request('GET', target, { headers: json });
@@ -595,7 +595,7 @@ test('an unknown path is not found, a known one tells its methods', async (t) =>
   assert.equal(keys.headers['allow'], 'POST, OPTIONS');
 });
 
-test('a failing handler is answered and logged, without its innards', async (t) => {
+test('a failing handler is logged, and its reply reveals no internals', async (t) => {
   const { request, node, logged } = await startHarness(t);
   node.peers = () => {
     throw new TypeError('secret detail');

@@ -1,7 +1,7 @@
 /**
- * Serves every path on the client port outside `/kv`: the list of all routes, and what they have in common.
+ * The router for every path on the client port outside `/kv`: the list of routes, and their shared request handling.
  *
- * Bodies keep to the limits and timeouts of the node, and errors have the same formats as those of `/kv`.
+ * Bodies are subject to the node's limits and timeouts, and errors have the same formats as for `/kv`.
  */
 
 import { badRequest, StoreError } from '../../core/errors.ts';
@@ -132,7 +132,7 @@ export class OperatorRoutes {
     return this.#methodsOf(path)?.get(method)?.permission;
   }
 
-  /** By method. A route whose path ends with a star serves all paths below that have none of their own. */
+  /** The routes of a path, by method. A route that ends with `*` serves all paths below it that have no route of their own. */
   #methodsOf(path: string): ReadonlyMap<string, Route> | undefined {
     let methods = this.#routes.get(path);
     for (
@@ -175,11 +175,11 @@ export class OperatorRoutes {
       body = await this.#bodyOf(route, reply, held);
     } catch (error) {
       const refusal = this.#describe(error);
-      // A 4xx says by itself that nothing was done.
+      // A 4xx status already implies that nothing was done.
       return httpStatusOf(refusal.code).status < 500 ? reply.refuse(refusal) : refuseUndone(reply, refusal);
     }
     if (isAct(route)) {
-      // Members and their addresses are no secret; other words of a body may be keys.
+      // Member ids and addresses are safe to log; other bodies may contain keys.
       const what = route.name.includes(' /cluster/') && body !== null ? ` ${JSON.stringify(body)}` : '';
       const [user, address] = [reply.user?.name, reply.remoteAddress];
       this.#options.access.asked({ user, address, act: `${route.name}${what.slice(0, 500)}` });
@@ -218,7 +218,7 @@ export class OperatorRoutes {
   }
 }
 
-/** Whether a request concerns the whole store or its members, and so belongs into the log with its sender. */
+/** Whether a request affects the whole store or its membership, and so must be logged with its sender. */
 function isAct({ name }: Route): boolean {
   return /^(POST|DELETE) \/(debug|cluster)\//.test(name);
 }

@@ -1,6 +1,6 @@
 /**
- * The files of the console and the playground, which are built (scripts/pages-bundle.mjs). A package brings them. In a checkout
- * they are bundled at the first request, in well under a second, and kept.
+ * The bundled files of the console and the playground (scripts/pages-bundle.mjs). The npm package ships them. In a checkout they
+ * are bundled on the first request, in well under a second, and cached.
  */
 
 import { existsSync } from 'node:fs';
@@ -10,7 +10,7 @@ import { StoreError } from '../../core/errors.ts';
 export type Page = 'console' | 'playground';
 type Files = ReadonlyMap<string, Uint8Array>;
 
-/** Lies in `dist`, so a checkout has none beside its sources. */
+/** This folder exists only in `dist`, not in a checkout's sources. */
 const built = new URL('../../static/', import.meta.url);
 const bundler = new URL('../../../scripts/pages-bundle.mjs', import.meta.url);
 

@@ -58,7 +58,7 @@ describe('who may use a node on the loopback', () => {
     });
   }
 
-  test('a node that others can reach has any name, and refuses foreign pages too', () => {
+  test('a node that listens beyond loopback accepts any host name, and still refuses cross-origin pages', () => {
     assert.equal(foreignPageFault({ host: 'kv.example.org', ...browser }, undefined), undefined);
     assert.ok(foreignPageFault({ host: 'kv.example.org', origin: 'http://evil.example' }, undefined));
   });
@@ -73,7 +73,7 @@ describe('who may use a node on the loopback', () => {
   });
 });
 
-test('what a browser may have sent never takes the fast path', () => {
+test('a request that may come from a browser never takes the fast path', () => {
   const reads = (headers: string): boolean =>
     new PlainRequestReader().read(Buffer.from(`GET /kv/a HTTP/1.1\r\nHost: h\r\n${headers}\r\n`)) !==
     undefined;
@@ -88,7 +88,7 @@ test('what a browser may have sent never takes the fast path', () => {
   }
 });
 
-test('a foreign page reaches no route, and a refused write was not applied', async (t) => {
+test('a cross-origin page reaches no route, and a refused write was not applied', async (t) => {
   const { node, request } = await startHarness(t);
   const routes = [
     ...[
@@ -118,7 +118,7 @@ test('a foreign page reaches no route, and a refused write was not applied', asy
   assert.match(refusal.body.toString(), /"code":"FOREIGN_PAGE".*evil\.example.*"outcome":"not-applied"/);
 });
 
-test('a connection that served a program refuses the foreign page that comes next', async (t) => {
+test('a connection that served a non-browser client still refuses a later cross-origin request', async (t) => {
   const { connect } = await startHarness(t, { loopbackNames: [] });
   const client = await connect();
   client.send(requestText('PUT', '/kv/a', { body: 'x' }));

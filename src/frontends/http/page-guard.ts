@@ -1,19 +1,19 @@
 /**
- * Keeps pages of other origins away from the store: a browser would let them send requests to a node that it
- * can reach, also to one on the user's own machine.
+ * Refuses cross-origin requests. A browser lets any page send requests to any node that the browser can reach, including a node on
+ * the user's own machine.
  *
- * A browser names the sender in `Sec-Fetch-Site`, which proxies pass on. To plain `http` addresses other than
- * the machine itself it sends no such header; there `Origin` has to name the node's own `Host`. Against a name
- * that an attacker points at 127.0.0.1 (DNS rebinding) neither helps, since page and node then share an origin:
- * a node that only its own machine can reach refuses browsers that know it by a foreign name.
+ * A browser describes the sender in `Sec-Fetch-Site`, which proxies pass on. It omits that header for plain `http` addresses other
+ * than loopback; then `Origin` must match the `Host` header. Neither check stops DNS rebinding, where an attacker points a name at
+ * 127.0.0.1, since page and node then share an origin. So a node that listens only on loopback refuses browser requests for unknown
+ * host names.
  *
- * Programs send none of these headers, so nothing changes for them.
+ * Clients other than browsers send none of these headers, and are not affected.
  */
 
 import type { IncomingHttpHeaders } from 'node:http';
 import type { ErrorReply } from './error-reply.ts';
 
-/** Why this request is refused; undefined for a program, a person and the node's own pages. */
+/** Why this request is refused; undefined for non-browser clients, typed URLs and the node's own pages. */
 export function foreignPageFault(
   headers: IncomingHttpHeaders,
   /** The configured names of a node that listens on the loopback only; undefined for any other node. */
@@ -41,8 +41,8 @@ export function foreignPageFault(
 }
 
 /**
- * Whether a browser can have sent this request. A page can hide all but two things: every browser sends
- * `Accept-Language`, and no page can add a `Sec-` header. The `fetch` of Node sends `Sec-Fetch-Mode` alone.
+ * Whether a browser may have sent this request. A page cannot hide two facts: every browser sends `Accept-Language`, and no page
+ * can add a `Sec-` header. Node's `fetch` sends `Sec-Fetch-Mode` without `Sec-Fetch-Site`.
  */
 export function mayBeBrowser(headers: IncomingHttpHeaders): boolean {
   if (headers.origin !== undefined || headers['sec-fetch-site'] !== undefined) return true;
@@ -50,8 +50,8 @@ export function mayBeBrowser(headers: IncomingHttpHeaders): boolean {
 }
 
 /**
- * Whether a foreign page can have caused this `GET` or `HEAD`. An image, a link or a prefetch does not name its page, so that holds
- * for every such request of a browser.
+ * Whether a cross-origin page may have caused this `GET` or `HEAD`. An image, a link or a prefetch does not name its page, so this
+ * is true for every `GET` or `HEAD` from a browser.
  */
 export function mayBeForged(method: string | undefined, headers: IncomingHttpHeaders): boolean {
   if (method !== 'GET' && method !== 'HEAD') return false;
@@ -62,14 +62,14 @@ export function mayBeForged(method: string | undefined, headers: IncomingHttpHea
   return mayBeBrowser(headers) || purpose !== undefined || /Gecko|AppleWebKit|Trident/.test(agent);
 }
 
-/** Whether a host, without brackets, is this machine as seen by itself. */
+/** Whether a host name, without brackets, refers to loopback. */
 export function isLoopbackName(name: string): boolean {
   return (
     name === 'localhost' || name.endsWith('.localhost') || name === '::1' || /^127(?:\.\d+){3}$/.test(name)
   );
 }
 
-/** A proxy that ends TLS passes on the `Host` alone, so the schemes may differ. */
+/** A proxy that terminates TLS passes on only the `Host`, so the schemes may differ. */
 function isOriginOf(origin: string, host: string): boolean {
   const url = parsed(origin);
   if (url === undefined || url.host === '') return false;

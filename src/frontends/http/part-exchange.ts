@@ -1,13 +1,13 @@
 /**
- * Long collections in parts, for exports and imports (RFC 9110, §14, with a unit of our own):
+ * Transfers large collections in parts, for exports and imports (range requests, RFC 9110, §14, with the unit `items`):
  *
- *   GET   Range: items=5000-                   206, and as many items from there on as make a part
- *   POST  Content-Range: items 5000-9999/*     204 once these are behind the 5,000 that are there
+ *   GET   Range: items=5000-                   206, with one part that starts at this item
+ *   POST  Content-Range: items 5000-9999/*     204 once the items are appended to the existing 5,000
  *
- * All parts that name the `ETag` of the first one in `If-Match` come from one version, though the key changes meanwhile: a
- * node remembers the uppermost pages of what is being read. If it can't go on there, the answer is 412.
+ * All requests that send the first part's `ETag` in `If-Match` read the same version, even if the key changes meanwhile: the node
+ * caches the root pages of that version. If it can no longer read that version, the reply is 412.
  *
- * A part may be sent again: one that is there already is not added twice.
+ * Appending is idempotent: a part that is sent again is not added twice.
  */
 
 import type { IncomingHttpHeaders } from 'node:http';
@@ -30,7 +30,7 @@ import { outOfReach } from '../values/whole-value.ts';
 
 type Found = Extract<ReadOutcome, { readonly kind: 'found' }>;
 
-/** The outcome for the items of a request; `other`: the key does not hold the items before them. */
+/** The outcome of an append. `there`: already appended. `other`: the key does not hold the preceding items. */
 type Added = 'added' | 'there' | 'other';
 
 /** Items that a client adds. */
@@ -40,12 +40,12 @@ interface SentPart {
   readonly writtenAs: Dot | undefined;
 }
 
-/** Long collections that are being read in parts; each takes some kilobytes. */
+/** The maximum number of cached versions that are being read in parts; each takes a few kilobytes. */
 const copiesMax = 256;
 const range = /^items=(\d{1,12})-$/;
 const contentRange = /^items (\d{1,12})-(\d{1,12})\/(?:\*|\d{1,12})$/;
 
-/** The position from which on a client wants items; undefined if it asks for the whole value. */
+/** The first position in the `Range` header; undefined if the client wants the whole value. */
 export function firstItemOf({ range: header }: IncomingHttpHeaders): number | undefined {
   const [, first] = header === undefined ? [] : (range.exec(header) ?? []);
   return first === undefined ? undefined : Number(first);
@@ -60,21 +60,21 @@ function placeOf({ 'content-range': header }: IncomingHttpHeaders): SentPart['pl
 
 export class PartExchange {
   readonly #store: Store;
-  /** By key and tag, those that were begun first in front. */
+  /** The cached versions by key and tag, oldest first. */
   readonly #copies = new Map<string, Found>();
 
   constructor(store: Store) {
     this.#store = store;
   }
 
-  /** The version of which a client reads another part. */
+  /** The cached version that `If-Match` names, if any. */
   copyOf({ requestHeaders }: KeyExchange, key: Uint8Array): Found | undefined {
     const { 'if-match': tag } = requestHeaders;
     const dots = (tag === undefined ? undefined : dotsOfEntityTags(tag)) ?? [];
     return dots.map((dot) => this.#copies.get(nameOf(key, dot))).find((copy) => copy !== undefined);
   }
 
-  /** Sends the items from a position on. Rejects with `QUORUM_NOT_MET` if they can't be had. */
+  /** Sends the items from a position on. Rejects with `QUORUM_NOT_MET` if they cannot be fetched. */
   async send(
     reply: KeyExchange,
     key: Uint8Array,
@@ -114,7 +114,7 @@ export class PartExchange {
     this.#copies.set(name, found);
   }
 
-  /** Adds the items of a body behind those that are there. */
+  /** Appends the items in the body to the collection. */
   async add(reply: KeyExchange, request: PutRequest): Promise<void> {
     const { value, contentType = '', writtenAs } = request;
     const place = placeOf(reply.requestHeaders);
@@ -126,7 +126,7 @@ export class PartExchange {
     const outcome = await agree(this.#store, reply, work);
     if (outcome?.kind !== 'done') return;
     const { answer, dot } = outcome;
-    // A client that lost the first answer and asks again learns that nothing was left to do.
+    // A client that retries after a lost reply gets 204 without an `ETag`.
     if (answer !== 'other')
       return reply.send(204, versionHeaders(answer === 'added' ? dot : undefined, outcome));
     sendConflict(reply, dot, outcome, `the key does not hold the ${place.start} items before these`);

@@ -3,12 +3,12 @@
  * packets and answers on its socket, without the objects that `node:http` makes for each.
  *
  * It serves one request at a time, and only ordinary ones (`plain-request.ts`). The first other packet
- * moves the connection to `node:http` for good, once the current reply has been written to the socket.
- * So pipelining, long and chunked bodies, `Expect`, other routes, and every refusal of malformed input
+ * moves the connection to `node:http` permanently, once the current reply has been written to the socket.
+ * So pipelining, large and chunked bodies, `Expect`, other routes, and every refusal of malformed input
  * are left to `node:http`. Measured: this saves half of the coordinator's cost of a small GET.
  *
- * The socket is not read while a request is running or its reply has not left, so a connection queues
- * one reply at most. A client that does not take it for `stallMs` is disconnected.
+ * The socket is not read while a request is running or its reply is unflushed, so a connection queues at most one reply. A client
+ * that does not read the reply for `stallMs` is disconnected.
  */
 
 import type { OutgoingHttpHeader } from 'node:http';
@@ -40,11 +40,11 @@ export class PlainLane {
   readonly #options: PlainLaneOptions;
   readonly #reader = new PlainRequestReader();
   #exchange: PlainExchange | undefined;
-  /** When its request began, on a clock that never jumps. */
+  /** When the current request began, on the monotonic clock. */
   #beganAtMs = 0;
-  /** A packet for `node:http` has arrived; the connection moves there once the current reply has left. */
+  /** A packet for `node:http` has arrived; the connection moves there once the current reply is flushed. */
   #leaving = false;
-  /** A reply has been written and has not left yet. */
+  /** A reply has been written but not flushed yet. */
   #flushing = false;
   #bodyBytes = 0;
   /** The client has closed its side: no further request will come. */
@@ -91,7 +91,7 @@ export class PlainLane {
     return load.outputBytes + bodyBytes <= pipeline.outputBytesTotalMax;
   }
 
-  /** Sends the reply to the running request, perhaps an error; does nothing for any other. */
+  /** Sends the reply, which may be an error. Does nothing unless `exchange` is the running request. */
   answer(
     exchange: PlainExchange,
     { status, headers, body }: RenderedAnswer,
@@ -110,7 +110,7 @@ export class PlainLane {
     load.outputBytes += queuedBytes;
     this.#socket.pause();
     this.#socket.setTimeout(this.#options.context.limits.stallMs);
-    // This callback runs once all earlier writes have left, or never.
+    // This callback runs once all earlier writes are flushed, or never.
     this.#socket.write('', () => {
       load.outputBytes -= queuedBytes;
       this.#flushing = false;
@@ -178,7 +178,7 @@ export class PlainLane {
     this.#exchange = undefined;
   }
 
-  /** The whole reply has left. */
+  /** The whole reply has been flushed. */
   #replied(closes: boolean): void {
     if (closes || this.#options.context.load.stopping) this.#socket.destroySoon();
     else if (this.#leaving) this.#leave();

@@ -56,7 +56,7 @@ describe('plain requests', () => {
     });
   }
 
-  test('a header block that was seen before is read as before, another one anew', () => {
+  test('a repeated header block is reused, and a different block is parsed again', () => {
     const reader = new PlainRequestReader();
     const put = (length: number, body: string): ReturnType<PlainRequestReader['read']> =>
       reader.read(Buffer.from(`PUT /kv/a HTTP/1.1\r\nHost: h\r\nContent-Length: ${length}\r\n\r\n${body}`));
@@ -70,7 +70,7 @@ describe('plain requests', () => {
     assert.equal(put(1, 'x')?.body.length, 1, 'a declined block is not remembered');
   });
 
-  test('what is read here, node:http reads alike and takes for one request', async () => {
+  test('node:http parses every request of the fast path the same way, as one request', async () => {
     const seen: {
       method?: string | undefined;
       url?: string | undefined;

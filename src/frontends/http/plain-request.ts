@@ -1,12 +1,11 @@
 /**
- * Reads ordinary requests: one whole `/kv` request in one packet, whose headers don't affect its
- * framing. Nearly all clients send nearly only these.
+ * Parses ordinary requests: one complete `/kv` request in one packet, whose headers do not affect its framing. Almost all client
+ * traffic has this form.
  *
- * This is no HTTP parser and must not become one. It declines everything that it does not know for
- * certain: a body in pieces, a transfer coding, an unusual header, a second request behind the first,
- * anything malformed. `node:http` then judges the packet, so strict rules here refuse no client. The
- * two can't disagree about the end of a request either: a request accepted here has one
- * `Content-Length` at most and ends with the packet (RFC 9112, §6.3).
+ * This is not a general HTTP parser and must not become one. It declines anything that it is not certain about: a body in several
+ * packets, a transfer coding, an unusual header, a pipelined request, malformed input. `node:http` then parses the packet, so
+ * strict rules here refuse no client. The two parsers cannot disagree about where a request ends: a request accepted here has at
+ * most one `Content-Length` and ends with the packet (RFC 9112, §6.3).
  *
  * Clients repeat their headers from request to request, so a header block is parsed once and then compared.
  */
@@ -32,7 +31,7 @@ const plainLine = /^([A-Za-z0-9-]+):[ \t]*([\x20-\x7e]*?)[ \t]*$/;
 const plainLength = /^\d{1,9}$/;
 
 /**
- * Headers that affect neither the framing nor the life of the connection; `connection`,
+ * Headers that affect neither the framing nor the lifetime of the connection; `connection`,
  * `content-length` and `host` are checked separately.
  */
 const plainNames: ReadonlySet<string> = new Set([
@@ -70,7 +69,7 @@ const methods = [
   ['POST /kv/', 'POST'],
 ] as const;
 
-/** Each connection has its own, since it remembers the last header block. */
+/** One reader per connection, since it caches the last header block. */
 export class PlainRequestReader {
   #block = '';
   #headers: IncomingHttpHeaders = {};
@@ -97,8 +96,7 @@ export class PlainRequestReader {
   }
 
   /**
-   * Parses and remembers a header block. Returns false, and remembers none,
-   * when a line is out of the ordinary.
+   * Parses and caches a header block. Returns false, and caches nothing, if any line is unusual.
    */
   #learn(block: string): boolean {
     this.#known = false;
@@ -109,7 +107,7 @@ export class PlainRequestReader {
       if (name === undefined || !plainNames.has(name) || Object.hasOwn(headers, name)) return false;
       headers[name] = match?.[2] ?? '';
     }
-    // `http-server.ts` checks for which page a browser asks.
+    // Browser requests need the origin check in `http-server.ts`.
     if (mayBeBrowser(headers)) return false;
     const { host, connection, 'content-length': length = '0' } = headers;
     if (host === undefined || !isHost(host) || !plainLength.test(length)) return false;

@@ -3,7 +3,7 @@
 import { badRequest } from '../../core/errors.ts';
 import { percentDecode } from './key-path.ts';
 
-/** Throws `BAD_REQUEST` for a parameter that is not one of `names`, or is there twice. */
+/** Throws `BAD_REQUEST` for a parameter that is not one of `names`, or is repeated. */
 export function queryFields<Name extends string>(
   query: string,
   names: readonly Name[],
@@ -17,7 +17,7 @@ export function queryFields<Name extends string>(
       throw badRequest(
         `"${part.slice(0, 64)}" is not understood; allowed are ${names.join(', ')}, each once`,
       );
-    // Forms and most libraries write a blank as a plus.
+    // Forms and most libraries encode a space as a plus.
     fields[name] = percentDecode(part.slice(equals + 1).replaceAll('+', ' '));
   }
   return fields;

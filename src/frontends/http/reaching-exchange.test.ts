@@ -6,7 +6,7 @@ import type { ErrorReply } from './error-reply.ts';
 import type { KeyExchange } from './key-exchange.ts';
 import { reachingExchange } from './reaching-exchange.ts';
 
-/** What a client is told whose write was answered here, once the other region has it or not. */
+/** The reply to a locally stored write, depending on whether it reaches the other region. */
 async function toldAfter(problem: Refusal | undefined, query = 'regions=2'): Promise<unknown> {
   let tell: (told: unknown) => void = () => undefined;
   const told = new Promise((resolve) => (tell = resolve));
@@ -23,7 +23,7 @@ async function toldAfter(problem: Refusal | undefined, query = 'regions=2'): Pro
   return await told;
 }
 
-test('a write with regions=2 is answered once another region has it, and else is unknown', async () => {
+test('a write with regions=2 succeeds once another region has it, and is otherwise unknown', async () => {
   const missed = { code: 'QUORUM_NOT_MET', message: 'it is away' } as const;
   assert.equal(((await toldAfter(undefined)) as [number])[0], 200);
   assert.equal(((await toldAfter(missed, 'w=2')) as [number])[0], 200, 'nobody has asked for that');

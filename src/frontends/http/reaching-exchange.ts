@@ -1,4 +1,4 @@
-/** Answers a write with `?regions=2` once W owners in another region have it, too. */
+/** Delays the reply to a write with `?regions=2` until W replicas in another region have the write too. */
 
 import type { OutgoingHttpHeader } from 'node:http';
 import type { NodeApi } from '../../replica/node-api.ts';
@@ -8,7 +8,7 @@ import type { KeyExchange } from './key-exchange.ts';
 import { keyIn, type RequestTarget } from './key-path.ts';
 import { SameExchange } from './same-exchange.ts';
 
-/** Waits for that, if the query of a write says so. Undefined if there is no other region: then it is refused. */
+/** Wraps the exchange if the write has `?regions=2`. If there is no other region, refuses the write and returns undefined. */
 export function reachingExchange(
   exchange: KeyExchange,
   { path, query }: RequestTarget,
@@ -37,7 +37,7 @@ export function reachingExchange(
   });
 }
 
-/** The headers that tell the version, without those that only a successful answer has. */
+/** Keeps the headers about the version and replicas, and drops the headers of a successful reply. */
 function aboutVersion(headers: readonly OutgoingHttpHeader[]): readonly OutgoingHttpHeader[] {
   return headers.filter((_, index) => /^(?:etag|x-replicas-)/i.test(String(headers[index - (index % 2)])));
 }

@@ -1,4 +1,4 @@
-/** Requests that failed or took long, as `GET /debug/requests` shows them, and `mini-dynamo status` in a sentence. */
+/** Formats failed and slow requests: as JSON for `GET /debug/requests`, and as remarks for `mini-dynamo status`. */
 
 import type { NodeApi } from '../../replica/node-api.ts';
 import type { User } from '../access/users.ts';
@@ -15,7 +15,7 @@ import type { RequestsPage } from './console-answers.ts';
 
 const shownMax = 200;
 
-/** The page of one node, with the requests for keys that the user may read. */
+/** One node's recent requests, limited to keys that the user may read. */
 export function requestsPage(node: NodeApi, { recent }: RequestMemory, user: User | undefined): RequestsPage {
   const nowMs = node.wallNow();
   const isShown = ({ keys, hasMoreKeys }: NotedRequest): boolean => {
@@ -72,13 +72,13 @@ function outcomeText(failure: Failure | undefined): string {
   return `Unknown. Stored, on ${acknowledged} ${acknowledged === 1 ? 'node' : 'nodes'} instead of ${required}`;
 }
 
-/** A word as one would type it. */
+/** Formats an argument as a user would type it. */
 function shownWord(word: Uint8Array): string {
   const text = utf8TextOf(word) ?? `base64:${encodeBase64(word)}`;
   return text === '' || /[\s"]/.test(text) ? JSON.stringify(text) : text;
 }
 
-/** The page of several nodes. */
+/** Merges the recent requests of several nodes. */
 export function joinedRequests(pages: readonly RequestsPage[]): RequestsPage {
   const latest = (requests: RequestsPage['slow']): RequestsPage['slow'] =>
     requests.sort((left, right) => right.at - left.at).slice(0, shownMax);
@@ -89,7 +89,7 @@ export function joinedRequests(pages: readonly RequestsPage[]): RequestsPage {
   };
 }
 
-/** The last minutes of a node, for its operator. */
+/** Remarks on a node's recent failed and slow requests, for `status`. */
 export function requestRemarks(node: string, page: RequestsPage | undefined): readonly string[] {
   if (page === undefined) return [];
   const { failed_last_minute: count, failed, slow } = page;

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { RequestDurations } from '../../replica/requests/request-durations.ts';
 import { RecentLoad, sampleMs, samplesMax } from './recent-load.ts';
 
-test('the last minutes are kept as requests a second and the average time of those that were measured', (context) => {
+test('recent load is sampled as requests per second and the average measured latency', (context) => {
   let nowMs = 0;
   let counters: Record<string, number> = { 'gets.answered': 100 };
   const durations = new RequestDurations();
@@ -18,7 +18,7 @@ test('the last minutes are kept as requests a second and the average time of tho
   counters = { 'gets.answered': 120, 'puts.unknown': 5 };
   durations.read.ok.add(2);
   durations.write.unknown.add(4);
-  // A process that stood still took the sample late.
+  // A process that stalled took the sample late.
   after(10);
   const [every_ms, samples_max] = [sampleMs, samplesMax];
   assert.deepEqual(load.figures, { every_ms, samples_max, requests: [0, 2.5], answer_ms: [null, 3] });

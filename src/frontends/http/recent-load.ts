@@ -1,8 +1,7 @@
 /**
- * Remembers how many requests clients made in the last minutes and how long these took, for the lines of the console.
+ * Samples the request rate and average latency of the last minutes, for the console.
  *
- * Everything else that a node tells of its load counts from its start; who opens a page wants to see what has just
- * happened.
+ * The node's other load metrics are cumulative since its start, and do not show what has just happened.
  */
 
 import type { NodeApi } from '../../replica/node-api.ts';
@@ -11,7 +10,7 @@ import type { NodeApi } from '../../replica/node-api.ts';
 export const sampleMs = 5_000;
 export const samplesMax = 60;
 
-/** Each counts requests of clients by their outcome. */
+/** The counters of client requests, by outcome. */
 const operationCounters = [
   'gets.answered',
   'gets.unavailable',
@@ -20,7 +19,7 @@ const operationCounters = [
   'agreement.rounds',
 ];
 
-/** The requests of clients for keys that a node has answered since its start. */
+/** The number of client requests for keys that the node has served since its start. */
 export function operationsOf(node: Pick<NodeApi, 'counters'>): number {
   const counters = node.counters();
   return operationCounters.reduce((sum, name) => sum + (counters[name] ?? 0), 0);
@@ -29,7 +28,7 @@ export function operationsOf(node: Pick<NodeApi, 'counters'>): number {
 interface Totals {
   readonly atMs: number;
   readonly operations: number;
-  /** Of the requests that were measured. */
+  /** The number of requests whose latency was measured. */
   readonly measured: number;
   readonly sumMs: number;
 }
@@ -37,9 +36,9 @@ interface Totals {
 /** Samples, the oldest first. */
 export interface RecentFigures {
   every_ms: number;
-  /** How many there are at most. */
+  /** The maximum number of samples. */
   samples_max: number;
-  /** Requests a second. */
+  /** Requests per second. */
   requests: number[];
   /** Milliseconds that a request took on average; null where none was measured. */
   answer_ms: (number | null)[];
@@ -52,7 +51,7 @@ export class RecentLoad {
   readonly #samples: { readonly requests: number; readonly answerMs: number | null }[] = [];
   #before: Totals;
 
-  /** Takes a sample every few seconds, until `stop`. `now` is a clock that never jumps. */
+  /** Takes a sample every few seconds, until `stop`. `now` is a monotonic clock. */
   constructor(node: Pick<NodeApi, 'counters' | 'durations'>, now = () => performance.now()) {
     this.#node = node;
     this.#now = now;

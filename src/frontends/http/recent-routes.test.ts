@@ -1,4 +1,4 @@
-/** What people who look for a fault are told of the last minutes, by both protocols, and what a user may not see of it. */
+/** Tests the record of recent requests over both protocols, and what it hides from each user. */
 
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
@@ -36,7 +36,7 @@ async function openDoors(context: TestContext, { hasRedisUsers = false } = {}) {
   return { node, memory, http, redis, read, command };
 }
 
-test('a failed request is told with its client, cause and what became of the write, to those who may read its key', async (context) => {
+test('a failed request is listed with its client, cause and outcome, for users who may read its key', async (context) => {
   const { node, http, redis, read } = await openDoors(context);
   node.peers = () => [
     {
@@ -65,7 +65,7 @@ test('a failed request is told with its client, cause and what became of the wri
     client.send(`${words}\r\n`);
     await client.reply();
   }
-  // The looks of an open console would push the requests of clients out of the list.
+  // The polling of an open console would push client requests out of the list.
   node.scan = async () => ({
     kind: 'unavailable',
     code: 'QUORUM_NOT_MET',
@@ -74,12 +74,12 @@ test('a failed request is told with its client, cause and what became of the wri
     required: 2,
   });
   assert.equal((await http.request('GET', '/keys/tree', as('alice'))).status, 503);
-  // What a client does wrong is no fault of the store.
+  // Client errors are not failures of the store.
   assert.equal((await http.request('GET', '/kv/cart/2', as('alice'))).status, 404);
 
   const { failed, failed_last_minute: count } = await read<RequestsPage>('/debug/requests');
   assert.deepEqual(
-    // The clock of the test stands still, so only how long they took tells which one began later.
+    // The test's clock is frozen, so only the durations show which request began later.
     failed
       .toSorted((left, right) => right.client.localeCompare(left.client))
       .map((entry) => [
@@ -109,7 +109,7 @@ test('a failed request is told with its client, cause and what became of the wri
     ['cart/1'],
   );
   assert.equal(seen.failed_last_minute, 1);
-  // The sentence of `mini-dynamo status`.
+  // The remark of `mini-dynamo status`.
   assert.equal(
     requestRemarks('n1', seen)[0],
     'n1: 1 request failed in the last minute. The latest, of alice: PUT cart/1?w=2 (QUORUM_NOT_MET, n2 is down). ' +
@@ -117,7 +117,7 @@ test('a failed request is told with its client, cause and what became of the wri
   );
 });
 
-test('a slow request of either protocol is in SLOWLOG and on the page', async (context) => {
+test('a slow request of either protocol is in SLOWLOG and in /debug/requests', async (context) => {
   const { node, memory, http, redis, read } = await openDoors(context);
   memory.recent.slowerThanMicros = 20_000;
   node.read = async () => {
@@ -134,7 +134,7 @@ test('a slow request of either protocol is in SLOWLOG and on the page', async (c
   assert.match(await redis.ask('SLOWLOG', 'LEN'), /:2/);
 });
 
-test('the last writer of a key is known, and who looks at it sees changes and others who do', async (context) => {
+test('a viewer of a key sees its last writer, its changes and its other viewers', async (context) => {
   const { http, redis, read } = await openDoors(context);
   await http.request('PUT', '/kv/cart/1', { ...as('alice'), body: 'x' });
   const path = '/keys/activity?key=cart/1&window=';
@@ -159,7 +159,7 @@ test('the last writer of a key is known, and who looks at it sees changes and ot
   assert.equal((await http.request('GET', '/keys/activity?key=other', as('alice'))).status, 403);
 });
 
-test('commands by HTTP are answered as JSON, with the rights of their user', async (context) => {
+test('commands by HTTP are answered as JSON, with the permissions of their user', async (context) => {
   const { command } = await openDoors(context);
   const replies = async (name: string, body: object): Promise<unknown> =>
     JSON.parse(String((await command(name, body)).body)).replies;
@@ -183,7 +183,7 @@ test('commands by HTTP are answered as JSON, with the rights of their user', asy
     together: true,
   };
   assert.deepEqual(await replies('ops', together), [[1, 3]]);
-  // Nothing waits for a key, and nothing is about a connection.
+  // Commands do not block, and connection commands are not available.
   const [none, monitor] = (await replies('ops', { commands: [['BLPOP', 'queue', 0], ['MONITOR']] })) as [
     null,
     { error: string },
@@ -193,7 +193,7 @@ test('commands by HTTP are answered as JSON, with the rights of their user', asy
   assert.equal((await command('ops', { commands: [[]] })).status, 400);
 });
 
-test('only its sender sees the arguments of a request, and nobody a misplaced token', async (context) => {
+test('only its sender sees the arguments of a request, and nobody sees a misplaced token', async (context) => {
   const { node, memory, http, redis, read, command } = await openDoors(context, { hasRedisUsers: true });
   memory.recent.slowerThanMs = -1;
   const token = `mdt_${'a'.repeat(43)}`;
@@ -230,7 +230,7 @@ test('only its sender sees the arguments of a request, and nobody a misplaced to
   assert.ok((await requests('alice')).includes('EVAL "return 1" 1 cart/1 secret'));
 });
 
-test('the outcome of a request is the one that its client was told', async (context) => {
+test('the recorded outcome of a request matches the reply to its client', async (context) => {
   const { node, memory, http, redis, read, command } = await openDoors(context);
   const results = async (list: 'failed' | 'slow'): Promise<readonly string[]> =>
     (await read<RequestsPage>('/debug/requests'))[list]

@@ -1,7 +1,7 @@
 /**
- * The last minutes, for people who look for a fault: requests that failed or took long, and what clients do to one key.
+ * Troubleshooting routes: recent failed and slow requests, and recent activity on one key.
  *
- * Clients talk to any node, so each of these pages collects what all nodes remember. `of=node` asks for this one alone.
+ * Clients may use any node, so each route collects the data of all nodes. `of=node` limits it to this node.
  */
 
 import type * as z from 'zod';
@@ -23,7 +23,7 @@ interface RecentOptions {
 }
 
 export function recentRoutes({ node, memory, others }: RecentOptions): readonly Route[] {
-  /** Asks all other members for a page, and returns those that come. */
+  /** Fetches a path from all other members that are up, and returns the valid responses. */
   async function pagesOfOthers<Schema extends z.ZodType>(
     path: string,
     authorization: string | undefined,
@@ -131,7 +131,7 @@ function isOfNode(of: Uint8Array | undefined): boolean {
   return true;
 }
 
-/** Names and the like, which are cut, as they are kept for a while. */
+/** Decodes query fields as text. They are truncated, since they are kept in memory for a while. */
 function textsOf<Name extends string>(
   fields: Partial<Readonly<Record<Name, Uint8Array>>>,
 ): Partial<Record<Name, string>> {

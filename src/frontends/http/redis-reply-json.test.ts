@@ -41,7 +41,7 @@ test('any reply becomes JSON without loss', async () => {
   await fc.assert(fc.asyncProperty(value, check), { seed: 1, numRuns: 300 });
 });
 
-test('a long value is whole, wherever its pieces end', async () => {
+test('a large value is converted intact, wherever its pieces end', async () => {
   for (const start of ['', 'a', 'ab', 'abc']) await check(Buffer.from(start + '😀"'.repeat(40_000)));
   await check(Buffer.alloc(100_001, 0xff));
 });

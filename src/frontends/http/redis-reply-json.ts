@@ -12,7 +12,7 @@ import { TimeSlices } from '../time-slices.ts';
 /** Pieces of JSON text. */
 export type JsonPieces = Iterable<string>;
 
-/** How a route shows what JSON has no form for. */
+/** How a route encodes Redis strings and errors as JSON. */
 export interface ReplyForm {
   readonly string: (bytes: Buffer) => JsonPieces;
   readonly error: (text: Buffer) => JsonPieces;
@@ -40,7 +40,7 @@ export class ReplyReader {
     return String.fromCharCode(this.#bytes[this.#at] ?? 0);
   }
 
-  /** Reads the first line of the next reply, without its type. After that of an array, its items are the next replies. */
+  /** Reads the first line of the next reply, without its type. After an array's first line, its items are the next replies. */
   line(): Buffer {
     const [start, end] = [this.#at + 1, this.#bytes.indexOf(carriageReturn, this.#at)];
     this.#at = end < 0 ? this.#bytes.length : end + 2;
@@ -112,7 +112,7 @@ export function* arrayJson(items: Iterable<JsonPieces>): JsonPieces {
   yield before === '[' ? '[]' : ']';
 }
 
-/** The form of `/commands`: bytes that are no text are `{"base64":"…"}`, and errors `{"error":"…"}`. */
+/** The form of `/commands`: bytes that are not UTF-8 are `{"base64":"…"}`, and errors `{"error":"…"}`. */
 export const losslessForm: ReplyForm = {
   string: (bytes) => (isUtf8(bytes) ? textJson(bytes) : fieldJson('base64', base64Json(bytes))),
   error: (text) => fieldJson('error', textJson(text)),

@@ -42,7 +42,7 @@ async function openDoor(
   };
 }
 
-test('a command comes as JSON or in the path, with a body before the words of the query', async (t) => {
+test('a command comes as JSON or in the path, where the body precedes the arguments in the query', async (t) => {
   const { ask } = await openDoor(t);
   assert.deepEqual(await ask('POST', '', ['SET', 'a', 5]), [200, { result: 'OK' }]);
   assert.deepEqual(await ask('GET', '/incrby/a/2'), [200, { result: 7 }]);
@@ -55,7 +55,7 @@ test('a command comes as JSON or in the path, with a body before the words of th
   assert.deepEqual(await ask('POST', '', { a: 1 }), [400, { error: 'BAD_REQUEST body: must be array' }]);
 });
 
-test('several commands are answered one by one, and in one step if they should', async (t) => {
+test('several commands run as a pipeline, or as one transaction', async (t) => {
   const { ask } = await openDoor(t);
   const commands = [
     ['INCR', 'n'],
@@ -98,7 +98,7 @@ test('commands of a pipeline that depend on each other keep their order', async 
   assert.deepEqual(results.slice(-2), [{ result: 30 }, { result: ['7', '8'] }]);
 });
 
-test('all texts but OK are in base64 for clients that want it, so that bytes stay what they are', async (t) => {
+test('all strings except OK are in base64 on request, so that binary data is preserved', async (t) => {
   const { ask } = await openDoor(t);
   const headers = { 'Upstash-Encoding': 'base64' };
   assert.deepEqual(await ask('POST', '/set/raw', 'ä', headers), [200, { result: 'OK' }]);
@@ -106,7 +106,7 @@ test('all texts but OK are in base64 for clients that want it, so that bytes sta
   assert.deepEqual(await ask('GET', '/strlen/raw', undefined, headers), [200, { result: 2 }]);
 });
 
-test('the token is that of a user, in the header or the query', async (t) => {
+test("a user's token is accepted in the header or in the query", async (t) => {
   const { access } = accessWith({ alice: { write: ['cart/'] } });
   const { ask } = await openDoor(t, { access });
   const [status, refused] = (await ask('GET', '/get/cart')) as [number, object];
@@ -120,7 +120,7 @@ test('the token is that of a user, in the header or the query', async (t) => {
   ]);
 });
 
-test('messages are lines with commas between the words of Redis', async (t) => {
+test('pub/sub messages are lines of comma-separated elements', async (t) => {
   const { http, ask } = await openDoor(t);
   const client = await http.connect();
   let heard = '';
@@ -146,7 +146,7 @@ test('numbers of 64 bits keep their digits, by REST and in /commands', async (t)
   assert.equal(body.toString(), `{"replies":["${big}"]}`);
 });
 
-test('a wrong argument fails its own command of a pipeline, and a whole transaction', async (t) => {
+test('an invalid argument fails its own command of a pipeline, and a whole transaction', async (t) => {
   const { ask } = await openDoor(t);
   const error = (what: string): string => `argument 2 is ${what}; it must be a string, a number or a boolean`;
   const commands = [
@@ -218,7 +218,7 @@ test('a browser changes nothing by GET or HEAD, whatever token a page makes up',
     assert.deepEqual(await ask('GET', '/set/a/1', undefined, headers), [200, { result: 'OK' }]);
 });
 
-test('the login that a browser has cached changes nothing by GET, and a token does', async (t) => {
+test('a GET cannot write with credentials that a browser has cached, but can with a token', async (t) => {
   const { access } = accessWith({ alice: { write: [''] }, default: { write: [''] } });
   const { http } = await openDoor(t, { access });
   const status = async (query: string, headers: Record<string, string>): Promise<number> =>
@@ -235,7 +235,7 @@ test('the login that a browser has cached changes nothing by GET, and a token do
 
 test('a long pipeline lets the event loop run between its commands', async (t) => {
   const { http, ask } = await openDoor(t);
-  // By this clock every look takes a millisecond, whatever the machine does.
+  // By this clock every reading takes a millisecond, whatever the machine does.
   let nowMs = performance.now();
   t.mock.method(performance, 'now', () => ++nowMs);
   const ticksAtCommands = new Set<number>();
@@ -256,7 +256,7 @@ test('a long pipeline lets the event loop run between its commands', async (t) =
   assert.ok(ticksAtCommands.size > 50, `${ticksAtCommands.size} ticks`);
 });
 
-test('a request that needs more heap than there is for JSON is refused, and gives it back', async (t) => {
+test('a request that exceeds the JSON heap budget is refused, and requests release their budget', async (t) => {
   const { ask } = await openDoor(t, { limits: { heapBytes: 2 << 20 } });
   const pings = (length: number): string[][] => Array.from({ length }, () => ['PING']);
   const statuses: number[] = [];
@@ -265,7 +265,7 @@ test('a request that needs more heap than there is for JSON is refused, and give
   assert.deepEqual(statuses, [413, 200, 200, 200]);
 });
 
-test('once the replies of a pipeline are too long, it skips its reads and still writes', async (t) => {
+test('once the replies of a pipeline are too large, it skips its reads and still writes', async (t) => {
   const { ask, http } = await openDoor(t);
   await http.request('PUT', '/kv/long', { body: 'x'.repeat(1 << 20) });
   const reads = Array.from({ length: 200 }, () => ['GET', 'long']);

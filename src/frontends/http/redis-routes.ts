@@ -1,10 +1,10 @@
 /**
- * `/redis`: the REST protocol of `@upstash/redis`, for functions at the edge and others that can open no Redis connection.
+ * `/redis`: the REST protocol of `@upstash/redis`, for edge functions and other clients that cannot open a Redis connection.
  *
  *   POST /redis                  ["SET","cart/1","apples"]        {"result":"OK"}
- *   GET  /redis/set/cart%2F1/apples?EX=60                         the same; a body is the last word before those of the query
+ *   GET  /redis/set/cart%2F1/apples?EX=60                         the same; a body is one more argument, before the query's
  *   POST /redis/pipeline         [["INCR","a"],["GET","b"]]       [{"result":1},{"result":null}]
- *   POST /redis/multi-exec       the same in one step
+ *   POST /redis/multi-exec       the same as one transaction
  *   GET  /redis/subscribe/news   server-sent events, each as `data: message,news,hello`
  *
  * Any web page can make a browser send a `GET` or `HEAD`, so from a browser these run only read commands unless they have a token.
@@ -114,7 +114,7 @@ function listIn(body: unknown): readonly unknown[] {
   return body;
 }
 
-/** An item that is no array is a mistake of the whole request, such as one command in the place of a list. */
+/** An item that is not an array invalidates the whole request: the client may have sent one command instead of a list. */
 function listOfCommands(body: unknown): readonly unknown[] {
   const list = listIn(body);
   const wrong = list.findIndex((item) => !Array.isArray(item));
@@ -138,13 +138,13 @@ function wordsOfPath(path: string, prefix: string): Words {
   return words;
 }
 
-/** `?EX=60&NX` are the words `EX 60 NX`. */
+/** `?EX=60&NX` are the arguments `EX 60 NX`. */
 function wordsOfQuery(query: string): Words {
   return query.split('&').flatMap((part) => {
     const [name = '', ...rest] = part.split('=');
     if (name === '' || name === tokenParameter) return [];
     return [name, ...(rest.length === 0 ? [] : [rest.join('=')])].map((text) =>
-      // Forms and most libraries write a blank as a plus.
+      // Forms and most libraries encode a space as a plus.
       Buffer.from(percentDecode(text.replaceAll('+', ' '))),
     );
   });
@@ -152,7 +152,7 @@ function wordsOfQuery(query: string): Words {
 
 let answers = 0;
 
-/** Clients send back a token of the last answer, to read what they have written. Here every read sees that by itself. */
+/** Clients echo the last `Upstash-Sync-Token` to read their own writes. Here reads do so anyway, and the token is only a counter. */
 async function answerOf(status: number, json: JsonPieces): Promise<Answer> {
   return {
     status,
@@ -191,20 +191,20 @@ class Results {
   next(): JsonPieces {
     if (this.isError) return fieldJson('error', textJson(this.#reader.line()));
     const encode = this.#encode;
-    // The one result that is never encoded.
+    // A top-level `OK` is the only result that is never encoded.
     const alone = (bytes: Buffer): JsonPieces => (bytes.equals(ok) ? textJson(bytes) : encode(bytes));
     const string = this.#reader.nextType === '*' ? encode : alone;
     return fieldJson('result', this.#reader.json({ string, error: encode }));
   }
 
-  /** A command that could not be sent has its error in the place of a reply. */
+  /** An invalid command gets an error in place of its reply. */
   *each(parsed: readonly ParsedCommand[]): Iterable<JsonPieces> {
     for (const words of parsed)
       yield typeof words === 'string' ? [JSON.stringify({ error: `ERR ${words}` })] : this.next();
   }
 }
 
-/** Events as the replies of Redis, with commas between their words. */
+/** Formats events as Redis replies, with commas between their elements. */
 function linesOf(kind: 'channels' | 'patterns', names: Words): StreamForm {
   const begun = kind === 'channels' ? 'subscribe' : 'psubscribe';
   const beginning = names.map((name, index) => eventOf(begun, name, String(index + 1))).join('');

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 
 import { startHarness } from '../../../test/support/frontends/test-harness.ts';
 
-test('regions meet and part by HTTP, and a wrong name is refused with its field', async (t) => {
+test('regions are added and removed over HTTP, and an invalid name is refused with its field', async (t) => {
   const harness = await startHarness(t);
   const ask = async (method: string, path: string, body?: unknown): Promise<readonly [number, unknown]> => {
     const reply = await harness.request(method, path, {

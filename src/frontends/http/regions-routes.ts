@@ -1,4 +1,4 @@
-/** Other regions of this cluster, and changes of them (core/ring/regions.ts). */
+/** Routes that list, add and remove regions (core/ring/regions.ts). */
 
 import * as z from 'zod';
 import { isNodeId, type NodeId } from '../../core/config.ts';
@@ -24,7 +24,7 @@ const nodes = z
   .min(1)
   .max(2 * limits.membersMax);
 
-/** A cluster as `GET /cluster/regions` offers it. */
+/** A cluster's description in `GET /cluster/regions`, which another region needs to link to it. */
 export const offerFields = {
   id: z.string().refine(isClusterId, 'must have 32 hexadecimal digits').exactOptional(),
   founding: wholeNumber(0),
@@ -101,7 +101,7 @@ function otherJson(region: FollowedRegion): object {
   };
 }
 
-/** -1 before the first time, and null before anybody has said it. */
+/** -1 until the region has caught up once; null if no node has reported the lag. */
 function ageJson(ms: number | undefined): number | null {
   if (ms === undefined) return null;
   return ms === Infinity ? -1 : Math.round(ms);

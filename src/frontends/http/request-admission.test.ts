@@ -1,4 +1,4 @@
-/** What users may do by HTTP, on both ways that a request can take. */
+/** Tests HTTP permissions, on the fast path and through `node:http`. */
 
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
@@ -41,7 +41,7 @@ async function openDoor(
   return { ...harness, ...door, ask };
 }
 
-test('no route answers without the permission of its row', async (context) => {
+test('no route answers without its declared permission', async (context) => {
   const { access, frontend, ask, node } = await openDoor(context);
   const keys = ['GET', 'HEAD', 'PUT', 'POST', 'DELETE'].map(
     (method) => [`${method} /kv/ab/1`, permissionForKey(method)] as const,
@@ -80,7 +80,7 @@ test('no route answers without the permission of its row', async (context) => {
   await fc.assert(property, { numRuns: 500 });
 });
 
-test('what is no route is not found, and a method that a route lacks is named as such', async (context) => {
+test('an unknown route is not found, and an unsupported method is reported as not allowed', async (context) => {
   const { ask } = await openDoor(context);
   assert.equal((await ask('PATCH', '/kv/a', basic('alice'))).status, 405);
   assert.equal((await ask('GET', '/nothing', basic('alice'))).status, 404);
@@ -115,7 +115,7 @@ test('name and password, or a token, open the keys of their user', async (contex
   assert.doesNotMatch(logged.join('\n'), /guess|token/);
 });
 
-test('a stranger who thinks of many names and paths does not fill the log', async (context) => {
+test('an unauthenticated client that tries many names and paths does not fill the log', async (context) => {
   const { ask, logged } = await openDoor(context);
   for (let time = 0; time < 20; time++) {
     await ask('GET', `/nothing/${time}`);
@@ -144,7 +144,7 @@ test('a list of keys leaves out those that the user may not read', async (contex
   );
 });
 
-test('a cursor of the list does not tell whether a key of others exists', async (context) => {
+test('a cursor does not reveal whether a forbidden key exists', async (context) => {
   const { ask } = await openDoor(context);
   for (const key of ['cart/1', 'cart/2', 'secret/1']) await ask('PUT', `/kv/${key}`, basic('ops'));
   const cursorAt = async (name: string, key: string, after = 0n): Promise<unknown> => {
@@ -158,11 +158,11 @@ test('a cursor of the list does not tell whether a key of others exists', async 
   for (const key of ['secret/1', 'secret/2']) {
     assert.equal(await cursorAt('alice', key), await cursorAt('alice', key, 1n), key);
   }
-  // The keys of the store make the pages of whoever may read all of them.
+  // For a user who may read all keys, the pages depend on all keys in the store.
   assert.notEqual(await cursorAt('ops', 'secret/1'), await cursorAt('ops', 'secret/1', 1n));
 });
 
-test('who may see figures is told the names of no keys', async (context) => {
+test('the monitor permission reveals no key names', async (context) => {
   const { ask } = await openDoor(context, { ...rights, prometheus: { isMonitor: true } });
   const damaged = async (name: string): Promise<readonly [number, number]> => {
     const { unreadable } = JSON.parse((await ask('GET', '/debug/ae', basic(name))).body.toString());
@@ -172,7 +172,7 @@ test('who may see figures is told the names of no keys', async (context) => {
   assert.deepEqual(await damaged('prometheus'), [1, 0]);
 });
 
-test('a stranger may do what "default" may, and is asked who it is for the rest', async (context) => {
+test('an unauthenticated client has the permissions of "default", and must authenticate for anything else', async (context) => {
   const { ask } = await openDoor(context, { ...rights, default: { read: ['public/'] } });
   assert.equal((await ask('GET', '/kv/public/1')).status, 404);
   assert.equal((await ask('PUT', '/kv/public/1')).status, 401);
@@ -188,7 +188,7 @@ test('a page of another origin is refused although its browser knows the passwor
   assert.equal((await request('PUT', '/kv/a', { headers: own, body: 'x' })).status, 204);
 });
 
-test('the other members are asked for their figures as the user who asks', async (context) => {
+test("statistics are fetched from the other members with the client's credentials", async (context) => {
   const { access } = accessWith(rights);
   const asked: (string | undefined)[] = [];
   const others = {

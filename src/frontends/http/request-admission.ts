@@ -1,11 +1,11 @@
 /**
- * Lets an HTTP request in if its user may have what it asks for.
+ * Authenticates an HTTP request and checks its user's permission.
  *
  *   Authorization: Basic <base64 of name:password>     people, browsers and most clients
- *   Authorization: Bearer <token>                      programs; a token names its user by itself
- *   /redis/get/cart?_token=<token>                     the same for clients of that protocol which send no headers
+ *   Authorization: Bearer <token>                      programs; the token identifies the user
+ *   /redis/get/cart?_token=<token>                     the same for Upstash clients that send no headers
  *
- * A browser that is answered 401 asks its user, and then sends the name and password with each request.
+ * A browser that gets a 401 prompts its user, and then sends the name and password with each request.
  */
 
 import type { IncomingHttpHeaders } from 'node:http';
@@ -18,7 +18,7 @@ import type { KeyExchange } from './key-exchange.ts';
 import { isKeyPath, keyOfPath, type RequestTarget } from './key-path.ts';
 import { mayBeForged } from './page-guard.ts';
 
-/** The parameter of a query that has a token. */
+/** The query parameter for a token. */
 export const tokenParameter = '_token';
 
 /** Calls `serve` with the user of a request, now or after a check of its password, or refuses the request. */
@@ -33,13 +33,13 @@ export function admitRequest(
   }: {
     readonly exchange: KeyExchange;
     readonly target: RequestTarget;
-    /** Undefined if nothing answers this method there, and 404 or 405 is the answer. */
+    /** Undefined if no route matches the method and path; the reply is then 404 or 405. */
     readonly permission: Permission | undefined;
     readonly serve: (user: User | undefined) => void;
   },
 ): void {
   const { method = '', remoteAddress } = exchange;
-  // Any user may learn that there is no such page.
+  // Any user may learn that there is no such route.
   const permission = needed ?? 'user';
   if (permission === 'none') return serve(undefined);
 
@@ -49,7 +49,7 @@ export function admitRequest(
     const path = isKeyPath(target.path) ? '/kv/' : isRedisPath(target.path) ? '/redis' : target.path;
     const reason = `${method} ${needed === undefined ? 'of no page' : path} without permission`;
     access.refused({ user: user?.name, address: remoteAddress, reason });
-    // A client that has not logged in may have a user who is allowed.
+    // An unauthenticated client gets 401, since it may have credentials with the permission.
     if (user === undefined || user === users.anonymous) return refuseUndone(exchange, loginWanted);
     refuseUndone(exchange, {
       code: 'PERMISSION_DENIED',
@@ -73,9 +73,9 @@ export function admitRequest(
 }
 
 /**
- * Whether an admitted request has a token that no foreign page can have supplied. A browser adds a name and password
- * automatically, but never a `Bearer` header, which a page can send only after a preflight. Any page can put a token into a URL,
- * so that counts only where there are users, and it was checked.
+ * Whether an admitted request has a token that no cross-origin page can have supplied. A browser adds a name and password
+ * automatically, but never a `Bearer` header, which a page can send only after a preflight. Any page can put a token into a URL, so
+ * such a token counts only if the cluster has users and the token was verified.
  */
 export function hasExplicitToken(
   { requestHeaders, user }: Pick<KeyExchange, 'requestHeaders' | 'user'>,
@@ -127,7 +127,7 @@ function refusalOf(login: Exclude<Login, { readonly kind: 'known' }>): ErrorRepl
   }
 }
 
-/** The key of a request for one; none where its handler refuses the path. */
+/** The key of a `/kv` request; empty for other paths, and for an invalid key, which the handler refuses. */
 function keysOf({ path }: RequestTarget): readonly Uint8Array[] {
   if (!isKeyPath(path)) return [];
   try {
@@ -143,7 +143,7 @@ function authorizationIn({ path, query }: RequestTarget): string | undefined {
   return token === null ? undefined : `Bearer ${token}`;
 }
 
-/** The login of a client; undefined for a header that is neither Basic nor Bearer. */
+/** Parses an `Authorization` header; undefined if it is neither Basic nor Bearer. */
 function credentialsOf(authorization: string): Credentials | undefined {
   const [, scheme = '', value = ''] = /^([A-Za-z]+) +(\S+) *$/.exec(authorization) ?? [];
   if (scheme.toLowerCase() === 'bearer') return { name: undefined, secret: value };

@@ -4,7 +4,7 @@
  * A proxy in front may read an ambiguous request as another one (request smuggling; RFC 9112, §3.2 and §6.1).
  * The parser of `node:http` refuses a `Content-Length` beside a `Transfer-Encoding`, and bare line feeds. It
  * accepts two `Host` headers, a `Host` without a valid name, codings stacked under `chunked`, and chunks from
- * HTTP/1.0, so these are refused here. The connection is closed after any of them.
+ * HTTP/1.0, so these are refused here. The connection is closed after such a request.
  */
 
 import type { IncomingMessage } from 'node:http';
@@ -18,7 +18,7 @@ export function isHost(text: string): boolean {
   return hostAndPort.test(text);
 }
 
-/** The reason to distrust the connection after this request; undefined when it is sound. */
+/** The reason to distrust the connection after this request; undefined if the framing is valid. */
 export function framingFault(request: IncomingMessage): ErrorReply | undefined {
   const hosts = countHosts(request.rawHeaders);
   if (hosts > 1) return { code: 'BAD_REQUEST', message: 'more than one Host header' };

@@ -68,7 +68,7 @@ test('times have an upper limit', () => {
   assert.throws(() => parseRequestOptions('expires_at=1000000', rules), { code: 'CONDITION_FAILED' });
 });
 
-test('an unknown, doubled or misplaced parameter is named', () => {
+test('an unknown, repeated or misplaced parameter is named', () => {
   assert.throws(
     () => parseRequestOptions('W=2', rules),
     /unknown query parameter "W"; allowed are r, w, mode, timeout, ttl, expires_at, regions$/,

@@ -3,7 +3,7 @@
  * a PUT `?ttl=` or `?expires_at=`, and for a POST `?add=`, `?least=`, `?ttl=` and `?timeout=`.
  *
  * An unknown or repeated parameter is refused instead of ignored: a misspelt `?W=3` that silently wrote
- * with the default quorum would break a promise.
+ * with the default quorum would give a weaker guarantee than the client asked for.
  */
 
 import type { NodeConfig } from '../../core/config.ts';
@@ -23,7 +23,7 @@ export interface KeyRequestOptions {
   readonly ttlMs?: number;
   /** The number that a POST adds to the value. */
   readonly add?: WholeNumber;
-  /** The sum must not be below it. */
+  /** The minimum allowed sum. */
   readonly least?: WholeNumber;
 }
 
@@ -32,7 +32,7 @@ interface Parameter {
   readonly field: Exclude<keyof KeyRequestOptions, 'quorumMode' | 'ttlMs' | 'add' | 'least'>;
   readonly max: number;
   readonly unit: string;
-  /** The names of parameters that exclude each other, this one among them. */
+  /** For error messages: the mutually exclusive parameters, including this one. */
   readonly names?: string;
 }
 
@@ -75,12 +75,12 @@ export function parseRequestOptions(query: string, rules: RequestRules): KeyRequ
       continue;
     }
     if (name === 'read') {
-      // The request has come there already (home-exchange.ts).
+      // The request has already been forwarded to the home region (home-exchange.ts).
       if (value !== 'home') throw badRequest('query parameter "read" can only be home');
       continue;
     }
     if (name === 'regions') {
-      // The answer waits for the other one (reaching-exchange.ts).
+      // reaching-exchange.ts makes the reply wait for the other region.
       if (value !== '1' && value !== '2') throw badRequest('query parameter "regions" can only be 1 or 2');
       continue;
     }

@@ -4,21 +4,21 @@ import * as z from 'zod';
 
 import { knownTypes } from './console-answers.ts';
 
-/** The forms of a body: a schema for JSON, or another media type. The usual one comes first. */
+/** The formats of a body: a schema for JSON, or another media type. The default format comes first. */
 export type Content = z.ZodType | string | readonly (z.ZodType | string)[];
 
 export interface Description {
   readonly summary: string;
   readonly query?: z.ZodObject;
   readonly headers?: z.ZodObject;
-  /** Unless `answer-table.ts` has it. */
+  /** The response format, unless `answer-table.ts` defines it. */
   readonly answer?: Content;
   readonly status?: number;
-  /** Further answers that are no errors, by status. */
+  /** Other responses that are not errors, by status. */
   readonly others?: Readonly<Record<number, { readonly description: string; readonly answer?: Content }>>;
-  /** It answers 503 with the same body as 200. */
+  /** The route returns 503 with the same body as 200. */
   readonly isProbe?: true;
-  /** A body that is no JSON. */
+  /** A request body that is not JSON. */
   readonly body?: Content;
   readonly isBodyOptional?: true;
 }
@@ -29,7 +29,7 @@ const number = z.int().optional();
 const bytes = 'application/octet-stream';
 const anything = [bytes, '*/*'];
 const events = 'text/event-stream';
-/** A page for people, whose fields may change. */
+/** A diagnostic response, whose fields may change. */
 const page = z.looseObject({});
 const key = z.object({ key: text, key_base64: text });
 const ofNode = { of: z.literal('node').optional().describe('only what this node remembers') };
@@ -64,7 +64,7 @@ const conditions = z.object({
   'X-Counts-Until': text.describe('milliseconds since 1970, after which the write is refused'),
 });
 
-/** The paths of keys, which are no routes. */
+/** The `/kv` paths, which are not in the route table. */
 export const keyPaths: Readonly<Record<string, Readonly<Record<string, Description>>>> = {
   '/kv/{key}': {
     get: {

@@ -1,5 +1,5 @@
 /**
- * One route outside `/kv`: its method and path, who may ask for it, the JSON that it takes, and the function that answers.
+ * One route outside `/kv`: its method and path, its required permission, its body schema, and its handler.
  *
  * `operator-routes.ts` lists all of them. Handlers return data and throw `StoreError`, so that limits, headers
  * and the form of errors are the same everywhere.
@@ -27,25 +27,25 @@ export interface Answer {
   /** The media type of the body; plain text by default. */
   readonly type?: string;
   readonly body?: string | Uint8Array;
-  /** Further headers, a flat list (name, value, …). */
+  /** Additional headers, a flat list (name, value, …). */
   readonly headers?: readonly OutgoingHttpHeader[];
 }
 
-/** Undefined when the handler has answered by itself. */
+/** Undefined if the handler has sent the reply itself. */
 type Answered = Answer | undefined;
 type Handler<Body> = (request: RouteRequest<Body>) => Answered | Promise<Answered>;
 
-/** A route that names keys is about more than one, so its handler leaves out what the user may not read. */
+/** Routes have no per-key permission. A route that involves keys checks each key in its handler. */
 export type RoutePermission = Extract<Permission, 'none' | 'user' | 'monitor' | 'admin'>;
 
 export interface Route {
   /** Such as `GET /health`, or `GET /redis/*` for all paths below; a route for `GET` serves `HEAD` too. */
   readonly name: `${'GET' | 'POST' | 'PUT' | 'DELETE'} /${string}`;
-  /** The permission that it needs, once there are users. */
+  /** The required permission, if the cluster has users. */
   readonly permission: RoutePermission;
-  /** The form of its JSON; `bytes` for a body that is taken as it is, and undefined for a route that takes none. */
+  /** The schema of the JSON body; `bytes` for a raw body, and undefined for a route without a body. */
   readonly body: z.ZodType | 'bytes' | undefined;
-  /** The most bytes of a body; undefined for a limit that suits all but values. */
+  /** The maximum body size; undefined for the default, which suits bodies without values. */
   readonly bodyBytesMax: number | undefined;
   /**
    * The body holds Redis commands. It may have many values, and a number that a double would round arrives as a string. `body`
@@ -81,7 +81,7 @@ export function routeWithCommands(
   return { name, permission: 'user', body, bodyBytesMax, hasCommands: true, handle };
 }
 
-/** A route that takes any bytes, at most so many. */
+/** A route that takes a raw body of at most `bodyBytesMax` bytes. */
 export function routeWithBytes(
   name: Route['name'],
   permission: RoutePermission,

@@ -1,4 +1,4 @@
-/** An exchange that passes everything on to another one, but for the parts that it is given. */
+/** A wrapper that delegates to another exchange, except for the members that it overrides. */
 
 import type { BodyLimits, FrontendLoad, IncomingBody, KeyExchange } from './key-exchange.ts';
 

@@ -22,7 +22,7 @@ function contextOf(reply: Reply): Readonly<Record<string, string>> {
   return { 'X-Causal-Context': reply.headers['x-causal-context'] ?? '' };
 }
 
-test('a write replaces what its context names, and stays beside all else', async (context) => {
+test('a write replaces the siblings that its context covers, and keeps the rest', async (context) => {
   const { request, node } = await startHarness(context, { siblings });
   const first = await request('PUT', path, { body: 'milk', headers: { 'Content-Type': 'text/plain' } });
   assert.equal(first.status, 204);
@@ -60,7 +60,7 @@ test('a write replaces what its context names, and stays beside all else', async
   assert.equal((await request('GET', path)).status, 404);
 });
 
-test('a read waits for news of a key that keeps siblings as of any other', async (context) => {
+test('long polling works for a key that keeps siblings', async (context) => {
   const { request, node } = await startHarness(context, { siblings });
   const newsOf = async (change: RequestParts, known?: Reply): Promise<Reply> => {
     const tag = known === undefined ? {} : { 'If-None-Match': String(known.headers['etag']) };
@@ -77,7 +77,7 @@ test('a read waits for news of a key that keeps siblings as of any other', async
   assert.equal(node.watchers.size, 0);
 });
 
-test('a delete with a context leaves what its client has not seen', async (context) => {
+test('a delete with a context keeps the siblings that its client has not seen', async (context) => {
   const { request } = await startHarness(context, { siblings });
   const seen = await request('PUT', path, { body: 'seen' });
   await request('PUT', path, { body: 'unseen' });
@@ -85,7 +85,7 @@ test('a delete with a context leaves what its client has not seen', async (conte
   assert.equal(String((await request('GET', path)).body), 'unseen');
 });
 
-test('several values come as the parts of a multipart answer to who prefers that', async (context) => {
+test('siblings are returned as multipart if the client prefers it', async (context) => {
   const { request } = await startHarness(context, { siblings });
   const tags = await Promise.all(
     ['a', 'b'].map(async (body) => {
@@ -102,7 +102,7 @@ test('several values come as the parts of a multipart answer to who prefers that
   assert.equal(String(reply.body), `${parts.join('')}--${boundary}--\r\n`);
 });
 
-test('what needs a single value is refused with what to do instead, and nothing is written', async (context) => {
+test('a request that needs a single value is refused with advice, and nothing is written', async (context) => {
   const { request, node } = await startHarness(context, { siblings });
   const refusals = [
     ['PUT', path, { 'If-None-Match': '*' }, /^If-None-Match needs .* X-Causal-Context of that read/],
@@ -125,7 +125,7 @@ test('what needs a single value is refused with what to do instead, and nothing 
   assert.deepEqual([...node.records.keys()], ['cart/2']);
 });
 
-test('a body in pieces, a missed quorum and a plain key', async (context) => {
+test('sibling writes handle a chunked body and a missed quorum, and plain keys are unaffected', async (context) => {
   const { connect, request, node } = await startHarness(context, { siblings });
   const client = await connect();
   client.send(`PUT ${path} HTTP/1.1\r\nHost: test\r\nTransfer-Encoding: chunked\r\n\r\n`);
@@ -149,7 +149,7 @@ test('a plain key rejects an empty context with the header name that released cl
   assert.match(message, /X-Causal-Context/);
 });
 
-test('the client tells a plain key from another bad request when it merges a missing key', async (context) => {
+test('the client distinguishes a plain key from another bad request when it merges a missing key', async (context) => {
   const { port } = await startHarness(context, { siblings });
   const db = connect(`http://127.0.0.1:${port}`, { timeoutMs: Infinity });
   await assert.rejects(
@@ -177,7 +177,7 @@ test('siblings need the permissions of any key', async (context) => {
   assert.deepEqual([await ask('GET', 'eve'), await ask('HEAD', 'eve')], [403, 403]);
 });
 
-test('a value that is written again, as an import does, is not hidden by the next write', async (context) => {
+test('an imported value is not hidden by the next write', async (context) => {
   const { request, node } = await startHarness(context, { siblings });
   await request('PUT', path, { body: 'first' });
   const former = { 'X-Unless-Newer-Than': `"${node.wallMs + 100}-0-old.a"` };
@@ -190,7 +190,7 @@ test('a value that is written again, as an import does, is not hidden by the nex
   assert.deepEqual(held.map(({ value }) => value).sort(), ['first', 'imported', 'last']);
 });
 
-test('a client that has read the one value of before replaces it by its ETag', async (context) => {
+test("a client that read the key's earlier plain value replaces it by its ETag", async (context) => {
   const { request, node } = await startHarness(context, { siblings });
   const { etag = '' } = (await request('PUT', '/kv/plain', { body: 'old' })).headers;
   const [dot] = [...node.records.values()].map(({ version }) => version.dot);
@@ -206,7 +206,7 @@ test('a client that has read the one value of before replaces it by its ETag', a
   assert.deepEqual([read.status, String(read.body)], [200, 'new']);
 });
 
-test('a backup of siblings is taken by a key that keeps none if there is one value', async (context) => {
+test('a backup with a single sibling can be restored to a plain key', async (context) => {
   const { request } = await startHarness(context);
   const stateOf = (...values: readonly string[]): Uint8Array => {
     const siblings = values.map((value, at) => ({

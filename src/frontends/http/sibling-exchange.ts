@@ -1,12 +1,12 @@
 /**
- * `/kv/<key>` for keys that keep siblings: concurrent writes stay beside each other until a client merges them.
+ * `/kv/<key>` for keys that keep siblings: concurrent writes are all kept until a client merges them.
  *
  *   GET     200 with the only value, or 300 with all of them: as JSON, or as the parts of `multipart/mixed`
- *   PUT     204; replaces what `X-Causal-Context` names, and stays beside all else
- *   DELETE  204; deletes what `X-Causal-Context` names, or what this node reads now
+ *   PUT     204; replaces the siblings that `X-Causal-Context` covers, and keeps the rest
+ *   DELETE  204; deletes the siblings that `X-Causal-Context` covers, or all that this node reads now
  *
- * Each of these answers has the `X-Causal-Context` for the client's next write. There is no one value to decide on, so
- * conditions and `?add=` are refused.
+ * Each reply has the `X-Causal-Context` for the client's next write. Conditions and `?add=` need a single value, so they are
+ * refused.
  */
 
 import type { IncomingHttpHeaders, OutgoingHttpHeader } from 'node:http';
@@ -40,7 +40,7 @@ import { isAboutStored } from './stored-siblings.ts';
 import { parseRequestOptions, type KeyRequestOptions } from './request-options.ts';
 
 export interface SiblingExchangeOptions extends Store, BodyRoom {
-  /** Answers with the one value of a key. */
+  /** Serves the read as for a plain key. */
   readonly readPlain: (reply: KeyExchange, target: RequestTarget) => void;
   /** N. */
   readonly replicas: number;
@@ -48,7 +48,7 @@ export interface SiblingExchangeOptions extends Store, BodyRoom {
 
 type Found = Extract<SiblingsOutcome, { readonly kind: 'found' }>;
 
-/** Headers of writes that depend on a single value, as people write them. */
+/** Headers of writes that depend on a single value, with their spelling for error messages. */
 const conditions = {
   'if-match': 'If-Match',
   'if-none-match': 'If-None-Match',
@@ -96,7 +96,7 @@ export class SiblingExchange {
     }
   }
 
-  /** Waits for news if the client wants that. */
+  /** Reads the siblings, as a long poll if the client asks for one. */
   async #read(reply: KeyExchange, request: KeyRequest): Promise<SiblingsOutcome> {
     const { node, load } = this.#options;
     const { siblings } = node;
@@ -109,7 +109,7 @@ export class SiblingExchange {
       if (outcome.kind === 'missing') return { outcome, isNews: known !== undefined };
       const [only, ...others] = outcome.siblings;
       const isKnown = only !== undefined && known !== undefined && namesVersion(known, only.dot);
-      // The plain read of a long collection waits by itself.
+      // For a large collection, the plain read does the waiting.
       const isNews = !isKnown || others.length > 0 || outcome.isLong;
       return { outcome, isNews, expiresAtMs: only?.expiresAtMs };
     };

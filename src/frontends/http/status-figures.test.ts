@@ -29,7 +29,7 @@ const floor: FloorPage = {
   ],
 };
 
-test('a healthy node is level, vouches for all it owns, and has no remarks', () => {
+test('a healthy node is in sync, vouches for all it owns, and has no remarks', () => {
   assert.equal(equalCell(well), 'yes');
   assert.equal(vouchesCell(well), 'yes');
   assert.equal(floorCell(floor, 100_000), '40s');
@@ -42,7 +42,7 @@ test('a node that does not answer shows nothing', () => {
   }
 });
 
-test('each owner that differs has a remark with the age of the comparison', () => {
+test('each replica that differs has a remark with the age of the comparison', () => {
   const page: AntiEntropyPage = {
     ...well,
     level: false,
@@ -66,7 +66,7 @@ test('a node that lost data has a remark with the number of partitions for which
   ]);
 });
 
-test('partitions whose floor stands still for the same reason share one remark', () => {
+test('partitions whose tombstone floor is stalled for the same reason share one remark', () => {
   const reason = 'blocked by n3: down 4 h';
   const blocked = { partitions: floor.partitions.map((row) => ({ ...row, floor_ms: 0, reason })) };
   assert.equal(floorCell(blocked, 100_000), 'none');

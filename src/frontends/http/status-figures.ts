@@ -1,6 +1,5 @@
 /**
- * The cells and remarks of `status`, from the debug pages of a node: its healing, its floor, its peers and
- * its load.
+ * Builds the table cells and remarks of `mini-dynamo status` from a node's debug routes: repair, tombstone floor, peers and load.
  */
 
 import * as z from 'zod';
@@ -44,14 +43,14 @@ export const hintsSchema = z.object({ count: z.number(), last_error: z.string() 
 
 export const nothing = '-';
 
-/** `yes`, or `no` with the number of owners that differ from this node or may differ. */
+/** `yes`, or `no` with the number of replicas that differ from this node or may differ. */
 export function equalCell(page: AntiEntropyPage | undefined): string {
   if (page === undefined) return nothing;
   const different = page.owners.filter(({ level }) => !level).length;
   return different === 0 ? 'yes' : `no (${different})`;
 }
 
-/** The age of the oldest floor of a partition; `none` if a partition has no floor. */
+/** The age of the oldest tombstone floor among the partitions; `none` if a partition has no floor. */
 export function floorCell(page: FloorPage | undefined, nowWallMs: number): string {
   if (page === undefined || page.partitions.length === 0) return nothing;
   const oldest = Math.min(...page.partitions.map((row) => row.floor_ms));
@@ -64,13 +63,13 @@ export function vouchesCell(page: AntiEntropyPage | undefined): string {
   return page.evidence.complete ? 'yes' : `no (${page.evidence.cause ?? 'unknown'})`;
 }
 
-/** A sentence if hints wait although their target is up. */
+/** A remark if hints cannot be delivered although their target is up. */
 export function hintRemarks(name: string, page: z.infer<typeof hintsSchema> | undefined): readonly string[] {
   if (page === undefined || page.count === 0 || page.last_error === '') return [];
   return [`${name}: ${page.last_error}`];
 }
 
-/** A sentence for each problem with healing. */
+/** A remark for each problem with repair or the tombstone floor. */
 export function healingRemarks(
   name: string,
   ae: AntiEntropyPage | undefined,
@@ -132,7 +131,7 @@ export type PeersPage = z.infer<typeof peersSchema>;
 /** Enough time to create new certificates and copy them to all nodes. */
 const renewBeforeMs = 21 * 86_400_000;
 
-/** `TLS` or `plain`; with peers of both kinds, the number of plain ones. */
+/** `TLS` or `plain`; if some peers connect without TLS, also their number. */
 export function peersCell(page: PeersPage | undefined): string {
   if (page === undefined || page.peers.length === 0) return nothing;
   const up = page.peers.filter((peer) => peer.up);
@@ -141,7 +140,7 @@ export function peersCell(page: PeersPage | undefined): string {
   return plain === 0 ? 'TLS' : `TLS (${plain} plain)`;
 }
 
-/** A sentence for each certificate that expires soon: the one for peers, and the one for clients. */
+/** A remark for each certificate, peer or client, that expires soon. */
 export function certificateRemarks(
   name: string,
   page: PeersPage | undefined,
@@ -169,7 +168,7 @@ export const loadSchema = z.object({
 });
 export type LoadPage = z.infer<typeof loadSchema>;
 
-/** A sentence if requests wait for their turn. */
+/** A remark if requests are queued for admission. */
 export function loadRemarks(name: string, page: LoadPage | undefined): readonly string[] {
   if (page === undefined || page.queued === 0) return [];
   const refused = page.refused_late + page.refused_full;

@@ -1,8 +1,8 @@
 /**
- * Status pages for operators, load balancers and monitors: `/health`, `/ready`, `/metrics` and `/debug/*`.
+ * Status routes for operators, load balancers and monitors: `/health`, `/ready`, `/metrics` and `/debug/*`.
  *
- * Pages that the Go demo has keep its names; others are additions. Each shows this node's own view at
- * the time of the request. Only `/debug/why` and `/spare` ask other members too.
+ * Routes that the Go demo also has keep its names. Each route shows this node's own view at the time of the request. Only
+ * `/debug/why` and `/spare` query other members too.
  */
 
 import type { NodeId } from '../../core/config.ts';
@@ -186,7 +186,7 @@ function persistenceJson(status: StoreStatus, paths: PersistencePaths): Record<s
   };
 }
 
-/** Up to when deletes are forgotten, by partition. */
+/** The tombstone floor of each partition. */
 export function floorJson(status: FloorStatus): Record<string, unknown> {
   return {
     promise_ms: status.promiseMs,

@@ -1,6 +1,6 @@
 /**
- * Siblings as they are stored, in one piece with what was seen of their key: so exports and backups take them, and give
- * them back. Merging that in once more changes nothing, and brings back nothing that was replaced.
+ * Reads and writes siblings in their stored form, one value that includes the key's causal context, for exports, backups and
+ * restores. Merging that value again is idempotent, and resurrects no replaced sibling.
  */
 
 import { equalBytes } from '../../core/bytes.ts';
@@ -24,7 +24,7 @@ export function isAboutStored({ method, requestHeaders }: KeyExchange): boolean 
     : former !== undefined;
 }
 
-/** Takes a version that is written again: the node, or its counterpart for keys that keep siblings. */
+/** The writer for a restored version: the node itself, or an adapter that converts between plain values and siblings. */
 export function writerOfFormer(node: NodeApi, { key, value, contentType }: PutRequest): FormerWriter {
   const { siblings } = node;
   if (!siblings.keys.has(keyBytes(key))) {
@@ -35,7 +35,8 @@ export function writerOfFormer(node: NodeApi, { key, value, contentType }: PutRe
     ...(contentType === siblingsType ? { isKnownTo: (held) => isKnownTo(held, value) } : {}),
     put: (request) => {
       if (contentType === siblingsType) return node.put(withContext(request));
-      // A plain value becomes a sibling like any other write, or the next write from here would hide it unseen.
+      // A plain value must become a sibling like any other write, or this node's next write would replace it without having seen
+      // it.
       const { context: _context, writtenAs: _writtenAs, ...write } = request;
       return siblings.write(write);
     },
@@ -51,7 +52,7 @@ function isKnownTo(held: StoredRecord, value: Uint8Array): boolean {
   return equalBytes(encodeSiblings(joinStates(state, arriving)), encodeSiblings(state));
 }
 
-/** A plain key has one value, and takes just that. It can be deleted as siblings were. */
+/** Restores stored siblings to a plain key: one sibling becomes the value, none deletes the key, and several are refused. */
 function plainWriterOfSiblings(node: NodeApi): FormerWriter {
   return {
     get: (request) => node.get(request),
@@ -69,7 +70,7 @@ function plainWriterOfSiblings(node: NodeApi): FormerWriter {
   };
 }
 
-/** The node refuses a context from the future: it would hide writes that are still to come. */
+/** The node refuses a context from the future, which would hide later writes. */
 function withContext(request: PutRequest): PutRequest {
   const latest = latestSeen(decodeSiblings(request.value)?.seen ?? new Map());
   if (latest === undefined) throw badRequest(`the value is not of the type ${siblingsType}`);

@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import { accessWith } from '../../../test/support/access/known-users.ts';
 import { startHarness } from '../../../test/support/frontends/test-harness.ts';
 
-test('several keys of one group or of several change in one step, or none does', async (t) => {
+test('keys of one or several key groups change in one transaction, or not at all', async (t) => {
   const { request } = await startHarness(t, { groups: ['{}'] });
   const change = async (...changes: readonly object[]): ReturnType<typeof request> =>
     request('POST', '/keys', { body: JSON.stringify({ changes }) });
@@ -39,7 +39,7 @@ test('several keys of one group or of several change in one step, or none does',
   assert.equal(twice.status, 400);
 });
 
-test('a change without a value is checked like any other', async (t) => {
+test('an entry without a value is validated like any other entry', async (t) => {
   const { access } = accessWith({ alice: { write: ['{shop}'] } });
   const { request } = await startHarness(t, { groups: ['{}'], access });
   const headers = { Authorization: 'Bearer alice-token' };
@@ -52,7 +52,7 @@ test('a change without a value is checked like any other', async (t) => {
   assert.equal(await statusOf({ key: '{shop}a', content_type: 'text/plain' }), 400);
 });
 
-test('a change that was refused before anybody looked at it is nowhere, and says so', async (t) => {
+test('a transaction that is refused before it starts is reported as not applied', async (t) => {
   const { request } = await startHarness(t, { groups: ['{}'], limits: { bodyBytesInFlightMax: 60 } });
   const change = { key: '{shop}a', value: '1' };
   const headers = { Accept: 'application/json' };

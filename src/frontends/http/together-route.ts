@@ -1,10 +1,9 @@
 /**
- * `POST /keys`: changes several keys in one step, if all of its conditions hold.
+ * `POST /keys`: a multi-key transaction, which commits only if all its conditions hold.
  *
  *   {"changes":[{"key":"{shop}stock","value":"11","if_match":"1797…"},{"key":"{shop}cart","delete":true}]}
  *
- * It is answered like a write with a condition (`agreed-writes.ts`), and can be repeated like one. All keys get the same
- * version.
+ * Replies and retries work as for a conditional write (`agreed-writes.ts`). All keys get the same version.
  */
 
 import * as z from 'zod';
@@ -55,7 +54,7 @@ const noKey = new Uint8Array(0);
 interface Step extends KeyChange {
   readonly isMet: (held: HeldValue | undefined) => boolean;
   readonly hasCondition: boolean;
-  /** Counts from the attempt that makes the change. */
+  /** Counts from the attempt that applies the update. */
   readonly ttlMs: number | undefined;
 }
 
@@ -88,7 +87,7 @@ export function togetherRoute(store: Store, valueBytesMax: number): Route {
   );
 }
 
-/** Answers such a request of another region. Never rejects. */
+/** Serves a `POST /keys` that another region has forwarded. Never rejects. */
 export async function answerTogether(store: Store, exchange: KeyExchange): Promise<void> {
   try {
     const { changes } = checkedInput(body, JSON.parse(Buffer.from(exchange.wholeBody ?? noKey).toString()));
@@ -98,7 +97,7 @@ export async function answerTogether(store: Store, exchange: KeyExchange): Promi
   }
 }
 
-/** Throws `BAD_REQUEST`, or what a header says. */
+/** Throws `BAD_REQUEST`, or the errors of `checkWriteHeaders`. */
 function stepsOf(node: NodeApi, reply: Exchange, changes: readonly ChangeFields[]): readonly Step[] {
   checkWriteHeaders(reply.requestHeaders);
   const steps = changes.map((fields, index) => stepOf(fields, `changes.${index}.`, node.wallNow()));

@@ -1,4 +1,4 @@
-/** A request for a key whose client, or this node, wants to see it in a trace. It ends with its reply. */
+/** Tracing of `/kv` requests: one span per sampled request, which ends with the reply. */
 
 import type { Tracing } from '../../ports/tracing.ts';
 import { httpStatusOf } from './error-reply.ts';
@@ -22,7 +22,7 @@ export function tracedExchange(exchange: KeyExchange, tracing: Tracing): KeyExch
       exchange[send](error, further);
       const { code, message } = error;
       const { status } = httpStatusOf(code);
-      // Only what the node did not manage is a failure in the conventions of OpenTelemetry.
+      // By OpenTelemetry's conventions, only a 5xx status marks a server span as failed.
       const problem = status < 500 ? undefined : `${code}: ${message}`;
       span.end({ fields: { 'http.response.status_code': status, 'error.type': code }, problem });
     };

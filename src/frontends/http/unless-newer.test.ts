@@ -9,7 +9,7 @@ import { writeFormer } from './unless-newer.ts';
 const before = '"1600000000000-3-n9.other"';
 const later = '"1800000000000-0-n9.other"';
 
-test('a version that was written before is written again, unless the key has had a newer one since', async (t) => {
+test('a version is restored unless the key has a newer version', async (t) => {
   const { request, node } = await startHarness(t);
   const put = async (key: string, version: string): Promise<number> => {
     const headers = { 'X-Unless-Newer-Than': version };
@@ -30,7 +30,7 @@ test('a version that was written before is written again, unless the key has had
   assert.equal(await put('a', before), 412, 'a delete is newer too');
 });
 
-test('the version that is there is not written again, and a delete of nothing writes nothing', async (t) => {
+test('the current version is not written again, and deleting a missing key writes nothing', async (t) => {
   const { request, node } = await startHarness(t);
   const { headers } = await request('PUT', '/kv/a', { body: 'x' });
   const same = { 'X-Unless-Newer-Than': String(headers['etag']) };
@@ -44,7 +44,7 @@ test('the version that is there is not written again, and a delete of nothing wr
   assert.equal((await request('GET', '/kv/a')).status, 404);
 });
 
-test('what is no version is refused, and so is a condition beside it', async (t) => {
+test('an invalid X-Unless-Newer-Than is refused, and so is combining it with a condition', async (t) => {
   const { request, node } = await startHarness(t);
   for (const headers of [
     { 'X-Unless-Newer-Than': 'yesterday' },
@@ -57,7 +57,7 @@ test('what is no version is refused, and so is a condition beside it', async (t)
   assert.equal(node.records.size, 0);
 });
 
-test('an answer tells when its value expires', async (t) => {
+test('a reply reports when its value expires', async (t) => {
   const { request, node } = await startHarness(t);
   await request('PUT', '/kv/a?ttl=1000', { body: 'x' });
   assert.equal((await request('GET', '/kv/a')).headers['x-expires-at'], String(node.wallMs + 1_000));
@@ -65,7 +65,7 @@ test('an answer tells when its value expires', async (t) => {
   assert.equal((await request('GET', '/kv/b')).headers['x-expires-at'], undefined);
 });
 
-test('a deleted key that kept siblings is deleted as a plain one too', async (t) => {
+test('a deleted key that kept siblings is restored as deleted to a plain key', async (t) => {
   const { request, node } = await startHarness(t);
   await request('PUT', '/kv/a', { body: 'x' });
   const headers = { 'X-Unless-Newer-Than': later, 'Content-Type': siblingsType };
@@ -83,7 +83,7 @@ test('of several imports the newest version wins in whichever order they come, b
     const sinceMs = node(1).wallNow();
     await world.sleep(60 * second);
     for (const [kind, key] of Object.entries(keys)) {
-      /** Brings in what another cluster had after so many seconds, and tells what is there then. */
+      /** Imports the version that another cluster had after this many seconds, and returns the key's value. */
       const bring = async (seconds: number, value?: string): Promise<string> => {
         const writtenAs = { wallMs: sinceMs + seconds * 1_000, counter: 1, actor: 'n9.source' };
         const isDelete = value === undefined;

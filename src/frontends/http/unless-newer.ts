@@ -1,11 +1,10 @@
 /**
- * Writes with `X-Unless-Newer-Than`: a version that was written before, as in a backup or an export, is written
- * again unless the key has had a later one since. A delete counts as one.
+ * Writes with `X-Unless-Newer-Than`: restores a version from a backup or export, unless the key has a newer version. A delete
+ * counts as a version.
  *
- * The key is read first. Then the version is written as of some seconds ago, so that it loses against a write that
- * comes in between. Its dot tells how old it is (core/record/former-dot.ts), so that of two imports the newer version
- * wins, in whichever order they come. Unlike a condition that the owners agree on, this leaves later writes of the key
- * as quick as they were.
+ * The key is read first. Then the version is written with a timestamp a few seconds in the past, so that it loses to any write that
+ * comes in between. Its dot encodes its original age (core/record/former-dot.ts), so the newer version of two imports wins in
+ * either order. Unlike a conditional write under consensus, this does not slow down later writes to the key.
  */
 
 import type { IncomingHttpHeaders } from 'node:http';
@@ -26,9 +25,9 @@ import type { Replicas } from './key-headers.ts';
 
 export type FormerOutcome =
   | WriteOutcome
-  /** Nothing was written: the key has a newer version, or had this one written again before. */
+  /** Nothing was written: the key has a newer version, or this version was already restored. */
   | ({ readonly kind: 'newer'; readonly dot: Dot } & Replicas)
-  /** The key has this very version, or a delete finds nothing. */
+  /** The key has exactly this version, or a delete found no value. */
   | ({ readonly kind: 'same'; readonly dot: Dot | undefined } & Replicas);
 
 export interface FormerWriter extends Pick<NodeApi, 'get' | 'put' | 'delete'> {
@@ -36,7 +35,7 @@ export interface FormerWriter extends Pick<NodeApi, 'get' | 'put' | 'delete'> {
   readonly isKnownTo?: (held: StoredRecord) => boolean;
 }
 
-/** The version that a write may not replace anything newer than. Throws `BAD_REQUEST`. */
+/** Parses `X-Unless-Newer-Than`: the original version of the restored value. Throws `BAD_REQUEST`. */
 export function formerVersionOf(headers: IncomingHttpHeaders): Dot | undefined {
   const header = headers['x-unless-newer-than'];
   if (header === undefined) return undefined;
@@ -45,7 +44,7 @@ export function formerVersionOf(headers: IncomingHttpHeaders): Dot | undefined {
   throw badRequest('X-Unless-Newer-Than must be the ETag under which the value was written');
 }
 
-/** Writes a version again that was written as `writtenAs`. */
+/** Restores a value whose original version was `writtenAs`. */
 export async function writeFormer(
   node: FormerWriter,
   request: PutRequest,
@@ -61,7 +60,7 @@ export async function writeFormer(
     const isKnown = read.record && node.isKnownTo?.(read.record);
     const order =
       isKnown === undefined ? compareWritten(firstDotOf(read) ?? dot, writtenAs) : isKnown ? 1 : -1;
-    // Versions of the same time come in the order of the imports.
+    // Among versions with the same timestamp, the later import wins.
     const isHeld = order === 0 && !isDelete && holds(read, request);
     if (order > 0 || isHeld) return { kind: 'newer', dot, answered, required };
   }
@@ -70,7 +69,7 @@ export async function writeFormer(
   return isDelete ? node.delete(write) : node.put(write);
 }
 
-/** The dot of a value that its owners agreed on, as if it had kept the time at which it was first written. */
+/** For a consensus version: a dot with the timestamp at which the value was first written. */
 function firstDotOf({ record }: Exclude<ReadOutcome, { kind: 'unavailable' }>): Dot | undefined {
   const time = record?.history?.written;
   return time && { ...time, actor: '' };
@@ -78,6 +77,6 @@ function firstDotOf({ record }: Exclude<ReadOutcome, { kind: 'unavailable' }>): 
 
 function holds(read: ReadOutcome, { value, contentType = '' }: PutRequest): boolean {
   if (read.kind !== 'found' || read.version.contentType !== contentType) return false;
-  // Equal times are proof enough that a long collection is unchanged, and reading all of it would take long.
+  // Equal timestamps are enough to treat a large collection as unchanged; comparing all of it would be slow.
   return read.version.isTree === true || equalBytes(read.version.value, value);
 }

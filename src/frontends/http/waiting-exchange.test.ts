@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import { accessWith, usersWith } from '../../../test/support/access/known-users.ts';
 import { startHarness } from '../../../test/support/frontends/test-harness.ts';
 
-test('a user who is removed while it waits for news of a key gets none', async (context) => {
+test('a user who is removed during a long poll gets no value', async (context) => {
   const { access } = accessWith({ alice: { write: ['cart/'] } });
   const { request } = await startHarness(context, { access });
   const user = { Authorization: 'Bearer alice-token' };

@@ -1,4 +1,4 @@
-/** A read that waits for news of its key (news-read.ts). Its answer is judged by the users of the moment in which it is sent. */
+/** Checks the user's permission again when the reply to a long poll (news-read.ts) is sent, since it may have been revoked. */
 
 import type { Access } from '../access/access.ts';
 import type { KeyExchange } from './key-exchange.ts';

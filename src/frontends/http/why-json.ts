@@ -1,6 +1,5 @@
 /**
- * `/debug/why`: every member's copy of one key, the hints on their way, and the
- * path by which each copy arrived.
+ * `/debug/why`: every member's copy of one key, the pending hints, and the path by which each copy arrived.
  */
 
 import type { KeyTrace, TracedNode } from '../../replica/operator/key-trace.ts';
@@ -13,7 +12,7 @@ import { digestJsonOf } from './inspection-json.ts';
 import { keyFieldsOf, keyNameOf } from '../values/json-key.ts';
 import { cameOf, verdictOf, type WhyFields } from './why-sentences.ts';
 
-/** A key of a group lies in the record of that, which the trace is about. */
+/** A key in a key group is stored in the group's record, so the trace describes that record. */
 export function whyJson(
   key: Uint8Array,
   trace: KeyTrace,
@@ -48,7 +47,7 @@ interface Now {
   readonly nowWallMs: number;
 }
 
-/** A version that expires says whether it has. */
+/** A version as JSON, with `expired` if it has an expiry. */
 function versionJson(digest: VersionDigest, nowWallMs: number): Record<string, unknown> {
   const { expiresAtMs, tombstone } = digest;
   const expiry = expiresAtMs === 0 || tombstone ? {} : { expired: readsAsDeleted(digest, nowWallMs) };

@@ -1,4 +1,4 @@
-/** The answer of `/debug/why` in sentences, for the command `why` and the console. */
+/** Explains the result of `/debug/why` in sentences, for the `why` command and the console. */
 
 import { formatDuration } from '../../core/duration-text.ts';
 
@@ -9,7 +9,7 @@ interface CopyFields {
   readonly arrived: { readonly path: string; readonly from: string; readonly ago_ms: number } | null;
 }
 
-/** The fields of the page that the sentences need. */
+/** The fields of the response that the sentences need. */
 export interface WhyFields {
   /** The group of the key, if it is in one. */
   readonly group?: string | null | undefined;
@@ -26,12 +26,12 @@ export interface WhyFields {
   readonly hints: readonly {
     readonly target: string;
     readonly newest: boolean;
-    /** Present where the key keeps siblings: each hint then has something that its target lacks. */
+    /** Present if the key keeps siblings. Each hint then has a sibling that its target lacks. */
     readonly siblings?: readonly object[] | undefined;
   }[];
 }
 
-/** Whether all owners are up to date, and for each other owner how it will become so. */
+/** Says whether all replicas are up to date, and how each stale replica will be repaired. */
 export function verdictOf(why: WhyFields): string {
   const { group } = why;
   const verdict = verdictOfCopies(why);

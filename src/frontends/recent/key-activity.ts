@@ -1,9 +1,8 @@
 /**
  * Remembers the last writer of each key. For a key that is open in the console, it also keeps the changes and the viewers.
  *
- * Every write leaves the name of its client in a table of fixed size, by the token of its key. That costs too little to be
- * measured. A write may displace the name that another key left, whose writer is then unknown. Whole commands are kept
- * only for open keys.
+ * Every write stores its client's name in a fixed-size table, indexed by the key's token. The cost is too small to measure. A write
+ * may overwrite another key's slot, and that key's writer is then unknown. Whole commands are kept only for open keys.
  */
 
 import { keyBytes, keyText } from '../../core/record/key-bytes.ts';
@@ -21,7 +20,7 @@ export interface Change extends Writer {
 
 /** A user of the console who has a key open. */
 export interface Viewer {
-  /** Tells the windows of one user apart. */
+  /** Distinguishes the browser windows of one user. */
   readonly window: string;
   readonly name: string;
   readonly hasChanged: boolean;
@@ -35,7 +34,7 @@ interface WatchedKey {
 }
 
 const slots = 2 ** 14;
-/** The console asks every two seconds. */
+/** The console polls every two seconds. */
 const watchedForMs = 10_000;
 const watchedKeysMax = 1_000;
 const changesMax = 20;
@@ -79,7 +78,7 @@ export class KeyActivity {
     return { client: this.#clients[slot] ?? '', atMs };
   }
 
-  /** A client has changed a key by these words. Kept if the key is open. */
+  /** Records a write and its command, if the key is open in the console. */
   noteChange(key: Uint8Array, client: string, describe: () => readonly string[]): void {
     const watched = this.#watched.get(keyText(keyBytes(key)));
     if (watched === undefined) return;
@@ -87,7 +86,7 @@ export class KeyActivity {
     watched.changes = [change, ...watched.changes].slice(0, changesMax);
   }
 
-  /** Returns the changes and viewers of a key, and goes on watching it for some seconds. */
+  /** Returns the changes and viewers of a key, and keeps watching it for `watchedForMs`. */
   look(
     key: Uint8Array,
     viewer: Viewer,

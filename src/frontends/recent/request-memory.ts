@@ -1,4 +1,4 @@
-/** A node's memory of the requests of the last minutes. Both frontends add to it. */
+/** A node's record of recent requests and key activity, shared by both frontends. */
 
 import type { NodeApi } from '../../replica/node-api.ts';
 import { KeyActivity } from './key-activity.ts';

@@ -80,7 +80,7 @@ test('a collection is decoded as it was, in its order', () => {
   fc.assert(
     fc.property(collections, (collection) => {
       const stored = encodeValue(collection);
-      // The bytes may lie anywhere in a longer buffer.
+      // The bytes may be anywhere in a larger buffer.
       const value = Buffer.concat([bytes('ab'), stored.value, bytes('c')]).subarray(2, -1);
       const decoded = decodeValue({ ...stored, value });
       assert.equal(decoded.kind, collection.kind);
@@ -91,7 +91,7 @@ test('a collection is decoded as it was, in its order', () => {
   );
 });
 
-test('damaged bytes are a string, or another collection that is sound', () => {
+test('corrupt bytes decode as a string, or as another valid collection', () => {
   const damages = fc.array(fc.tuple(fc.nat(), fc.integer({ min: 0, max: 255 })), { maxLength: 3 });
   fc.assert(
     fc.property(collections, damages, fc.nat(), fc.boolean(), (collection, changes, cut, isCut) => {
@@ -107,7 +107,7 @@ test('damaged bytes are a string, or another collection that is sound', () => {
   );
 });
 
-test('bytes that no collection has are a string', () => {
+test('bytes that are not a valid collection decode as a string', () => {
   for (const [type, hex] of [
     ['set', ''],
     ['set', '01'],
@@ -121,7 +121,7 @@ test('bytes that no collection has are a string', () => {
     ['sorted-set', '010101617ff8000000000000'],
     ['sorted-set', '0101016100'],
     ['stream', '0100'],
-    // A key of another length, two in the wrong order, and an entry behind the last id.
+    // A key of another length, two in the wrong order, and an entry after the last id.
     ['stream', `0101 0161 00 00 00`],
     ['stream', `0102 10${'02'.repeat(16)} 00 10${'01'.repeat(16)} 00 00 00`],
     ['stream', `0101 10${'01'.repeat(16)} 00 00 00`],
@@ -131,7 +131,7 @@ test('bytes that no collection has are a string', () => {
     const contentType = `${types}.${type}`;
     assert.deepEqual(decodeValue({ value, contentType }), { kind: 'string', bytes: value, contentType });
   }
-  // Longer than any reply.
+  // Larger than any reply.
   const long = Buffer.concat([
     Buffer.from('0101ffff3f', 'hex'),
     Buffer.alloc(clientLimits.clientOutputBytesMax),

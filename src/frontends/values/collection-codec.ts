@@ -1,5 +1,5 @@
 /**
- * Hashes, sets, sorted sets, lists and streams as bytes. Each has a content type of its own.
+ * The binary encoding of hashes, sets, sorted sets, lists and streams. Each kind has its own content type.
  *
  *   version  1 byte: 1, or 2 for a hash with fields that expire (collections/hash.ts)
  *   count    number of entries
@@ -24,7 +24,7 @@ import { SortedSet } from './collections/sorted-set.ts';
 import { Stream } from './streams/stream.ts';
 import { numberText, TextReader } from './text-codec.ts';
 
-/** A collection, short or long. */
+/** A collection, small or large. */
 export type Collection = Hash | MemberSet | SortedSet | List | Stream;
 export type CollectionKind = Collection['kind'];
 
@@ -79,7 +79,7 @@ export const kinds = new Map(
   Object.entries(collectionKinds).map(([kind, { contentType }]) => [contentType, kind as CollectionKind]),
 );
 
-/** A short collection of some elements. */
+/** Builds a small collection from elements. */
 export function collectionOf(
   kind: Exclude<CollectionKind, 'stream'>,
   elements: readonly Element[],
@@ -87,7 +87,7 @@ export function collectionOf(
   return (collectionKinds[kind].create() as Exclude<Collection, Stream>).append(elements);
 }
 
-/** Throws `VALUE_TOO_LARGE` for a collection that is longer than the limit. */
+/** Throws `VALUE_TOO_LARGE` for a collection that is larger than the limit. */
 export function encodeCollection(
   { kind, size, inOnePiece }: Collection,
   bytesMax: number = clientLimits.collectionBytesMax,
@@ -113,7 +113,7 @@ export function isExpiringHash({ value, contentType }: StoredValue): boolean {
   return value[0] === expiringFormat && contentType === collectionKinds.hash.contentType;
 }
 
-/** Undefined for a value that is no collection, even if its content type claims one, and for one over the limit. */
+/** Undefined for a value that is not a valid collection, whatever its content type, and for a value over the limit. */
 export function decodeCollection(
   { value, contentType }: StoredValue,
   bytesMax: number = clientLimits.clientOutputBytesMax,

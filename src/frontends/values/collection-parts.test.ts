@@ -13,7 +13,7 @@ import { Stream } from './streams/stream.ts';
 
 const key = new Uint8Array([1]);
 
-/** A tree with one entry, of which a branch says that there are more. */
+/** A tree with one entry, whose branch page claims more entries. */
 function miscounted(levels: number): PageTree {
   const entry: Entry = { key, value: key, expiresAtMs: 0 };
   let below: TreePage = { kind: 'leaf', entries: [entry] };
@@ -24,7 +24,7 @@ function miscounted(levels: number): PageTree {
   return new PageTree(below, noPages);
 }
 
-test('a collection whose pages have fewer entries than they should ends with an error', () => {
+test('a collection whose pages have too few entries fails with an error', () => {
   for (const tree of [miscounted(1), miscounted(2)]) {
     const values: readonly Collection[] = [
       new List(tree),

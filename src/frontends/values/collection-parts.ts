@@ -1,23 +1,22 @@
 /**
- * Long collections in parts: exports read some elements at a time, and imports write them, so that no stage
- * has to hold all of them. Positions follow the order in which the collection is kept. The first part of a
- * stream has its groups, too.
+ * Splits large collections into parts, so that exports and imports never hold a whole collection in memory. Positions follow the
+ * collection's stored order. The first part of a stream also has its consumer groups.
  */
 
 import { collectionOf, encodeCollection, type Collection, type StoredValue } from './collection-codec.ts';
 import type { Element } from './collections/collection.ts';
 import { joinStream } from './streams/stream-content.ts';
 
-/** Some elements, under the content type of the whole. */
+/** A range of elements, encoded with the content type of the whole collection. */
 export interface CollectionPart extends StoredValue {
-  /** The position of the first element, and the position behind the last. */
+  /** The position of the first element, and the position after the last. */
   readonly start: number;
   readonly end: number;
 }
 
 type OfElements = Exclude<Collection, { readonly kind: 'stream' }>;
 
-/** One change adds a part, and may write a page for each element. */
+/** One atomic update appends a part, and may write a page for each element. */
 const partElementsMax = 5_000;
 const partBytesMax = 256 * 1024;
 const elementsAtOnce = 256;
@@ -27,7 +26,7 @@ export function partFrom(collection: Collection, start: number): CollectionPart 
   return partsOf(collection, start).next().value as CollectionPart;
 }
 
-/** All parts from a position on; one for a short collection. */
+/** All parts from a position on; one part for a small collection. */
 export function* partsOf(collection: Collection, first = 0): Generator<CollectionPart> {
   const { size } = collection;
   const cut = collection.kind === 'stream' ? streamCut(collection) : elementsCut(collection);
@@ -40,7 +39,7 @@ export function* partsOf(collection: Collection, first = 0): Generator<Collectio
   } while (start < size);
 }
 
-/** Appends the elements of a part. It changes `collection`, so the caller must own that. */
+/** Appends the elements of a part. Mutates `collection`, so the caller must own it. */
 export function withPart(collection: Collection, part: Collection): Collection {
   if (collection.kind !== 'stream') {
     if (collection.kind === 'hash' && part.kind === 'hash') collection.end = part.end;
@@ -50,7 +49,7 @@ export function withPart(collection: Collection, part: Collection): Collection {
   return collection;
 }
 
-/** The expiry of a record once a part is added. A part of a hash tells when the last of all its fields expires. */
+/** The expiry of a record once a part is added. Each part of a hash carries the time at which the hash's last field expires. */
 export function expiryWithPart(expiresAtMs: number, part: Collection): number {
   const endMs = part.kind === 'hash' ? part.end?.recordMs : undefined;
   return endMs !== undefined && (expiresAtMs === 0 || endMs < expiresAtMs) ? endMs : expiresAtMs;
@@ -82,7 +81,7 @@ function elementsCut(collection: OfElements): (start: number) => Collection {
       const next = slice(from, from + elementsAtOnce);
       for (const element of next) {
         bytes += lengthOf(element);
-        // A single long element is a part of its own.
+        // A single large element is a part of its own.
         const isFull = elements.length >= partElementsMax || bytes > partBytesMax;
         if (isFull && elements.length > 0) return partOf(elements);
         elements.push(element);

@@ -1,4 +1,4 @@
-/** Hashes with fields that expire (collections/hash.ts), for code that has their stored form or a read of it. */
+/** Helpers for hashes with expiring fields (collections/hash.ts), for code that has a stored value or the outcome of a read. */
 
 import { StoreError } from '../../core/errors.ts';
 import { levelFor } from '../../core/ring/cluster-level.ts';
@@ -14,7 +14,7 @@ import {
 } from './collection-codec.ts';
 import { Hash } from './collections/hash.ts';
 
-/** Throws `NOT_SUPPORTED` while a member may be of a release that would drop the expiries of fields. */
+/** Throws `NOT_SUPPORTED` while a member may run a release that would drop the expiries of fields. */
 export function checkFieldExpiry({ storesFieldExpiries }: Pick<NodeApi, 'storesFieldExpiries'>): void {
   if (storesFieldExpiries) return;
   throw new StoreError(
@@ -30,8 +30,8 @@ export function expiringHashOf(stored: StoredValue): Hash | undefined {
 }
 
 /**
- * A value with the expiry of its key, as its record has to be written: a hash ends with its last field. A part of a hash is
- * given `lastMs` of the whole.
+ * Prepares a value for writing: a hash's record must expire with its last field. For a part of a hash, pass the whole hash's
+ * `lastMs`.
  */
 export function endingWithFields(
   key: StoredValue & { readonly expiresAtMs: number },
@@ -43,7 +43,7 @@ export function endingWithFields(
   return { ...encodeCollection(hash, Infinity), expiresAtMs };
 }
 
-/** When the first field of a hash expires after a time; 0 if none does. If pages can't be read, it may do so at once. */
+/** When the next field of a hash expires after `afterMs`; 0 if none does. Returns `afterMs` if the pages cannot be read. */
 export async function nextFieldExpiryMs(
   node: Pick<NodeApi, 'pagesOf'>,
   read: ReadOutcome,

@@ -1,8 +1,8 @@
 /**
- * Collections as JSON, for people and programs that read them over HTTP.
+ * Collections as JSON, for HTTP reads.
  *
- * Fields, members, items and names are text where they are valid UTF-8. Others, and text that itself begins with
- * `base64:`, are `base64:` and their bytes in that encoding, so that no two look the same.
+ * Fields, members, items and names are shown as text if they are valid UTF-8. Other bytes, and text that itself begins with
+ * `base64:`, are shown as `base64:…`, so that no two names look the same.
  */
 
 import { keyNameOf } from './json-key.ts';
@@ -21,7 +21,7 @@ export interface ShownForm {
 
 export interface ShownValue extends StoredValue, ShownForm {}
 
-/** A value from a read. A long collection may come with its JSON, which was made in parts. */
+/** A value from a read. A large collection may come with its JSON, which was made in parts. */
 export interface ReadValue extends StoredValue {
   readonly json?: Uint8Array | undefined;
 }
@@ -36,8 +36,7 @@ export function shownFormOf(contentType: string, accept = ''): ShownForm {
 }
 
 /**
- * A value as a reader over HTTP gets it: a collection as JSON, unless `accept` names the type under which it is
- * stored, and all else as it is.
+ * A value as an HTTP client gets it: a collection as JSON, unless `accept` names its stored type, and any other value unchanged.
  */
 export function shownValueOf({ value, contentType, json: made }: ReadValue, accept = ''): ShownValue {
   if (made !== undefined) {
@@ -83,7 +82,7 @@ export function expiriesJsonOf({ expiries }: Hash): string {
 
 /** A stream with its groups, as exports keep it. */
 interface StreamJson {
-  /** Id and fields of each entry: names and values in turns. */
+  /** Id and fields of each entry: alternating names and values. */
   readonly entries: readonly (readonly [id: string, fields: readonly string[]])[];
   readonly last_id: string;
   readonly max_deleted_id: string;
@@ -129,7 +128,7 @@ function ofText(text: BinaryText): string {
 }
 
 function shownText(text: BinaryText): string {
-  // Most texts are ASCII, of which each byte is its character.
+  // Fast path: ASCII needs no decoding.
   if (!/[\x80-\xff]/.test(text) && !text.startsWith('base64:')) return text;
   return keyNameOf(Buffer.from(text, 'latin1'));
 }

@@ -1,8 +1,8 @@
 /**
  * The values that a key can hold, as Redis' commands see them, and the forms in which the store keeps them.
  *
- * Collections are told apart by their content types (collection-codec.ts). Short ones are values like any other, which are read
- * and written as a whole. Longer ones are trees.
+ * Collections are distinguished by their content types (collection-codec.ts). A small collection is an ordinary value, read and
+ * written whole. A large collection is stored as trees.
  */
 
 import { StoreError } from '../../core/errors.ts';
@@ -26,13 +26,13 @@ interface StringValue {
 export type KeyValue = StringValue | Collection;
 export type ValueKind = KeyValue['kind'];
 
-/** A long collection as the store keeps it. */
+/** A large collection as the store keeps it. */
 export interface StoredTrees {
   readonly trees: readonly PageTree[];
   readonly contentType: string;
 }
 
-/** Whether a collection is empty, so that its key is gone. Strings and streams may be empty and stay. */
+/** Whether a collection is empty, so that its key is deleted. Strings and streams may be empty and stay. */
 export function isEmptyValue(value: KeyValue): boolean {
   return value.kind !== 'string' && value.kind !== 'stream' && value.size === 0;
 }
@@ -43,7 +43,7 @@ export function encodeValue(value: KeyValue): StoredValue {
   return encodeCollection(value);
 }
 
-/** Bytes that are no collection are a string, also where their content type is that of one. */
+/** Bytes that are not a valid collection decode as a string, even under a collection's content type. */
 export function decodeValue(stored: StoredValue): KeyValue {
   const { value: bytes, contentType } = stored;
   const collection = contentType === '' ? undefined : decodeCollection(stored);
@@ -67,8 +67,8 @@ export function storedOf(value: KeyValue, treesFromBytes = Infinity): StoredValu
 }
 
 /**
- * Trees that are made when they are asked for, which may need further pages. It is also the change that stores them. As an
- * object literal with a getter it would live in V8's old generation, and its request with it.
+ * Trees that are built lazily, which may need further pages. The object is also the `Change` that stores them. It is a class
+ * because an object literal with a getter would live in V8's old generation, and keep its request alive there.
  */
 class LaterTrees implements StoredTrees {
   readonly kind = 'put-trees';
@@ -110,7 +110,7 @@ export function valueIn(held: StoredValue & { readonly trees?: StoredTrees['tree
   return trees === undefined ? decodeValue(held) : longValueOf({ trees, contentType });
 }
 
-/** A long collection, of which only the needed pages are read. */
+/** A large collection, of which only the needed pages are read. */
 export function longValueOf({ trees, contentType }: StoredTrees): KeyValue {
   const kind = kinds.get(contentType);
   if (kind === undefined) return { kind: 'string', bytes: new Uint8Array(0), contentType };

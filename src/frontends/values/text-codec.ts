@@ -1,12 +1,12 @@
 /**
- * Texts and whole numbers, one after the other, as bytes. Bytes are written as text first, one character each, since one
- * long text is made faster than many short arrays.
+ * Encodes and decodes a sequence of byte strings and whole numbers. The output is built as a latin1 string first, since one long
+ * string is faster to build than many short arrays.
  *
  * A text is its length and that many bytes. Numbers have 7 bits a byte, lowest first; the top bit says that another byte
  * follows.
  */
 
-/** Bytes, written as one character each (`latin1`): a map finds them, and many short ones take little time. */
+/** Bytes as a `latin1` string: usable as a map key, and cheap for many short values. */
 export type BinaryText = string;
 
 const scoreBytes = 8;
@@ -34,10 +34,10 @@ export function numberText(value: number): BinaryText {
   return String.fromCharCode((value % 0x80) + 0x80) + numberText(Math.floor(value / 0x80));
 }
 
-/** Reads until something does not fit; from there on everything is empty. */
+/** A decoder. After the first invalid or truncated field, `isSound` is false and all reads return empty values. */
 export class TextReader {
   readonly #source: Buffer;
-  /** The source as text: taking a part of it costs less. */
+  /** The source as a string, which is cheaper to slice. */
   readonly #text: BinaryText;
   #at: number;
   isSound = true;

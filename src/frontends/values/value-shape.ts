@@ -1,4 +1,4 @@
-/** The kind and length of a collection, by its uppermost pages alone. */
+/** The type and size of a collection, computed from its root pages alone. */
 
 import { noPages, PageTree } from '../../core/pages/page-tree.ts';
 import { decodeTreeValue } from '../../core/pages/tree-value.ts';
@@ -14,8 +14,8 @@ export interface ValueShape {
 }
 
 /**
- * Undefined for a value that is no collection. `pages` are the pages of a long collection that lies in a
- * group. A short hash is counted without the fields that have expired by `nowMs`.
+ * Undefined for a value that is not a collection. `pages` are the pages of a large collection in a key group. A small hash is
+ * counted without the fields that have expired by `nowMs`.
  */
 export function shapeOf(
   { value, contentType, isTree }: Pick<Version, 'value' | 'contentType' | 'isTree'>,

@@ -1,4 +1,4 @@
-/** Long collections in one piece, as HTTP and exports show them. */
+/** Assembles large collections into one value, for HTTP reads and exports. */
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
 
@@ -18,8 +18,8 @@ import { longValueOf } from './key-value.ts';
 const { clientOutputBytesMax: bytesMax } = clientLimits;
 
 /**
- * The value of a version as if it were stored whole, whatever its form is. Throws `VALUE_TOO_LARGE` for more than a client
- * may queue, and `QUORUM_NOT_MET` if a part of it can't be had.
+ * The value of a version, encoded in one piece. Throws `VALUE_TOO_LARGE` if it exceeds a client's output limit, and
+ * `QUORUM_NOT_MET` if a page cannot be fetched.
  */
 async function wholeValueOf(
   { version: { value, contentType } }: { readonly version: Pick<Version, 'value' | 'contentType'> },
@@ -27,7 +27,7 @@ async function wholeValueOf(
 ): Promise<Uint8Array> {
   if (pages === undefined) return value;
   const { trees } = pages;
-  // The number of pages shows that a value is too long before they are all in memory.
+  // The number of pages shows that a value is too large before they are all in memory.
   const pagesIn = trees.reduce((sum, tree) => sum + tree.pages, 0);
   if (pagesIn * pageBytesMin > bytesMax) throw tooLong();
   const read = await withPages(pages, () => {
@@ -44,7 +44,7 @@ export type ShownRead =
   | (Extract<ReadOutcome, { readonly kind: 'found' }> & { readonly version: Pick<ReadValue, 'json'> });
 
 /**
- * The result of a read, with all of a long collection in the form that `accept` names. JSON lacks the
+ * The result of a read, with all of a large collection in the form that `accept` names. JSON lacks the
  * fields that have expired by `nowMs`. Throws like `wholeValueOf`.
  */
 export async function withWholeValue(
@@ -71,8 +71,7 @@ export async function withWholeValue(
 }
 
 /**
- * Makes the JSON of some thousand elements at a time: all of them take seconds, and the node has other
- * clients to serve.
+ * Builds the JSON a few thousand elements at a time, and yields in between: the whole collection can take seconds.
  */
 async function jsonInParts(pages: TreePages, contentType: string, nowMs: number): Promise<Uint8Array> {
   const texts: string[] = [];
@@ -95,10 +94,10 @@ async function jsonInParts(pages: TreePages, contentType: string, nowMs: number)
   }
 }
 
-/** Even a short page holds this many bytes of elements. */
+/** Even a small page holds this many bytes of elements. */
 const pageBytesMin = 256;
 
-/** The error where a page of a value can't be had. */
+/** The error for a page that cannot be fetched. */
 export function outOfReach(): StoreError {
   return new StoreError(restIsAway.code, restIsAway.message, { retryable: true });
 }

@@ -1,8 +1,8 @@
 /**
- * The common side of all collections, short or long. A short one is in memory as a whole; a long one is trees over small pages
- * (core/pages/page-tree.ts), of which only the needed ones are read. Commands see no difference.
+ * The interface of all collections. A small collection is loaded whole. A large collection is stored as trees of small pages
+ * (core/pages/page-tree.ts), and only the needed pages are read. Commands see no difference.
  *
- * A new kind of collection is a class like those beside this file, and a line in collection-codec.ts.
+ * To add a kind of collection, write a class in this folder and register it in collection-codec.ts.
  */
 
 import type { PageTree } from '../../../core/pages/page-tree.ts';
@@ -13,7 +13,7 @@ export interface AnyCollection {
   /** The number of fields, members, items or entries. */
   readonly size: number;
   readonly isLong: boolean;
-  /** The content as trees, made anew for a short collection. */
+  /** The content as trees, which a small collection builds on each call. */
   readonly trees: readonly PageTree[];
   /** The content in one piece, as collection-codec.ts stores it. */
   readonly inOnePiece: OnePiece;
@@ -34,14 +34,14 @@ export type Element = readonly [
   expiresAtMs?: number,
 ];
 
-/** Elements that are found by their positions. For a short collection this is an array. */
+/** Elements with access by position. For a small collection this is an array. */
 export interface Positioned<Value> {
   readonly length: number;
   at(position: number): Value | undefined;
   slice(start: number, end: number): readonly Value[];
 }
 
-/** Some elements, and where a scan goes on; 0 at the end. */
+/** A batch of elements, and the cursor at which the scan continues; 0 at the end. */
 export interface ScanPart<Value> {
   readonly elements: readonly Value[];
   readonly next: number;

@@ -19,12 +19,12 @@ interface Keys {
 }
 
 const itself: Keys = { keyOf: (name) => name, nameStart: 0 };
-/** Keys begin with a hash of the name. This spreads elements over the tree, and lets a scan go on at any hash. */
+/** Keys begin with a hash of the name. This spreads elements over the tree, and lets a scan resume at any hash. */
 export const hashedNames: Keys = { keyOf: keyOfName, nameStart: hashBytes };
 
-/** Lookups that are remembered, unless a command names more at once. */
+/** The maximum number of cached lookups, unless one command names more. */
 const knownMax = 1_024;
-/** How much a walk takes at a time. */
+/** The number of entries that an iteration reads at a time. */
 const walkEntries = 1_024;
 
 export class EditedTree {
@@ -33,7 +33,7 @@ export class EditedTree {
   readonly #edits = new Map<BinaryText, KeyEdit>();
   /** Whether every collected edit adds an entry. */
   #onlyAppends = true;
-  /** The entries before all edits, under names that were looked up. */
+  /** Cached lookups by name, as they were before the pending edits. */
   #known = new Map<BinaryText, KeyEdit>();
 
   constructor(tree = PageTree.of([], noPages), keys = itself) {
@@ -106,7 +106,7 @@ export class EditedTree {
     this.#edits.set(name, { key, entry: { key, value: bytes, expiresAtMs: 0 } });
   }
 
-  /** Adds an entry whose name is behind all other names. */
+  /** Adds an entry whose name sorts after all other names. */
   append(name: BinaryText, value: BinaryText): void {
     const onlyAppends = this.#onlyAppends;
     this.set(name, value);
@@ -130,8 +130,8 @@ export class EditedTree {
   }
 
   /**
-   * The first names and values of a range that fit into `bytesMax`, and at least one. `ahead` says that the caller will
-   * read on behind the range.
+   * The first names and values of a range that fit into `bytesMax`, and at least one. `ahead` says that the caller will continue
+   * reading after the range.
    */
   slice(
     { start, end }: TreeRange,
@@ -158,7 +158,7 @@ export class EditedTree {
 
 const noValue = new Uint8Array(0);
 
-/** The entries in a range of positions, some at a time. */
+/** The entries in a range of positions, in batches. */
 export function* entriesIn(tree: PageTree, start = 0, end = tree.length): Generator<readonly Entry[]> {
   for (let from = start; from < end; from += walkEntries)
     yield tree.slice(from, Math.min(from + walkEntries, end), from + walkEntries < end ? 'ahead' : undefined);

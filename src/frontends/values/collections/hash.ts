@@ -1,16 +1,16 @@
 /**
  * A hash: fields with their values. Fields may expire.
  *
- * The expiries are a sorted set beside the fields, so the expired fields are counted without reading them. They stay stored
- * until a write removes them, and `hideExpired` makes them invisible. Without that call, as in exports, all fields show.
+ * The expiries are a sorted set beside the fields, so expired fields can be counted without reading them. Expired fields stay
+ * stored until a write removes them, and `hideExpired` hides them. Without that call, as in exports, all fields are visible.
  *
  * Once every field has an expiry, the record of the key expires with the last field, so that the store lists and frees it
  * like any other expired key. The hash then holds the key's own expiry (`HashEnd`).
  *
- *   short, format 2   expiry of the record · expiry of the key · for each field: field, value, expiry; 0 for none
- *   long              tree of the fields · two trees of the expiries · tree with the `HashEnd` as its one entry
+ *   small, format 2   expiry of the record · expiry of the key · for each field: field, value, expiry; 0 for none
+ *   large             tree of the fields · two trees of the expiries · tree with the `HashEnd` as its one entry
  *
- * A hash without expiries has format 1, or one tree. The others need compatibility level 5.
+ * A hash without expiries has format 1, or one tree. Hashes with expiries need compatibility level 5.
  */
 
 import { wallMsMax } from '../../../core/hybrid-logical-clock.ts';
@@ -22,15 +22,15 @@ import { SortedSet } from './sorted-set.ts';
 
 type Field = readonly [name: BinaryText, value: BinaryText];
 
-/** Wall milliseconds at which the last field expires, and with it the record; and the key's own expiry, 0 for none. */
+/** In wall milliseconds: when the last field expires, and with it the record; and the key's own expiry, 0 for none. */
 export interface HashEnd {
   readonly recordMs: number;
   readonly keyMs: number;
 }
 
-/** The format of a short hash with expiries. */
+/** The format of a small hash with expiries. */
 export const expiringFormat = 2;
-/** A write of a long hash removes this many expired fields, and two more for each expiry that it sets. */
+/** A write of a large hash removes this many expired fields, and two more for each expiry that it sets. */
 const removedPerWrite = 16;
 
 export class Hash extends NamedCollection<BinaryText> {
@@ -125,7 +125,7 @@ export class Hash extends NamedCollection<BinaryText> {
     return this;
   }
 
-  /** Removes some hidden fields of a long hash, which is about to be written. A short one is written without any. */
+  /** Removes some hidden fields of a large hash before it is written. A small hash is always written without hidden fields. */
   removeSomeExpired(): void {
     if (this.isLong) this.#removeHidden(removedPerWrite + 2 * this.#expiriesSet);
     this.#expiriesSet = 0;
@@ -146,23 +146,23 @@ export class Hash extends NamedCollection<BinaryText> {
     return this.#hidden > 0 && (this.#expiries?.get(name) ?? Infinity) <= this.#hiddenUpToMs;
   }
 
-  /** The key's own expiry, given that of its record; 0 for none. */
+  /** The key's own expiry, given its record's expiry; 0 for none. */
   keyExpiryMs(recordMs: number): number {
     return this.end?.recordMs === recordMs ? this.end.keyMs : recordMs;
   }
 
-  /** Sets `end` for a key with this expiry, and returns the expiry for its record. A part of a hash is given `lastMs` of the whole. */
+  /** Sets `end` for a key with this expiry, and returns the expiry for its record. For a part of a hash, pass the whole hash's `lastMs`. */
   endWith(keyMs: number, lastMs = this.lastExpiryMs): number {
     this.end = lastMs !== 0 && (keyMs === 0 || lastMs < keyMs) ? { recordMs: lastMs, keyMs } : undefined;
     return this.end?.recordMs ?? keyMs;
   }
 
-  /** The expiry of a field that is there; 0 for none. */
+  /** The expiry of an existing field; 0 for none. */
   expiryOf(name: BinaryText): number {
     return this.#expiries?.get(name) ?? 0;
   }
 
-  /** Sets the expiry of a field that is there; 0 for none. */
+  /** Sets the expiry of an existing field; 0 for none. */
   expireAt(name: BinaryText, expiresAtMs: number): this {
     if (this.#isHidden(name)) this.#hidden--;
     if (expiresAtMs === 0) this.#expiries?.delete(name);

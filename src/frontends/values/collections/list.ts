@@ -65,7 +65,7 @@ export class List implements AnyCollection, Iterable<BinaryText> {
     return this.walk({ start: 0, end: this.size })[Symbol.iterator]();
   }
 
-  /** The items in a range of positions, some at a time, so that a caller with enough of them reads no more. */
+  /** Iterates over a range of positions in batches, so that a caller that stops early reads no further pages. */
   walk({ start, end }: TreeRange): Iterable<BinaryText> {
     return this.#content instanceof PageTree
       ? itemsIn(this.#content, start, end)

@@ -1,4 +1,4 @@
-/** A set: names alone. */
+/** A Redis set: a named collection whose members have no values. */
 
 import type { PageTree } from '../../../core/pages/page-tree.ts';
 import { withLength, type BinaryText, type TextReader } from '../text-codec.ts';

@@ -1,6 +1,6 @@
 /**
- * Elements with names of their own: the fields of hashes, the members of sets and sorted sets. A short collection is a map in the
- * order in which the names came; a long one is a tree by their hashes.
+ * The base class of collections with named elements: hashes, sets and sorted sets. A small collection is a map in insertion order;
+ * a large collection is a tree ordered by the hashes of the names.
  */
 
 import { PageTree, noPages } from '../../../core/pages/page-tree.ts';
@@ -22,7 +22,7 @@ type Named<Value> = readonly [name: BinaryText, value: Value];
 export abstract class NamedCollection<Value> implements AnyCollection, Iterable<Named<Value>> {
   abstract readonly kind: string;
   readonly #valueBytes: ValueBytes<Value>;
-  /** Undefined for a long collection. */
+  /** Undefined for a large collection. */
   readonly #short: Map<BinaryText, Value> | undefined;
   readonly #tree: EditedTree;
   #treeSize: number;
@@ -66,7 +66,7 @@ export abstract class NamedCollection<Value> implements AnyCollection, Iterable<
     return this.#short?.has(name) ?? this.#tree.has(name);
   }
 
-  /** Looks several names up, perhaps to give them new values, so that the pages of a long collection are fetched together. */
+  /** Looks up several names before they are read or written, so that the pages of a large collection are fetched together. */
   prepare(names: readonly BinaryText[], _values?: readonly Value[]): void {
     if (this.isLong) this.#tree.prepare(names);
   }
@@ -108,7 +108,7 @@ export abstract class NamedCollection<Value> implements AnyCollection, Iterable<
       for (const entry of entries) yield this.#tree.nameOf(entry);
   }
 
-  /** All elements: a new array for a short collection, and for a long one a view that reads on demand. */
+  /** All elements: a new array for a small collection, and a lazy view for a large collection. */
   get elements(): Positioned<Named<Value>> {
     if (this.#short !== undefined) return [...this.#short];
     const { tree } = this.#tree;
@@ -136,9 +136,8 @@ export abstract class NamedCollection<Value> implements AnyCollection, Iterable<
   }
 
   /**
-   * The elements from a hash on: about `count`, and always all elements that share a hash. Whatever happens
-   * between two scans, also if the collection becomes long, an element that is there all the time is found,
-   * since its hash stays.
+   * Scans about `count` elements from a hash on, never splitting elements that share a hash. An element that exists throughout the
+   * scan is always found, even if the collection becomes a tree meanwhile, since its hash does not change.
    */
   scan(hash: number, count: number): ScanPart<Named<Value>> {
     if (this.#short !== undefined) return scanMap(this.#short, hash, count);

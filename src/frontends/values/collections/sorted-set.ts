@@ -1,6 +1,6 @@
 /**
  * A sorted set: members with scores, in the order of the scores, and for equal scores by the bytes of the
- * members. A long one has a second tree in that order.
+ * members. A large set has a second tree in that order.
  */
 
 import type { PageTree } from '../../../core/pages/page-tree.ts';
@@ -16,7 +16,7 @@ export type ScoredMember = readonly [member: BinaryText, score: number];
 /** One end of a range of scores or members. */
 export interface RangeEnd<Value> {
   readonly value: Value;
-  /** Whether the value itself is outside. */
+  /** Whether the bound is exclusive. */
   readonly isOpen: boolean;
 }
 
@@ -24,9 +24,9 @@ const noValue = new Uint8Array(0);
 
 export class SortedSet extends NamedCollection<number> {
   readonly kind = 'zset';
-  /** The second tree of a long set. Each key is a score and a member. */
+  /** The second tree of a large set. Each key is a score and a member. */
   readonly #byScore: EditedTree;
-  /** The sorted members of a short set, kept until it changes. */
+  /** The sorted members of a small set, kept until it changes. */
   #inOrder: readonly ScoredMember[] | undefined;
 
   constructor(content: Map<BinaryText, number> | readonly PageTree[] = new Map()) {
@@ -57,7 +57,7 @@ export class SortedSet extends NamedCollection<number> {
     return { text, scores: members.map(([, score]) => score) };
   }
 
-  /** Fetches the pages of these members in both trees, for their present scores and for the new ones. */
+  /** Fetches the pages of these members in both trees, for their current scores and for the new ones. */
   override prepare(members: readonly BinaryText[], scores: readonly number[] = []): void {
     if (!this.isLong) return;
     super.prepare(members);
@@ -117,7 +117,7 @@ export class SortedSet extends NamedCollection<number> {
     return { start, end: Math.max(start, this.#behind(max.value, !max.isOpen)) };
   }
 
-  /** The position in front of all members with a score, or behind them. */
+  /** The position before all members with a score, or after them if `isBehind`. */
   #behind(score: number, isBehind: boolean): number {
     if (this.isLong) return this.#byScore.tree.rankOf(isBehind ? behindScore(score) : keyOfScore(score));
     return this.#firstWhere(([, other]) => (isBehind ? other > score : other >= score));
@@ -161,7 +161,7 @@ function scoredIn({ key }: Entry): ScoredMember {
   return [textFrom(key, scoreBytes), scoreOfKey(key)];
 }
 
-/** Behind all members of a score. */
+/** A key that sorts after all members with this score. */
 function behindScore(score: number): Uint8Array {
   const key = keyOfScore(score);
   for (let at = key.length - 1; at >= 0; at--) {

@@ -1,11 +1,11 @@
 /**
- * A group of consumers of a stream: up to which entry it has got the stream, and which of these entries are pending, that
- * is given to a consumer and not acknowledged yet.
+ * A consumer group of a stream: its last delivered id, and its pending entries, which were delivered to a consumer but not yet
+ * acknowledged.
  *
  *   pending   key: group, 0, id; value: number of the consumer, when it got the entry, number of deliveries
- *             key: group, number of the consumer, id: the same entry once more
+ *             key: group, number of the consumer, id: an index of the same entry by consumer
  *
- * The positions of keys tell how many entries are pending, in all and for each consumer.
+ * The number of pending entries, in total and per consumer, follows from the positions of the keys.
  */
 
 import type { EditedTree, TreeRange } from '../collections/edited-tree.ts';
@@ -16,7 +16,7 @@ import { greatestId, idAfter, idOfKey, keyOfId, leastId, type StreamId } from '.
 export interface GroupPosition {
   /** The last entry that was given to a consumer. */
   readonly lastId: StreamId;
-  /** How many entries of the stream come up to there, those that are gone included; undefined if that is unknown. */
+  /** The number of entries up to `lastId`, including deleted entries; undefined if unknown. */
   readonly entriesRead: number | undefined;
 }
 
@@ -53,7 +53,7 @@ interface GroupTrees {
 }
 
 const idBytes = 16;
-/** In the place of a consumer: all of them. */
+/** The consumer number that stands for all consumers. */
 const everybody = 0;
 
 export class ConsumerGroup {
@@ -94,7 +94,7 @@ export class ConsumerGroup {
     this.#members.set(`g${name}`, numbers.map(numberText).join('') + keyOfId(lastId));
   }
 
-  /** Ends the group with all that belongs to it. */
+  /** Deletes the group with its consumers and pending entries. */
   remove(): void {
     const { name, number } = this.#state;
     const [own, next] = [keyOfNumber(number), keyOfNumber(number + 1)];
@@ -131,7 +131,7 @@ export class ConsumerGroup {
     return this.#members.get(`n${keyOfNumber(this.#state.number)}${keyOfNumber(number)}`) ?? '';
   }
 
-  /** Notes a request of a consumer, and adds the consumer if it is new. */
+  /** Records a request of a consumer, and adds the consumer if it is new. */
   see(name: BinaryText, nowMs: number): Consumer {
     const known = this.consumer(name);
     const number = known?.number ?? this.#state.consumersAdded + 1;
@@ -176,7 +176,7 @@ export class ConsumerGroup {
     return this.#pending.slice(range).map(([key]) => idOfKey(key));
   }
 
-  /** The pending entries in such a range, with consumer, time and number of deliveries. */
+  /** The pending entries in a range from `pendingBetween`, with consumer, time and number of deliveries. */
   pending(range: TreeRange): PendingEntry[] {
     const ids = this.pendingIds(range);
     this.preparePending(ids);

@@ -1,6 +1,6 @@
 /**
- * How many entries of a stream a group has read, and how many are left. As in Redis, the number is known as
- * long as no single entry was deleted ahead of the group, or where an id is at an end of the stream.
+ * Computes a consumer group's `entries-read` and `lag`. As in Redis, they are known if `XDEL` has deleted no entry ahead of the
+ * group, or if the group's id is at either end of the stream.
  */
 
 import type { ConsumerGroup } from './consumer-group.ts';
@@ -12,7 +12,7 @@ export class ReadCounter {
   readonly #firstId: StreamId;
   readonly #size: number;
 
-  /** Looks at the stream as it is now. */
+  /** Takes a snapshot of the stream's state. */
   constructor(stream: Stream) {
     this.#marks = stream.marks;
     this.#firstId = stream.firstId;
@@ -33,7 +33,7 @@ export class ReadCounter {
     return read === undefined ? undefined : entriesAdded - read;
   }
 
-  /** How many entries were ever added up to an id, as far as that can be told. */
+  /** How many entries were ever added up to an id; undefined if unknown. */
   upTo(id: StreamId): number | undefined {
     const { entriesAdded, lastId, maxDeletedId } = this.#marks;
     if (entriesAdded === 0) return 0;
@@ -43,7 +43,7 @@ export class ReadCounter {
     return entriesAdded - this.#size + (id === this.#firstId ? 1 : 0);
   }
 
-  /** Whether a single entry was deleted behind an id, within the range of the present entries. */
+  /** Whether `XDEL` has deleted an entry at or after `id`, within the range of the current entries. */
   #hasGapsFrom(id: StreamId): boolean {
     const { maxDeletedId } = this.#marks;
     if (this.#size === 0 || maxDeletedId === leastId || this.#firstId > maxDeletedId) return false;

@@ -1,4 +1,4 @@
-/** The content of a stream as plain data, for JSON and for the dumps of Redis. */
+/** The content of a stream as plain data, for JSON and for Redis dumps. */
 
 import type { BinaryText } from '../text-codec.ts';
 import type { GroupPosition } from './consumer-group.ts';
@@ -8,7 +8,7 @@ import { Stream, type StreamEntry, type StreamMarks } from './stream.ts';
 export interface GroupContent extends GroupPosition {
   readonly name: BinaryText;
   readonly consumers: readonly { readonly name: BinaryText; readonly seenMs: number }[];
-  /** Entries that consumers have and did not acknowledge yet, by the names of the consumers. */
+  /** Entries that were delivered but not yet acknowledged, with their consumers' names. */
   readonly pending: readonly {
     readonly id: StreamId;
     readonly consumer: BinaryText;

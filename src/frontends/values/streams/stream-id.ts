@@ -1,6 +1,6 @@
 /**
- * Ids of the entries of a stream: milliseconds and a number of 64 bits each, such as `1526919030474-55`. Here they are one
- * number of 128 bits, so that they compare, and the next one is one more.
+ * Stream entry ids: milliseconds and a sequence number of 64 bits each, such as `1526919030474-55`. They are represented as one
+ * 128-bit number, so that they are easy to compare and increment.
  */
 
 import type { BinaryText } from '../text-codec.ts';
@@ -40,7 +40,7 @@ export function idIn(text: string, otherwise: 'least' | 'greatest' = 'least'): S
 }
 
 /**
- * The id of a new entry. It is later than the last one, whatever the clock says. Undefined if there is none left.
+ * The id of a new entry, always greater than `last`, whatever the clock says. Undefined if the ids are exhausted.
  */
 export function newId(last: StreamId, nowMs: number): StreamId | undefined {
   const now = idOf(BigInt(nowMs), 0n);

@@ -23,7 +23,7 @@ class CountedPages implements PageSource {
   }
 }
 
-test('a command on a stream of twenty thousand entries, all pending, reads and writes some pages', () => {
+test('a command on a stream of twenty thousand entries, all pending, reads and writes only a few pages', () => {
   const [stream, entries] = [new Stream(), 20_000];
   const group = stream.addGroup('g', { lastId: leastId, entriesRead: 0 });
   const consumers = ['ada', 'bob'].map((name) => group.see(name, 1).number);
@@ -79,7 +79,7 @@ test('an id is read as Redis does it', () => {
     assert.equal(idIn(text), undefined, text);
 });
 
-test('a stream knows its size between additions, also of what was taken out again', () => {
+test('a stream keeps its size correct between additions, also after deletions', () => {
   const stream = new Stream();
   const [first, second, third] = [1n, 2n, 3n].map((ms) => idOf(ms, 0n));
   assert.ok(first !== undefined && second !== undefined && third !== undefined);

@@ -1,14 +1,14 @@
 /**
- * A stream: entries in the order of their ids, and groups of consumers that share them out. It is three trees:
+ * A stream: entries in id order, and consumer groups. It is stored as three trees:
  *
- *   entries   key: id; value: names and values of its fields, in turns
- *   members   the data beside entries, by the first byte of the key:
+ *   entries   key: id; value: alternating names and values of its fields
+ *   members   metadata, by the first byte of the key:
  *             nothing        the marks of the stream, see `StreamMarks`
  *             g, name        a group (consumer-group.ts), which has a number
  *             c, group, name · n, group, number   its consumers by name, and their names by number
  *   pending   the entries that consumers got and have not acknowledged yet, see consumer-group.ts
  *
- * So a command on a long stream reads and writes a few pages of each. Numbers in keys have 4 bytes.
+ * So a command on a large stream reads and writes a few pages of each tree. Numbers in keys have 4 bytes.
  */
 
 import { noPages, PageTree } from '../../../core/pages/page-tree.ts';
@@ -21,15 +21,15 @@ import { greatestId, idAfter, idOfKey, keyOfId, leastId, type StreamId } from '.
 
 export interface StreamEntry {
   readonly id: StreamId;
-  /** Names and values in turns. */
+  /** Alternating names and values. */
   readonly fields: readonly BinaryText[];
 }
 
-/** Facts that a stream remembers, also about deleted entries. Ids are 0 for none. */
+/** The stream's metadata, which also covers deleted entries. Ids are 0 for none. */
 export interface StreamMarks {
   /** New entries get greater ids. */
   readonly lastId: StreamId;
-  /** The greatest id that was deleted by itself, not by a trim. */
+  /** The highest id that was deleted by `XDEL`, not by trimming. */
   readonly maxDeletedId: StreamId;
   readonly entriesAdded: number;
   /** The number of groups ever added. */
@@ -39,7 +39,7 @@ export interface StreamMarks {
 const idBytes = 16;
 /** The length of all keys of each tree; undefined if they differ. */
 const keyBytes = [idBytes, undefined, 24] as const;
-/** How much a walk takes at a time. */
+/** The entries and bytes that an iteration reads at a time. */
 const [walkEntries, walkBytes] = [1_024, 4 << 20];
 const newMarks: StreamMarks = { lastId: leastId, maxDeletedId: leastId, entriesAdded: 0, groupsAdded: 0 };
 
@@ -101,7 +101,7 @@ export class Stream implements AnyCollection {
     return this.#entries.length;
   }
 
-  /** Number of pages that the entries take beside the first one. */
+  /** The number of pages that the entries take, not counting the root. */
   get pages(): number {
     return this.#entries.tree.pages;
   }
@@ -168,7 +168,7 @@ export class Stream implements AnyCollection {
     return removed.length;
   }
 
-  /** Removes so many of the first entries. */
+  /** Removes the first `count` entries. */
   trim(count: number): void {
     this.#entries.removeRange({ start: 0, end: count });
   }
@@ -201,7 +201,7 @@ export class Stream implements AnyCollection {
       this.#entries.set(key, value);
   }
 
-  /** The entries of a range, read some at a time. */
+  /** The entries of a range, read in batches. */
   *walk({ start, end }: TreeRange, direction: 'forward' | 'backward' = 'forward'): Generator<StreamEntry> {
     if (direction === 'forward') {
       for (let from = start; from < end;) {
@@ -235,7 +235,7 @@ export class Stream implements AnyCollection {
     return value === undefined ? undefined : this.#groupOf(name, value);
   }
 
-  /** Begins a group whose name is not used yet. */
+  /** Creates a group whose name is not used yet. */
   addGroup(name: BinaryText, position: GroupPosition): ConsumerGroup {
     const groupsAdded = this.marks.groupsAdded + 1;
     this.mark({ groupsAdded });
