@@ -8,7 +8,7 @@ function untilFired(queue: DelayQueue): Promise<void> {
   });
 }
 
-test('timers fire in the order in which they were started, but those that were cancelled', async () => {
+test('timers fire in the order in which they were started, except cancelled timers', async () => {
   const queue = new DelayQueue(5);
   const fired: number[] = [];
   const cancels = Array.from({ length: 100 }, (_, index) => queue.start(() => fired.push(index)));
@@ -20,7 +20,7 @@ test('timers fire in the order in which they were started, but those that were c
   );
 });
 
-test('one that is started later is not early because a timer runs already', async () => {
+test('a timer does not fire early because an earlier timer is running', async () => {
   const queue = new DelayQueue(20);
   queue.start(() => {})();
   await new Promise((resolve) => setTimeout(resolve, 10));
@@ -44,7 +44,7 @@ test('a callback may start and cancel timers of its own queue', async () => {
   assert.deepEqual(fired, ['first', 'third']);
 });
 
-test('timers that were all cancelled keep no process alive, and the next one does', () => {
+test('cancelled timers do not keep the process alive, but a new timer does', () => {
   const timersActive = (): number =>
     process.getActiveResourcesInfo().filter((resource) => resource === 'Timeout').length;
   const before = timersActive();

@@ -1,9 +1,9 @@
 /**
  * Many timers with the same delay, served by a single Node timer.
  *
- * Timers of equal delay fall due in the order in which they start, so a ring buffer holds them. Nearly all
- * are cancelled long before their time; starting and cancelling one here costs a quarter of a Node timer of
- * its own. A slot is cleared when its timer ends, so the garbage collector can free the callback.
+ * Timers of equal delay fall due in the order in which they start, so a ring buffer holds them. Nearly all are cancelled long before their
+ * time; starting and cancelling one here costs a quarter of a Node timer of its own. A slot is cleared when its timer fires or is
+ * cancelled, so the garbage collector can free the callback.
  */
 
 interface Entry {
@@ -28,7 +28,7 @@ export class DelayQueue {
     this.#delayMs = delayMs;
   }
 
-  /** Calls `callback` once after the delay, in a later turn. The returned function cancels that. */
+  /** Calls `callback` once after the delay, in a later tick. The returned function cancels the timer. */
   start(callback: () => void): () => void {
     const entry: Entry = { dueMs: performance.now() + this.#delayMs, callback };
     if (this.#tail - this.#head === this.#slots.length) this.#grow();
@@ -48,11 +48,11 @@ export class DelayQueue {
   #end(entry: Entry): void {
     entry.callback = undefined;
     this.#live--;
-    // The Node timer stays for the next `start`, but lets the process end.
+    // The Node timer stays for the next `start`, but lets the process exit.
     if (this.#live === 0) this.#timer?.unref();
   }
 
-  /** Moves the head past ended timers and returns the oldest live one; undefined if there is none. */
+  /** Moves the head past fired and cancelled timers. Returns the oldest live timer, or undefined if there is none. */
   #forgetEnded(): Entry | undefined {
     const mask = this.#slots.length - 1;
     for (; this.#head < this.#tail; this.#head++) {

@@ -1,9 +1,9 @@
-/** Tells whether files have changed since they were read. */
+/** Detects whether files have changed since they were read. */
 
 import { statSync } from 'node:fs';
 import { errorMessageOf } from '../core/errors.ts';
 
-/** Changes when one of the files, or a link to it, changes. A missing file has a stamp too. */
+/** A fingerprint of the files' metadata. It changes when a file, or a link to it, changes. A missing file has a fingerprint too. */
 export function stampOf(paths: readonly string[]): string {
   return paths
     .map((path) => {

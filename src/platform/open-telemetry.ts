@@ -18,11 +18,11 @@ const packages = [
   '@opentelemetry/sdk-trace-node',
   '@opentelemetry/exporter-trace-otlp-http',
 ];
-/** Longest wait at the end of a process for a collector that doesn't answer. */
+/** Maximum wait for an unresponsive collector when the process exits. */
 const lastSpansMs = 2_000;
 const traceparentForm = /^(?!ff)[\da-f]{2}-([\da-f]{32})-([\da-f]{16})-([\da-f]{2})(?:$|-)/;
 
-/** Tracing that must be stopped at the end. */
+/** Tracing that must be stopped before the process exits. */
 export interface OpenTracing extends Tracing {
   /** Sends the last spans. */
   stop(): Promise<void>;
@@ -65,13 +65,13 @@ export async function openTracing(node: TracedNode, observer: Observer): Promise
     });
     return new CollectedTracing(api, provider);
   } catch (error) {
-    const message = `no traces are collected: ${errorMessageOf(error)}. Needed: npm install ${packages.join(' ')}`;
+    const message = `no traces are collected: ${errorMessageOf(error)}. Run: npm install ${packages.join(' ')}`;
     observer.log('warn', 'traces.off', message);
     return undefined;
   }
 }
 
-/** Logs when a collector stops taking spans, and when it takes them again. */
+/** Logs when a collector stops accepting spans, and when it accepts them again. */
 function reporting(exporter: SpanExporter, observer: Observer): SpanExporter {
   let isRefused = false;
   return {
@@ -79,9 +79,13 @@ function reporting(exporter: SpanExporter, observer: Observer): SpanExporter {
       exporter.export(spans, (result) => {
         const { error } = result;
         if (error !== undefined && !isRefused) {
-          observer.log('warn', 'traces.not-sent', `the collector takes no traces: ${errorMessageOf(error)}`);
+          observer.log(
+            'warn',
+            'traces.not-sent',
+            `cannot send traces to the collector: ${errorMessageOf(error)}`,
+          );
         } else if (error === undefined && isRefused) {
-          observer.log('info', 'traces.sent-again', 'the collector takes traces again');
+          observer.log('info', 'traces.sent-again', 'the collector accepts traces again');
         }
         isRefused = error !== undefined;
         onResult(result);

@@ -5,7 +5,7 @@ import { test } from 'node:test';
 import { ProcessMeter } from './process-meter.ts';
 import { SystemClock } from './system-clock.ts';
 
-test('the process is measured: its memory, its disk, and the longest delay of each second', async () => {
+test('the meter reports memory, disk space, and the longest event-loop delay of each second', async () => {
   const clock = new SystemClock();
   const meter = new ProcessMeter({ clock, directory: tmpdir() });
   try {
@@ -27,7 +27,7 @@ test('the process is measured: its memory, its disk, and the longest delay of ea
   }
 });
 
-test('a file system that cannot be asked is left out', async () => {
+test('a file system that cannot be queried is left out', async () => {
   const meter = new ProcessMeter({ clock: new SystemClock(), directory: join(tmpdir(), 'not', 'there') });
   assert.equal((await meter.read()).disk, undefined);
   meter.stop();

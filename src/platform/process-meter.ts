@@ -1,8 +1,8 @@
 /**
- * Measures this process and the file system of its data, for monitors.
+ * Measures this process and the file system of its data directory, for metrics.
  *
- * Node's monitor of the event loop keeps its greatest delay until it is reset, so several scrapers would disturb each other.
- * Instead, the greatest delay of each second goes into a histogram that only grows.
+ * Node's event-loop monitor keeps its maximum delay until it is reset, so several scrapers would disturb each other. Instead, the maximum
+ * delay of each second goes into a cumulative histogram.
  */
 
 import { statfs } from 'node:fs/promises';
@@ -11,10 +11,10 @@ import { Durations } from '../core/durations.ts';
 import type { ProcessFigures } from '../frontends/http/metric-table.ts';
 import type { CancelTimer, Clock } from '../ports/clock.ts';
 
-/** Interval between samples of the monitor, which is included in the delays that it reports. Each sample wakes an idle node. */
+/** Sampling interval of the monitor; the delays that it reports include this interval. Each sample wakes an idle node. */
 const sampleEveryMs = 50;
 const windowMs = 1_000;
-/** A file system that takes longer to answer is left out, for example if its server is gone. */
+/** A file system that takes longer to respond is left out, for example if its server is gone. */
 const diskAnswersWithinMs = 1_000;
 
 type Disk = ProcessFigures['disk'];
@@ -26,7 +26,7 @@ export class ProcessMeter {
   readonly #monitor = monitorEventLoopDelay({ resolution: sampleEveryMs });
   readonly #eventLoopDelays = new Durations();
   #cancelWindow: CancelTimer;
-  /** At most one question is under way, since each occupies a thread while the disk hangs. */
+  /** At most one `statfs` call is in flight, since each call occupies a thread while the disk hangs. */
   #asked: Promise<Disk> | undefined;
 
   /** Begins to watch the event loop, until `stop`. */

@@ -1,8 +1,8 @@
 /**
  * The clock of this machine.
  *
- * A Node timer counts from a whole millisecond, so it may fire up to one millisecond early, and a delay above
- * 2^31 ms fires at once. The port promises "at least", so an early timer waits again for the rest.
+ * A Node timer counts from a whole millisecond, so it may fire up to one millisecond early, and a delay above 2^31 ms fires at once. The
+ * `Clock` port guarantees "at least", so an early timer waits again for the rest.
  */
 
 import type { CancelTimer, Clock } from '../ports/clock.ts';
@@ -10,7 +10,7 @@ import { DelayQueue } from './delay-queue.ts';
 
 /** Longest delay of Node's timers. */
 const nodeDelayMsMax = 2 ** 31 - 1;
-/** Delays up to this one are rounded up to whole milliseconds. Each such delay keeps one queue for good. */
+/** Delays up to this length are rounded up to whole milliseconds. Each distinct delay keeps a queue permanently. */
 const queuedDelayMsMax = 4_096;
 
 export class SystemClock implements Clock {

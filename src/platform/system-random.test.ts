@@ -14,7 +14,7 @@ test('numbers stay below the bound and reach all of it', () => {
   }
 });
 
-test('the greatest bound gives whole words, and one that does not divide 2^32 stays fair', () => {
+test('the maximum bound gives whole words, and a bound that does not divide 2^32 is unbiased', () => {
   const random = new SystemRandom();
   const draws = 20_000;
   let upperHalf = 0;
@@ -28,7 +28,7 @@ test('the greatest bound gives whole words, and one that does not divide 2^32 st
   assert.ok(Math.abs(lowestThird - draws / 3) < 500, String(lowestThird));
 });
 
-test('a bound that is no integer from 1 to 2^32 is refused', () => {
+test('a bound that is not an integer from 1 to 2^32 is refused', () => {
   const random = new SystemRandom();
   for (const bound of [0, -1, 1.5, 2 ** 32 + 1, Number.NaN])
     assert.throws(() => random.below(bound), /2\^32/);

@@ -13,7 +13,7 @@ export class SystemRandom implements Random {
   readonly #words = new Uint32Array(wordsPerDraw);
   #next = wordsPerDraw;
 
-  /** Unbiased: words from the incomplete last round of `bound` are discarded. */
+  /** Unbiased by rejection sampling: words at or above the largest multiple of `bound` are discarded. */
   below(bound: number): number {
     checkBound(bound);
     const fairBelow = wordValues - (wordValues % bound);

@@ -4,7 +4,7 @@ import fc from 'fast-check';
 import { crc32 } from '../core/crc32.ts';
 import { zlibChecksum } from './zlib-checksum.ts';
 
-test('the checksum of zlib is that of the core, also when continued', () => {
+test("zlib's checksum equals the checksum of the core, also when continued from a seed", () => {
   fc.assert(
     fc.property(fc.uint8Array({ maxLength: 300 }), fc.uint8Array({ maxLength: 300 }), (first, second) => {
       assert.equal(zlibChecksum(first), crc32(first));

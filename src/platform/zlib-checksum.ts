@@ -1,6 +1,6 @@
 /**
- * CRC-32 by zlib: about twenty times as fast as `core/crc32.ts` on long values. For keys and headers
- * `core/crc32.ts` is quicker, since the call into native code costs more than reading the bytes.
+ * CRC-32 by zlib: about twenty times as fast as `core/crc32.ts` on large values. For keys and headers `core/crc32.ts` is quicker, since the
+ * call into native code costs more than reading the bytes.
  */
 
 import { crc32 as nativeCrc32 } from 'node:zlib';

@@ -174,7 +174,7 @@ describe('nodes that speak TLS with clients and with each other', () => {
       'unused',
     ]);
     assert.equal(serve.code, 2, serve.stderr);
-    assert.match(serve.stderr, /^tls: .*node\.crt expired on .*: make a new one$/m);
+    assert.match(serve.stderr, /^tls: .*node\.crt expired on .*: renew it$/m);
   });
 });
 
@@ -200,6 +200,6 @@ test('a node that asks for certificates lets in who has one, and the other nodes
     return error === undefined ? stdout : undefined;
   };
   if (curl() === undefined) return context.skip(missing('curl'));
-  assert.equal(curl(), 'this node wants a certificate: the client has shown none\n');
+  assert.equal(curl(), 'this node wants a certificate: the client presented no certificate\n');
   assert.equal(curl('--cert', fixture('client.crt'), '--key', fixture('client.key')), 'b');
 });

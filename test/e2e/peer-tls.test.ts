@@ -125,7 +125,7 @@ test('a node without TLS is refused, and both ends say why', async () => {
   // n2 dials n3 and is dialled by n1.
   const areTold = await waitUntil(
     async () =>
-      /peer\.refused .*TLS_REQUIRED: n3 speaks with peers by TLS only/.test(await logOf('n3')) &&
+      /peer\.refused .*TLS_REQUIRED: n3 requires TLS between peers/.test(await logOf('n3')) &&
       /peer\.unreachable .*the other end does not speak TLS/.test(await logOf('n1')),
     { boundMs },
   );
@@ -144,7 +144,7 @@ test('files that peers would refuse are refused at the start, with all that is w
   const options = ['--peer-cert', at('n1-expired.crt'), '--peer-ca', at('other-ca.crt')];
   const { code, stderr } = await runCommand([...serve, ...options]);
   assert.equal(code, 2, stderr);
-  assert.match(stderr, /n1-expired\.crt expired on .*: make a new one/);
+  assert.match(stderr, /n1-expired\.crt expired on .*: renew it/);
   assert.match(stderr, /n1\.key does not belong to the certificate/);
   assert.match(stderr, /n1-expired\.crt was signed by CN=mini-dynamo test ca, which is not among/);
 });

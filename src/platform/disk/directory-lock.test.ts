@@ -13,7 +13,7 @@ import { isRunning, ownIdentity } from './process-identity.ts';
 
 const moduleUrl = new URL('./directory-lock.ts', import.meta.url).href;
 
-/** Processes of the running test. They end with it, even if it fails. */
+/** Child processes of the running test. They are killed when it finishes, even if it fails. */
 const started: ChildProcess[] = [];
 
 async function withDirectory(body: (directory: string) => Promise<void>): Promise<void> {
@@ -98,7 +98,7 @@ test(
 );
 
 test(
-  'an empty lock file of a running process is respected: the name says it all',
+  'an empty lock file of a running process is respected, since its name identifies the holder',
   { skip: withoutLinux },
   async () => {
     await withDirectory(async (directory) => {
@@ -110,7 +110,7 @@ test(
   },
 );
 
-test('a holder elsewhere is alive while its file changes, and a refused process leaves no file', async (t) => {
+test('a remote holder counts as alive while its file changes, and a refused process leaves no file', async (t) => {
   // The wall clock of this machine must not matter.
   const anHourLaterMs = Date.now() + 3_600_000;
   t.mock.method(Date, 'now', () => anHourLaterMs);
@@ -124,7 +124,7 @@ test('a holder elsewhere is alive while its file changes, and a refused process 
   });
 });
 
-test('a holder elsewhere whose file is old, or does not move while watched, is dead', async () => {
+test('a remote holder counts as dead if its file is old, or does not change while watched', async () => {
   await withDirectory(async (directory) => {
     const foreign = join(directory, 'lock-1-5-deadbeef-4-other-host');
     await writeFile(foreign, '{}');
@@ -154,7 +154,7 @@ test('files with names similar to lock files are left alone', async () => {
   });
 });
 
-test('a holder hears when its lock file is removed', async () => {
+test('a holder is notified when its lock file is removed', async () => {
   await withDirectory(async (directory) => {
     const own = ownIdentity();
     const lost = openPromise<string>();
@@ -168,7 +168,7 @@ test('a holder hears when its lock file is removed', async () => {
   });
 });
 
-test('of processes that start at once at most one gets the lock', async () => {
+test('at most one of several processes that start together gets the lock', async () => {
   await withDirectory(async (directory) => {
     const holders = await Promise.all(Array.from({ length: 4 }, () => spawnHolder(directory)));
     const outcomes = holders.map((holder) => holder.outcome.split(' ')[0]);
@@ -181,9 +181,9 @@ test('of processes that start at once at most one gets the lock', async () => {
   });
 });
 
-test('a process that ended does not run, nor does a zombie', { skip: withoutLinux }, async () => {
+test('neither an exited process nor a zombie counts as running', { skip: withoutLinux }, async () => {
   assert.equal(isRunning(ownIdentity()), true);
-  // The shell becomes `sleep`, which never collects the exit status of the child that it inherits. Then the child ends.
+  // The shell becomes `sleep`, which never collects the exit status of the child that it inherits. Then the child exits.
   const parent = spawn('sh', ['-c', 'sleep 60 & echo $!; exec sleep 60'], {
     stdio: ['ignore', 'pipe', 'inherit'],
   });

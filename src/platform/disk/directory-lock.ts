@@ -1,15 +1,13 @@
 /**
  * The lock on a data directory. At most one process holds it, even if processes are killed at any moment.
  *
- * Each process first creates its own file, then looks for the files of others. If two race, the last to look
- * sees the other's file, so at most one continues (both may give up, which is safe).
- * The file name identifies the holder, because a name appears whole or not at all:
+ * Each process first creates its own file, then looks for the files of others. If two race, the last to look sees the other's file, so at
+ * most one continues (both may give up, which is safe). The file name identifies the holder, because a name appears whole or not at all:
  *
  *   lock-<pid>-<start time>-<boot id>-<pid namespace>-<host>
  *
- * The kernel tells whether a holder of the same boot, namespace and host still runs. A holder in another container or on another
- * machine rewrites its file regularly; after `lockStaleAfterMs` without a change it counts as dead. People can read the content
- * of the file.
+ * The kernel tells whether a holder of the same boot, namespace and host still runs. A holder in another container or on another machine
+ * rewrites its file regularly; after `lockStaleAfterMs` without a change it counts as dead. The content of the file is only informational.
  */
 
 import { readdir, readFile, rm, stat, utimes, writeFile } from 'node:fs/promises';
@@ -26,7 +24,10 @@ export interface DirectoryLockOptions {
   readonly onLost?: (message: string) => void;
   /** Time between two rewrites of the file by its holder; `networkLimits.lockTouchMs` by default. */
   readonly touchMs?: number;
-  /** A holder in another realm counts as dead after this silence; `networkLimits.lockStaleAfterMs` by default. */
+  /**
+   * A holder in another container or on another machine counts as dead after this time without a rewrite; `networkLimits.lockStaleAfterMs`
+   * by default.
+   */
   readonly staleAfterMs?: number;
 }
 
@@ -144,7 +145,7 @@ function keepTouching(path: string, content: string, options: DirectoryLockOptio
   };
 }
 
-/** Rewrites the file to get the time of its file system. On a full disk, an empty file gets the time of this machine. */
+/** Rewrites the file, so that the file system sets its modification time. On a full disk, sets that time from the local clock instead. */
 async function touch(path: string, content: string): Promise<void> {
   try {
     await writeFile(path, content, { flag: 'r+' });

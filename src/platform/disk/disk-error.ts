@@ -1,7 +1,7 @@
 /**
  * Turns file errors of the operating system into a `StoreError` that names the file, the offset and a remedy.
  *
- * A full disk has its own code because it heals: reads continue, and writes do too once there is space. A failed sync is always
+ * A full disk has its own code because it is recoverable: reads continue, and writes resume once there is space. A failed fsync is always
  * `DISK_SYNC_FAILED`, even on a full disk, because any part of the data may be on it.
  */
 
@@ -18,18 +18,18 @@ const codeOfOperation: Readonly<Record<DiskOperation, ErrorCode>> = {
 
 const advice: Readonly<Record<string, string>> = {
   ENOSPC:
-    'free some space on this file system, or delete keys; writes go on by themselves once there is room',
-  EDQUOT: 'raise the disk quota of this user, or delete keys; writes then go on by themselves',
+    'free some space on this file system, or delete keys; writes resume automatically once there is space',
+  EDQUOT: 'raise the disk quota of this user, or delete keys; writes then resume automatically',
   EFBIG: 'raise the file size limit of this process (ulimit -f), then restart the node',
   EROFS: 'the file system is read-only: find the reason in the kernel log, then mount it for writing',
   EACCES: 'give the user of this process access to the data directory',
   EPERM: 'give the user of this process access to the data directory',
   EMFILE: 'raise the limit of open files of this process (ulimit -n)',
   ENFILE: 'raise the limit of open files of this machine (fs.file-max)',
-  EIO: 'the device reports a failure: read the kernel log and replace it; the other owners hold the data',
+  EIO: 'the device reports a failure: check the kernel log and replace the device; the other replicas hold the data',
 };
 
-/** System errors, in words that tell the remedy. */
+/** Readable descriptions of system errors that need no further advice. */
 const plainReasons: Readonly<Record<string, string>> = {
   ENOENT: 'it does not exist',
   ENOTDIR: 'there is a file where a folder should be',
@@ -41,7 +41,7 @@ const plainReasons: Readonly<Record<string, string>> = {
  */
 export function diskError(operation: DiskOperation, action: string, cause: unknown): StoreError {
   const errno = errnoOf(cause);
-  // A failure to open the folder, for example because of too many open files, comes before the sync begins.
+  // A failure to open the folder, for example because of too many open files, comes before the fsync begins.
   const isUnopened = isError(cause) && 'syscall' in cause && cause.syscall === 'open';
   const code = codeFor(operation === 'sync' && isUnopened ? 'write' : operation, errno);
   return new StoreError(code, `cannot ${action}: ${reasonOf(errno, cause)}`, {

@@ -39,7 +39,7 @@ test('locking makes a missing data directory with its parents', async () => {
   });
 });
 
-test('a write to a full device is DISK_FULL and retryable, and names file, offset and remedy', async () => {
+test('a write to a full device is DISK_FULL and retryable, and names the file, the offset and the remedy', async () => {
   await withRoot(async (root) => {
     await symlink('/dev/full', join(root, 'full'));
     const file = await new FileDisk({ root }).open('full', 'readwrite');
@@ -51,7 +51,7 @@ test('a write to a full device is DISK_FULL and retryable, and names file, offse
   });
 });
 
-test('a file that reaches its size limit is DISK_FULL, and keeps the bytes that fitted', async () => {
+test('a file that reaches its size limit is DISK_FULL, and keeps the bytes that fit', async () => {
   await withRoot(async (root) => {
     const script = `
       import { FileDisk } from ${JSON.stringify(new URL('./file-disk.ts', import.meta.url).href)};
@@ -72,9 +72,9 @@ test('a file that reaches its size limit is DISK_FULL, and keeps the bytes that 
   });
 });
 
-test('a failed sync is DISK_SYNC_FAILED, and stays so', async () => {
+test('a failed fsync is DISK_SYNC_FAILED, and so is every later fsync', async () => {
   await withRoot(async (root) => {
-    // A character device cannot be synced: fdatasync answers EINVAL.
+    // A character device cannot be fsynced: fdatasync returns EINVAL.
     await symlink('/dev/null', join(root, 'device'));
     const file = await new FileDisk({ root }).open('device', 'readwrite');
     const first = await file.sync().catch((error: unknown) => error);
@@ -101,7 +101,7 @@ test('reading a folder as a file is DISK_READ_FAILED and names it', async () => 
   });
 });
 
-test('a folder that cannot be opened has not failed to sync', async () => {
+test('a failure to open a folder is not reported as a failed fsync', async () => {
   await withRoot(async (root) => {
     const disk = new FileDisk({ root });
     await (await disk.open('file', 'create')).close();
@@ -124,7 +124,7 @@ test('each system error has its code', () => {
   assert.equal(codeOf('sync', 'EIO'), 'DISK_SYNC_FAILED');
 });
 
-test('closing waits for every operation under way', async () => {
+test('closing waits for every operation in flight', async () => {
   await withRoot(async (root) => {
     const disk = new FileDisk({ root });
     const file = await disk.open('a', 'create');

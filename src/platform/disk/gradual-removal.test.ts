@@ -11,7 +11,7 @@ import { FileDisk } from './file-disk.ts';
 
 const content = Buffer.alloc(5 * networkLimits.removalPieceBytes + 1, 'long ');
 
-/** Runs `body` with a file `a` that is long enough to be removed in pieces. */
+/** Runs `body` with a file `a` that is large enough to be removed in pieces. */
 async function withLongFile(body: (disk: FileDisk, root: string) => Promise<void>): Promise<void> {
   const root = await mkdtemp(join(tmpdir(), 'mini-dynamo-removal-'));
   try {
@@ -22,7 +22,7 @@ async function withLongFile(body: (disk: FileDisk, root: string) => Promise<void
   }
 }
 
-test('a long file that has a second name keeps its content', async () => {
+test('a large file that has a second hard link keeps its content', async () => {
   await withLongFile(async (disk, root) => {
     await disk.link('a', 'backup');
     await disk.remove('a');
@@ -31,7 +31,7 @@ test('a long file that has a second name keeps its content', async () => {
   });
 });
 
-test('a long file that is open can be read to its end after its name was removed', async () => {
+test('a large file that is open can be read to its end after its name was removed', async () => {
   await withLongFile(async (disk) => {
     const file = await disk.open('a', 'read');
     await disk.rename('a', 'b');
@@ -43,7 +43,7 @@ test('a long file that is open can be read to its end after its name was removed
   });
 });
 
-test('a long file loses its name first, and then its content', async () => {
+test('a large file is unlinked first, and then truncated', async () => {
   await withLongFile(async (disk, root) => {
     // An opened and closed file is no longer in use.
     await (await disk.open('a', 'read')).close();

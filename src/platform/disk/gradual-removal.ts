@@ -1,8 +1,8 @@
 /**
- * Removes a long file without delaying syncs of other files on the same file system.
+ * Removes a large file without delaying fsyncs of other files on the same file system.
  *
- * A file system frees all blocks of a file at once, and every sync waits for that: ext4 takes 9 ms for 16 MiB, and 1 ms for a
- * piece. So the name is removed first, and then the content, piece by piece from its end.
+ * A file system frees all blocks of a file at once, and every fsync waits for it: ext4 takes 9 ms for 16 MiB, and 1 ms for one piece. So
+ * the file is unlinked first, and then truncated piece by piece.
  */
 
 import { open, rm, type FileHandle } from 'node:fs/promises';
@@ -12,9 +12,9 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { networkLimits } from '../network-limits.ts';
 import { syncFolder } from './sync-folder.ts';
 
-/** Removes a file; a missing one is fine. `isInUse` tells whether this process has an inode open. */
+/** Removes a file; a missing file is not an error. `isInUse` reports whether this process has an inode open. */
 export async function removeGradually(fullPath: string, isInUse: (inode: number) => boolean): Promise<void> {
-  // Linux only: it was measured there, and Windows keeps the name of an open file.
+  // Linux only: the benefit was measured there, and Windows keeps the name of an open file.
   const isGradual = process.platform === 'linux';
   const file = isGradual ? await open(fullPath, 'r+').catch(() => undefined) : undefined;
   try {
@@ -35,7 +35,7 @@ async function cutAway(
   // A backup may still have the content under another name.
   if (nlink > 0) return;
   if (size <= networkLimits.removalPieceBytes) return;
-  // Until the folder is synced, a power cut may restore the name, which must then have its whole content.
+  // Until the folder is fsynced, a power loss may restore the name, which must then have its whole content.
   await syncFolder(options.folder);
   if (options.isInUse(ino)) return;
   for (let end = size - networkLimits.removalPieceBytes; end > 0; end -= networkLimits.removalPieceBytes) {

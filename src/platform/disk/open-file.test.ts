@@ -14,7 +14,7 @@ function writerTaking(portions: readonly number[], content: number[], start: num
   };
 }
 
-test('every byte arrives once and in order however few are taken at a time', async () => {
+test('every byte is written once and in order, however short the partial writes are', async () => {
   await fc.assert(
     fc.asyncProperty(
       fc.array(fc.uint8Array({ maxLength: 9 }), { maxLength: 8 }),
@@ -32,13 +32,13 @@ test('every byte arrives once and in order however few are taken at a time', asy
   );
 });
 
-test('a system that takes nothing ends in an error instead of a loop', async () => {
+test('a write call that writes nothing causes an error instead of a loop', async () => {
   await assert.rejects(
     writeFully(() => Promise.resolve(0), [new Uint8Array(3)], 0),
-    /took none of 3 bytes/,
+    /wrote none of 3 bytes/,
   );
 });
 
-test('nothing to write is no call at all', async () => {
+test('an empty write makes no system call', async () => {
   await writeFully(() => Promise.reject(new Error('called')), [new Uint8Array(0)], 0);
 });

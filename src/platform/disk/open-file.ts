@@ -1,9 +1,8 @@
 /**
  * One open file of the real disk.
  *
- * The descriptor is closed only after its last operation. The next opened file gets the same number, and a late write would go
- * there. After a failed sync all later ones fail too, because the kernel reports the loss once, and then treats the lost pages as
- * clean.
+ * The descriptor is closed only after its last operation. The next opened file gets the same number, and a late write would go there. After
+ * a failed fsync all later fsyncs fail too, because the kernel reports the loss once, and then treats the lost pages as clean.
  */
 
 import {
@@ -100,7 +99,7 @@ export class OpenFile implements DiskFile {
     const describe = (): string => `write at offset ${position} of ${this.#fullPath}`;
     const isShort = only !== undefined && only.length <= networkLimits.synchronousWriteBytesMax;
     if (!isShort) return this.#use('write', () => writeFully(this.#writeSome, chunks, position), describe);
-    // A short write into the page cache takes a few microseconds, which is less than handing it to another thread.
+    // A small write into the page cache takes a few microseconds, which is less than handing it to another thread.
     if (this.#closing !== undefined) return Promise.reject(closedFileError('write', this.#fullPath));
     try {
       const taken = writeSync(this.#descriptor, only, 0, only.length, position);
@@ -155,7 +154,7 @@ export class OpenFile implements DiskFile {
 
   #stats(): Promise<Stats> {
     const body = (): Promise<Stats> => promised((done) => fstat(this.#descriptor, done));
-    return this.#use('read', body, () => `look at ${this.#fullPath}`);
+    return this.#use('read', body, () => `stat ${this.#fullPath}`);
   }
 
   /** Runs one operation and keeps the descriptor open meanwhile. */
@@ -202,7 +201,7 @@ export async function writeFully(
   let restPosition = position;
   while (restBytes > 0) {
     const taken = await writeSome(rest, restPosition);
-    if (taken <= 0) throw new Error(`the operating system took none of ${restBytes} bytes`);
+    if (taken <= 0) throw new Error(`the operating system wrote none of ${restBytes} bytes`);
     restBytes -= taken;
     restPosition += taken;
     if (restBytes > 0) rest = withoutFirst(taken, rest);

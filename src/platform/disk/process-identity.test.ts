@@ -14,7 +14,7 @@ test('a command name with spaces and brackets does not shift the fields', () => 
   assert.deepEqual(stat, { startTime: '4711', hasEnded: false });
 });
 
-test('a zombie has ended, but not while a thread of it is still in the kernel', () => {
+test('a zombie counts as exited, unless one of its threads is still in the kernel', () => {
   const zombie = { command: 'node', state: 'Z', startTime: 1 };
   assert.equal(parseProcessStat(statLine({ ...zombie, threads: 1 }))?.hasEnded, true);
   assert.equal(parseProcessStat(statLine({ ...zombie, threads: 2 }))?.hasEnded, false);
@@ -24,7 +24,7 @@ test('a process that does not exist has no stat', () => {
   assert.equal(parseProcessStat(''), undefined);
 });
 
-test('this process runs, and one with its pid but another start does not', () => {
+test('this process counts as running, but not its pid with another start time', () => {
   assert.equal(isRunning(ownIdentity()), true);
   assert.equal(isRunning({ ...ownIdentity(), startTime: '1' }), false);
 });

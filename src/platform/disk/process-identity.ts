@@ -1,9 +1,9 @@
 /**
- * Identifies the process that owns a lock file, and tells whether it still runs.
+ * Identifies the process that owns a lock file, and checks whether it still runs.
  *
- * A pid alone is not enough, since systems reuse pids, and each container has its own. So a process is identified by its pid, the
- * kernel's clock tick at its start (field 22 of `/proc/<pid>/stat`), and its realm: boot id, pid namespace and host name. The
- * kernel knows only processes of its own realm. Systems without `/proc` use the pid alone.
+ * A pid alone is not enough, since systems reuse pids, and each container has its own. So a process is identified by its pid, the kernel's
+ * clock tick at its start (field 22 of `/proc/<pid>/stat`), and its realm: boot id, pid namespace and host name. The kernel knows only
+ * processes of its own realm. Systems without `/proc` use the pid alone.
  */
 
 import { readFileSync, readlinkSync } from 'node:fs';
@@ -28,8 +28,8 @@ export function ownIdentity(): ProcessIdentity {
 }
 
 /**
- * Whether a process of this realm runs. A zombie has closed its files, and counts only while one of its
- * threads is left. A process that was killed during a sync keeps files and ports until the disk answers.
+ * Whether a process of this realm runs. A zombie has closed its files, and counts only while one of its threads is left. A process that was
+ * killed during an fsync keeps its files and ports until the disk responds.
  */
 export function isRunning(identity: ProcessIdentity): boolean {
   const stat = processStat(identity.pid);

@@ -39,12 +39,12 @@ export class StoreCopies {
     this.#dataDirectory = resolve(dataDirectory);
   }
 
-  /** Removes copies that a former process has left. The caller holds the lock on the directory. */
+  /** Removes copies that an earlier process left behind. The caller holds the lock on the directory. */
   async removeAll(): Promise<void> {
     await rm(join(this.#dataDirectory, copiesFolder), { recursive: true, force: true });
   }
 
-  /** Notes the time of a finished backup. It is not synced: a power cut may cause an alert, and loses nothing else. */
+  /** Records the time of a finished backup. The file is not fsynced: losing it in a power loss can only cause an alert. */
   async noteBackup(wallMs: number): Promise<void> {
     const path = join(this.#dataDirectory, lastBackupName);
     try {
@@ -55,7 +55,7 @@ export class StoreCopies {
     }
   }
 
-  /** The time that `noteBackup` got last, also before a restart; undefined if there is none that can be read. */
+  /** The time last passed to `noteBackup`, even before a restart; undefined if the file is missing or unreadable. */
   async lastBackupWallMs(): Promise<number | undefined> {
     const text = await readFile(join(this.#dataDirectory, lastBackupName), 'utf8').catch(() => '');
     const wallMs = Date.parse(text.trim());

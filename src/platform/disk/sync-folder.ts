@@ -2,9 +2,9 @@ import { close, fsync, open } from 'node:fs';
 
 import { completed, promised } from './promised.ts';
 
-/** Makes the names in a folder durable. */
+/** Fsyncs a folder, which makes its directory entries durable. */
 export async function syncFolder(fullPath: string): Promise<void> {
-  // Windows can't open a folder for a sync, but its file systems journal names by themselves.
+  // Windows cannot open a folder for an fsync, but its file systems journal directory entries.
   if (process.platform === 'win32') return;
   const descriptor = await promised<number>((done) => open(fullPath, 'r', done));
   try {

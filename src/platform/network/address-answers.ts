@@ -1,8 +1,8 @@
 /**
- * What a node without a cluster id has found at the addresses of its members.
+ * Records the results of the handshakes that a node without a cluster id has dialled to its members.
  *
- * Two nodes without an id may connect. But a node with an empty disk is about to adopt an id, and would carry a stranger's data
- * into its cluster if it let the stranger in first. So it trusts the addresses that it dials more than the nodes that dial it.
+ * Two nodes without a cluster id may connect. But a node with an empty disk is about to adopt an id, and would carry foreign data into its
+ * cluster if it first admitted a node of another cluster. So it trusts outbound connections more than inbound connections.
  */
 
 import type { NodeId } from '../../core/config.ts';
@@ -16,13 +16,13 @@ export class AddressAnswers {
     this.#answers.set(member, 'awaited');
   }
 
-  /** A handshake that this node dialled has ended. */
+  /** A handshake that this node dialled has finished. */
   note(member: NodeId, end: HandshakeEnd): void {
     const hasId = end.kind === 'refused-by-peer' && end.refusal.offer !== undefined;
     this.#answers.set(member, end.kind === 'broken' ? 'silent' : hasId ? 'with-id' : 'without-id');
   }
 
-  /** Whether a node without an id that dials in under this name may be a stranger. */
+  /** Whether an inbound connection without a cluster id that uses this member's name may come from another cluster. */
   doubts(member: NodeId): boolean {
     const answer = this.#answers.get(member);
     if (answer === 'awaited') return true;

@@ -1,8 +1,8 @@
 /**
- * Finds the address that clients on the same machine have for a container.
+ * Finds the source address that a container sees for clients on its host machine.
  *
- * These clients connect to a published port, such as `localhost:9001`, and don't know the names of
- * containers. Docker forwards such connections from the gateway of the container's network.
+ * These clients connect to a published port, such as `localhost:9001`, and don't know the names of containers. Docker forwards such
+ * connections from the gateway of the container's network.
  */
 
 import { existsSync, readFileSync } from 'node:fs';
@@ -14,7 +14,7 @@ export function containerGateway(): string | undefined {
   return isContainer && existsSync(routes) ? gatewayIn(readFileSync(routes, 'latin1')) : undefined;
 }
 
-/** The default gateway in a routing table of Linux, where addresses are numbers with the first byte last. */
+/** The default gateway in a Linux routing table, where addresses are little-endian hexadecimal numbers. */
 export function gatewayIn(routes: string): string | undefined {
   const gateway = /^\S+\s+0{8}\s+([0-9A-F]{8})\s/im.exec(routes)?.[1];
   return gateway === undefined ? undefined : [...Buffer.from(gateway, 'hex')].toReversed().join('.');

@@ -36,7 +36,7 @@ function readPieces(pieces: readonly Uint8Array[]): readonly Uint8Array[] {
 
 const sample = [1, 2, 3, 4, 5, 40, 260].map((length, index) => new Uint8Array(length).fill(index + 1));
 
-test('frames come out whole wherever the stream is cut, down to single bytes', () => {
+test('frames are reassembled wherever the stream is split, down to single bytes', () => {
   const stream = framed(sample);
   for (let cut = 0; cut <= stream.length; cut++) {
     assert.deepEqual(readPieces([stream.subarray(0, cut), stream.subarray(cut)]), sample, `cut at ${cut}`);
@@ -44,7 +44,7 @@ test('frames come out whole wherever the stream is cut, down to single bytes', (
   assert.deepEqual(readPieces([...stream].map((byte) => Uint8Array.of(byte))), sample);
 });
 
-test('any frames come out whole from any pieces', () => {
+test('random frames are reassembled from random chunks', () => {
   fc.assert(
     fc.property(
       fc.array(fc.uint8Array({ minLength: 1, maxLength: 50 }), { maxLength: 12 }),
@@ -63,7 +63,7 @@ test('any frames come out whole from any pieces', () => {
   );
 });
 
-test('a long frame in many chunks is the same bytes', () => {
+test('a large frame in many chunks is reassembled unchanged', () => {
   const frame = new Uint8Array(3_000_000);
   for (let index = 0; index < frame.length; index++) frame[index] = (index * 31 + (index >>> 9)) & 0xff;
   const stream = framed([frame, frame.subarray(0, 5)]);
@@ -82,7 +82,7 @@ function pieceOf(bytes: Uint8Array): Uint8Array {
   return Buffer.concat([prefix((pieceFlag | bytes.length) >>> 0), bytes]);
 }
 
-test('frames of both streams come out whole, each stream in order, wherever it is cut', () => {
+test('frames of both streams are reassembled, each stream in order, wherever the input is split', () => {
   const short = fc.uint8Array({ minLength: 1, maxLength: 40 });
   const pieceSizes = fc.array(fc.integer({ min: 1, max: 25 }), { minLength: 1 });
   fc.assert(
@@ -115,7 +115,7 @@ test('frames of both streams come out whole, each stream in order, wherever it i
         }
         const frames = readPieces(chunks).map((frame) => Buffer.from(frame).toString('hex'));
         const hex = (bytes: Uint8Array): string => Buffer.from(bytes).toString('hex');
-        // A frame doesn't tell its stream, so the frames of both are compared without their order.
+        // A frame doesn't identify its stream, so the frames of both are compared without their order.
         assert.deepEqual(frames.toSorted(), [...direct, ...inPieces].map(hex).toSorted());
         for (const expected of [directInOrder, inPieces]) {
           let at = 0;
@@ -127,7 +127,7 @@ test('frames of both streams come out whole, each stream in order, wherever it i
   );
 });
 
-test('frames between the pieces of a long one stay intact while chunks that were copied are reused', () => {
+test('frames between the pieces of a large frame stay intact when copied chunks are reused', () => {
   const long = Uint8Array.from({ length: 1_000_000 }, (_, index) => index % 251);
   const parts: Uint8Array[] = [];
   const shorts: Uint8Array[] = [];
@@ -190,7 +190,7 @@ test('a frame of invalid length is refused before memory is allocated for it', (
   }
 });
 
-test('the longest frame is let in, and memory grows only as its bytes arrive', () => {
+test('the largest frame is accepted, and memory grows only as its bytes arrive', () => {
   const reader = new FrameReader({ frameBytesMax, onFrame: () => assert.fail('the frame is not complete') });
   assert.equal(reader.push(prefix(frameBytesMax)), undefined);
   assert.equal(reader.bufferBytes, 0);
@@ -204,7 +204,7 @@ test('the longest frame is let in, and memory grows only as its bytes arrive', (
   }
 });
 
-test('a long frame comes out whole, and its buffer is grown only a few times', () => {
+test('a large frame is reassembled, and its buffer grows only a few times', () => {
   const frame = Uint8Array.from({ length: 5_000_000 }, (_, index) => index % 251);
   const frames: Uint8Array[] = [];
   const reader = new FrameReader({ frameBytesMax, onFrame: (whole) => frames.push(whole) });
@@ -219,7 +219,7 @@ test('a long frame comes out whole, and its buffer is grown only a few times', (
   assert.ok(sizes.size <= 5, [...sizes].join(', '));
 });
 
-test('a stopped reader hands nothing on, not even the rest of the chunk', () => {
+test('a stopped reader delivers nothing, not even the rest of the chunk', () => {
   const frames: Uint8Array[] = [];
   const reader = new FrameReader({
     frameBytesMax,

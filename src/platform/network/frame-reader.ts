@@ -1,12 +1,12 @@
 /**
  * Cuts the byte stream of a peer into frames (`frame-format.ts`), however the bytes arrive.
  *
- * A frame that arrives whole is delivered as a view into the received chunk. That chunk never changes again, since the runtime
- * allocates a new one for each read. A kept frame keeps its chunk (at most 64 KiB) in memory, so long-lived bytes are copied, for
- * example into the log's batch buffer.
+ * A frame that arrives whole is delivered as a view into the received chunk. That chunk never changes again, since the runtime allocates a
+ * new one for each read. A kept frame keeps its chunk (at most 64 KiB) in memory, so long-lived bytes are copied, for example into the
+ * log's batch buffer.
  *
- * Each length is checked before memory is allocated, and the buffer of a long frame grows as its bytes arrive. So a peer that
- * announces 60 MiB without sending them takes no memory.
+ * Each length is checked before memory is allocated, and the buffer of a large frame grows as its bytes arrive. So a peer that announces 60
+ * MiB without sending them takes no memory.
  */
 
 import { giveBack } from '../../core/byte-pool.ts';
@@ -17,17 +17,16 @@ import { lengthBytes, pieceFlag } from './frame-format.ts';
 /** First buffer of a frame that arrives in several chunks. */
 const firstBufferBytes = 64 * 1024;
 /**
- * The buffer of a long frame grows to this many times the bytes that have arrived. Doubling would copy all
- * bytes of the frame once, and clear twice as many: with doubling, a value of 4 MiB delayed all other frames
- * for a dozen milliseconds.
+ * The buffer of a large frame grows to this many times the bytes that have arrived. Doubling would copy all bytes of the frame once, and
+ * clear twice as many: with doubling, a value of 4 MiB delayed all other frames for a dozen milliseconds.
  */
 const growthFactor = 8;
-/** Length of the longest piece. The first piece of a frame also has the frame's length. */
+/** Maximum length of a piece. The first piece of a frame also holds the frame's length. */
 const pieceBytesMax = limits.peerPieceBytes + lengthBytes;
 const noBytes = new Uint8Array(0);
 
 export interface FrameReaderOptions {
-  /** Length of the longest frame, without its length prefix. */
+  /** Maximum length of a frame, without its length prefix. */
   readonly frameBytesMax: number;
   /** Receives each frame, and may keep it. May call `stop`. */
   readonly onFrame: (frame: Uint8Array) => void;
@@ -103,10 +102,7 @@ class FrameCutter {
     return undefined;
   }
 
-  /**
-   * Treats a prefix that is no frame length as the length of a piece; returns a refusal if it is invalid as
-   * that too.
-   */
+  /** Reads a prefix that is not a valid frame length as the length of a piece. Returns the reason if that is invalid too. */
   #beginPiece(prefix: number): string | undefined {
     const length = prefix - pieceFlag;
     if (length < 0 || this.#pieces === undefined) return this.#refusal(prefix);
@@ -176,7 +172,7 @@ export class FrameReader {
     return this.#cutter.bufferBytes;
   }
 
-  /** Ends the delivery of frames. */
+  /** Stops the delivery of frames. */
   stop(): void {
     this.#cutter.stop();
   }

@@ -50,19 +50,16 @@ export interface SpokenVersions {
   readonly latest: number;
 }
 
-/**
- * The version of the protocol for the first level of the cluster. Each later level (`core/ring/cluster-level.ts`) has the next
- * version.
- */
+/** The protocol version of the first compatibility level. Each later level (`core/ring/cluster-level.ts`) has the next version. */
 const versionOfFirstLevel = 8;
 
-/** The versions of the protocol that this release speaks in a cluster of this level. */
+/** The versions of the protocol that this release speaks in a cluster at this compatibility level. */
 export function spokenAt(level: number): SpokenVersions {
   const versionOf = (each: number): number => versionOfFirstLevel + each - firstLevel;
   return { oldest: level === firstLevel ? 7 : versionOf(level), latest: versionOf(latestLevel) };
 }
 
-/** The level up to which two ends with this version of the protocol understand each other. */
+/** The highest compatibility level that this protocol version supports. */
 export function levelOf(version: number): number {
   return Math.max(firstLevel, firstLevel + version - versionOfFirstLevel);
 }
@@ -77,7 +74,7 @@ const messageHeaderBytes = 3;
 const helloFixedBytes = 26;
 const knownLifeBytes = 8;
 const recordVersionBytes = 4;
-/** compat(protocol 7): earlier versions mistake a record version for damage. */
+/** compat(protocol 7): earlier versions mistake a record version for corrupt data. */
 const recordVersionSince = 8;
 const clusterIdLength = 32;
 const bodyBytesMax = 600;
@@ -114,7 +111,7 @@ export interface HandshakeRefusal {
   readonly code: RefusalCode;
   /** A sentence that names the mismatch and the remedy. */
   readonly message: string;
-  /** The other life of the same node that caused the refusal; with `ROLLED_BACK` and `ID_IN_USE`. */
+  /** The other incarnation of the same node that caused the refusal; set with `ROLLED_BACK` and `ID_IN_USE`. */
   readonly known?: NodeLife;
   /** With `UNKNOWN_NODE`, if both belong to one cluster: the version of the record that the refusing node serves. */
   readonly recordVersion?: number;
@@ -221,7 +218,7 @@ export class HandshakeReader {
     return this.#hasPreface ? this.#nextMessage() : this.#preface();
   }
 
-  /** The bytes after the last message: the beginning of the first frame. */
+  /** The bytes after the last message: the start of the first frame. */
   rest(): Uint8Array {
     return this.#pending;
   }
@@ -231,7 +228,7 @@ export class HandshakeReader {
     for (let index = 0; index < Math.min(bytes.length, 4); index++) {
       if (bytes[index] !== ((magic >>> (24 - 8 * index)) & 0xff)) {
         throw invalid(
-          'the other end does not speak the protocol of this store: is that address another program?',
+          'the other end does not speak the protocol of this store; check whether another program uses that address',
         );
       }
     }
@@ -258,11 +255,12 @@ export class HandshakeReader {
       case kindRefusal:
         return { kind: 'refusal', refusal: { ...decodeRefusal(body), ...this.#reason } };
       case kindKnownLife:
-        if (body.length !== knownLifeBytes) throw invalid('a known life of another length');
+        if (body.length !== knownLifeBytes) throw invalid('a known-life message has the wrong length');
         this.#reason = { known: { incarnation: readUint32(body, 0), life: readUint32(body, 4) } };
         return this.#nextMessage();
       case kindRecordVersion:
-        if (body.length !== recordVersionBytes) throw invalid('a record version of another length');
+        if (body.length !== recordVersionBytes)
+          throw invalid('a record-version message has the wrong length');
         this.#reason = { recordVersion: readUint32(body, 0) };
         return this.#nextMessage();
       case kindClusterOffer:
@@ -286,8 +284,8 @@ function decodeHello(body: Uint8Array): Hello {
   const [entries, since] = [reader.uint48(), reader.uint32()];
   const [id, cluster, generation] = [nextText(), nextText(), nextText()];
   const siblings = reader.restBytes > 0 ? nextText() : '';
-  if (!isNodeId(id)) throw invalid('the node id in a hello is none');
-  if (!isGeneration(generation)) throw invalid('the generation in a hello is none');
+  if (!isNodeId(id)) throw invalid('the node id in a hello is invalid');
+  if (!isGeneration(generation)) throw invalid('the disk generation in a hello is invalid');
   const log = { generation, since, entries };
   return { id, ...decodeCluster(cluster), siblings, incarnation, life, epoch, fingerprint, log };
 }
@@ -304,7 +302,7 @@ function decodeOffer(body: Uint8Array): ClusterOffer {
   const text = new TextDecoder().decode(body.subarray(1));
   const [clusterId, disk] = [text.slice(0, clusterIdLength), text.slice(clusterIdLength)];
   if (!isClusterId(clusterId) || !isGeneration(disk))
-    throw invalid('a cluster offer without an id or a disk');
+    throw invalid('a cluster offer has no valid cluster id or disk generation');
   return { clusterId, disk, hasMet: body[0] === 1 };
 }
 

@@ -1,9 +1,9 @@
 /**
- * Decides from the introductions of two nodes whether they may talk.
+ * Decides from the hellos of two nodes whether they may connect.
  *
- * Nodes of different clusters or placement tables would store each other's keys in the wrong places. A node with an older copy of
- * its disk would confirm writes that it has lost. Both ends decide, so both operators see a refusal. The cluster id is compared
- * before members and lives, so a node of another cluster changes nothing here.
+ * Nodes of different clusters or placement tables would store each other's keys in the wrong places. A node with an older copy of its disk
+ * would confirm writes that it has lost. Both ends decide, so both operators see a refusal. The cluster id is compared before membership
+ * and incarnations, so a node of another cluster changes no state here.
  */
 
 import type { NodeId } from '../../core/config.ts';
@@ -34,13 +34,13 @@ export interface HandshakeContext {
   readonly otherCluster?: (id: NodeId) => number | undefined;
   /** The version of the cluster record that names the members. */
   readonly recordVersion: () => number;
-  /** The answer to a node of this cluster that is no member; see `strangerTerms`. */
+  /** How to treat a node that is not a member; see `strangerTerms`. */
   readonly strangerTerms?: (founding: number) => StrangerTerms;
   /** The reason to distrust this node id on this connection; see `PeerChannel`. */
   readonly judgeChannel: (id: NodeId) => HandshakeRefusal | undefined;
-  /** Refuses a life of a peer that must not connect; see `Admission`. */
+  /** Refuses an incarnation of a peer that must not connect; see `Admission`. */
   readonly judgeLife: (peer: Introduction) => LifeRefusal | undefined;
-  /** Stores the life of a peer before the connection opens; see `Admission`. */
+  /** Stores the incarnation of a peer before the connection opens; see `Admission`. */
   readonly remember: (peer: Introduction) => Promise<void> | undefined;
 }
 
@@ -52,7 +52,7 @@ export function dials(self: NodeId, peer: NodeId): boolean {
 /** The reason to refuse the other end; undefined if it is welcome. */
 export function judgeHello(hello: Hello, context: HandshakeContext): HandshakeRefusal | undefined {
   const { own, cluster } = context;
-  // This comes first, so that a stranger learns nothing else about this cluster.
+  // This comes first, so that an unauthenticated node learns nothing else about this cluster.
   const refusedChannel = context.judgeChannel(hello.id);
   if (refusedChannel !== undefined) return refusedChannel;
   if (hello.clusterName !== own.clusterName) {
@@ -76,7 +76,7 @@ export function judgeClusterId(hello: Hello, context: HandshakeContext): Handsha
   const isMember = context.isMember(hello.id);
   const founding = isMember ? context.otherCluster?.(hello.id) : hello.fingerprint;
   const region = founding === undefined ? undefined : context.strangerTerms?.(founding).region;
-  // Such a node is refused as unknown. If its region was given up, it learns that from the refusal.
+  // Such a node is refused as unknown. If its region was removed, it learns so from the refusal.
   if (!isMember && region === undefined && hello.fingerprint !== own.fingerprint) return undefined;
   const [claimed, ownId] = [hello.clusterId, context.cluster?.id];
   if (isExpectedCluster(claimed, { own: ownId, region })) {
@@ -86,7 +86,7 @@ export function judgeClusterId(hello: Hello, context: HandshakeContext): Handsha
     return refusal(
       'NO_CLUSTER_ID',
       `neither ${own.id} nor ${hello.id} has a cluster id, and ${own.id} has not found such a node at its address for ` +
-        `${hello.id} yet. If this stays, they belong to different clusters: check the addresses`,
+        `${hello.id} yet. If this persists, they belong to different clusters: check the addresses`,
     );
   }
   if (region !== undefined) {
@@ -107,17 +107,14 @@ export function judgeClusterId(hello: Hello, context: HandshakeContext): Handsha
   return refusal(
     'NO_CLUSTER_ID',
     `${having} belongs to cluster ${claimed ?? ownId}, and ${lacking} has no cluster id yet. A member adopts the id ` +
-      'within seconds; otherwise check that each reaches the other at the address that it has for it',
+      'within seconds; otherwise check that each node has the correct address of the other',
   );
 }
 
 function judgeNode(hello: Hello, context: HandshakeContext): HandshakeRefusal | undefined {
   const { own, dialled } = context;
   if (hello.id === own.id) {
-    return refusal(
-      'OWN_ID',
-      `both ends are called ${own.id}: give each node an id and an address of its own`,
-    );
+    return refusal('OWN_ID', `both ends are called ${own.id}: give each node its own id and address`);
   }
   const isMember = context.isMember(hello.id);
   const terms = isMember ? undefined : context.strangerTerms?.(hello.fingerprint);
@@ -134,7 +131,7 @@ function judgeNode(hello: Hello, context: HandshakeContext): HandshakeRefusal | 
       `the address of ${dialled} is answered by ${hello.id}: correct it in the list of nodes`,
     );
   }
-  // Other nodes dial a node only after the record names it.
+  // Other nodes dial a node only after the cluster record names it.
   if (dialled === undefined && isMember && dials(own.id, hello.id)) {
     return refusal('WRONG_DIRECTION', `${own.id} dials ${hello.id}, not the other way round`);
   }
@@ -142,7 +139,7 @@ function judgeNode(hello: Hello, context: HandshakeContext): HandshakeRefusal | 
   if (otherCluster !== undefined) {
     if (hello.fingerprint !== otherCluster) {
       const message =
-        `${hello.id} belongs to another cluster than the region that ${own.id} knows: if that was founded anew, remove the ` +
+        `${hello.id} is not in the cluster that ${own.id} knows as its region: if that cluster was re-created, remove the ` +
         'region and add it again';
       return refusal('WRONG_CLUSTER', message);
     }
@@ -153,7 +150,7 @@ function judgeNode(hello: Hello, context: HandshakeContext): HandshakeRefusal | 
         `(${hex(hello.fingerprint)}): nodes, weights, zones, vnodes and n must be the same on all`,
     );
   }
-  // An end that has missed the change will learn it from the other end.
+  // A node that has missed a change of the setting will learn it from the other end.
   const isAgreed = hello.siblings === agreedSiblings || own.siblings === agreedSiblings;
   if (hello.siblings !== own.siblings && !isAgreed) {
     return refusal(
@@ -171,13 +168,13 @@ export function identityOf({ id, incarnation, life }: Hello): PeerIdentity {
   return { id, incarnation, life };
 }
 
-/** The introduction of the other end, even if that end was let in although the record does not name it. */
+/** The introduction of the other end, which may have been admitted although the cluster record does not name it. */
 export function introductionTo({ isMember }: Pick<HandshakeContext, 'isMember'>, hello: Hello): Introduction {
   const introduction = introductionOf(hello);
   return isMember(hello.id) ? introduction : { ...introduction, founding: hello.fingerprint };
 }
 
-/** The part of a hello that decides whether the life may connect. */
+/** The part of a hello that decides whether the incarnation may connect. */
 export function introductionOf({ id, incarnation, life, log }: Hello): Introduction {
   return { id, incarnation, life, log };
 }
@@ -186,9 +183,9 @@ function lifeRefusal(own: NodeId, hello: Hello, { code, known }: LifeRefusal): H
   const lives = `${hello.id} says ${describeLife(hello)}, but ${own} has met ${describeKnownLife(known, hello)}`;
   const message =
     code === 'ROLLED_BACK'
-      ? `${lives}: the data directory of ${hello.id} was lost or set back to an older copy`
+      ? `${lives}: the data directory of ${hello.id} was lost or rolled back to an older copy`
       : `${lives}, which is connected now: two processes call themselves ${hello.id}, perhaps on copies of one ` +
-        'data directory. Stop one of them for good';
+        'data directory. Stop one of them permanently';
   return { code, message, known };
 }
 

@@ -61,7 +61,7 @@ class End {
     if (this.outcome === undefined) this.#proceed(this.handshake.push(Uint8Array.from(bytes)));
   }
 
-  /** Notes that the life of the other end is stored. */
+  /** Notes that the incarnation of the other end is stored. */
   remembered(): void {
     assert.ok(this.remembering !== undefined, 'it remembers nothing');
     this.remembering = undefined;
@@ -102,8 +102,8 @@ function assertRefused(
   assert.deepEqual(refused.outcome.refusal, refuser.outcome.refusal, 'both ends know the same reason');
 }
 
-describe('two nodes that belong together', () => {
-  test('open the connection with the identity of the other, in pieces of any size', () => {
+describe('two nodes of the same cluster', () => {
+  test("open the connection and learn each other's identity, with chunks of any size", () => {
     for (let pieceBytes = 1; pieceBytes < 60; pieceBytes++) {
       const [dialler, acceptor] = talk(
         context(hello(n1, { incarnation: 0xffff_ffff, life: 0xffff_fffe })),
@@ -125,7 +125,7 @@ describe('two nodes that belong together', () => {
     }
   });
 
-  test('bytes behind the handshake belong to the first frame', () => {
+  test('bytes after the handshake belong to the first frame', () => {
     const dialler = new End(context(hello(n1)));
     dialler.receive([...encodePreface(), ...encodeHello(hello(n2)), 1, 2, 3]);
     assert.ok(dialler.outcome?.kind === 'open');
@@ -136,11 +136,11 @@ describe('two nodes that belong together', () => {
     assert.deepEqual([...acceptor.outcome.rest], [4, 5]);
   });
 
-  test('the end that was dialled says nothing before it is spoken to', () => {
+  test('the acceptor sends nothing before it has received something', () => {
     assert.deepEqual(new End(context(hello(n2))).sent, []);
   });
 
-  test('a longest id and cluster name fit', () => {
+  test('an id and a cluster name of maximum length fit', () => {
     const longId = 'x'.repeat(64) as NodeId;
     const clusterName = 'ü'.repeat(127);
     const siblings = 'x'.repeat(150);
@@ -153,7 +153,7 @@ describe('two nodes that belong together', () => {
     assert.throws(() => encodeHello(hello(n1, { clusterName: 'ü'.repeat(128) })), /at most 255/);
   });
 
-  test('each end remembers the other before it goes on, and the connection opens only then', () => {
+  test("each end stores the other's incarnation before the connection opens", () => {
     const kept: string[] = [];
     const remember = (peer: { readonly id: NodeId; readonly incarnation: number; readonly life: number }) => {
       kept.push(`${peer.id} ${peer.incarnation} ${peer.life}`);
@@ -174,7 +174,7 @@ describe('two nodes that belong together', () => {
     assert.deepEqual([...dialler.outcome.rest], [1, 2, 3]);
   });
 
-  test('a life that was overtaken while it was remembered is refused after all', () => {
+  test('an incarnation that is superseded while it is being stored is refused', () => {
     let newest = 5;
     const acceptor = new End(
       context(hello(n2), {
@@ -193,7 +193,7 @@ describe('two nodes that belong together', () => {
   });
 });
 
-describe('a node that does not belong here is refused, and both ends say why', () => {
+describe('a node that does not belong here is refused, and both ends report why', () => {
   test('another cluster', () => {
     const ends = talk(context(hello(n1)), context(hello(n2, { clusterName: 'other' })));
     assertRefused(ends, 'acceptor', 'WRONG_CLUSTER', /n2 belongs to cluster "other", n1 to "test"/);
@@ -211,7 +211,7 @@ describe('a node that does not belong here is refused, and both ends say why', (
     assertRefused(byFingerprint, 'acceptor', 'PLACEMENT_MISMATCH', /\(00000002\).*\(abcdef01\)/);
   });
 
-  test('another list of keys that keep siblings, also where one end knows no such keys', () => {
+  test('another list of keys that keep siblings, even if one list is empty', () => {
     const cart = { prefix: 'cart/', redis: 'refuse' } as const;
     const profile = { prefix: 'profile/', redis: 'newest' } as const;
     const keeping = (...prefixes: readonly SiblingPrefix[]): Partial<Hello> => ({
@@ -239,7 +239,7 @@ describe('a node that does not belong here is refused, and both ends say why', (
     );
   });
 
-  test('the own id', () => {
+  test('the same id as this node', () => {
     const ends = talk(context(hello(n2), { dialled: n2 }), context(hello(n2)));
     assertRefused(ends, 'acceptor', 'OWN_ID', /both ends are called n2/);
   });
@@ -249,7 +249,7 @@ describe('a node that does not belong here is refused, and both ends say why', (
     assertRefused(ends, 'acceptor', 'UNKNOWN_NODE', /n2 knows no node n0/);
   });
 
-  test('another node than the one that was dialled', () => {
+  test('a node other than the dialled node', () => {
     const ends = talk(
       context(hello(n1), { isMember: () => true }),
       context(hello('n3' as NodeId), { dialled: undefined }),
@@ -262,7 +262,7 @@ describe('a node that does not belong here is refused, and both ends say why', (
     assertRefused(ends, 'acceptor', 'WRONG_DIRECTION', /n1 dials n2/);
   });
 
-  test('a life that its peer knows better, at either end, and is told which one it knows', () => {
+  test('an outdated incarnation, at either end, which is told the incarnation that its peer knows', () => {
     for (const code of ['ROLLED_BACK', 'ID_IN_USE'] as const) {
       const known = { incarnation: 6, life: 0xfedcba98 };
       const knowing = { judgeLife: () => ({ code, known }) };
@@ -278,7 +278,7 @@ describe('a node that does not belong here is refused, and both ends say why', (
     }
   });
 
-  test('a stranger of the same cluster learns the version of the record, if it understands that', () => {
+  test('a non-member of the same cluster learns the version of the cluster record, if its protocol version supports it', () => {
     const toldTo = (stranger: Hello, speaks: SpokenVersions): unknown => {
       const [{ outcome }] = talk(
         context(stranger, { speaks: () => speaks }),
@@ -292,7 +292,7 @@ describe('a node that does not belong here is refused, and both ends say why', (
     assert.equal(toldTo(hello(n1, { fingerprint: 1 }), spokenVersions), undefined, 'of another cluster');
   });
 
-  test('a region that was given up learns since when, and its new nodes are let in unless it was', () => {
+  test('a removed region learns when it was removed, and new nodes of other regions are admitted', () => {
     const far = hello('n3' as NodeId, { fingerprint: 9 });
     const knowing = { isMember: () => true, dialled: n1, otherCluster: () => hello(n1).fingerprint };
     const region = { name: 'us', founding: 9, nodes: [] };
@@ -309,7 +309,7 @@ describe('a node that does not belong here is refused, and both ends say why', (
     assert.equal(acceptor.outcome?.kind === 'open' && acceptor.outcome.peer.founding, 9);
   });
 
-  test('a peer that was greeted and then refuses is named in the outcome', () => {
+  test('a peer that refuses after the hello is named in the outcome', () => {
     const knowing = {
       judgeLife: () => ({ code: 'ROLLED_BACK', known: { incarnation: 6, life: 1 } }) as const,
     };
@@ -318,12 +318,12 @@ describe('a node that does not belong here is refused, and both ends say why', (
     assert.equal(acceptor.outcome.peer?.id, n1);
   });
 
-  test('another end that speaks none of its versions', () => {
+  test('a peer with no protocol version in common', () => {
     const acceptor = new End(context(hello(n2)));
     acceptor.receive([...encodePreface(6), 1, 2, 3]);
     assert.ok(acceptor.outcome?.kind === 'refused');
     assert.equal(acceptor.outcome.refusal.code, 'VERSION_UNSUPPORTED');
-    const versions = `no version of the protocol before ${spokenVersions.oldest}, and the other end none after 6`;
+    const versions = `needs protocol version ${spokenVersions.oldest} or later, but the other end supports only up to 6`;
     assert.ok(acceptor.outcome.refusal.message.includes(versions), acceptor.outcome.refusal.message);
     const dialler = new End(context(hello(n1)));
     dialler.receive(acceptor.sent);
@@ -357,11 +357,11 @@ test('two releases speak the latest version that both know', () => {
   assert.deepEqual(
     versionsOf(spokenAt(1), spokenAt(2)),
     [latest, latest],
-    'who missed the rise learns of it',
+    'a node that missed the rise of the compatibility level learns of it',
   );
 });
 
-describe('bytes that are no handshake', () => {
+describe('bytes that are not a handshake', () => {
   const refusalOf = (own: HandshakeContext, bytes: readonly number[]): string => {
     const end = new End(own);
     end.receive(bytes);
@@ -388,7 +388,7 @@ describe('bytes that are no handshake', () => {
     assert.match(refusalOf(acceptor, [...encodePreface(), 1, 0xff, 0xff]), /claims 65535 bytes/);
   });
 
-  test('are refused when lengths do not add up, the id is none, or the order is wrong', () => {
+  test('are refused when lengths do not add up, the id is invalid, or the order is wrong', () => {
     const good = [...encodeHello(hello(n1))];
     const withByte = (index: number, value: number): number[] => [
       ...encodePreface(),
@@ -397,21 +397,27 @@ describe('bytes that are no handshake', () => {
     assert.match(refusalOf(acceptor, withByte(3 + 26, 0)), /do not add up/);
     assert.match(refusalOf(acceptor, withByte(3 + 26, 200)), /do not add up/);
     assert.match(refusalOf(acceptor, withByte(3 + 29, 99)), /do not add up/);
-    assert.match(refusalOf(acceptor, withByte(3 + 27, 0x2f)), /the node id in a hello is none/);
+    assert.match(refusalOf(acceptor, withByte(3 + 27, 0x2f)), /the node id in a hello is invalid/);
     assert.match(refusalOf(acceptor, withByte(3 + 34, 99)), /do not add up/);
-    assert.match(refusalOf(acceptor, withByte(good.length - 1, 0x2f)), /the generation in a hello is none/);
+    assert.match(
+      refusalOf(acceptor, withByte(good.length - 1, 0x2f)),
+      /the disk generation in a hello is invalid/,
+    );
     assert.match(refusalOf(acceptor, withByte(0, 7)), /unknown kind 7/);
     assert.match(refusalOf(acceptor, [...encodePreface(), 1, 0, 0]), /do not add up/);
-    assert.match(refusalOf(acceptor, [...encodePreface(), 4, 0, 2, 1, 1]), /a known life of another length/);
-    assert.match(refusalOf(acceptor, [...encodePreface(), ...encodeWelcome()]), /welcome out of turn/);
+    assert.match(
+      refusalOf(acceptor, [...encodePreface(), 4, 0, 2, 1, 1]),
+      /a known-life message has the wrong length/,
+    );
+    assert.match(refusalOf(acceptor, [...encodePreface(), ...encodeWelcome()]), /unexpected welcome/);
     assert.match(refusalOf(acceptor, [...encodePreface(), ...good, ...good]), /second hello/);
     assert.match(
       refusalOf(context(hello(n1)), [...encodePreface(), ...encodeWelcome()]),
-      /welcome out of turn/,
+      /unexpected welcome/,
     );
   });
 
-  test('cannot forge a log line by what a refusal says', () => {
+  test('cannot forge a log line with the text of a refusal', () => {
     const end = new End(context(hello(n1)));
     const forged = 'a\nERROR forged\u001b[2J' + 'x'.repeat(400);
     const sneaky = [...encodeRefusal({ code: 'WRONG_CLUSTER', message: 'y'.repeat(forged.length) })];
@@ -421,7 +427,7 @@ describe('bytes that are no handshake', () => {
     assert.match(end.outcome.refusal.message, /^a\?ERROR forged\?\[2Jx+$/);
   });
 
-  test('never end in an exception, whatever they are', () => {
+  test('never cause an exception', () => {
     fc.assert(
       fc.property(
         fc.boolean(),

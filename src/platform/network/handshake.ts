@@ -9,9 +9,9 @@
  *   welcome, frames …     →                         or refusal
  *                         ←      frames …
  *
- * Both ends judge the other's hello before the connection counts as open, so no frame is sent to a node that would refuse it. By
- * then both have stored the other's life on disk; `storage/node-files/known-peers.ts` has the reason. While one end stores it,
- * the other waits in silence.
+ * Both ends judge the other's hello before the connection counts as open, so no frame is sent to a node that would refuse it. By then both
+ * have stored the other's incarnation (`life`) on disk; `storage/node-files/known-peers.ts` explains why. While one end stores it, the
+ * other end sends nothing.
  */
 
 import { StoreError } from '../../core/errors.ts';
@@ -45,7 +45,7 @@ export type HandshakeOutcome =
       readonly version: number;
       readonly rest: Uint8Array;
     }
-  /** This end refuses, and has told the other. */
+  /** This end refuses, and has sent the refusal. */
   | { readonly kind: 'refused'; readonly refusal: HandshakeRefusal; readonly peer: PeerIdentity | undefined }
   /**
    * The other end refuses; the refusal holds that end's message. `peer` is the identity that it claimed, if
@@ -93,12 +93,12 @@ export class Handshake {
     return this.#isRemembering ? undefined : this.#readOn();
   }
 
-  /** Continues once the life of the other end is stored. */
+  /** Continues once the incarnation of the other end is stored. */
   remembered(): HandshakeOutcome | Remembering | undefined {
     this.#isRemembering = false;
     const hello = this.#peer;
     if (hello === undefined) return undefined;
-    // A later life of the same node may have connected meanwhile.
+    // A later incarnation of the same node may have connected meanwhile.
     const refusal = judgeHello(hello, this.#context);
     if (refusal !== undefined) return this.#refuse(refusal);
     return this.#letIn(hello) ?? this.#readOn();
@@ -137,7 +137,7 @@ export class Handshake {
       case 'welcome':
         // Only the dialler sends a welcome, after the acceptor's hello.
         return this.#peer === undefined || this.#isDialler
-          ? this.#refuseOrder('a welcome out of turn')
+          ? this.#refuseOrder('an unexpected welcome')
           : this.#opened(this.#peer);
     }
   }
@@ -146,8 +146,7 @@ export class Handshake {
     this.#peer = hello;
     const refusal = judgeHello(hello, this.#context);
     if (refusal !== undefined) return this.#refuse(refusal);
-    // A node that the record does not name is only asked for the record of its region. Later it connects
-    // again.
+    // A node that the cluster record does not name is only asked for the record of its region. It reconnects later.
     const done = this.#context.isMember(hello.id) ? this.#context.remember(introductionOf(hello)) : undefined;
     if (done === undefined) return this.#letIn(hello);
     this.#isRemembering = true;
@@ -181,7 +180,7 @@ export class Handshake {
     return this.#refuse({
       code: 'VERSION_UNSUPPORTED',
       message:
-        `${id} speaks no version of the protocol before ${this.#speaks.oldest}, and the other end none after ` +
+        `${id} needs protocol version ${this.#speaks.oldest} or later, but the other end supports only up to ` +
         `${version}: upgrade that node`,
     });
   }

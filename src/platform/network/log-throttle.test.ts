@@ -5,7 +5,7 @@ import { LogThrottle } from './log-throttle.ts';
 
 const later = networkLimits.connectionLogIntervalMs;
 
-test('a message is news once, and again only after it changed', () => {
+test('a message is logged once, and again only after it changed', () => {
   const log = new LogThrottle();
   assert.equal(log.isNews('n2', 'refused', 0), true);
   assert.equal(log.isNews('n2', 'refused', 100 * later), false);
@@ -19,7 +19,7 @@ test('each source has its own messages', () => {
   assert.equal(log.isNews('n3', 'refused', 0), true);
 });
 
-test('a source with ever new messages is logged once per interval', () => {
+test('a source whose message keeps changing is logged once per interval', () => {
   const log = new LogThrottle();
   let logged = 0;
   for (let nowMs = 0; nowMs < 10 * later; nowMs++)
@@ -27,14 +27,14 @@ test('a source with ever new messages is logged once per interval', () => {
   assert.equal(logged, 10);
 });
 
-test('after a recovery the same failure is news again', () => {
+test('after a recovery the same failure is logged again', () => {
   const log = new LogThrottle();
   log.isNews('n2', 'refused', 0);
   log.forget('n2');
   assert.equal(log.isNews('n2', 'refused', 1), true);
 });
 
-test('only a limited number of sources is remembered, the latest', () => {
+test('only a limited number of recent sources is remembered', () => {
   const log = new LogThrottle();
   for (let source = 0; source <= networkLimits.connectionLogSourcesMax; source++)
     log.isNews(`source ${source}`, 'x', 0);

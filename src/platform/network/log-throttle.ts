@@ -1,9 +1,9 @@
 /**
- * Keeps repeated connection failures out of the log. A peer that is down or refuses this node is dialled again for hours, and a
- * stranger may connect again and again.
+ * Keeps repeated connection failures out of the log. A peer that is down or refuses this node is dialled again for hours, and an unknown
+ * host may connect repeatedly.
  *
- * A source gets a new line only when its message changes, and at most one per interval. The last
- * message is kept for a limited number of sources.
+ * A source gets a new line only when its message changes, and at most one per interval. The last message is kept for a limited number of
+ * sources.
  */
 
 import { networkLimits } from '../network-limits.ts';

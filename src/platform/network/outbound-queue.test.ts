@@ -79,13 +79,13 @@ function framesOn(wire: Wire): readonly Uint8Array[] {
   return frames;
 }
 
-test('the longest value has room beside other frames', () => {
+test('the largest value fits in the queue beside other frames', () => {
   const queue = queueOn(new Wire());
   assert.equal(queue.push(new Uint8Array(100_000)), true);
   assert.equal(queue.push(new Uint8Array(storageLimits.valueBytesCeiling + limits.frameOverheadBytes)), true);
 });
 
-test('all frames of a turn leave in one write, and none before', () => {
+test('all frames of a tick are sent in one write, and none earlier', () => {
   const wire = new Wire();
   const queue = queueOn(wire);
   const frames = Array.from({ length: 300 }, (_, index) => new Uint8Array(1 + (index % 50)).fill(index));
@@ -99,7 +99,7 @@ test('all frames of a turn leave in one write, and none before', () => {
   assert.equal(wire.writes, 1, 'nothing queued is no write');
 });
 
-test('short and long frames of a turn leave in one write, the long ones uncopied', () => {
+test('small and large frames of a tick are sent in one write, and large frames are not copied', () => {
   const wire = new Wire();
   const queue = queueOn(wire);
   const long = new Uint8Array(networkLimits.peerCopiedFrameBytesMax + 1).fill(9);
@@ -111,7 +111,7 @@ test('short and long frames of a turn leave in one write, the long ones uncopied
   assert.equal(Buffer.compare(Buffer.concat(wire.taken), framed(frames)), 0);
 });
 
-test('while the kernel takes every write at once, the same memory serves all turns', () => {
+test('the slab is reused in every tick while the kernel accepts each write immediately', () => {
   const wire = new Wire();
   const queue = queueOn(wire);
   for (let turn = 0; turn < 100; turn++) {
@@ -121,7 +121,7 @@ test('while the kernel takes every write at once, the same memory serves all tur
   assert.equal(new Set(wire.memory).size, 1);
 });
 
-test('a socket that finishes each write later, as over TLS, is served by the same memory too', async () => {
+test('the slab is also reused if the socket completes writes later, as with TLS', async () => {
   const wire = new Wire({ isLate: true });
   const queue = queueOn(wire);
   const frames = Array.from({ length: 200 }, (_, index) => new Uint8Array(1_000).fill(index));
@@ -135,7 +135,7 @@ test('a socket that finishes each write later, as over TLS, is served by the sam
   assert.equal(Buffer.compare(Buffer.concat(wire.taken), framed(frames)), 0);
 });
 
-test('a frame is refused when it would not fit with all that waits here and in the socket', () => {
+test('a frame is refused if it exceeds the limit together with the bytes in the queue and the socket', () => {
   const wire = new Wire();
   wire.isBusy = true;
   const queue = queueOn(wire, 10_000);
@@ -152,7 +152,7 @@ test('a frame is refused when it would not fit with all that waits here and in t
   assert.equal(queue.push(new Uint8Array(9_996)), true);
 });
 
-test('while the socket has enough to do, frames of many turns gather in few pieces', () => {
+test('while the socket is congested, the frames of many ticks are collected in few chunks', () => {
   const wire = new Wire();
   const queue = queueOn(wire);
   wire.on('drain', () => queue.flush());
@@ -172,7 +172,7 @@ test('while the socket has enough to do, frames of many turns gather in few piec
   assert.equal(Buffer.compare(Buffer.concat(wire.taken), framed([new Uint8Array(20_000), ...frames])), 0);
 });
 
-test('short frames pass the rest of a long one, of which each flush sends a piece', async () => {
+test('small frames overtake the rest of a large frame, of which each flush sends one piece', async () => {
   const wire = new Wire();
   const queue = queueOn(wire);
   const long = Uint8Array.from({ length: 3 * limits.peerPieceBytes + 5 }, (_, index) => index % 251);
@@ -195,7 +195,7 @@ test('short frames pass the rest of a long one, of which each flush sends a piec
   assert.equal(Buffer.compare(frames[4] ?? new Uint8Array(0), long), 0);
 });
 
-test('long frames that wait count for what a peer may be owed', () => {
+test('queued large frames count toward the queue limit', () => {
   const queue = queueOn(new Wire(), 3 * limits.peerPieceBytes + 8);
   const long = new Uint8Array(2 * limits.peerPieceBytes);
   assert.equal(queue.push(long), true);

@@ -1,16 +1,14 @@
 /**
- * Frames that wait to be sent to one peer. All frames that were queued in one turn of the event loop leave in one write, except
- * the rest of long ones.
+ * The queue of frames to one peer. All frames queued in one event-loop tick are sent in one write, except the remaining pieces of very
+ * large frames.
  *
- * Short frames are copied one after another, with their length prefixes, into a buffer called the slab.
- * Longer ones go to the socket as they are. The longest frames leave in pieces (`frame-format.ts`), one for
- * each `flush`, so that other frames can pass between them. Otherwise a value of some MiB would hold up
- * heartbeats and small requests.
+ * Small frames are copied one after another, with their length prefixes, into a buffer called the slab. Larger frames go to the socket
+ * uncopied. The largest frames are sent in pieces (`frame-format.ts`), one per `flush`, so that other frames can pass between the pieces.
+ * Otherwise a value of several MiB would delay heartbeats and small requests.
  *
- * The slab is overwritten only once the kernel has all its bytes, which an empty socket buffer proves. Over
- * TLS a write is complete only after it has returned, but nearly always by the next turn, so the first frame
- * of a turn checks again. So a single slab is enough while the other end keeps up. Otherwise a new slab
- * follows each full one.
+ * The slab is overwritten only once the kernel has all its bytes, which an empty socket buffer proves. Over TLS a write completes only
+ * after the call has returned, but nearly always by the next tick, so the first frame of a tick checks again. A single slab is therefore
+ * enough while the peer keeps up. Otherwise a new slab is allocated whenever the current slab is full.
  */
 
 import type { Writable } from 'node:stream';
@@ -23,7 +21,7 @@ const noBytes: Uint8Array = new Uint8Array(0);
 
 export interface OutboundQueueOptions {
   readonly socket: Writable;
-  /** Most bytes that may wait here and in the socket together. */
+  /** Maximum bytes that may wait here and in the socket together. */
   readonly queueBytesMax: number;
 }
 
@@ -48,8 +46,8 @@ export class OutboundQueue {
   }
 
   /**
-   * Queues a frame; `tail` is its end if that is in another buffer. Returns false if there is no room. The caller must leave both
-   * unchanged until they are written.
+   * Queues a frame; `tail` is an optional second buffer with the rest of the frame. Returns false if the queue is full. The caller must
+   * leave both buffers unchanged until they are written.
    */
   push(frame: Uint8Array, tail = noBytes): boolean {
     const length = frame.length + tail.length;
@@ -80,14 +78,14 @@ export class OutboundQueue {
     return true;
   }
 
-  /** Whether parts of long frames wait for a further `flush`. */
+  /** Whether parts of large frames wait for a further `flush`. */
   get hasMore(): boolean {
     return this.#long.length > 0;
   }
 
   /**
-   * Writes all queued frames and one piece of a long frame. While the socket is congested, frames gather here in whole slabs,
-   * until the socket's `drain` calls this again.
+   * Writes all queued frames and one piece of a large frame. While the socket is congested, frames gather here in whole slabs, until the
+   * socket's `drain` calls this again.
    */
   flush(): void {
     if (this.#socket.writableNeedDrain) return;
@@ -119,7 +117,7 @@ export class OutboundQueue {
     this.#reuseSlab();
   }
 
-  /** Queues the next piece of the first long frame, after the frames that are queued already. */
+  /** Queues the next piece of the first large frame, after the frames that are queued already. */
   #takePiece(): void {
     const first = this.#long[0];
     if (first === undefined) return;
@@ -148,7 +146,7 @@ export class OutboundQueue {
     this.#longSent = 0;
   }
 
-  /** Starts the slab again if the kernel has all of its bytes. The queue must be empty. */
+  /** Resets the slab if the kernel has all of its bytes. The queue must be empty. */
   #reuseSlab(): void {
     if (this.#socket.writableLength === 0) this.#start = this.#end = 0;
   }

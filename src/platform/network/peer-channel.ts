@@ -1,6 +1,6 @@
 /**
- * A channel carries the handshake between two nodes. It has a socket, the event after which the socket may be
- * used, and a judgement of the node ids for which it can be trusted.
+ * A channel carries the handshake between two nodes. It has a socket, the event after which the socket may be used, and a check of the node
+ * ids for which it can be trusted.
  */
 
 import { connect, type Socket } from 'node:net';
@@ -18,7 +18,7 @@ export interface PeerAddress {
   readonly founding?: number;
 }
 
-/** Splits `host:port`; an IPv6 host stands in brackets. */
+/** Splits `host:port`; an IPv6 host is in brackets. */
 export function peerAddressOf({ address, ...peer }: PeerPlace): PeerAddress {
   const at = address.lastIndexOf(':');
   const host = address.slice(0, at).replace(/^\[(.*)\]$/, '$1');
@@ -28,9 +28,9 @@ export function peerAddressOf({ address, ...peer }: PeerPlace): PeerAddress {
 export interface PeerChannel {
   /** Connecting or connected; nothing has been read from it. */
   readonly socket: Socket;
-  /** The event after which this end may speak; undefined if it may speak at once. */
+  /** The event after which this end may send; undefined if it may send immediately. */
   readonly readyEvent: 'secureConnect' | undefined;
-  /** The reason to distrust this node id on this channel, if any. Called after the other end has spoken. */
+  /** The reason to distrust this node id on this channel, if any. Called after the other end has sent its hello. */
   readonly judge: (id: NodeId) => HandshakeRefusal | undefined;
 }
 

@@ -45,7 +45,7 @@ test('an idle connection stays open until its peer leaves a probe unanswered', (
   assert.equal(lost.length, 1);
 });
 
-test('a connection over which nothing comes is given up, whatever is sent over it', () => {
+test('a connection that receives nothing is closed, even while it sends', () => {
   const { clock, connection, lost } = newConnection({ silentMsMax: 800 });
   for (let nowMs = 0; nowMs < 700; nowMs += 100) {
     clock.advance(100);
@@ -54,10 +54,10 @@ test('a connection over which nothing comes is given up, whatever is sent over i
   }
   assert.deepEqual(lost, []);
   clock.advance(100);
-  assert.deepEqual(lost, ['nothing came for 800 ms, no heartbeat either']);
+  assert.deepEqual(lost, ['received nothing for 800 ms, not even a heartbeat']);
 });
 
-test('a peer that says something now and then keeps its connection', () => {
+test('a peer that sends occasionally keeps its connection', () => {
   const { clock, connection, lost } = newConnection({ silentMsMax: 800 });
   for (let round = 0; round < 20; round++) {
     clock.advance(600);
@@ -66,13 +66,13 @@ test('a peer that says something now and then keeps its connection', () => {
   assert.deepEqual(lost, []);
 });
 
-test('a process that stood still itself does not take that for silence', () => {
+test("a process that was stalled does not mistake its stall for the peer's silence", () => {
   const { clock, lost } = newConnection({ silentMsMax: 800 });
   for (let round = 0; round < 5; round++) clock.sleepThrough(60_000);
   assert.deepEqual(lost, []);
 });
 
-test('a connection that is over is watched no longer', () => {
+test('a closed connection is no longer watched', () => {
   const { clock, connection, lost } = newConnection({ silentMsMax: 800 });
   connection.destroy('enough');
   clock.advance(5_000);
@@ -80,7 +80,7 @@ test('a connection that is over is watched no longer', () => {
   assert.equal(clock.timers, 0);
 });
 
-test('a connection without a limit of silence is kept', () => {
+test('a connection without an idle timeout stays open', () => {
   const { clock, lost } = newConnection({});
   clock.advance(1_000_000);
   assert.deepEqual(lost, []);

@@ -75,7 +75,7 @@ export class PeerConnection {
       });
     });
     socket.on('data', (chunk: Uint8Array) => this.receive(chunk));
-    // Between the pieces of a long frame, other peers and requests get a turn.
+    // Between the pieces of a large frame, yield to other peers and requests.
     socket.on('drain', () => (this.#queue.hasMore ? this.#flushNextTurn() : this.flush()));
     socket.on('end', () => {
       this.#lose('the peer closed the connection');
@@ -89,7 +89,7 @@ export class PeerConnection {
     return this.#options.socket instanceof TLSSocket;
   }
 
-  /** Reads bytes from the socket. The transport also passes the bytes that came behind the handshake. */
+  /** Reads bytes from the socket. The transport also passes the bytes that came after the handshake. */
   receive(chunk: Uint8Array): void {
     if (this.#isLost) return;
     if (chunk.length > 0) this.lastHeardMs = this.#options.clock.monotonicNow();
@@ -97,7 +97,7 @@ export class PeerConnection {
     try {
       refusal = this.#reader.push(chunk);
     } catch (error) {
-      // A handler that throws is a bug of this program, but a frame must never end the process.
+      // A handler that throws is a bug of this program, but a frame must never crash the process.
       refusal = `handling its frame failed: ${errorMessageOf(error)}`;
       const stack = isError(error) ? error.stack : undefined;
       this.#options.observer.log('error', 'peer.handler-failed', `${this.peer.id}: ${refusal}`, { stack });
@@ -105,7 +105,7 @@ export class PeerConnection {
     if (refusal !== undefined) this.destroy(refusal);
   }
 
-  /** Queues a frame for `flush`. Returns false if there is no room, or if the connection is lost. */
+  /** Queues a frame for `flush`. Returns false if the queue is full, or if the connection is lost. */
   send(frame: Uint8Array, tail?: Uint8Array): boolean {
     return !this.#isLost && this.#queue.push(frame, tail);
   }
@@ -134,9 +134,8 @@ export class PeerConnection {
   }
 
   /**
-   * Closes a silent connection. After an outage TCP retries at growing intervals of up to two minutes, while
-   * a new connection works at once. Silence is counted in checks, because a process that was suspended has
-   * made at most one check meanwhile.
+   * Closes a silent connection. After an outage TCP retries at growing intervals of up to two minutes, while a new connection works at
+   * once. Silence is counted in checks rather than in time, so that a stall of this process counts as at most one check.
    */
   #watch(silentMsMax: number): void {
     const heardMs = this.lastHeardMs;
@@ -144,7 +143,7 @@ export class PeerConnection {
       const isSilent = this.lastHeardMs === heardMs && this.#options.unansweredMs?.() !== 0;
       this.#silentChecks = isSilent ? this.#silentChecks + 1 : 0;
       if (this.#silentChecks < silentChecksMax) this.#watch(silentMsMax);
-      else this.destroy(`nothing came for ${silentMsMax} ms, no heartbeat either`);
+      else this.destroy(`received nothing for ${silentMsMax} ms, not even a heartbeat`);
     });
   }
 

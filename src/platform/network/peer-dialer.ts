@@ -80,8 +80,8 @@ export class PeerDialer {
 /**
  * The pause before the next attempt. `failures` counts consecutive failures; it is 0 after a stable connection.
  *
- * The pause grows exponentially with "equal jitter" (half fixed, half random), so that the nodes of a
- * restarting cluster don't dial in step.
+ * The pause grows exponentially with "equal jitter" (half fixed, half random), so that the nodes of a restarting cluster don't all dial at
+ * the same time.
  */
 export function reconnectDelayMs(failures: number, random: Random): number {
   const ceiling = Math.min(

@@ -76,7 +76,7 @@ async function open(port: number): Promise<Socket> {
   return socket;
 }
 
-/** Sends the pieces one by one, each after the kernel has taken the one before; resolves to all answers. */
+/** Sends the pieces one by one, each after the kernel has taken the previous piece; resolves to all replies. */
 async function exchange(port: number, pieces: readonly (string | Uint8Array)[]): Promise<string> {
   const socket = await open(port);
   let answer = '';
@@ -87,7 +87,7 @@ async function exchange(port: number, pieces: readonly (string | Uint8Array)[]):
   return answer;
 }
 
-test('the first byte decides between the protocols, and nothing of the connection is lost', () =>
+test('the first byte selects the protocol, and no bytes are lost', () =>
   withHttp(async (port) => {
     assert.equal(
       await exchange(port, [encodePreface(), 'x']),
@@ -100,7 +100,7 @@ test('the first byte decides between the protocols, and nothing of the connectio
     );
   }));
 
-test('a protocol that cannot tell yet is shown more bytes, up to a limit', async () => {
+test('a protocol that cannot decide yet gets more bytes, up to a limit', async () => {
   const shown: string[] = [];
   const late: PortProtocol = {
     ...echoProtocol('late', () => true),
@@ -124,7 +124,7 @@ test('a protocol that cannot tell yet is shown more bytes, up to a limit', async
   });
 });
 
-test('an HTTP request arrives whole wherever it is cut', () =>
+test('an HTTP request arrives whole wherever it is split', () =>
   withHttp(async (port) => {
     const request = 'PUT /kv/a HTTP/1.1\r\nHost: x\r\nContent-Length: 5\r\nConnection: close\r\n\r\nhello';
     for (let cut = 1; cut < request.length; cut++) {
@@ -146,7 +146,7 @@ test('pipelined requests that come with the first bytes are all answered, in ord
     );
   }));
 
-test('a client that says all it has to say and closes its side still gets its answer', async () => {
+test('a client that half-closes after its request still gets the reply', async () => {
   await withHttp(async (port) => {
     assert.match(await exchange(port, ['GET /half HTTP/1.1\r\nHost: x\r\n\r\n']), /GET \/half \n/);
   });
@@ -159,7 +159,7 @@ test('a client that says all it has to say and closes its side still gets its an
   });
 });
 
-test('a slow HTTP request still runs into the time limits of its server', () =>
+test('the timeouts of the HTTP server still apply to a slow request', () =>
   withHttp(
     async (port) => {
       const socket = await open(port);
@@ -171,7 +171,7 @@ test('a slow HTTP request still runs into the time limits of its server', () =>
     echoServer({ headersTimeout: 30 }),
   ));
 
-test('a connection that never shows its protocol is closed, and so is one that ends silently', () =>
+test('a connection is closed if it never identifies its protocol, or if the client closes it without data', () =>
   withPort(
     { protocols: [{ ...echoProtocol('any', () => true), claims: () => undefined }], firstBytesTimeoutMs: 20 },
     async (port) => {
@@ -186,7 +186,7 @@ test('a connection that never shows its protocol is closed, and so is one that e
     },
   ));
 
-test('connections past the limit are closed at once and counted, until others have ended', () =>
+test('connections past the limit are closed at once and counted, until others have closed', () =>
   withPort({ protocols: [echoProtocol('any', () => true)], connectionsMax: 2 }, async (port) => {
     const used = [await open(port), await open(port)];
     for (const socket of used) {
@@ -204,7 +204,7 @@ test('connections past the limit are closed at once and counted, until others ha
     assert.equal(await exchange(port, ['y']), 'any:y');
   }));
 
-test('on a full node silent connections give way to new ones first, then idle clients', async () => {
+test('at the connection limit, new connections replace silent connections first, then idle clients', async () => {
   const accepted: Socket[] = [];
   const any = echoProtocol('any', () => true);
   const protocol: PortProtocol = {
@@ -232,7 +232,7 @@ test('on a full node silent connections give way to new ones first, then idle cl
   });
 });
 
-test('closing ends the silent connections and leaves the others to their protocol', async () => {
+test('closing the port closes silent connections and leaves the others to their protocol', async () => {
   await withPort({ protocols: [echoProtocol('any', () => true)] }, async (port, shared) => {
     const silent = await open(port);
     const talking = await open(port);
@@ -309,7 +309,7 @@ test('systems that give all connections of a shared port to one process do not s
   assert.ok(!canReusePort('linux', '22.11.0') && !canReusePort('linux', '20.18.0'));
 });
 
-test('at localhost clients of 127.0.0.1 are served, also where the system has another address first', async (t) => {
+test('a server on localhost serves clients of 127.0.0.1, even if the system prefers another address', async (t) => {
   t.mock.method(dns, 'lookup', (...parameters: readonly unknown[]) => {
     const [host] = parameters;
     const found = [{ address: host === 'localhost' ? '127.0.0.2' : host, family: 4 }];

@@ -1,12 +1,11 @@
 /**
- * One port for several protocols: the first bytes of a connection tell its protocol.
+ * One port for several protocols: the first bytes of a connection identify its protocol.
  *
- * Connections between nodes start with a zero byte, Redis requests with `*` or the name of a command. Any other connection goes
- * to the last protocol of the list, HTTP. The inspected bytes are put back, so the protocol reads the connection from the first
- * byte.
+ * Connections between nodes start with a zero byte, Redis requests with `*` or the name of a command. Any other connection goes to the last
+ * protocol of the list, HTTP. The inspected bytes are put back, so the protocol reads the connection from the first byte.
  *
- * A connection whose first bytes stay ambiguous for too long is closed. A silent one is kept, since clients open connections in
- * advance. If the node has too many connections, new ones replace idle ones.
+ * A connection whose first bytes stay ambiguous for too long is closed. A silent one is kept, since clients open connections in advance. If
+ * the node has too many connections, new ones replace idle ones.
  */
 
 import { createServer, type Server, type Socket } from 'node:net';
@@ -82,7 +81,7 @@ export class SharedPort {
     await new Promise<void>((resolve, reject) => {
       this.#server.once('error', (cause) => {
         const what = `cannot listen on ${host === '' ? '*' : host} port ${port}: ${describeSocketError(cause)}`;
-        const whatToDo = 'end the process that uses it, or give this node another address';
+        const whatToDo = 'stop the process that uses it, or give this node another address';
         reject(new StoreError('CONFIG_INVALID', `${what}; ${whatToDo}`, { cause, retryable: true }));
       });
       const backlog = networkLimits.connectionsBacklogMax;
@@ -146,7 +145,7 @@ export class SharedPort {
     socket.on('data', onData).on('end', onEnd).on('error', onError).on('close', decide);
   }
 
-  /** Closes an idle connection to make room for a new one; false if all are in use. */
+  /** Closes an idle connection to make space for a new one; false if all are in use. */
   #makeRoom(): boolean {
     const [oldest] = this.#undecided;
     if (oldest !== undefined) {

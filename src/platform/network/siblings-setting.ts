@@ -1,22 +1,22 @@
 /**
  * The list of keys that keep siblings as a short text, which two nodes compare.
  *
- * If one node joined the versions of a key and another kept the latest, they would always differ.
+ * If one node kept all siblings of a key and another kept only the latest version, the replicas would never converge.
  */
 
 import { crc32 } from '../../core/crc32.ts';
 import type { SiblingPrefix } from '../../core/siblings/sibling-keys.ts';
 
-/** A hello has room for one such text beside the longest names, and a refusal for two. */
+/** A hello has space for one text of this size beside the longest names, and a refusal has space for two. */
 const textBytesMax = 150;
 const shownBytesMax = 120;
 
-/** Stands for a list on which the members have agreed. It is in the cluster record, and overrides the nodes files. */
+/** Placeholder for a list that is stored in the cluster record, where it overrides the nodes files. */
 export const agreedSiblings = '*';
 
 /**
- * The text is equal for equal lists in any order, and empty for an empty list. A long text is cut, and ends
- * with a checksum of the whole list.
+ * The text is equal for equal lists in any order, and empty for an empty list. A long text is truncated, and ends with a checksum of the
+ * whole list.
  */
 export function describeSiblings(prefixes: readonly SiblingPrefix[] = []): string {
   const text = prefixes

@@ -66,7 +66,7 @@ export class SocketHandshake {
   #proceed(outcome: ReturnType<Handshake['push']>): void {
     if (outcome === undefined) return;
     if (outcome.kind === 'remembering') {
-      // The other end must now wait for an answer. Bytes that a stranger sends meanwhile stay in the kernel.
+      // The other end must now wait for a reply. Any bytes that it sends meanwhile stay in the kernel's buffer.
       this.#socket.pause();
       void outcome.done.then(() => {
         if (this.#hasEnded) return;

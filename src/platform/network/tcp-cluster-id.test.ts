@@ -56,9 +56,9 @@ for (const [channel, withMembers] of [
   ['plain', withTcpMembers],
   ['TLS', withTlsMembers],
 ] as const) {
-  test(`nodes with different ids refuse each other before they judge or remember lives (${channel})`, () =>
+  test(`nodes with different ids refuse each other before they check or store incarnations (${channel})`, () =>
     withClusters(async ([dialler], [, stranger]) => {
-      // By its life alone, the dialler would count as rolled back.
+      // By its incarnation alone, the dialler would count as rolled back.
       remember(stranger, dialler, 'other', 9);
       misdirect(dialler, stranger);
       const handlers = [await start(stranger, staging), await start(dialler, shop)];
@@ -91,7 +91,7 @@ for (const [who, diallerId, acceptorId] of [
   ['is dialled by', shop, undefined],
   ['dials', undefined, shop],
 ] as const) {
-  test(`a node with an empty disk that ${who} a stranger adopts nothing, and is not remembered`, () =>
+  test(`a node with an empty disk that ${who} a foreign node adopts nothing, and is not remembered`, () =>
     withClusters(async ([dialler], [, acceptor]) => {
       misdirect(dialler, acceptor);
       const handlers = [await start(acceptor, acceptorId), await start(dialler, diallerId)];
@@ -112,7 +112,7 @@ for (const [who, diallerId, acceptorId] of [
     }));
 }
 
-test('a node with an empty disk lets no stranger without an id in before it has adopted the id of its cluster', () =>
+test('a node with an empty disk admits no foreign node without an id before it has adopted the id of its cluster', () =>
   withClusters(async ([member, empty], [stranger, elsewhere]) => {
     misdirect(stranger, empty);
     // The member's address for the empty node is stale as well, so the adoption has to wait.
@@ -127,7 +127,7 @@ test('a node with an empty disk lets no stranger without an id in before it has 
     assert.equal(empty.admission.cluster?.id, shop);
   }));
 
-test('founders connect although the address of a third one leads to another cluster', () =>
+test('founding members connect although the address of a third member leads to another cluster', () =>
   withTcpMembers(
     [n1, n2, nodeId('n3')],
     async ([first, second, stranger]) => {
@@ -203,7 +203,7 @@ for (const [whose, id, fingerprint, told] of [
     }));
 }
 
-test('a release without ids neither remembers a node that has one, nor gets in, and is told to upgrade', () =>
+test('a release without cluster ids does not remember a node that has an id, is refused, and is told to upgrade', () =>
   withClusters(async ([dialler, outdated]) => {
     const { latest } = spokenAt(1);
     outdated.options = {

@@ -17,14 +17,14 @@ import { besideNeighbour } from '../../../test/support/platform/transport-contra
 const n1 = nodeId('n1');
 const shortTimeoutMs = 40;
 
-test('random bytes on the port end in a closed connection and nothing else', async () => {
+test('random bytes on the port only cause the connection to be closed', async () => {
   await besideNeighbour(async (node, handler) => {
     const told = handler.events.length;
     for (let attempt = 0; attempt < 40; attempt++) {
       const peer = await RawPeer.connect(node.port);
       peer.socket.resume();
       const bytes = randomBytes(1 + attempt * 50);
-      // Half of them start like those of a peer.
+      // Half of them start with a peer's preface.
       if (attempt % 2 === 0) bytes.set(encodePreface().subarray(0, Math.min(5, bytes.length)));
       peer.socket.end(bytes);
       await peer.closed;
@@ -68,7 +68,7 @@ test('an invalid length prefix closes the connection with the reason', async () 
   );
 });
 
-test('a peer that connects and says half a handshake is closed at the timeout', async () => {
+test('a peer that connects and sends half a handshake is closed at the timeout', async () => {
   await besideNeighbour(
     async (node) => {
       const beginnings = [
@@ -110,7 +110,7 @@ test('abandoned handshakes are limited: the oldest is dropped, and a peer still 
   );
 });
 
-test('one that has been refused and does not hang up is closed at the timeout', async () => {
+test('a refused peer that does not disconnect is closed at the timeout', async () => {
   await besideNeighbour(
     async (node) => {
       const peer = await RawPeer.connect(node.port);
@@ -154,7 +154,7 @@ test('a slow sender is understood, byte by byte', async () => {
   });
 });
 
-test('handshake and frames cut at any byte are the same frames', async () => {
+test('the handshake and frames are read correctly when split at any byte', async () => {
   await besideNeighbour(async (node, handler) => {
     const stream = Buffer.concat([
       encodePreface(),
@@ -190,11 +190,11 @@ test('sending to a peer that never reads fails at the queue limit, and no accept
       await handler.until(() => node.transport.isConnected(n1));
       let accepted = 0;
       let refused = 0;
-      // The kernel buffers some more megabytes. After several turns at the limit there must be no room left.
+      // The kernel buffers some more megabytes. After several ticks at the limit there must be no space left.
       for (let attempt = 1; refused < 50; attempt++) {
         if (node.transport.send(n1, new Uint8Array(1_000).fill(accepted % 251))) accepted += 1;
         else refused += 1;
-        // Small turns, so that some frames are queued while the socket is congested.
+        // Few frames per tick, so that some frames are queued while the socket is congested.
         if (attempt % 20 === 0) await new Promise((resolve) => setImmediate(resolve));
         assert.ok(accepted < 20_000, 'the queue is bounded');
       }
@@ -230,7 +230,7 @@ test('a peer that resets its connection is reported with the reason', async () =
   });
 });
 
-test('a frame whose handling throws ends the connection, not the process', async () => {
+test('an exception in the frame handler closes the connection and does not crash the process', async () => {
   await besideNeighbour(async (node, handler) => {
     handler.onEvent = (event) => {
       if (event.kind === 'frame' && event.frame[0] === 66) throw new Error('a bug');
@@ -262,7 +262,7 @@ test('a connection closed by the handler delivers nothing more, not even the res
   });
 });
 
-test('a refusal arrives although the refused one had much more to say', async () => {
+test('a refusal arrives even if the refused peer has sent much more data', async () => {
   await besideNeighbour(async (node) => {
     const peer = await RawPeer.connect(node.port);
     const hello = Buffer.concat([encodePreface(), encodeHello(helloOf(n1, { clusterName: 'other' }))]);

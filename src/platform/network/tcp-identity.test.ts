@@ -1,4 +1,4 @@
-/** Decides which nodes may connect: refusals that both operators see, incarnations, one connection for each pair. */
+/** Tests of which nodes may connect: refusals that both operators see, incarnations, one connection for each pair. */
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -71,7 +71,7 @@ for (const { what, options, code, sentence } of mismatches) {
     }));
 }
 
-test('a refused node gets in by itself once the mismatch is mended', () =>
+test('a refused node connects automatically once the mismatch is fixed', () =>
   withPair(async (dialler, acceptor) => {
     acceptor.options = { clusterName: 'other' };
     const handler = new RecordingHandler();
@@ -104,7 +104,7 @@ test('a node that is unknown, or has our own id, is told so', () =>
     assert.match(node.observer.messages('peer.refused')[0] ?? '', /^UNKNOWN_NODE: n2 knows no node n0/);
   }));
 
-test('strangers that knock again and again under many names fill neither the log nor the memory', () =>
+test('unknown nodes that connect repeatedly under many names fill neither the log nor the memory', () =>
   withPair(async (_, node) => {
     await node.transport.start(new RecordingHandler());
     for (let name = 0; name < 30; name++) {
@@ -117,7 +117,7 @@ test('strangers that knock again and again under many names fill neither the log
     );
   }));
 
-test('a past incarnation is refused and the present connection goes on', () =>
+test('a past incarnation is refused and the current connection stays open', () =>
   withPair(async (_, node) => {
     const handler = new RecordingHandler();
     await node.transport.start(handler);
@@ -166,7 +166,7 @@ test('of two processes whose handshakes overlap, the newer incarnation stays', (
     newer.socket.destroy();
   }));
 
-test('a new connection of the same life replaces the old one; a later life waits until that is gone', () =>
+test('a new connection of the same incarnation replaces the old connection; a later incarnation waits until that is closed', () =>
   withPair(async (_, node) => {
     const handler = new RecordingHandler();
     await node.transport.start(handler);
@@ -207,7 +207,7 @@ test('nodes of two releases talk as one cluster', () =>
     await Promise.all(handlers.map((handler) => handler.untilCount('frame', 1)));
   }));
 
-test('once the level has risen, a node of an earlier release is shut out and told why', () =>
+test('once the compatibility level has risen, a node of an earlier release is refused with the reason', () =>
   withPair(async (risen, older) => {
     older.options = { speaks: () => ({ oldest: 7, latest: 8 }) };
     const handler = new RecordingHandler();
@@ -218,11 +218,11 @@ test('once the level has risen, a node of an earlier release is shut out and tol
     await handler.untilCount('disconnected', 1);
     await older.observer.untilLogged(
       'peer.refused-us',
-      /no version of the protocol before 9.* upgrade that node/,
+      /needs protocol version 9 or later.* upgrade that node/,
     );
   }));
 
-test('a node that its peers dial no more asks them why, and is told', () =>
+test('a node that its peers no longer dial asks them, and learns of its removal', () =>
   withPair(async (first, second) => {
     second.options = { knockEveryMs: 20 };
     first.transport.setPeers([], { version: 2, level: 1 });
@@ -231,12 +231,12 @@ test('a node that its peers dial no more asks them why, and is told', () =>
     await second.transport.start(handler);
     await second.observer.untilLogged('peer.refused-us', /^UNKNOWN_NODE: n1 knows no node n2/);
     assert.equal(handler.unknownTo[0], 'n1 2');
-    // A peer that has only not dialled yet doesn't let others in this way.
+    // A peer that simply has not dialled yet does not accept a connection in the wrong direction.
     first.transport.setPeers([{ id: n2, address: `127.0.0.1:${second.port}` }], { version: 3, level: 1 });
     await handler.untilCount('connected', 1);
   }));
 
-test('a peer that asks before it is dialled is no reason for a warning', (context) =>
+test('a peer that connects before it is dialled causes no warning', (context) =>
   withPair(async (first, second) => {
     second.options = { knockEveryMs: 5 };
     const refusing = await refusingPort(context);
@@ -250,7 +250,7 @@ test('a peer that asks before it is dialled is no reason for a warning', (contex
     assert.deepEqual(first.observer.messages('peer.refused'), []);
   }));
 
-test('a member that comes is dialled, and one that goes is shut out', () =>
+test('a new member is dialled, and a removed member is disconnected', () =>
   withTcpMembers([n1, n2, nodeId('n3')], async ([first, second, third]) => {
     assert.ok(first !== undefined && second !== undefined && third !== undefined);
     const handler = new RecordingHandler();
@@ -268,7 +268,7 @@ test('a member that comes is dialled, and one that goes is shut out', () =>
     await handler.untilCount('connected', 3);
   }));
 
-test('a cluster record may be longer than any value, for peers that take it', async () => {
+test('a cluster record may be larger than any value, for peers that support it', async () => {
   const send = (latest: number): Promise<void> =>
     withPair(async (first, second) => {
       const options = { frameBytesMax: 1_000, laterFrameBytesMax: 5_000 };

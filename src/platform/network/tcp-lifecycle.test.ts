@@ -91,7 +91,7 @@ for (const [over, withMembers, longFrames] of [
     }, withMembers));
 }
 
-test('a short frame that is sent later passes a long one', () =>
+test('a small frame that is sent later overtakes a large frame', () =>
   withConnectedPair(async (left, _right, _atLeft, atRight) => {
     const long = new Uint8Array(2 * limits.peerPieceBytes + 1).fill(9);
     assert.equal(left.transport.send(n2, long), true);
@@ -105,7 +105,7 @@ test('a short frame that is sent later passes a long one', () =>
     assert.deepEqual(atRight.frames()[1], long);
   }));
 
-/** A clock whose turns end only on command. */
+/** A clock whose ticks advance only on command. */
 class HeldClock extends SystemClock {
   readonly turns: (() => void)[] = [];
 
@@ -118,7 +118,7 @@ class HeldClock extends SystemClock {
   }
 }
 
-test('frames sent within `flushAfter` leave at once behind queued ones, without a later flush', () => {
+test('frames sent within `flushAfter` leave immediately after the queued frames, without a later flush', () => {
   const clock = new HeldClock();
   return withConnectedPair(
     async (left, right, _atLeft, atRight) => {
@@ -156,7 +156,7 @@ test('a frame that is empty or too long is not sent, and harms nothing', () =>
     assert.equal(atRight.events.length, 2);
   }));
 
-test('a connection that either end gives up is made again by the node that dials', () =>
+test('the dialling node reconnects after either end closes the connection', () =>
   withConnectedPair(async (left, right, atLeft, atRight) => {
     for (const [member, other, round] of [
       [left, n2, 1],
@@ -173,7 +173,7 @@ test('a connection that either end gives up is made again by the node that dials
     assert.equal(reasons[0], 'no heartbeat');
   }));
 
-test('a connection over which nothing comes is made again by itself', () =>
+test('a silent connection is replaced automatically', () =>
   withConnectedPair(
     async (_left, _right, atLeft, atRight) => {
       await Promise.all([atLeft.untilCount('connected', 2), atRight.untilCount('connected', 2)]);
@@ -181,7 +181,7 @@ test('a connection over which nothing comes is made again by itself', () =>
         events.flatMap((event) => (event.kind === 'disconnected' ? [event.reason] : [])),
       );
       // Either end may notice first.
-      assert.ok(reasons.includes('nothing came for 200 ms, no heartbeat either'), reasons.join());
+      assert.ok(reasons.includes('received nothing for 200 ms, not even a heartbeat'), reasons.join());
     },
     (ids, body) => withTcpMembers(ids, body, { silentMsMax: 200 }),
   ));
@@ -202,7 +202,7 @@ class ImpatientClock extends SystemClock {
   }
 }
 
-test('an address without a listener is tried again ever more rarely, and logged once', async (context) => {
+test('an address without a listener is retried with growing delays, and logged once', async (context) => {
   const observer = new RecordingObserver();
   const clock = new ImpatientClock();
   const transport = transportOf({
@@ -222,7 +222,7 @@ test('an address without a listener is tried again ever more rarely, and logged 
   }
 });
 
-test('after a connection that held for a while the pauses start from the shortest again', () =>
+test('the reconnect delay resets after a stable connection', () =>
   withTcpMembers([n1, n2], async ([left, right]) => {
     assert.ok(left !== undefined && right !== undefined);
     const clock = new ImpatientClock();
@@ -304,7 +304,7 @@ test('a paused peer costs one socket, however much is sent to it', { skip: witho
   }
 });
 
-test('after stopping nothing keeps the process alive, whatever its connections were at', async (context) => {
+test('after stopping nothing keeps the process alive, whatever the state of its connections', async (context) => {
   const silent = createServer((socket) => socket.on('error', () => {}).resume());
   await once(silent.listen(0, '127.0.0.1'), 'listening');
   const child = spawnNode(

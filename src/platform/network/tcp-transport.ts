@@ -1,9 +1,9 @@
 /**
  * The real transport: persistent TCP connections, one per pair of nodes.
  *
- * The node with the smaller id dials, so each pair has a single connection. A peer connects again only after it has given up its
- * old connection or restarted, so a new connection replaces the old one. Past lives are refused. Frames queued within one turn of
- * the event loop leave at its end, in one write per peer.
+ * The node with the smaller id dials, so each pair has a single connection. A peer connects again only after it has given up its old
+ * connection or restarted, so a new connection replaces the old one. Past incarnations are refused. Frames queued within one event-loop
+ * tick are sent at its end, in one write per peer.
  */
 
 import type { Socket } from 'node:net';
@@ -57,7 +57,7 @@ import type { PortProtocol } from './port-sharing.ts';
 
 export interface TcpTransportOptions {
   readonly self: Introduction;
-  /** Decides which lives of peers may connect. By default it knows the lives that were met since this transport started. */
+  /** Decides which incarnations of peers may connect. By default it knows the incarnations seen since this transport started. */
   readonly admission?: Admission;
   readonly clusterName: string;
   /**
@@ -68,21 +68,18 @@ export interface TcpTransportOptions {
   readonly fingerprint: number;
   /** The keys that keep siblings, see `siblings-setting.ts`; none by default. They must be equal on all nodes too. */
   readonly siblings?: string;
-  /**
-   * The versions of the protocol that this node speaks; by default, the versions of this release at that
-   * level.
-   */
+  /** The versions of the protocol that this node speaks; by default, the versions of this release at that compatibility level. */
   readonly speaks?: (level: number) => SpokenVersions;
   /** The other members, and the cluster record that names them. */
   readonly peers: readonly PeerAddress[];
   readonly record: PeersRecord;
   /** Encrypts connections and checks the certificates of peers; undefined for plain connections. */
   readonly tls?: PeerTls;
-  /** Longest frame: the longest value and `limits.frameOverheadBytes`. */
+  /** Maximum frame length: the largest value plus `limits.frameOverheadBytes`. */
   readonly frameBytesMax: number;
   /**
-   * Longest frame for peers that speak a later level than the first. They accept long cluster records even if values are short.
-   * `frameBytesMax` by default.
+   * Maximum frame length for peers above the first compatibility level. They accept large cluster records even if the limit for values is
+   * small. `frameBytesMax` by default.
    */
   readonly laterFrameBytesMax?: number;
   readonly clock: Clock;
@@ -169,10 +166,9 @@ export class TcpTransport implements Transport {
       if (now?.host === host && now.port === port) continue;
       this.#dialers.get(id)?.stop();
       this.#dialers.delete(id);
-      if (now === undefined) this.disconnect(id, 'it is no member any more');
+      if (now === undefined) this.disconnect(id, 'it is no longer a member');
     }
-    // A node that was let in although the record did not name it connects again, as a peer if the record
-    // names it now.
+    // A node that was admitted although the cluster record did not name it must reconnect, as a peer if the record names it now.
     for (const id of this.#connections.keys())
       if (!before.has(id)) this.disconnect(id, 'the nodes have changed');
     const { oldest } = this.#speaks;
@@ -191,9 +187,8 @@ export class TcpTransport implements Transport {
   }
 
   /**
-   * From time to time, asks each absent peer that should dial this node why it doesn't. These connections are
-   * always refused. But after the members have removed this node, they no longer dial it, so it can learn of
-   * its removal only in this way.
+   * Periodically dials ("knocks at") each disconnected peer that should dial this node. These connections are always refused. But the
+   * members no longer dial a node that they have removed, so the refusal is its only way to learn of the removal.
    */
   #knockLater(): void {
     const { clock, knockEveryMs = networkLimits.knockEveryMs } = this.#options;
@@ -205,7 +200,7 @@ export class TcpTransport implements Transport {
     });
   }
 
-  /** A node adopts a cluster id after handshakes in both directions, so the end that doesn't dial knocks. True if it does. */
+  /** Adopting a cluster id needs handshakes in both directions, so the end that normally accepts dials too. True if it dialled. */
   #knockForClusterId(id: NodeId): boolean {
     const peer = this.#peers.get(id);
     if (peer === undefined || peer.founding !== undefined || !dials(id, this.#options.self.id)) return false;
@@ -223,7 +218,7 @@ export class TcpTransport implements Transport {
     });
   }
 
-  /** compat(level 4): such a release takes a hello with a cluster id for one of another cluster, and logs the wrong reason. */
+  /** compat(level 4): such a release mistakes a hello with a cluster id for a hello of another cluster, and logs the wrong reason. */
   #tellOutdated(id: NodeId, refusal: HandshakeRefusal): void {
     const peer = this.#peers.get(id);
     if (peer === undefined || this.#admission.cluster?.id === undefined) return;
@@ -358,7 +353,7 @@ export class TcpTransport implements Transport {
   #contextFor(dialled: NodeId | undefined): Omit<HandshakeContext, 'judgeChannel'> {
     const hello = (): Hello => this.#hello;
     return {
-      // Each handshake reads the present values.
+      // Each handshake reads the current values.
       get own() {
         return hello();
       },
@@ -379,7 +374,7 @@ export class TcpTransport implements Transport {
     };
   }
 
-  /** A handshake that this node dialled has ended, and may have shown the cluster id of a member. */
+  /** A handshake that this node dialled has finished, and may have shown the cluster id of a member. */
   #onAnswer(id: NodeId, end: HandshakeEnd): void {
     if (this.#peers.get(id)?.founding === undefined) this.#answers.note(id, end);
     if (end.kind === 'refused-by-peer') this.#consider(id, end.refusal.offer, 'outbound');
@@ -415,7 +410,7 @@ export class TcpTransport implements Transport {
           this.#knockForClusterId(end.peer.id);
         if (end.refusal.code === 'VERSION_UNSUPPORTED' && dialled !== undefined)
           this.#tellOutdated(dialled, end.refusal);
-        // A stranger may claim any id, but its address is harder to change.
+        // An untrusted node may claim any id, but its address is harder to change.
         const who = end.peer !== undefined && this.#peers.has(end.peer.id) ? end.peer.id : source;
         this.#logOnce(who, 'warn', 'peer.refused', `${end.refusal.code}: ${end.refusal.message}`);
         return undefined;
@@ -435,7 +430,7 @@ export class TcpTransport implements Transport {
     { peer: introduction, version, rest }: Extract<HandshakeEnd, { kind: 'open' }>,
     socket: Socket,
   ): PeerConnection | undefined {
-    // Another process of the peer may have connected during this handshake, or the level may have risen.
+    // Another process of the peer may have connected during this handshake, or the compatibility level may have risen.
     if (this.#admission.judge(introduction, () => false) !== undefined || version < this.#speaks.oldest) {
       socket.destroy();
       return undefined;
@@ -471,14 +466,14 @@ export class TcpTransport implements Transport {
     if (by === undefined) return;
     const founding = this.#peers.get(by)?.founding;
     const region = this.#record.regions?.others.find((other) => other.founding === founding);
-    // Refusals can stop this node, so those of another cluster are only logged.
+    // Refusals can stop this node, so refusals from another cluster are only logged.
     if (!isExpectedCluster(offer?.clusterId, { own: this.#admission.cluster?.id, region })) return;
     if (code === 'UNKNOWN_NODE' && recordVersion !== undefined) this.#handler?.onUnknown(by, recordVersion);
     if (known === undefined) return;
     if (code === 'ROLLED_BACK' || code === 'ID_IN_USE') this.#admission.refusedBy(by, { code, known });
   }
 
-  /** Whether this life of a peer is connected and was heard lately. A dead process may leave its connection open. */
+  /** Whether this incarnation of a peer is connected and was heard from recently. A dead process may leave its connection open. */
   #isPresent(id: NodeId, life: NodeLife): boolean {
     const connection = this.#connections.get(id);
     if (connection === undefined || !isSameLife(connection.peer, life)) return false;

@@ -1,8 +1,8 @@
 /**
- * Follows the signatures from a certificate up to a root, an authority that signed itself.
+ * Follows the signatures from a certificate up to a root, a self-signed certificate authority (CA).
  *
- * The other end trusts a certificate while all certificates of one such chain are valid. When authorities are replaced, there are
- * several chains, and the one that lasts longest counts.
+ * The other end trusts a certificate while all certificates of one such chain are valid. When authorities are replaced, there are several
+ * chains, and the one that lasts longest counts.
  */
 
 import type { X509Certificate } from 'node:crypto';

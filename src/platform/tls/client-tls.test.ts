@@ -36,7 +36,7 @@ function refusing(reason: string): PortProtocol {
   return { claims: () => true, accept: (socket) => void socket.end(`refused: ${reason}`) };
 }
 
-/** A port for clients with and without TLS, and for a peer, which the name in its greeting reveals. */
+/** A port for clients with and without TLS, and for a peer, which is recognised by the server name in its ClientHello. */
 async function openPort(
   context: TestContext,
   { asksForCertificates = false, observer = new RecordingObserver() } = {},
@@ -89,7 +89,7 @@ test('one port serves each client in its protocol, with and without TLS, and lea
   assert.equal(peersMet, 1);
 });
 
-test('a client without a good certificate is refused where one is asked for, and both ends learn why', async (context) => {
+test('a client without a valid certificate is refused if certificates are required, and both ends learn why', async (context) => {
   const observer = new RecordingObserver();
   const port = await openPort(context, { asksForCertificates: true, observer });
   const shownBy = (name: string): ConnectionOptions => ({
@@ -98,20 +98,20 @@ test('a client without a good certificate is refused where one is asked for, and
   });
   assert.equal(await answerTo(encrypted(port, shownBy('client')), 'GET'), 'http GET');
   for (const [shown, reason] of [
-    [{}, 'the client has shown none'],
-    [shownBy('expired'), 'that of the client is refused, as it has expired; make a new one'],
+    [{}, 'the client presented no certificate'],
+    [shownBy('expired'), 'the client certificate is refused, because it has expired; renew it'],
     [
       { cert: readPeer('n1.crt'), key: readPeer('n1.key') },
-      'that of the client is refused, as it was signed by an authority that is not in the ca file',
+      'the client certificate is refused, because it was signed by an authority that is not in the ca file',
     ],
   ] as const) {
     assert.equal(await answerTo(encrypted(port, shown), 'GET'), `refused: ${reason}`);
   }
   assert.equal(observer.counters.get('tls.failed'), 3);
-  assert.match(observer.messages('tls.failed').join(), /the client has shown none/);
+  assert.match(observer.messages('tls.failed').join(), /the client presented no certificate/);
 });
 
-test('a client that was refused does not come in by going on with its session', async (context) => {
+test('a refused client cannot connect by resuming its session', async (context) => {
   const port = await openPort(context, { asksForCertificates: true });
   const first = encrypted(port);
   const session = once(first, 'session');

@@ -1,8 +1,8 @@
 /**
  * TLS for clients, on the port that they share with peers and with clients without TLS.
  *
- * The first byte reveals TLS, and the name in the greeting reveals peers. The bytes of clients are decrypted here. Then their
- * protocol is found as on a plain connection.
+ * The first byte identifies TLS, and the server name (SNI) in the ClientHello identifies peers. Client connections are decrypted here.
+ * Their protocol is then detected as on a plain connection.
  */
 
 import type { Socket } from 'node:net';
@@ -70,13 +70,13 @@ export class ClientTls {
     const { clock, observer } = this.#options;
     observer.count('tls.failed');
     if (!this.#logThrottle.isNews(address, reason, clock.monotonicNow())) return;
-    observer.log('warn', 'tls.failed', `a client did not come in by TLS: ${reason}`, { address });
+    observer.log('warn', 'tls.failed', `TLS handshake with a client failed: ${reason}`, { address });
   }
 }
 
-/** The reason to refuse a client. For a resumed session, the certificate was shown at its beginning. */
+/** The reason to refuse a client. For a resumed session, the certificate was presented when the session was created. */
 function certificateProblem(socket: TLSSocket): string | undefined {
-  if (socket.getPeerX509Certificate() === undefined) return 'the client has shown none';
+  if (socket.getPeerX509Certificate() === undefined) return 'the client presented no certificate';
   if (socket.authorized) return undefined;
-  return `that of the client is refused, as ${describeCertificateError(String(socket.authorizationError))}`;
+  return `the client certificate is refused, because ${describeCertificateError(String(socket.authorizationError))}`;
 }

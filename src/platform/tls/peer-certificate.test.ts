@@ -32,7 +32,7 @@ function certificateOf(name: string): X509Certificate {
   return new X509Certificate(textsOf(name).cert);
 }
 
-test('good files have no problem, also with an authority in between or under the name of the host', () => {
+test('valid files are accepted, also with an intermediate CA or with the host as the name', () => {
   assert.equal(problemsOf(textsOf('n1')), '');
   assert.equal(problemsOf(textsOf('n2-by-middle'), ['n2']), '');
   assert.equal(problemsOf(textsOf('by-host'), ['n7', 'db1.example']), '');
@@ -41,18 +41,21 @@ test('good files have no problem, also with an authority in between or under the
   assert.equal(problemsOf(textsOf('n1', { ca: several })), '', 'any of several authorities will do');
 });
 
-test('each thing that peers would refuse is found, with the file and what to do', () => {
+test('each defect that peers would refuse is reported, with the file and the remedy', () => {
   const { key, ca } = textsOf('n1');
   for (const [texts, problem] of [
     [textsOf('n1', { key: textsOf('n2').key }), /^key does not belong to the certificate$/],
-    [textsOf('n1-expired'), /^cert expired on Nov .* GMT: make a new one$/],
+    [textsOf('n1-expired'), /^cert expired on Nov .* GMT: renew it$/],
     [textsOf('n1-other-ca'), /^cert was signed by CN=mini-dynamo test other-ca, which is not among/],
     [textsOf('n2'), /^cert names DNS:n2; its subjectAltName must have DNS:n1$/],
     [
       textsOf('n1-wildcard'),
       /^cert names DNS:\*, DNS:\*\.nodes\.example; its subjectAltName must have DNS:n1$/,
     ],
-    [textsOf('n1-server-only'), /^cert is not for both ends .* serverAuth and clientAuth$/],
+    [
+      textsOf('n1-server-only'),
+      /^cert is not valid for both server and client use: .* serverAuth and clientAuth$/,
+    ],
     [textsOf('n1', { ca: 'x' }), /^ca has no certificate: .*BEGIN CERTIFICATE/],
     [textsOf('n1', { cert: key }), /^cert has no certificate/],
     [textsOf('n1', { cert: ca.replace(/[A-Z]{5}/, '#####') }), /^cert has no certificate|cannot be read/],
@@ -67,16 +70,16 @@ test('each thing that peers would refuse is found, with the file and what to do'
   }
   assert.match(
     problemsOf(textsOf('n1'), ['n1'], Date.UTC(2020, 0)),
-    /^cert is valid only from .*: look at the clocks/,
+    /^cert is valid only from .*: check the clocks/,
   );
 });
 
-test('all problems are told at once', () => {
+test('all problems are reported together', () => {
   const problems = problemsOf(textsOf('n1-expired', { key: 'none', ca: 'none' }), ['n2']);
   assert.match(problems, /^ca has no .*\nkey has no .*\ncert expired .*\ncert names DNS:n1;/);
 });
 
-test('a certificate without the authority that lies between is not by the one above it', () => {
+test('a certificate without its intermediate CA does not chain to the root', () => {
   const [leaf = '', middle = ''] = textsOf('n2-by-middle').cert.split(/(?<=END CERTIFICATE-----\n)/);
   assert.match(
     problemsOf(textsOf('n2-by-middle', { cert: leaf }), ['n2']),
@@ -85,13 +88,13 @@ test('a certificate without the authority that lies between is not by the one ab
   // Nodes with such files would start, and then refuse each other.
   assert.match(
     problemsOf(textsOf('n2-by-middle', { ca: middle }), ['n2']),
-    /^ca has CN=mini-dynamo test middle, but not CN=mini-dynamo test ca, by which it was signed: add /,
+    /^ca has CN=mini-dynamo test middle, but not CN=mini-dynamo test ca, which signed it: add /,
   );
   const { ca } = textsOf('n1');
   assert.equal(problemsOf(textsOf('n2-by-middle', { cert: leaf, ca: middle + ca }), ['n2']), '');
 });
 
-test('a certificate is trusted until it ends, or the last of the authorities that could have signed it', () => {
+test('a certificate is trusted until it expires, or until the last CA that could have signed it expires', () => {
   const endOf = (pem: string): number => Date.parse(new X509Certificate(pem).validTo);
   const texts = textsOf('n1-short-ca', { ca: readFileSync(filesOf('n1', 'short-ca').ca, 'utf8') });
   assert.ok(endOf(texts.ca) < endOf(texts.cert));
@@ -99,7 +102,7 @@ test('a certificate is trusted until it ends, or the last of the authorities tha
   assert.equal(problemsOf(texts), '');
   assert.match(
     problemsOf(texts, ['n1'], endOf(texts.ca)),
-    /^ca has the authority CN=mini-dynamo test short-ca, which expired on .* GMT: make a new one$/,
+    /^ca has the authority CN=mini-dynamo test short-ca, which expired on .* GMT: renew it$/,
   );
   const several = texts.ca + textsOf('n1').ca;
   assert.equal(trustedUntilMs({ ...texts, ca: several }), endOf(texts.ca), 'another authority does not help');
@@ -109,7 +112,7 @@ test('a certificate is trusted until it ends, or the last of the authorities tha
   assert.equal(trustedUntilMs(known), endOf(texts.cert), 'an authority that the node does not know');
 });
 
-test('a certificate speaks for a name that it has word for word, and no other', () => {
+test('a certificate is valid only for names that it contains literally', () => {
   assert.equal(speaksFor(certificateOf('n1'), ['n1']), true);
   assert.equal(speaksFor(certificateOf('n1'), ['n2']), false);
   assert.equal(speaksFor(certificateOf('n1'), ['n11']), false);
@@ -119,7 +122,7 @@ test('a certificate speaks for a name that it has word for word, and no other', 
   assert.equal(speaksFor(certificateOf('by-host'), ['192.0.2.8']), false);
 });
 
-test('a host stands for a node where no other machine has it, as its host or as its id', () => {
+test('a host identifies a node only if no other machine uses it as its host or id', () => {
   const [a, b, c, d] = [nodeId('a'), nodeId('B'), nodeId('c'), nodeId('d')];
   const [e, e2] = [nodeId('e'), nodeId('e-2')];
   const names = certificateNames([

@@ -1,10 +1,9 @@
 /**
- * Tells which nodes a certificate is valid for, and whether a node's own certificate files are usable.
+ * Determines which nodes a certificate is valid for, and whether a node's own certificate files are usable.
  *
- * A certificate is valid for a node if its subjectAltName has the node's id (`DNS:n1`), or a host that the
- * nodes file gives to that node alone. Wildcards and the common name don't count, since with one certificate
- * for all nodes, each could pose as any other. Every defect that peers would refuse is found at startup,
- * where the message can give all details.
+ * A certificate is valid for a node if its subjectAltName has the node's id (`DNS:n1`), or a host that the nodes file gives to that node
+ * alone. Wildcards and the common name don't count, since with one certificate for all nodes, each could pose as any other. Every defect
+ * that peers would refuse is found at startup, where the message can give all details.
  */
 
 import { createPrivateKey, X509Certificate, type KeyObject } from 'node:crypto';
@@ -42,8 +41,8 @@ export interface NamedNode {
 }
 
 /**
- * The names that a certificate may give each node: its id, its machine's id, and its host unless
- * another machine has the same one. `former` members take no name away from the present ones.
+ * The names that a certificate may give each node: its id, its machine's id, and its host unless another machine has the same one. A
+ * `former` member with the same host does not affect the names of a current member.
  */
 export function certificateNames(
   members: readonly NamedNode[],
@@ -100,9 +99,9 @@ export function credentialProblems(
   if (key !== undefined && !certificate.checkPrivateKey(key))
     inFile('key')('does not belong to the certificate');
   const checkTime = (file: keyof CredentialTexts, each: X509Certificate, subject = ''): void => {
-    if (expiryOf(each) <= nowMs) inFile(file)(`${subject}expired on ${each.validTo}: make a new one`);
+    if (expiryOf(each) <= nowMs) inFile(file)(`${subject}expired on ${each.validTo}: renew it`);
     if (Date.parse(each.validFrom) <= nowMs) return;
-    const problem = `${subject}is valid only from ${each.validFrom}: look at the clocks`;
+    const problem = `${subject}is valid only from ${each.validFrom}: check the clocks`;
     problems.push({ file, problem, passes: true });
   };
   checkTime('cert', certificate);
@@ -112,13 +111,13 @@ export function credentialProblems(
   const last = certificates.at(-1) ?? certificate;
   if (!endsAtRoot && authorities.includes(last)) {
     inFile('ca')(
-      `has ${oneLine(last.subject)}, but not ${oneLine(last.issuer)}, by which it was signed: ` +
-        'add the authorities above it, up to the one that signed itself',
+      `has ${oneLine(last.subject)}, but not ${oneLine(last.issuer)}, which signed it: ` +
+        'add the rest of the chain, up to the root CA',
     );
   } else if (!endsAtRoot) {
     inFile('cert')(
       `was signed by ${oneLine(certificate.issuer)}, which is not among the authorities of the ca file; ` +
-        'authorities between the two belong behind the certificate, in its file',
+        'append any intermediate CAs to the certificate file',
     );
   }
   for (const authority of certificates.slice(1)) {
@@ -139,7 +138,7 @@ function certificateProblems(certificate: X509Certificate, names: readonly strin
       problems.push('is not for servers: see its extendedKeyUsage');
   } else if (uses !== undefined && !(uses.includes(serverUse) && uses.includes(clientUse))) {
     problems.push(
-      'is not for both ends of a connection: its extendedKeyUsage must be serverAuth and clientAuth',
+      'is not valid for both server and client use: its extendedKeyUsage must be serverAuth and clientAuth',
     );
   }
   return problems;
@@ -166,7 +165,7 @@ export function namesWanted(names: readonly string[]): string {
 function certificatesIn(text: string, report: (problem: string) => void): X509Certificate[] {
   const blocks = text.match(/-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g);
   if (blocks === null) {
-    report('has no certificate: it must have lines from -----BEGIN CERTIFICATE----- on (PEM)');
+    report('has no certificate: expected a PEM block that starts with -----BEGIN CERTIFICATE-----');
     return [];
   }
   try {
@@ -179,12 +178,12 @@ function certificatesIn(text: string, report: (problem: string) => void): X509Ce
 
 function privateKeyIn(text: string, report: (problem: string) => void): KeyObject | undefined {
   if (!/-----BEGIN [A-Z ]*PRIVATE KEY-----/.test(text)) {
-    report('has no private key: it must have lines from -----BEGIN PRIVATE KEY----- on (PEM)');
+    report('has no private key: expected a PEM block that starts with -----BEGIN PRIVATE KEY-----');
     return undefined;
   }
   if (/-----BEGIN ENCRYPTED PRIVATE KEY-----|^Proc-Type: 4,ENCRYPTED/m.test(text)) {
     report(
-      'is encrypted, and nobody is there to give the password: keep it readable for this user alone instead',
+      'is encrypted, which is not supported: remove the passphrase, and make the file readable only by this user',
     );
     return undefined;
   }

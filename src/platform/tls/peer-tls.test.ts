@@ -61,7 +61,7 @@ function withNode(
   return besideNeighbour(encrypted, options, withTlsMembers);
 }
 
-/** The answer to a peer that sends, right behind its hello, everything that follows an accepted hello. */
+/** The reply to a peer that sends the rest of the handshake directly after its hello, without waiting. */
 async function refusalOf(peer: RawPeer): Promise<string> {
   const hello = encodeHello(helloOf(n1));
   await peer.write(Buffer.concat([encodePreface(), hello, encodeWelcome(), Uint8Array.of(0, 0, 0, 1, 9)]));
@@ -76,15 +76,15 @@ async function refusalOf(peer: RawPeer): Promise<string> {
 describe('a peer is refused, and told why,', () => {
   const wrongOnes: readonly (readonly [what: string, certificate: string, reason: RegExp])[] = [
     [
-      'whose certificate is by another authority',
+      'whose certificate was signed by another CA',
       'n1-other-ca',
       /n2 refuses the certificate of n1: .* authority/,
     ],
     ['whose certificate has expired', 'n1-expired', /certificate of n1: it has expired/],
     [
-      'whose certificate is that of another node',
+      'whose certificate belongs to another node',
       'n3',
-      /that n1 shows n2 names DNS:n3: it must have DNS:n1$/,
+      /that n1 presented to n2 names DNS:n3: it must have DNS:n1$/,
     ],
     [
       'whose certificate names all nodes by a wildcard',
@@ -105,23 +105,23 @@ describe('a peer is refused, and told why,', () => {
     );
   }
 
-  test('that shows no certificate', () =>
+  test('that presents no certificate', () =>
     withNode(async (node) => {
       const refusal = await refusalOf(await RawPeer.overTls(node.port, {}));
       assert.equal(refusal, 'CERTIFICATE_REFUSED n1 shows n2 no certificate');
       await node.observer.untilLogged('peer.refused', /n1 shows n2 no certificate/);
     }));
 
-  test('that comes without TLS', () =>
+  test('that connects without TLS', () =>
     withNode(async (node) => {
       const refusal = await refusalOf(await RawPeer.connect(node.port));
-      assert.match(refusal, /^TLS_REQUIRED n2 speaks with peers by TLS only, and n1 came without/);
+      assert.match(refusal, /^TLS_REQUIRED n2 requires TLS between peers, but n1 connected without TLS/);
       await node.observer.untilLogged('peer.refused', /TLS_REQUIRED/);
       assert.equal(node.observer.counters.get('peers.refused'), 1);
     }));
 });
 
-test('a stranger learns nothing of the cluster before its certificate was found good', () =>
+test('a peer learns nothing about the cluster before its certificate is verified', () =>
   withNode(async (node) => {
     const peer = await RawPeer.overTls(node.port, {});
     await peer.write(Buffer.concat([encodePreface(), encodeHello(helloOf(n1, { clusterName: 'guess' }))]));
@@ -132,7 +132,7 @@ test('a stranger learns nothing of the cluster before its certificate was found 
     peer.socket.destroy();
   }));
 
-test('nothing older than TLS 1.3 is spoken', () =>
+test('versions older than TLS 1.3 are refused', () =>
   withNode(async (node) => {
     const older = { ...contextOf('n1'), minVersion: 'TLSv1.2', maxVersion: 'TLSv1.2' } as const;
     await assert.rejects(RawPeer.overTls(node.port, older), /protocol version/i);
@@ -140,7 +140,7 @@ test('nothing older than TLS 1.3 is spoken', () =>
     assert.equal(node.observer.counters.get('peers.tls-failed'), 1);
   }));
 
-test('no session is offered to be resumed: a certificate is shown for each connection', () =>
+test('sessions cannot be resumed, so each connection presents a certificate', () =>
   withNode(async (node) => {
     const peer = await RawPeer.overTls(node.port, contextOf('n1'));
     const sessions: Buffer[] = [];
@@ -157,7 +157,7 @@ test('no session is offered to be resumed: a certificate is shown for each conne
     }
   }));
 
-test('a certificate that was renewed is shown from the next connection on, and open ones stay', async () => {
+test('a renewed certificate is used from the next connection on, and open connections stay open', async () => {
   const folder = await mkdtemp(join(tmpdir(), 'peer-tls-'));
   const files = { ca: filesOf('n2').ca, cert: join(folder, 'n2.crt'), key: join(folder, 'n2.key') };
   const install = async (name: string): Promise<void> => {
@@ -191,7 +191,7 @@ test('a certificate that was renewed is shown from the next connection on, and o
   await rm(folder, { recursive: true });
 });
 
-describe('of what is no TLS handshake', () => {
+describe('input that is not a complete TLS handshake', () => {
   /** The record header and the first bytes of a ClientHello. */
   const beginning = Buffer.of(0x16, 3, 1, 2, 0, 1, 0, 1, 0xfc, 3, 3);
 
@@ -214,7 +214,7 @@ describe('of what is no TLS handshake', () => {
       { handshakeTimeoutMs: shortTimeoutMs },
     ));
 
-  test('garbage behind a good handshake is closed too', () =>
+  test('garbage after a valid handshake is closed too', () =>
     withNode(async (node) => {
       const peer = await RawPeer.overTls(node.port, contextOf('n1'));
       peer.socket.resume();
@@ -241,7 +241,7 @@ describe('of what is no TLS handshake', () => {
       { handshakeTimeoutMs: shortTimeoutMs },
     ));
 
-  test('a peer that says nothing after a good TLS handshake is closed at the timeout', () =>
+  test('a peer that sends nothing after a valid TLS handshake is closed at the timeout', () =>
     withNode(
       async (node) => {
         const peer = await RawPeer.overTls(node.port, contextOf('n1'));
@@ -252,7 +252,7 @@ describe('of what is no TLS handshake', () => {
       { handshakeTimeoutMs: shortTimeoutMs },
     ));
 
-  test('abandoned ones are limited: the oldest is dropped, and a peer still gets in', () =>
+  test('abandoned handshakes are limited: the oldest is dropped, and a peer still gets in', () =>
     withNode(
       async (node, handler) => {
         const stalled: RawPeer[] = [];
@@ -319,7 +319,7 @@ function diallerOf(port: number, observer: Observer): TcpTransport {
 
 describe('the end that dials', () => {
   test(
-    'says nothing to an end with a certificate of another authority or of the past',
+    'sends nothing to a peer whose certificate is expired or signed by another CA',
     { timeout: patienceMs },
     async () => {
       for (const [certificate, reason] of [
@@ -365,22 +365,28 @@ describe('the end that dials', () => {
     assert.deepEqual(firstBytes, [0x16, 0x16, 0x16]);
   });
 
-  test('says of a node without TLS that it has none', () =>
+  test('reports that a peer does not use TLS', () =>
     withPair({ of1: tlsOf(n1) }, async (left) => {
-      await left.observer.untilLogged('peer.unreachable', /does not speak TLS: give it peerTls too/);
+      await left.observer.untilLogged(
+        'peer.unreachable',
+        /does not speak TLS: configure peerTls on that node/,
+      );
     }));
 
-  test('without TLS is told that it must have it', () =>
+  test('is told that TLS is required if it dials without TLS', () =>
     withPair({ of2: tlsOf(n2) }, async (left, right) => {
-      await left.observer.untilLogged('peer.refused-us', /TLS_REQUIRED: n2 speaks with peers by TLS only/);
+      await left.observer.untilLogged('peer.refused-us', /TLS_REQUIRED: n2 requires TLS between peers/);
       await right.observer.untilLogged('peer.refused', /TLS_REQUIRED/);
     }));
 
-  test('does not take another node with a good certificate for the one that it wanted', () =>
+  test('does not mistake another node with a valid certificate for the dialled node', () =>
     withPair(
       { of1: tlsOf(n1), of2: tlsOf(n2, { credentials: credentialsOf('n3') }) },
       async (left, right) => {
-        await left.observer.untilLogged('peer.refused', /that n2 shows n1 names DNS:n3: it must have DNS:n2/);
+        await left.observer.untilLogged(
+          'peer.refused',
+          /that n2 presented to n1 names DNS:n3: it must have DNS:n2/,
+        );
         await right.observer.untilLogged('peer.refused-us', /CERTIFICATE_REFUSED/);
         assert.equal(left.transport.isConnected(n2), false);
       },
@@ -405,7 +411,7 @@ describe('where TLS is optional', () => {
     );
   }
 
-  test('a node that is not up yet is not taken for one without it', () =>
+  test('a node that is not up yet is not mistaken for a node without TLS', () =>
     withTlsMembers(
       [n1, n2],
       async ([left, right]) => {
@@ -420,7 +426,7 @@ describe('where TLS is optional', () => {
       { tlsOf: optionalOf() },
     ));
 
-  test('a certificate that is shown must be good all the same', () =>
+  test('a certificate that is presented must still be valid', () =>
     withPair({ of2: tlsOf(n2, optional) }, async (_left, right) => {
       const refusal = await refusalOf(await RawPeer.overTls(right.port, contextOf('n3')));
       assert.match(refusal, /^CERTIFICATE_REFUSED /);

@@ -1,13 +1,13 @@
 /**
  * Mutual TLS between nodes: the proof of identity that precedes the handshake of `handshake.ts`.
  *
- * Both ends show a certificate. An authority of the node's `ca` file must have signed it, and it must name the node id of the
- * hello (`peer-certificate.ts`), so only the holder of n3's key can be n3. A connection with a bad certificate is refused after
- * its first hello, with the reason, which the operators of both nodes find in their logs. The dialling end speaks only after the
- * other end has shown a valid certificate.
+ * Both ends show a certificate. An authority of the node's `ca` file must have signed it, and it must name the node id of the hello
+ * (`peer-certificate.ts`), so only the holder of n3's key can be n3. A connection with a bad certificate is refused after its first hello,
+ * with the reason, which the operators of both nodes find in their logs. The dialling end sends its hello only after the other end has
+ * shown a valid certificate.
  *
- * The first byte of a TLS connection is its record type, which differs from the first byte of a plain
- * peer and of any plain client. The TLS handshake has the same time limit as the plain one.
+ * The first byte of a TLS connection is its record type, which differs from the first byte of a plain peer and of any plain client. The TLS
+ * handshake has the same time limit as the plain one.
  */
 
 import type { Socket } from 'node:net';
@@ -43,7 +43,7 @@ export interface PeerTlsAcceptor {
   readonly onFailed: (address: string, reason: string) => void;
 }
 
-/** Peers greet with this name, which tells them from clients with TLS on the same port. */
+/** Peers send this server name (SNI), which distinguishes them from TLS clients on the same port. */
 const greetingName = 'peer.mini-dynamo.invalid';
 
 /** Whether a TLS connection with these first bytes comes from a peer. */
@@ -55,7 +55,7 @@ export class PeerTls {
   readonly mode: PeerTlsMode;
   readonly #options: PeerTlsOptions;
   readonly #handshakes: TlsAcceptor;
-  /** If TLS is optional: peers whose last answer was not in TLS. */
+  /** If TLS is optional: peers whose last reply was not in TLS. */
   readonly #withoutTls = new Set<NodeId>();
   #acceptor: PeerTlsAcceptor | undefined;
 
@@ -133,7 +133,7 @@ export class PeerTls {
     const { self, names } = this.#options;
     const certificate = socket.getPeerX509Certificate();
     if (certificate === undefined) {
-      return { code: 'CERTIFICATE_REFUSED', message: `${id} shows ${self} no certificate` };
+      return { code: 'CERTIFICATE_REFUSED', message: `${id} presented no certificate to ${self}` };
     }
     if (!socket.authorized) {
       const reason = describeCertificateError(String(socket.authorizationError));
@@ -142,14 +142,14 @@ export class PeerTls {
     const wanted = names(id);
     if (speaksFor(certificate, wanted)) return undefined;
     const message =
-      `the certificate that ${id} shows ${self} names ${namesOf(certificate)}: ` +
+      `the certificate that ${id} presented to ${self} names ${namesOf(certificate)}: ` +
       `it must have ${namesWanted(wanted)}`;
     return { code: 'CERTIFICATE_REFUSED', message };
   }
 
   #refusePlain(id: NodeId): HandshakeRefusal {
     const { self } = this.#options;
-    const message = `${self} speaks with peers by TLS only, and ${id} came without: give it peerTls too`;
+    const message = `${self} requires TLS between peers, but ${id} connected without TLS: configure peerTls on ${id}`;
     return { code: 'TLS_REQUIRED', message };
   }
 }

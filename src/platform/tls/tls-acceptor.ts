@@ -1,9 +1,8 @@
 /**
  * Runs the TLS handshakes of accepted connections, of peers and of clients.
  *
- * Each handshake has a time limit. The number of unfinished ones is limited, and the oldest is closed first,
- * so that a stranger with many silent connections can't keep others out. Each handshake uses the present
- * certificate files.
+ * Each handshake has a time limit. The number of unfinished ones is limited, and the oldest is closed first, so that an attacker with many
+ * silent connections can't keep others out. Each handshake uses the current certificate files.
  */
 
 import type { Socket } from 'node:net';

@@ -30,7 +30,7 @@ class SetClock extends SystemClock {
   }
 }
 
-/** Replaces each file in one step, as every tool that renews certificates does. */
+/** Replaces each file atomically, as every tool that renews certificates does. */
 async function install(name: string, as: string): Promise<CredentialFiles> {
   const from = filesOf(name);
   const to = { ca: join(folder, 'ca.crt'), cert: join(folder, `${as}.crt`), key: join(folder, `${as}.key`) };
@@ -66,7 +66,7 @@ function refusalOf(files: CredentialFiles): string {
   assert.fail('accepted');
 }
 
-test('files that are missing, too long or no good are refused, each with its path', async () => {
+test('files that are missing, too large or invalid are refused, each with its path', async () => {
   const files = filesOf('n1');
   const gone = join(folder, 'gone.key');
   assert.match(refusalOf({ ...files, key: gone }), /^peerTls: .*gone\.key cannot be read: ENOENT/);
@@ -78,7 +78,7 @@ test('files that are missing, too long or no good are refused, each with its pat
   assert.match(refusalOf({ ...files, key: filesOf('n2').key }), /^peerTls: .*n2\.key does not belong to/);
 });
 
-test('files that were replaced are used for the next connection, once they are looked at again', async () => {
+test('replaced files are used for new connections after the next check', async () => {
   const files = await install('n1', 'renewed');
   const { credentials, clock, observer } = openWith(files);
   const first = credentials.current();
@@ -94,7 +94,7 @@ test('files that were replaced are used for the next connection, once they are l
   assert.equal(credentials.current(), second, 'unchanged files are not read again');
 });
 
-test('new files that are no good are reported once and not used, until they are mended', async () => {
+test('invalid new files are reported once, and not used until they are fixed', async () => {
   const files = await install('n1', 'spoilt');
   const { credentials, clock, observer } = openWith(files);
   const first = credentials.current();
@@ -117,7 +117,7 @@ test('new files that are no good are reported once and not used, until they are 
   assert.notEqual(credentials.current(), first);
 });
 
-test('new files that time alone makes valid are used once it has come', async () => {
+test('new files that are not valid yet are used once they become valid', async () => {
   const files = await install('n1', 'early');
   const { credentials, clock, observer } = openWith(files);
   const first = credentials.current();
@@ -134,7 +134,7 @@ test('new files that time alone makes valid are used once it has come', async ()
   assert.notEqual(credentials.current(), first);
 });
 
-test('a certificate that does not name the host for clients is a warning whenever it comes into use', async () => {
+test('a certificate that does not name the host for clients causes a warning whenever it is loaded', async () => {
   const fixtures = join(import.meta.dirname, '..', '..', '..', 'test', 'fixtures', 'client-tls');
   const files = {
     ca: join(fixtures, 'ca.crt'),

@@ -62,7 +62,7 @@ export class TlsCredentials {
   constructor(options: TlsCredentialsOptions) {
     this.#options = options;
     this.#lookedMs = options.clock.monotonicNow();
-    // The stamp is taken first, so that files that change in between are read once more.
+    // The fingerprint is taken first, so that files that change in between are read once more.
     this.#stamp = stampOf(pathsOf(options.files));
     this.#current = readCredentials(options);
     this.#warnOfOtherName();
@@ -104,7 +104,11 @@ export class TlsCredentials {
       if (reasons === this.#problem) return;
       this.#problem = reasons;
       observer.count(`${event}.not-reloaded`);
-      observer.log('error', `${event}.not-reloaded`, `the files have changed and are not used: ${reasons}`);
+      observer.log(
+        'error',
+        `${event}.not-reloaded`,
+        `the changed certificate files are invalid, so the previous ones stay in use: ${reasons}`,
+      );
     }
   }
 
@@ -175,7 +179,7 @@ const rules = {
   secureOptions: constants.SSL_OP_NO_TICKET,
 } satisfies SecureContextOptions;
 
-/** Clients are of all kinds. Versions before TLS 1.2 are broken. */
+/** Clients vary, so TLS 1.2 is allowed too. Earlier versions are insecure. */
 const clientRules = { minVersion: 'TLSv1.2' } satisfies SecureContextOptions;
 
 function pathsOf({ ca, cert, key }: CredentialFiles): readonly string[] {

@@ -3,19 +3,18 @@
 import { errnoOf } from '../disk/disk-error.ts';
 
 const certificateErrors: Readonly<Record<string, string>> = {
-  CERT_HAS_EXPIRED: 'it has expired; make a new one',
-  CERT_NOT_YET_VALID: 'it is not valid yet; look at the clocks of both machines',
+  CERT_HAS_EXPIRED: 'it has expired; renew it',
+  CERT_NOT_YET_VALID: 'it is not valid yet; check the clocks of both machines',
   SELF_SIGNED_CERT_IN_CHAIN: 'it was signed by an authority that is not in the ca file',
   DEPTH_ZERO_SELF_SIGNED_CERT: 'it is self-signed, and not in the ca file',
   UNABLE_TO_GET_ISSUER_CERT: 'it was signed by an authority that is not in the ca file',
   UNABLE_TO_GET_ISSUER_CERT_LOCALLY: 'it was signed by an authority that is not in the ca file',
   UNABLE_TO_VERIFY_LEAF_SIGNATURE: 'it was signed by an authority that is not in the ca file',
   CERT_SIGNATURE_FAILURE: 'it was signed by another authority of the same name as the one in the ca file',
-  INVALID_PURPOSE:
-    'it is not for this end of a connection: its extendedKeyUsage must be serverAuth and clientAuth',
+  INVALID_PURPOSE: 'it is not valid for this use: its extendedKeyUsage must be serverAuth and clientAuth',
 };
 
-/** OpenSSL codes for an answer that was not TLS. */
+/** OpenSSL codes for a reply that was not TLS. */
 const notTls =
   /^ERR_SSL_(WRONG_VERSION_NUMBER|PACKET_LENGTH_TOO_LONG|HTTP_REQUEST|HTTPS_PROXY_REQUEST|RECORD_LAYER_FAILURE)$/;
 /** The prefix of OpenSSL messages: a number, then the function, file and line that found the error. */
@@ -36,7 +35,7 @@ export function describeTlsError(error: Error): string | undefined {
   const code = errnoOf(error) ?? '';
   const refusal = certificateErrors[code];
   if (refusal !== undefined) return `the certificate of the other end is refused: ${refusal}`;
-  if (isNotTls(error)) return 'the other end does not speak TLS: give it peerTls too';
+  if (isNotTls(error)) return 'the other end does not speak TLS: configure peerTls on that node';
   if (!code.startsWith('ERR_SSL_')) return undefined;
   return `TLS: ${error.message.replace(openSslDetail, '$1').trim()}`;
 }
