@@ -1,4 +1,4 @@
-/** The table of nodes: what each holds, and a button and a box for those who use no pointer. */
+/** The table of nodes: their data and hints, with a button and a checkbox each for keyboard users. */
 
 import { byId, colourOf, html, setText } from './page.js';
 
@@ -12,7 +12,7 @@ const through = byId('through', HTMLSelectElement);
  * @param {(id: string) => void} onButton
  */
 export function showNodes(nodes, onButton) {
-  // Rows stay, since one of their buttons may have the focus.
+  // Reuse the rows, since one of their buttons may have the focus.
   if ([...body.children].map(({ id }) => id).join() !== nodes.map(({ id }) => `row-${id}`).join()) {
     body.replaceChildren(...nodes.map(({ id }) => rowOf(id, onButton)));
     through.replaceChildren(...nodes.map(({ id }) => html('option', {}, id)));

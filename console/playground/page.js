@@ -1,12 +1,12 @@
 /**
- * Parts of the page. Text is only ever set as text, never as HTML, so that keys and values can hold any.
+ * DOM helpers. Text is never inserted as HTML, so keys and values may contain any characters.
  *
  * The console is plain JavaScript with its types in comments, so a node serves these files as they are.
  */
 
 /** @typedef {Record<string, string>} Attributes */
 
-/** A node that has not answered by then counts as away. */
+/** A node that has not replied within this time counts as unreachable. */
 export const answerMs = 5_000;
 
 /**
@@ -43,7 +43,7 @@ export function svg(name, attributes = {}, ...children) {
 }
 
 /**
- * The class with the colour of a member.
+ * The CSS class for the colour of a member.
  * @param {number} index
  */
 export function colourOf(index) {
@@ -51,7 +51,7 @@ export function colourOf(index) {
 }
 
 /**
- * Replaces the text of an element only if it differs, so that screen readers tell each change once.
+ * Replaces the text of an element only if it differs, so that screen readers announce each change once.
  * @param {Element} element
  * @param {string} text
  */

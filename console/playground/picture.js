@@ -1,6 +1,6 @@
 /**
- * The nodes inside their ring, and the messages that fly between them. A click on a node and a line that is
- * drawn between nodes are passed on; keyboards have buttons for both.
+ * Draws the nodes inside their ring, and animates the messages between them. Reports clicks on a node and lines dragged between nodes to
+ * the listeners. Keyboard users have buttons for both actions.
  */
 
 import { byId, colourOf, setText, svg } from './page.js';
@@ -13,11 +13,11 @@ const picture = byId('ring', SVGSVGElement);
 const isCalm = matchMedia('(prefers-reduced-motion: reduce)');
 /** Nodes stand on a circle of this radius. */
 const distance = 44;
-/** Half of the picture of one ring, and how far the centres of two are apart. */
+/** Half the width of one ring's picture, and the distance between the centres of two rings. */
 const halfWidth = 87;
 const ringsApart = 222;
 const valueLengthMax = 8;
-/** A pointer that moved less has clicked. */
+/** A shorter drag counts as a click. */
 const clickDistanceMax = 5;
 
 /** @type {Map<string, Point>} */
@@ -25,7 +25,7 @@ let places = new Map();
 /** @type {string | undefined} */
 let shownKey;
 
-/** @param {RunReport} report its key is the one whose copies are shown */
+/** @param {RunReport} report the nodes show their copies of `report.key` */
 export function drawCluster({ nodes, cuts, rings, far, partition, key }) {
   shownKey = key;
   const centres = rings.map((_, ring) => ring * ringsApart);
@@ -51,20 +51,20 @@ export function drawCluster({ nodes, cuts, rings, far, partition, key }) {
   );
   if (far !== undefined) drawWay(far, rings[0]?.nodes.length === cuts.length / (rings[1]?.nodes.length ?? 1));
   const most = Math.max(2, ...rings.map(({ nodes: ids }) => ids.length));
-  // Two rings are half as large, so their nodes fill them more.
+  // With two rings each is drawn at half the size, so the nodes need a larger radius.
   picture.classList.toggle('two', rings.length > 1);
   const radius = Math.min(rings.length > 1 ? 27 : 20, 0.42 * 2 * distance * Math.sin(Math.PI / most));
   picture.append(...links, ...nodes.map((node, index) => drawNode(node, index, radius)));
 }
 
 /**
- * The way between two regions: how far it is, and how far one is behind the other.
+ * Draws the link between two regions, with its latency and the replication lag.
  * @param {NonNullable<RunReport['far']>} far
  * @param {boolean} isCut
  */
 function drawWay({ distanceMs, behindMs }, isCut) {
   const [from, to] = [halfWidth, ringsApart - halfWidth];
-  const behind = behindMs === 0 ? 'same keys' : `${(behindMs / 1_000).toFixed(1)} s behind`;
+  const behind = behindMs === 0 ? 'in sync' : `${(behindMs / 1_000).toFixed(1)} s behind`;
   const middle = (from + to) / 2;
   const way = svg('g', { class: 'far' });
   way.append(
@@ -99,7 +99,7 @@ function drawNode({ id, state, copies, hints }, index, radius) {
 }
 
 /**
- * Shows at once what nodes have stored.
+ * Shows the newly stored values immediately.
  * @param {Scene['stored']} stored
  */
 export function drawStored(stored) {
@@ -112,8 +112,7 @@ export function drawStored(stored) {
 }
 
 /**
- * Sends messages on their way, all at once. They stay where they have arrived until the returned function is
- * called.
+ * Animates messages, all at the same time. They stay at their destinations until the returned function is called.
  * @param {readonly Flight[]} flights
  * @param {number} durationMs
  */
@@ -197,7 +196,7 @@ function placeOf(id) {
 }
 
 /**
- * The place at a part of the way round, clockwise from the top.
+ * The position at a fraction of the circle, clockwise from the top.
  * @param {number} part
  */
 function pointAt(part) {

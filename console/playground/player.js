@@ -1,6 +1,4 @@
-/**
- * Takes the steps of a run one after the other, at the pace of a reader, and lets time pass when none is left.
- */
+/** Plays the steps of a run in order, at reading pace, and lets virtual time pass when no step is left. */
 
 import { explainAnswer, explainStep } from '../../src/playground/explain-step.ts';
 import { commandOf } from '../../src/sim/stories/story-script.ts';
@@ -15,9 +13,9 @@ import { Simulator } from './simulator.js';
 
 const readingMs = 700;
 const readingMsPerLetter = 22;
-/** Virtual time that passes at once while there is no step. */
+/** Virtual time that passes per iteration while there is no step. */
 const idleMs = 500;
-/** After so much of it without a message of interest the clock stops. */
+/** The clock stops after this much virtual time without a message to show. */
 const quietMsMax = 30_000;
 
 const speed = byId('speed', HTMLSelectElement);
@@ -33,18 +31,18 @@ export class Player {
   #simulator;
   /** @readonly */
   #listeners;
-  /** Steps that are to follow; infinite while it plays. */
+  /** Number of steps still to play; infinite after Play was pressed. */
   #wanted = 0;
   #isBusy = false;
   #isEnded = false;
-  /** Whether a person waits for the next step, so that this one is not shown at length. */
+  /** Whether the user is waiting for the next step, so that the current step skips its pauses. */
   #isHurried = false;
   #endRest = () => {};
 
   /**
    * @param {number} seed
    * @param {Step[]} steps
-   * @param {{ onStep: () => void, onEnd: () => void }} listeners `onEnd` is called unless a person took part
+   * @param {{ onStep: () => void, onEnd: () => void }} listeners `onEnd` is called after the last step, unless the user changed the run
    */
   constructor(seed, steps, listeners) {
     this.script = new Script(steps);
@@ -52,12 +50,12 @@ export class Player {
     this.#simulator = new Simulator(seed, (message) => {
       if (this.#isEnded) return;
       this.end();
-      tell('The simulator has ended.', `${message}. Start over to go on.`, true);
+      tell('The simulator has stopped.', `${message}. Start over to continue.`, true);
     });
     showPlaying(false);
   }
 
-  /** Starts the nodes before a button is pressed: takes the steps up to the one that starts them. */
+  /** Plays the steps up to the first command, so that the nodes run before any button is pressed. */
   async start() {
     this.#isBusy = true;
     let isStarted = false;
@@ -72,7 +70,7 @@ export class Player {
     if (this.#wanted > 0) await this.#go(this.#wanted);
   }
 
-  /** Another run takes its place. */
+  /** Stops this run, because another run replaces it. */
   end() {
     this.#isEnded = true;
     this.#endRest();
@@ -97,7 +95,7 @@ export class Player {
     const isLast = this.script.next === undefined;
     this.script.insert(commandOf(...words));
     this.#hurry();
-    // After the last step time has to go on, so that messages arrive.
+    // After the last step time must keep running, so that messages arrive.
     void this.#go(isLast ? Infinity : Math.max(this.#wanted, 1));
   }
 
@@ -161,7 +159,7 @@ export class Player {
     return report;
   }
 
-  /** Whether nothing of interest has happened. */
+  /** Advances virtual time. Resolves to true if nothing worth showing happened. */
   async #letTimePass() {
     const report = await this.#simulator.step(`sleep ${idleMs}ms`);
     if (report.problem !== undefined) {
@@ -205,7 +203,7 @@ export class Player {
   }
 
   /**
-   * Time for the reader, as long as the speed says.
+   * Pauses for the reader, scaled by the selected speed.
    * @param {number} durationMs
    * @returns {Promise<void>}
    */

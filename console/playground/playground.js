@@ -1,4 +1,4 @@
-/** Begins lessons and shared runs, passes on what people do, and makes the link of a run. */
+/** The playground's entry point: starts lessons and shared runs, forwards user actions, and builds the link to a run. */
 
 import { firstLesson, lessons } from '../../src/playground/lessons.ts';
 import { formatRunLink, linkLengthMax, parseRunLink } from '../../src/playground/run-link.ts';
@@ -53,7 +53,7 @@ onClick('restart', () => void begin(run));
 onClick('split', () => {
   const { chosen, others } = chosenNodes();
   if (chosen.length > 0 && others.length > 0) split(chosen, others);
-  else tell('Which nodes?', 'Tick those in the table that are to be split off from the others.', true);
+  else tell('Which nodes?', 'In the table, tick the nodes to split off from the others.', true);
 });
 onClick('mend', () => player?.act('heal'));
 onClick('read', () => player?.act('get', through.value, key.value));
@@ -67,7 +67,7 @@ listenToPicture({ onNode: (id) => player?.killOrStart(id), onSplit: split });
 addEventListener('hashchange', () => void open());
 await open();
 
-/** Begins the run of the address, or the first lesson. */
+/** Starts the run that the URL describes, or the first lesson. */
 async function open() {
   try {
     await begin(parseRunLink(location.hash) ?? run);
@@ -116,11 +116,11 @@ function showLink({ script }) {
   setText(byId('terminal', HTMLElement), `npx mini-dynamo simulate --story '${linkOf(script)}'`);
 }
 
-/** The run has ended as it was written. */
+/** Shows the closing message of a run that the user has not changed. */
 function praise() {
   const traceHash = player?.script.done.at(-1)?.report.traceHash;
   if (run.traceHash === undefined) {
-    tell('That was the lesson.', 'Go on by yourself, or choose the next one.');
+    tell('That was the lesson.', 'Keep experimenting, or choose the next lesson.');
   } else if (run.traceHash === traceHash) {
     tell('This was the run that was shared.', `Its trace hash is the same: ${traceHash}.`);
   } else {
@@ -144,16 +144,16 @@ async function share() {
   const status = byId('shared', HTMLElement);
   const link = linkOf(player.script);
   if (link.length > linkLengthMax) {
-    setText(status, 'This run is too long for a link. Start over, and come to the point sooner.');
+    setText(status, 'This run is too long for a link. Start over and use fewer steps.');
     return;
   }
-  // Setting `location.hash` would begin the run anew.
+  // Setting `location.hash` would restart the run.
   history.replaceState(null, '', link);
   try {
     await navigator.clipboard.writeText(location.href);
     setText(status, 'The link is copied.');
   } catch {
-    // Browsers allow it only on pages that came encrypted or from this machine.
+    // Browsers allow clipboard access only over HTTPS or from localhost.
     setText(status, 'The link is in the address bar: copy it from there.');
   }
 }

@@ -1,4 +1,4 @@
-/** The ring of partitions: each arc has the colour of its first owner, and turns grey while that is down. */
+/** The ring of partitions: each arc has the colour of its first owner, and turns grey while that node is down. */
 
 import { byId, colourOf, svg } from './page.js';
 
@@ -10,7 +10,7 @@ const picture = byId('ring', SVGSVGElement);
 /**
  * Draws one path for each node of a ring, and a mark at the partition of the key.
  * @param {RingView} ring
- * @param {readonly { id: string, state: string }[]} members of all rings, which have their colours by this order
+ * @param {readonly { id: string, state: string }[]} members the nodes of all rings; their order determines the colours
  * @param {{ x: number, partition: number | undefined }} place
  */
 export function drawRing({ region, nodes, firstOwners }, members, { x, partition }) {
@@ -47,7 +47,7 @@ function arcsOf(id, firstOwners) {
   let path = '';
   for (const [partition, owner] of firstOwners.entries()) {
     if (owner !== id) continue;
-    // Two halves, since an arc cannot be a whole circle, as that of a lone partition is.
+    // Draw two halves: an SVG arc cannot be a full circle, which a single partition would need.
     const [from, ...others] = [0, 0.5, 1].map((part) =>
       pointAt((partition + part) / firstOwners.length, radius),
     );
@@ -58,7 +58,7 @@ function arcsOf(id, firstOwners) {
 }
 
 /**
- * The point at a part of the way round, clockwise from the top.
+ * The point at a fraction of the circle, clockwise from the top.
  * @param {number} part
  * @param {number} distance
  */

@@ -1,4 +1,4 @@
-/** The steps of a run in a list: those that were taken, and those that a lesson still has. */
+/** The list of a run's steps: the steps already played, and the remaining steps of the lesson. */
 
 import { explainAnswer, explainStep } from '../../src/playground/explain-step.ts';
 import { parseStory } from '../../src/sim/stories/story-script.ts';
@@ -21,7 +21,7 @@ export class Script {
   #steps;
   /** The position of the next step. */
   #next = 0;
-  /** Whether a person took part, so that this is no longer the lesson or the run that was shared. */
+  /** Whether the user has changed the run, so that it differs from the lesson or the shared run. */
   isChanged = false;
 
   /** @param {Step[]} steps */
@@ -35,7 +35,7 @@ export class Script {
     return this.#steps[this.#next];
   }
 
-  /** The commands that were carried out. Refused ones have changed nothing. */
+  /** The commands that were executed. Rejected commands changed nothing and are left out. */
   get done() {
     return this.#steps.flatMap(({ text, report }) =>
       report === undefined || report.problem !== undefined ? [] : [{ text, report }],
@@ -100,7 +100,7 @@ export class Script {
 function itemOf({ kind, text, report }) {
   if (kind === 'prose') return html('li', { class: 'prose' }, text);
   const code = html('code', {}, text);
-  // Nothing has happened of what it would do.
+  // The step was rejected, so do not describe its effect.
   if (report?.problem !== undefined)
     return html('li', {}, code, html('p', { class: 'problem' }, report.problem));
   const item = html('li', {}, explainStep(text), code);
@@ -112,7 +112,7 @@ function itemOf({ kind, text, report }) {
 }
 
 /**
- * The central sentence of a story, which is its first line, and its steps. Its lines of prose become paragraphs.
+ * Parses a story into its summary (the first line) and its steps. Lines of prose become paragraphs.
  * @param {string} story
  */
 export function readStory(story) {

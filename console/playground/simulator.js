@@ -1,4 +1,4 @@
-/** The page's end of the simulator, which runs in a worker of its own (src/playground/worker.ts). */
+/** The page's interface to the simulator, which runs in a worker of its own (src/playground/worker.ts). */
 
 /** @import { RunReport } from '../../src/playground/run-report.ts' */
 

@@ -13,16 +13,16 @@ const steps: Readonly<Record<string, Explain>> = {
     );
   },
   region: ([name]) =>
-    `As many nodes start far away. They are the region ${name}, and follow the first one, which is called eu.`,
+    `The same number of nodes start far away. They form the region ${name}, and replicate the first region, eu.`,
   home: ([prefix, home]) =>
     home === 'any'
-      ? `From now on each region writes keys that begin with “${prefix}” by itself.`
-      : `From now on ${home} decides on keys that begin with “${prefix}”.`,
-  owners: ([key]) => `Which nodes own “${key}”, and who stands in for them?`,
+      ? `From now on keys with the prefix “${prefix}” are active-active: each region writes them locally.`
+      : `From now on ${home} is the home region of keys with the prefix “${prefix}”.`,
+  owners: ([key]) => `Which nodes own “${key}”, and which are the fallbacks?`,
   put: ([node, key, value, ...rest]) =>
     `A client asks ${node} to write “${value}” under “${key}”${quorumOf('w', 'copy on disk', 'copies on disk', rest)}.`,
   'begin-put': ([node, key, value]) =>
-    `A client asks ${node} to write “${value}” under “${key}”. The story goes on before the answer.`,
+    `A client asks ${node} to write “${value}” under “${key}”. The story continues without waiting for the reply.`,
   delete: ([node, key]) =>
     `A client asks ${node} to delete “${key}”. A delete is a write too: it leaves a tombstone.`,
   get: ([node, key, ...rest]) =>
@@ -42,26 +42,26 @@ const steps: Readonly<Record<string, Explain>> = {
     );
     return `At the same moment: ${left} ${right}`;
   },
-  held: ([key]) => `What does each node hold of “${key}” on its own disk?`,
-  hints: () => 'Which nodes keep writes for others that are away?',
-  count: ([node, counter]) => `What has ${node} counted as ${counter}?`,
-  health: ([node]) => `What does ${node} say of its own health?`,
-  running: () => 'Which nodes run?',
+  held: ([key]) => `What does each node store for “${key}” on its own disk?`,
+  hints: () => 'Which nodes keep hints for unreachable nodes?',
+  count: ([node, counter]) => `What is the value of the counter ${counter} on ${node}?`,
+  health: ([node]) => `What does ${node} report about its own health?`,
+  running: () => 'Which nodes are running?',
   kill: (nodes) =>
     `${listOf(nodes)} ${nodes.length === 1 ? 'dies' : 'die'} without a warning. What is on disk stays.`,
   'power-loss': ([fate]) =>
-    `All machines lose power at once, and what was not synced to disk is ${fate === 'tear' ? 'torn' : 'gone'}.`,
+    `All machines lose power at once, and data that was not fsynced is ${fate === 'tear' ? 'torn' : 'lost'}.`,
   start: (nodes) =>
     `${listOf(nodes)} ${nodes.length === 1 && nodes[0] !== 'all' ? 'starts' : 'start'} again.`,
   pause: (nodes) =>
-    `${listOf(nodes)} ${nodes.length === 1 ? 'stands' : 'stand'} still, as in a long garbage collection.`,
-  resume: (nodes) => `${listOf(nodes)} ${nodes.length === 1 ? 'goes' : 'go'} on.`,
+    `${listOf(nodes)} ${nodes.length === 1 ? 'stalls' : 'stall'}, as in a long garbage collection.`,
+  resume: (nodes) => `${listOf(nodes)} ${nodes.length === 1 ? 'resumes' : 'resume'}.`,
   partition: (words) => {
     const bar = words.indexOf('|');
     const [left, right] = [listOf(words.slice(0, bar)), listOf(words.slice(bar + 1))];
     return `The network splits: ${left} on one side, ${right} on the other. Clients still reach all nodes.`;
   },
-  heal: () => 'The network is whole again.',
+  heal: () => 'The network partition heals.',
   sleep: ([time = '']) => `${timeOf(time)} pass${/^1(\D|000ms)/.test(time) ? 'es' : ''}.`,
   clock: ([node, jump = '']) =>
     `The clock of ${node} is set ${jump.startsWith('-') ? 'back' : 'ahead'} by ${timeOf(jump)}.`,
@@ -70,15 +70,15 @@ const steps: Readonly<Record<string, Explain>> = {
       ? `The disk of ${node} is full.`
       : state === 'well'
         ? `The disk of ${node} works again.`
-        : `The disk of ${node} fails to make writes durable.`,
+        : `Every fsync fails on the disk of ${node}.`,
   'snapshot-disk': (nodes) => `Somebody copies the disk of ${listOf(nodes)}.`,
-  'roll-back-disk': (nodes) => `${listOf(nodes)} gets back that older copy of its disk.`,
+  'roll-back-disk': (nodes) => `${listOf(nodes)} is rolled back to the older copy of its disk.`,
   'replace-disk': (nodes) => `${listOf(nodes)} gets a new, empty disk.`,
-  incarnation: ([node]) => `Which life of ${node} is this?`,
-  evidence: ([node]) => `Does it prove anything if ${node} says that it has nothing?`,
+  incarnation: ([node]) => `Which incarnation of ${node} is this?`,
+  evidence: ([node]) => `Does a “not found” from ${node} count toward a read quorum?`,
 };
 
-/** Explains a step. A step that is impossible as it stands is returned as it is. */
+/** Explains a step. An invalid step is returned unchanged. */
 export function explainStep(command: string): string {
   const all = wordsOf(command);
   const [name = '', ...words] = all;
@@ -100,13 +100,13 @@ export function explainAnswer(command: string, [answer, ...rest]: readonly strin
     ['add', 'cas', 'lock', 'both'].includes(name) &&
     [answer, ...rest].some((line) => line.includes('refused: '))
   )
-    return 'Who was refused knows that nothing was changed.';
+    return 'A client that was refused knows that nothing was changed.';
   if (name === 'get') {
     if (answer === 'nothing') return 'Enough nodes agree that there is no value.';
     if (answer.startsWith('unavailable'))
       return done === undefined
         ? ''
-        : `${done} of ${needed} nodes can tell, so there is no answer rather than a wrong one.`;
+        : `Only ${done} of ${needed} required nodes can answer reliably, so the read fails rather than risk a wrong result.`;
     return 'The newest version among the nodes that answered.';
   }
   return '';

@@ -1,6 +1,6 @@
 /**
- * The golden stories as lessons, in the order in which they build on each other. Each has the name of its file, and the name for
- * which people search. The first line of a story is its central sentence.
+ * The golden stories as lessons, in the order in which they build on each other. Maps the file name of each story to its title. The first
+ * line of a story is its summary.
  */
 export const lessons: ReadonlyMap<string, string> = new Map([
   ['write-and-read', 'Quorums'],

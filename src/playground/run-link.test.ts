@@ -7,7 +7,7 @@ import { formatRunLink, linkLengthMax, parseRunLink } from './run-link.ts';
 const hash = '0123456789abcdef';
 const page = 'http://127.0.0.1:9001/ui/playground';
 
-test('a run comes back from its link as it was, whatever its keys and values are', () => {
+test('a run survives the round trip through its link, whatever its keys and values are', () => {
   const telling = Array.from('a7 "\'\\%+;&#=|<>/é😀\n\0\u2028\u0085\ud800');
   const word = fc.string({ unit: fc.constantFrom(...telling), maxLength: 12 });
   const writes = fc.array(fc.array(word, { maxLength: 3 }), { minLength: 1, maxLength: 4 });
@@ -27,15 +27,15 @@ test('a run comes back from its link as it was, whatever its keys and values are
   assert.deepEqual(parseRunLink(`${page}#seed=3&story=partition`), { seed: 3, story: 'partition' });
 });
 
-test('a link without a run is none', () => {
+test('a link without a fragment describes no run', () => {
   for (const link of ['', '#', page, `${page}#`]) assert.equal(parseRunLink(link), undefined);
 });
 
-test('a damaged or hostile link is refused with its reason', () => {
+test('a corrupt or hostile link is refused with its reason', () => {
   const whole = formatRunLink({ seed: 7, steps: ['cluster 3 n=3 r=2 w=2', 'put n1 a b'], traceHash: hash });
-  // Chats may cut links off.
+  // Chats may truncate links.
   for (let length = 2; length < whole.length; length++) {
-    assert.throws(() => parseRunLink(whole.slice(0, length)), /^StoreError: This link is damaged: /);
+    assert.throws(() => parseRunLink(whole.slice(0, length)), /^StoreError: This link is invalid: /);
   }
   for (const [link, reason] of [
     ['#seed=-1&story=partition', /its seed/],
@@ -44,9 +44,9 @@ test('a damaged or hostile link is refused with its reason', () => {
     ['#story=../../etc/passwd', /it names no lesson/],
     ['#story=<img src=x onerror=alert(1)>', /it names no lesson/],
     ['#top', /neither a lesson nor steps/],
-    [`#steps=%E0%A4%A&hash=${hash}`, /a character in it is broken/],
-    [`#steps=put+n1+a+b%0Akill+n1&hash=${hash}`, /one of its steps is no step/],
-    [`#steps=&hash=${hash}`, /one of its steps is no step/],
+    [`#steps=%E0%A4%A&hash=${hash}`, /invalid escape sequence/],
+    [`#steps=put+n1+a+b%0Akill+n1&hash=${hash}`, /a step is empty or contains a control character/],
+    [`#steps=&hash=${hash}`, /a step is empty or contains a control character/],
     [`#steps=${'heal;'.repeat(500)}heal&hash=${hash}`, /more than 500 steps/],
     [`#steps=${'x'.repeat(linkLengthMax)}&hash=${hash}`, /it is too long/],
   ] as const) {

@@ -20,7 +20,7 @@ export interface SharedRun {
   readonly traceHash?: string;
 }
 
-/** Greatest length of a link: browsers and chats pass on links of this length. */
+/** Maximum length of a link; browsers and chat programs handle this length. */
 export const linkLengthMax = 8_000;
 const stepsMax = 500;
 
@@ -30,8 +30,8 @@ export function formatRunLink({ seed, story, steps = [], traceHash }: SharedRun)
 }
 
 /**
- * Reads a fragment, or a whole link. Undefined if there is no fragment. Throws `BAD_REQUEST` with a message for the reader if the
- * fragment is damaged.
+ * Reads a fragment, or a whole link. Undefined if there is no fragment. Throws `BAD_REQUEST` with a message for the reader if the fragment
+ * is invalid.
  */
 export function parseRunLink(link: string): SharedRun | undefined {
   const fragment = link.slice(link.indexOf('#') + 1).trim();
@@ -45,7 +45,8 @@ export function parseRunLink(link: string): SharedRun | undefined {
   );
   const seedText = fields.get('seed') ?? '7';
   const seed = Number(seedText);
-  if (!/^\d{1,10}$/.test(seedText) || seed > seedMax) throw damaged('its seed is no number up to 4294967295');
+  if (!/^\d{1,10}$/.test(seedText) || seed > seedMax)
+    throw damaged('its seed is not a number up to 4294967295');
   const story = fields.get('story');
   if (story !== undefined) {
     if (!/^[a-z-]{1,40}$/.test(story)) throw damaged('it names no lesson');
@@ -78,13 +79,14 @@ function unescaped(text: string): string {
   try {
     step = decodeURIComponent(text.replaceAll('+', ' '));
   } catch {
-    throw damaged('a character in it is broken');
+    throw damaged('it contains an invalid escape sequence');
   }
   // A step is one line of a story.
-  if (step.trim() === '' || /[\p{Cc}\u2028\u2029]/u.test(step)) throw damaged('one of its steps is no step');
+  if (step.trim() === '' || /[\p{Cc}\u2028\u2029]/u.test(step))
+    throw damaged('a step is empty or contains a control character');
   return step;
 }
 
 function damaged(reason: string): StoreError {
-  return new StoreError('BAD_REQUEST', `This link is damaged: ${reason}.`);
+  return new StoreError('BAD_REQUEST', `This link is invalid: ${reason}.`);
 }

@@ -1,12 +1,12 @@
-/** The reports of the simulator in the worker to the page, one after each step. They are plain data, since they are posted. */
+/** The report that the simulator's worker sends to the page after each step. It is plain data, so that `postMessage` can copy it. */
 
 /** The purpose of a message between two nodes, as far as readers distinguish it. */
 export type Purpose =
-  /** A write on its way to an owner. */
+  /** A write sent to a replica. */
   | 'write'
-  /** A record for a node that keeps it for an absent owner. */
+  /** A write sent to a fallback node, which keeps it as a hint for an unreachable replica. */
   | 'hint'
-  /** A hint that is handed over to its owner (hinted handoff). */
+  /** A hint that is handed over to its replica (hinted handoff). */
   | 'handoff'
   /** A newer version for a node that had answered a read with an older one (read repair). */
   | 'repair'
@@ -14,9 +14,9 @@ export type Purpose =
   | 'read'
   /** A record that a node lacked and has found by comparison (anti-entropy). */
   | 'fetch'
-  /** A request to an owner to vote for a change. */
+  /** A Paxos prepare, or a fast-path accept: asks a replica to vote for an atomic update. */
   | 'claim'
-  /** The vote of an owner for a change, or against it because of another promise. */
+  /** A replica's vote for an atomic update, or its rejection because it has promised another ballot. */
   | 'vote'
   | 'veto'
   | 'answer';
@@ -29,7 +29,7 @@ export interface Flight {
   readonly isLost: boolean;
 }
 
-/** Messages that are under way together, in the order of cause and effect. */
+/** Messages that are in flight together, in the order of cause and effect. */
 export interface Scene {
   /** Virtual time since the start of the run. */
   readonly micros: number;
@@ -57,7 +57,7 @@ export interface NodeView {
   readonly state: 'up' | 'paused' | 'down';
   /** Its copies when it was last up. */
   readonly copies: readonly Copy[];
-  /** The number of writes that it keeps for each other node. */
+  /** The number of hints that it keeps for each other node. */
   readonly hints: readonly { readonly target: string; readonly count: number }[];
 }
 
@@ -80,9 +80,9 @@ export interface RunReport {
   /** Pairs of nodes that can't reach each other. */
   readonly cuts: readonly (readonly [string, string])[];
   readonly rings: readonly RingView[];
-  /** The travel time of a message to the other region, and the time for which that region has lacked a write of a used key. */
+  /** The latency to the other region, and the replication lag of the keys that the run has used. */
   readonly far: { readonly distanceMs: number; readonly behindMs: number } | undefined;
-  /** The latest used key, and its partition. */
+  /** The most recently used key, and its partition. */
   readonly key: string | undefined;
   readonly partition: number | undefined;
   readonly micros: number;

@@ -1,8 +1,8 @@
 /**
  * Turns a trace into scenes. It chooses the messages that a reader should see, groups them, and makes a sentence for each.
  *
- * The messages of a scene don't depend on each other: a message that a node sends after hearing another one belongs to a later
- * scene. Heartbeats, floors and comparisons without a result are left out.
+ * The messages of a scene don't depend on each other: a message that a node sends after receiving another message belongs to a later scene.
+ * Heartbeats, tombstone floors and anti-entropy without differences are left out.
  */
 
 import type { Flight, Purpose, Scene } from './run-report.ts';
@@ -18,7 +18,7 @@ export interface TraceLine {
   readonly id?: string;
   readonly request?: string;
   readonly reply?: string;
-  /** Claims that an owner has refused. */
+  /** Number of prepares that a replica has refused. */
   readonly refused?: number;
   readonly path?: string;
   readonly hintFor?: string;
@@ -28,7 +28,7 @@ export interface TraceLine {
   readonly value?: string;
 }
 
-/** After a silence of this length, a message is no effect of those before it. */
+/** After this much silence, a message is not considered an effect of earlier messages. */
 const silenceMicros = 20_000;
 
 export function scenesOf(lines: readonly TraceLine[]): Scene[] {
@@ -63,16 +63,16 @@ export function scenesOf(lines: readonly TraceLine[]): Scene[] {
   return shots.scenes();
 }
 
-/** The shots of a run of lines, and the messages that each node has heard in them. */
+/** Groups trace lines into shots (scenes under construction), and tracks the messages that each node has received. */
 class Shots {
   readonly #shots: Shot[] = [];
-  /** The last shot from which each node has heard a message. */
+  /** The last shot from which each node has received a message. */
   readonly #heard = new Map<string, number>();
   readonly #sentIn = new Map<string, number>();
   #first = 0;
   #lastMicros = 0;
 
-  /** The shot for what a node does now. `message` is the name of the message that it sends. */
+  /** The shot for a node's current action. `message` is the name of the message that it sends. */
   at(node: string, micros: number, message?: string): Shot {
     if (micros - this.#lastMicros > silenceMicros) this.#first = this.#shots.length;
     this.#lastMicros = micros;
@@ -86,7 +86,7 @@ class Shots {
   }
 
   scenes(): Scene[] {
-    // Steps without a sentence only confirm earlier ones.
+    // Shots without a sentence only confirm earlier shots.
     return this.#shots.map((shot) => shot.scene()).filter(({ sentence }) => sentence !== '');
   }
 }
@@ -129,7 +129,7 @@ function purposeOf(
   { request, reply, refused, path, hintFor }: TraceLine,
   answered: Purpose | undefined,
 ): Purpose | undefined {
-  // A change may be its own claim. An owner that accepts it votes for it.
+  // On the fast path one message is both prepare and accept. A replica that accepts it votes for it.
   if (reply !== undefined && answered === 'claim') return refused === undefined ? 'vote' : 'veto';
   if (request === 'claim' || path === 'change') return 'claim';
   if (reply === 'records') return 'fetch';
@@ -143,7 +143,7 @@ function purposeOf(
 
 const lost = {
   name: 'lost',
-  sentence: (from: string, to: string): string => `What ${from} sends to ${to} gets lost.`,
+  sentence: (from: string, to: string): string => `Messages from ${from} to ${to} are lost.`,
 };
 
 /** Undefined if the receiver's action explains the message. */
@@ -167,19 +167,19 @@ function clauseOfMessage(
     case 'repair':
       return {
         name: `repair ${from}`,
-        sentence: (from, to) => `Read repair: ${from} brings ${to} the newer version.`,
+        sentence: (from, to) => `Read repair: ${from} sends the newer version to ${to}.`,
       };
     case 'read':
       return { name: `read ${from}`, sentence: (from, to) => `${from} asks ${to} for the key.` };
     case 'fetch':
       return {
         name: `fetch ${to}`,
-        sentence: (from, to) => `Anti-entropy: ${to} differs from ${from} and looks at its versions.`,
+        sentence: (from, to) => `Anti-entropy: ${to} differs from ${from} and fetches its versions.`,
       };
     case 'claim':
       return {
         name: `claim ${from}`,
-        sentence: (from, to) => `${from} asks ${to} to vote for its change.`,
+        sentence: (from, to) => `${from} asks ${to} to vote for its update.`,
       };
     case 'vote':
       return {
@@ -190,7 +190,7 @@ function clauseOfMessage(
       return {
         name: `veto ${to}`,
         sentence: (from, to, isOne) =>
-          `${from} ha${isOne ? 's' : 've'} promised another change, and not ${to}.`,
+          `${from} ha${isOne ? 's' : 've'} promised another ballot, so ${to} is refused.`,
       };
     case 'answer':
       if (reply === 'stored') return undefined;
@@ -201,7 +201,7 @@ function clauseOfMessage(
 /** The sentence for an action of a single node. */
 function clauseOfNode({ kind, node: subject = '', event, text = '' }: TraceLine): Clause | undefined {
   if (kind === 'process' && event === 'ends') {
-    return { subject, name: 'ends', sentence: (node) => `${node} ends by itself.` };
+    return { subject, name: 'ends', sentence: (node) => `${node} shuts itself down.` };
   }
   if (kind !== 'store') return undefined;
   const [, object] = /^hint .* for (\S+) durable$/.exec(text) ?? [];

@@ -24,7 +24,7 @@ function sentencesOf(report: RunReport | undefined): string {
   return report?.scenes.map(({ sentence }) => sentence).join(' ') ?? '';
 }
 
-test('to watch a run does not change it, and shows hints, handoff and tombstones', async () => {
+test('watching a run does not change it, and shows hints, handoff and tombstones', async () => {
   const story = readFileSync(new URL('../sim/stories/delete.story', import.meta.url), 'utf8');
   const reports = await watch(story);
   const { traceHash } = await inMacrotask(() => playStory(story));
@@ -46,30 +46,30 @@ test('to watch a run does not change it, and shows hints, handoff and tombstones
   );
 });
 
-test('a partition, read repair and anti-entropy are seen', async () => {
+test('a partition, read repair and anti-entropy are shown', async () => {
   const story = readFileSync(new URL('../sim/stories/write-back.story', import.meta.url), 'utf8');
   const reports = await watch(story);
   assert.deepEqual(reports.get('partition n1 | n4 n5')?.cuts, [
     ['n1', 'n4'],
     ['n1', 'n5'],
   ]);
-  assert.match(sentencesOf(reports.get('sleep 50ms')), /What n1 sends to n4 and n5 gets lost\./);
+  assert.match(sentencesOf(reports.get('sleep 50ms')), /Messages from n1 to n4 and n5 are lost\./);
   assert.match(sentencesOf(reports.get('get n3 cart/1')), /Read repair: n3 brings n5 the newer version\./);
   assert.match(sentencesOf(reports.get('sleep 1s')), /Anti-entropy: n4 differs from n5/);
 });
 
-test('of two buyers one gets the last apple, by the votes of its owners', async () => {
+test('one of two buyers gets the last apple, by the votes of the replicas', async () => {
   const story = readFileSync(new URL('../sim/stories/two-buyers.story', import.meta.url), 'utf8');
   const reports = await watch(story);
   const flights = (step: string): readonly string[] =>
     reports.get(step)?.scenes.flatMap((scene) => scene.flights.map(({ purpose }) => purpose)) ?? [];
   const bought = reports.get('both cas n1 stock/apples 1 0 | cas n3 stock/apples 1 0');
   assert.equal(bought?.answer.filter((line) => line.endsWith(': stored')).length, 1);
-  assert.match(sentencesOf(bought), /n3 asks n1 and n2 to vote for its change\..* votes for n3\./);
+  assert.match(sentencesOf(bought), /n3 asks n1 and n2 to vote for its update\..* votes for n3\./);
   assert.ok(!flights('both put n1 stock/apples 0 | put n3 stock/apples 0').includes('vote'));
 });
 
-test('a region has a ring of its own, and the way to it tells how far behind it is', async () => {
+test('a region has its own ring, and the link to it shows the replication lag', async () => {
   const steps = ['cluster 3 n=3 r=2 w=2', 'put n1 a 1', 'region us', 'partition n1 n2 n3 | us1 us2 us3'];
   const reports = await watch([...steps, 'put n1 a 2', 'sleep 3s', 'heal', 'sleep 10s'].join('\n'));
   assert.deepEqual(
@@ -83,7 +83,7 @@ test('a region has a ring of its own, and the way to it tells how far behind it 
   assert.deepEqual(['region us', 'sleep 3s', 'sleep 10s'].map(behindMs), [0, 3, 0]);
 });
 
-test('a client gives up on a node that stands still, which does nothing of it later', async () => {
+test('a client times out on a stalled node, which does not execute the requests later', async () => {
   const asked = ['put n2 a b', 'get n2 a', 'delete n2 a', 'held a', 'begin-put n2 a b'];
   const reports = await watch(
     `cluster 3 n=3 r=2 w=2\npause n2\n${asked.join('\n')}\nresume n2\nsleep 1s\nget n3 a`,
@@ -94,7 +94,7 @@ test('a client gives up on a node that stands still, which does nothing of it la
   assert.deepEqual(reports.get('')?.answer, ['nothing']);
 });
 
-test('a request that makes no sense is refused with the reason', async () => {
+test('an invalid request is refused with the reason', async () => {
   const reports = await watch('cluster 3 n=3 r=2 w=2\nput n1 a b w=9\nget n1 a r=9');
   assert.match(reports.get('put n1 a b w=9')?.answer[0] ?? '', /^refused, BAD_REQUEST: .*1 to 3/);
   assert.match(reports.get('get n1 a r=9')?.answer[0] ?? '', /^unavailable, BAD_REQUEST: .*1 to 3/);
@@ -106,16 +106,16 @@ test('a step that is not possible says why and changes nothing', async () => {
     'put n3 a b': /n3 is down/,
     'put n9 a b': /there is no node n9/,
     'cluster 5 n=3 r=2 w=2': /there is a cluster already/,
-    'sleep long': /long is no time like/,
+    'sleep long': /long is not a duration like/,
     'fly n1': /there is no such command/,
-    'put n1 a': /as in put n1 cart\/1 apples/,
-    'partition n1 n2': /as in partition n1 \| n2/,
-    kill: /as in kill n1$/,
-    'put n1 a b ifabsent': /does not know the word ifabsent: put n1 cart\/1 apples \[w=1\]/,
-    'get n1 a w=1': /does not know the word w=1/,
-    'get n1 a r=1 r=2': /does not know the word r=2/,
-    'sleep 1s 2s': /does not know the word 2s/,
-    'heal n1': /does not know the word n1/,
+    'put n1 a': /example: put n1 cart\/1 apples/,
+    'partition n1 n2': /example: partition n1 \| n2/,
+    kill: /example: kill n1$/,
+    'put n1 a b ifabsent': /does not accept the argument ifabsent; usage: put n1 cart\/1 apples \[w=1\]/,
+    'get n1 a w=1': /does not accept the argument w=1/,
+    'get n1 a r=1 r=2': /does not accept the argument r=2/,
+    'sleep 1s 2s': /does not accept the argument 2s/,
+    'heal n1': /does not accept the argument n1/,
   };
   const reports = await watch(`${start}${Object.keys(wrong).join('\n')}\nput n1 a "two words"`);
   for (const [step, problem] of Object.entries(wrong))

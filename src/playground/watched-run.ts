@@ -1,8 +1,8 @@
 /**
- * A run for a viewer: it plays one step of a story after the other, and shows the cluster after each.
+ * A simulator run for the playground: plays the steps of a story one by one, and reports the cluster's state after each step.
  *
- * Looking must not change the run, so the code here never reads a simulated disk: the copies of nodes come from their indexes in
- * memory, and the values from the trace.
+ * Observing must not change the run, so this code never reads a simulated disk. It takes the versions from the nodes' in-memory indexes,
+ * and the values from the trace.
  */
 
 import { errorMessageOf } from '../core/errors.ts';
@@ -24,7 +24,7 @@ const keyPositions = new Map([
   ...['held', 'owners'].map((name) => [name, 1] as const),
 ]);
 
-/** A copy of which only the time is known. */
+/** A copy of which only the timestamp is known. */
 interface DatedCopy {
   readonly key: string;
   readonly time: string;
@@ -72,7 +72,7 @@ export class WatchedRun {
     } catch (error) {
       problem = errorMessageOf(error);
     }
-    // The messages of starting nodes are only introductions.
+    // Starting nodes exchange only handshakes, which are not shown.
     const scenes = name === 'cluster' ? [] : scenesOf(this.#lines);
     return { answer, problem, scenes, ...this.#look() };
   }
@@ -145,7 +145,7 @@ export class WatchedRun {
     }));
   }
 
-  /** Reads the index alone, which answers at once. */
+  /** Reads only the index, which is synchronous. */
   #copiesOf({ store }: SimNode): DatedCopy[] {
     const keys = [...this.#keys];
     const tokens: number[] = [];
@@ -167,7 +167,7 @@ export class WatchedRun {
   }
 }
 
-/** Texts whose alphabetical order is the order of time. */
+/** Formats a timestamp so that alphabetical order is chronological order. */
 function timeText(wallMs: number, counter: number): string {
   return `${String(wallMs).padStart(15, '0')}.${String(counter).padStart(5, '0')}`;
 }

@@ -1,8 +1,8 @@
 /**
  * The Web Worker of the playground: one run of the simulator.
  *
- * The first message is the seed, and each further one a step, which is answered with a `RunReport`. The page
- * ends a run by ending the worker.
+ * The first message is the seed, and each later message is a step, which is answered with a `RunReport`. The page stops a run by
+ * terminating the worker.
  */
 
 import { armAlarm } from '../sim/kernel/alarm.ts';
@@ -22,7 +22,7 @@ let resume = (): void => undefined;
 port2.addEventListener('message', () => resume());
 port2.start();
 
-/** A message is the quickest way to let a browser's event loop turn. */
+/** A `MessageChannel` is the fastest way to yield to a browser's event loop. */
 function turn(): Promise<void> {
   return new Promise((resolve) => {
     resume = resolve;

@@ -180,7 +180,7 @@ describe('the playground', { skip: withoutBrowser() }, () => {
     await tabTo('Kill n3');
     await page.keyboard.press('Enter');
     await page.getByRole('button', { name: 'Start n3' }).waitFor();
-    await press('Mend the network');
+    await press('Heal the network');
     await press('Copy the link');
     await page.locator('#shared', { hasText: 'link' }).waitFor();
     const { hash: link } = new URL(page.url());
@@ -271,7 +271,7 @@ describe('the playground', { skip: withoutBrowser() }, () => {
 
   test('a damaged link is refused with its reason, and the page goes on', async () => {
     await begin('#seed=7&steps=cluster+3+n=3;put');
-    await says('This link is damaged: its end is missing.');
+    await says('This link is invalid: its end is missing.');
     await begin('#seed=7&steps=cluster+1000000+n=3+r=2+w=2;put+n1+a+b&hash=0123456789abcdef');
     await says('the number of nodes must be an integer from 1 to 9');
     await page.locator('#lesson').selectOption('write-and-read');
