@@ -1,8 +1,7 @@
 /**
- * Causes the faults of a plan while clients work, and repairs everything in the end.
+ * Injects the faults of a plan while clients work, and undoes all of them at the end.
  *
- * Each kind of fault that is on has one loop, which repairs its damage after a while. `stop` repairs the
- * rest, and no fault follows.
+ * Each enabled kind of fault has one loop, which undoes each fault after a while. `stop` undoes the remaining faults, and no fault follows.
  */
 
 import type { NodeId } from '../core/config.ts';
@@ -27,16 +26,16 @@ const slowLinkMicrosMax = 800_000;
 const slowOwnerMicrosMax = 300_000;
 export const pauseMicrosMax = 3_000_000;
 const readErrorMicrosMax = 4_000_000;
-/** The greatest time by which a disk is set back. */
+/** The maximum time by which a disk is rolled back. */
 const oldDiskMicrosMax = 6_000_000;
 /** A stepped clock is off by at least an hour, and at most by `clockStepMsMax`. */
 const clockStepMsMin = 3_600_000;
 export const clockStepMsMax = 3 * clockStepMsMin;
 const clockStepMicrosMax = 6_000_000;
 export const clockLagMsMax = 3_000;
-/** Within this time members have told each other their clocks, unless their links fail. */
+/** Within this time members have exchanged their clock readings, unless their links fail. */
 const clockHeardMicros = 2_000_000;
-/** A rolling restart goes on with the next node if one has not come back within this time. */
+/** A rolling restart continues with the next node if one has not come back within this time. */
 const rollingWithinMicros = 5_000_000;
 
 export class FaultInjector {
@@ -52,7 +51,7 @@ export class FaultInjector {
   #hasLagged = false;
   readonly #endReadErrors = new Map<NodeId, () => void>();
 
-  /** `stream` names the random numbers to use, so that a second cluster gets other faults. */
+  /** `stream` names the random stream, so that a second cluster gets other faults. */
   constructor(options: {
     readonly world: World;
     readonly cluster: SimCluster;
@@ -103,15 +102,15 @@ export class FaultInjector {
     for (const [kind, act] of Object.entries(actions) as [FaultKind, (() => void) | undefined][]) {
       if (act !== undefined && faults[kind]) void this.#loop(kind, act);
     }
-    // Only syncs of the log lie. A node with a damaged state file refuses to start, and then there is nothing to judge.
+    // Only fsyncs of the log lie. A node with a corrupt state file refuses to start, and then there is nothing to check.
     if (faults.lyingSyncs) for (const node of this.#frailNodes()) node.disk.lyingFolder = 'log/';
     void this.#restartLoop();
     void this.#upgradeLockedOut();
   }
 
   /**
-   * A new cluster raises its level without a founder that is silent at first. If that founder runs an earlier release, it can't
-   * connect again, and its operator upgrades it.
+   * A new cluster raises its compatibility level without waiting for a founding member that is silent at first. If that member runs an
+   * earlier release, it is locked out, so the simulated operator upgrades it.
    */
   async #upgradeLockedOut(): Promise<void> {
     const cluster = this.#cluster;
@@ -122,10 +121,7 @@ export class FaultInjector {
     if (await cluster.waitUntil(isLockedOut, leftMicros, lockedOutPollMicros)) await cluster.whenUpgraded(0);
   }
 
-  /**
-   * Ends all faults: the network is whole, clocks are right, disks are quick, and every node is started
-   * again.
-   */
+  /** Stops all faults: heals the network, corrects the clocks, restores the disks' speed, and starts every node. */
   stop(): void {
     this.#stopped = true;
     const { network, nodes } = this.#cluster;
@@ -200,7 +196,7 @@ export class FaultInjector {
   #stop(node: SimNode): void {
     if (!node.isServing) return;
     node.stop().catch((error: unknown) => {
-      this.#world.note(`${node.id} did not stop well: ${errorMessageOf(error)}`);
+      this.#world.note(`${node.id} did not stop cleanly: ${errorMessageOf(error)}`);
     });
   }
 
@@ -276,7 +272,7 @@ export class FaultInjector {
 
   async #blockOneWay(): Promise<void> {
     const [from, to] = [this.#someNode().id, this.#someNode().id];
-    this.#world.note(`nothing passes from ${from} to ${to}`);
+    this.#world.note(`messages from ${from} to ${to} are blocked`);
     this.#cluster.network.block(from, to);
     await this.#world.sleep(this.#random.skewed(0, partitionMicrosMax));
     this.#world.note(`messages pass from ${from} to ${to} again`);
@@ -326,11 +322,11 @@ export class FaultInjector {
     this.#world.note(`${id} pauses`);
     scope.pause();
     await this.#world.sleep(this.#random.skewed(0, pauseMicrosMax));
-    this.#world.note(`${id} goes on`);
+    this.#world.note(`${id} resumes`);
     scope.resume();
   }
 
-  /** Makes the next writes fail, in part or whole, or the next sync. */
+  /** Makes the next writes fail, in part or whole, or the next fsync. */
   #failDisk(): void {
     const { disk } = this.#someNode();
     const kind = this.#random.below(3);
@@ -347,20 +343,20 @@ export class FaultInjector {
   }
 
   /**
-   * Makes the next reads of the log fail, or all reads for a while. If a start can't read a segment at all,
-   * the segment is lost. So long failures happen only on a frail disk, or while the node serves.
+   * Makes the next reads of the log fail, or all reads for a while. A segment that cannot be read at startup is lost. For that reason long
+   * failures happen only on a frail disk, or while the node serves.
    */
   async #failReads(): Promise<void> {
     const node = this.#someNode();
     const { disk, id } = node;
     const reads = { operation: 'read', pathIncludes: 'log/' } as const;
     if (this.#random.below(2) === 0) {
-      // Replaces the earlier failures, since a start tolerates only a few.
+      // Replaces the earlier failures, since startup tolerates only a few.
       this.#endReadErrors.get(id)?.();
       this.#endReadErrors.set(id, disk.failNext({ ...reads, times: this.#random.between(1, 3) }));
       return;
     }
-    this.#world.note(`the disk of ${id} can not be read`);
+    this.#world.note(`the disk of ${id} cannot be read`);
     const isFrail = this.#frailNodes().includes(node);
     const end = disk.failNext({ ...reads, times: Infinity, onlyWhile: () => isFrail || node.isServing });
     await this.#world.sleep(this.#random.skewed(0, readErrorMicrosMax));
@@ -381,7 +377,7 @@ export class FaultInjector {
     disk.corrupt(path, offset, 1 << this.#random.below(8));
   }
 
-  /** Remembers a disk's content and restores it later. Writes in between are lost. */
+  /** Takes a snapshot of a disk and restores it later. Writes in between are lost. */
   async #setBackDisk(): Promise<void> {
     const node = this.#random.pick(this.#frailNodes());
     const snapshot = node.snapshotDisk();
@@ -394,7 +390,7 @@ export class FaultInjector {
     this.#world.note(`the disk of ${node.id} is full`);
     node.disk.capacityBytes = node.disk.usedBytes + this.#random.skewed(0, 4_000);
     await this.#world.sleep(this.#random.skewed(0, pauseMicrosMax));
-    this.#world.note(`the disk of ${node.id} has room again`);
+    this.#world.note(`the disk of ${node.id} has space again`);
     node.disk.capacityBytes = Number.POSITIVE_INFINITY;
   }
 

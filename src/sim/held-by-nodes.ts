@@ -1,6 +1,4 @@
-/**
- * The records, trees and indexes of each node, seen from outside: the evidence of checkers that compare them.
- */
+/** Collects the records, Merkle tree sums and indexes of each node, for the checkers that compare them. */
 
 import type { NodeId } from '../core/config.ts';
 import { formatDot } from '../core/record/dot.ts';
@@ -26,9 +24,8 @@ export function ownersOf(cluster: SimCluster, key: string): readonly NodeId[] {
 }
 
 /**
- * The copy of each key on each owner's own disk. A rotten copy counts as none. If another owner had a good
- * copy, it should have healed this one, so the two differ. Without a good copy, the version was never
- * acknowledged and is gone.
+ * The copy of each key on each replica's disk. A corrupt copy counts as missing. If another replica has an intact copy, it should have
+ * repaired the corrupt copy, so the difference is reported. Without an intact copy, the version was never acknowledged and is lost.
  */
 export async function copiesOf(cluster: SimCluster, keys: readonly string[]): Promise<CopiesOfKey[]> {
   return await Promise.all(
@@ -66,7 +63,7 @@ async function readableCopy(
   }
 }
 
-/** The sums in each owner's hash trees. */
+/** The sums in each replica's Merkle trees. */
 export function sumsOf(cluster: SimCluster, partitions: number): SumsOfPartition[] {
   return Array.from({ length: partitions }, (_, partition) => ({
     partition,
@@ -77,7 +74,7 @@ export function sumsOf(cluster: SimCluster, partitions: number): SumsOfPartition
   }));
 }
 
-/** The keys in the own space of each node. */
+/** The keys of the records that each node stores, without hints. */
 export async function keysHeld(cluster: SimCluster): Promise<KeysOfNode[]> {
   return await Promise.all(
     cluster.nodes.map(async ({ id, api }) => {
@@ -87,7 +84,7 @@ export async function keysHeld(cluster: SimCluster): Promise<KeysOfNode[]> {
   );
 }
 
-/** Finds hints that are left, records that differ between their owners, and records on other nodes. */
+/** Finds undelivered hints, records that differ between their replicas, and records on nodes that are not replicas. */
 export async function misplacedIn(
   cluster: SimCluster,
   { partitions, workload }: Pick<SwarmPlan, 'partitions' | 'workload'>,

@@ -1,7 +1,7 @@
 /**
- * Samples the load of every node, for the checker that nothing piles up.
+ * Samples the load of every node, for the checker `nothing-piles-up`.
  *
- * It keeps only the greatest sample of each figure, so a long run needs no more memory.
+ * It keeps only the maximum sample of each metric, so its memory does not grow with the length of the run.
  */
 
 import type { LoadSample } from './checkers/nothing-piles-up.ts';
@@ -32,7 +32,7 @@ export class LoadWatch {
     this.#cluster = options.cluster;
   }
 
-  /** For each node and figure, the sample with the greatest value. */
+  /** For each node and metric, the sample with the maximum value. */
   get samples(): LoadSample[] {
     return [...this.#greatest.values()];
   }
@@ -49,7 +49,7 @@ export class LoadWatch {
     this.#stopped = true;
   }
 
-  /** The present load of every node that serves. */
+  /** The current load of every serving node. */
   look(): LoadSample[] {
     const micros = this.#world.scheduler.nowMicros;
     return this.#cluster.nodes.flatMap(({ id, load }) =>

@@ -61,20 +61,20 @@ export function narratedStore(node: NodeId, store: Store, { narrator, traceLog }
       ),
     removeRecord: (record) =>
       told(store.removeRecord(record), () =>
-        tell(record.key, `${describeVersion(record.version)} removed: it belongs to others`),
+        tell(record.key, `${describeVersion(record.version)} removed: this node is not a replica`),
       ),
     replaceDamaged: (damaged, records) =>
       told(store.replaceDamaged(damaged, records), (isReplaced) => {
         for (const { key, version } of isReplaced ? records : []) {
-          tell(key, `${describeVersion(version)} took the place of a damaged one of ${damaged.wallMs}`);
+          tell(key, `${describeVersion(version)} replaced a corrupt version from ${damaged.wallMs}`);
         }
       }),
   });
 }
 
 /**
- * Reports a result, while the caller gets the store's own promise. So a run with a narrator takes the same
- * turns as a run without one.
+ * Reports a result, but returns the store's own promise. So a narrator adds no microtasks to the caller's path, and does not change the
+ * run.
  */
 function told<Result extends MaybePromise<unknown>>(
   result: Result,

@@ -1,7 +1,7 @@
 /**
  * Tells the story of one key: each client operation, message, merge and fault, in the order of virtual time.
  *
- * A failing seed is run again with a narrator; since a seed is one history, the story is what happened.
+ * A failing seed is run again with a narrator; since runs are deterministic, the story shows exactly what happened.
  */
 
 import { equalBytes } from '../core/bytes.ts';
@@ -15,15 +15,15 @@ import { decodeMessage } from '../protocol/message-codec.ts';
 import type { Message, Reply, Request } from '../protocol/messages.ts';
 import type { Scheduler } from './kernel/scheduler.ts';
 
-/** Longer stories lose their beginning, because the promise broke at the end. */
+/** Longer stories lose their first lines, because the violation is at the end. */
 const linesMax = 400;
-/** Number of times that the same event of a node is told in a row. */
+/** Maximum number of consecutive reports of the same log event of a node. */
 const repeatsMax = 2;
 
 export class Narrator {
   readonly #key: Uint8Array;
   readonly #lines: string[] = [];
-  /** Requests about the key. Their replies do not name it, but are told too. */
+  /** Requests about the key. Their replies do not name it, but are reported too. */
   readonly #requests = new Set<string>();
   #scheduler: Scheduler | undefined;
   #lastSource = '';
@@ -52,7 +52,7 @@ export class Narrator {
     if (this.#lines.length > linesMax) this.#lines.shift();
   }
 
-  /** Tells a line from a node's log, and cuts repetitions short. */
+  /** Reports a line from a node's log, and abbreviates repetitions. */
   tellLog(node: NodeId, event: string, message: string): void {
     const source = `${node} says ${event}`;
     this.#repeats = source === this.#lastSource ? this.#repeats + 1 : 0;
@@ -114,7 +114,7 @@ export class Narrator {
       }
       case 'stored': {
         const [refusal] = reply.refusals;
-        return refusal === undefined ? 'stored' : `stored, but for ${refusal.code}: ${refusal.message}`;
+        return refusal === undefined ? 'stored' : `stored, except for ${refusal.code}: ${refusal.message}`;
       }
       case 'claimed': {
         const [refusal] = reply.refusals;

@@ -10,7 +10,7 @@ import type { SimClock } from './kernel/sim-clock.ts';
 import type { SimDisk } from './disk/sim-disk.ts';
 
 export interface NodeLoad {
-  /** Client requests, and requests to peers, without an answer. */
+  /** Client requests and peer RPCs in flight. */
   readonly requests: number;
   readonly calls: number;
   readonly timers: number;

@@ -1,6 +1,6 @@
 /**
- * Nodes that come back with an old or an empty disk. Peers notice it, and the nodes go on as new actors that vouch for nothing,
- * so no dot is minted twice.
+ * Nodes that come back with an old or an empty disk. Peers notice it, and the nodes continue as new actors that vouch for nothing, so no
+ * dot is minted twice.
  */
 
 import assert from 'node:assert/strict';
@@ -106,7 +106,7 @@ function corrupt(node: SimNode, where: 'midst' | 'end'): void {
 const doubtOf = (node: SimNode): unknown => node.store?.status().doubt;
 
 describe('a node that comes back with an old disk', () => {
-  test('is noticed by its first contact, serves as a new actor, and does not vouch', () =>
+  test('is noticed at its first contact, serves as a new actor, and does not vouch', () =>
     onStage(async (stage) => {
       const { n2, n3 } = stage;
       crash(n3);
@@ -124,7 +124,7 @@ describe('a node that comes back with an old disk', () => {
       assert.notEqual(after.actor, before.actor);
     }));
 
-  test('mints no dot twice although its clock was set back with the disk', () =>
+  test('mints no dot twice although its clock was rolled back with the disk', () =>
     onStage(async (stage) => {
       const { world, n3 } = stage;
       crash(n3);
@@ -144,7 +144,7 @@ describe('a node that comes back with an old disk', () => {
       assert.equal(actors.size, 2);
     }));
 
-  test('is noticed also by peers that lost power after they had met its later life', () =>
+  test('is noticed also by peers that lost power after they had seen its later incarnation', () =>
     onStage(async (stage) => {
       const { n1, n2, n3 } = stage;
       crash(n3);
@@ -177,8 +177,8 @@ describe('a node that comes back with an old disk', () => {
     }));
 });
 
-describe('a copy from the life that ended last', () => {
-  test('is noticed by its log, which is shorter than its peers heard', () =>
+describe('a copy of the disk from the most recent incarnation', () => {
+  test('is noticed by its log, which is shorter than its peers know it was', () =>
     onStage(async (stage) => {
       const { world, n3 } = stage;
       const before = await stage.put(n3, 'a', 'one');
@@ -192,7 +192,7 @@ describe('a copy from the life that ended last', () => {
       assert.notEqual((await stage.put(n3, 'c', 'three')).actor, before.actor);
     }));
 
-  test('is noticed also by peers that lost power since they heard of its log', () =>
+  test('is noticed also by peers that lost power after they learned the length of its log', () =>
     onStage(async (stage) => {
       const { world, n1, n2, n3 } = stage;
       const snapshot = n3.snapshotDisk();
@@ -233,7 +233,7 @@ describe('a copy from the life that ended last', () => {
       assert.equal(world.sometimes.read('log node.rolled-back'), 0);
     }));
 
-  test('is held against the node once: what its peers heard of the former log counts no more', () =>
+  test('counts against the node only once: its peers forget the position of the former log', () =>
     onStage(async (stage) => {
       const { world, n3 } = stage;
       const snapshot = n3.snapshotDisk();
@@ -248,7 +248,7 @@ describe('a copy from the life that ended last', () => {
       }
       assert.equal(n3.api?.incarnation, 8);
       assert.equal(world.sometimes.read('log node.rolled-back'), 1);
-      // The disk may be set back again, to an older or a newer copy, and that is noticed too.
+      // The disk may be rolled back again, to an older or a newer copy, and that is noticed too.
       const [again] = [n3.snapshotDisk(), await stage.put(n3, 'b', 'two')];
       await world.sleep(2 * heartbeatMicros);
       for (const [index, copy] of [again, snapshot, again].entries()) {
@@ -260,7 +260,7 @@ describe('a copy from the life that ended last', () => {
 });
 
 describe('the position that a log had reached', () => {
-  test('is never more than a crash leaves of it under durability always', () =>
+  test('is never beyond what survives a crash under durability always', () =>
     onStage(async (stage) => {
       const { world, cluster, n3 } = stage;
       const random = world.random.fork('crashes');
@@ -290,7 +290,7 @@ describe('the position that a log had reached', () => {
     }));
 
   for (const durability of [{ mode: 'never' }, { mode: 'interval', intervalMs: 3_600_000 }] as const) {
-    test(`is noticed to be gone when a power cut took it under ${durability.mode}, not when the process died`, () =>
+    test(`is detected as lost after a power loss under ${durability.mode}, but not after a process crash`, () =>
       onStage(
         async (stage) => {
           const { world, n3 } = stage;
@@ -310,7 +310,7 @@ describe('the position that a log had reached', () => {
       ));
   }
 
-  test('is noticed to be gone when its durable end rots, which on its own looks like a torn write', () =>
+  test('is detected as lost when the durable end of the log is corrupt, which locally looks like a torn write', () =>
     onStage(async (stage) => {
       const { world, n3 } = stage;
       for (const key of ['a', 'b', 'c']) await stage.put(n3, key, 'one');
@@ -322,7 +322,7 @@ describe('the position that a log had reached', () => {
       assert.equal(world.sometimes.read('log node.rolled-back'), 1);
     }));
 
-  test('is not gone when damage in its midst is set aside: that the node notices by itself', () =>
+  test('is not lost when corruption in the middle of the log is quarantined, which the node detects itself', () =>
     onStage(async (stage) => {
       const { world, n3 } = stage;
       for (const key of ['a', 'b', 'c']) await stage.put(n3, key, 'one');
@@ -348,7 +348,7 @@ describe('a node that comes back with an empty disk', () => {
       assert.notEqual((await stage.put(n3, 'a', 'two')).actor, before.actor);
     }));
 
-  test('passes peers that know different lives of it one after the other', () =>
+  test('is admitted, one after the other, by peers that know different incarnations of it', () =>
     onStage(async (stage) => {
       const { n1, n2, n3 } = stage;
       crash(n2);
@@ -380,13 +380,13 @@ test('empty disks of new nodes and ordinary restarts do not count as rolled back
     assert.equal(stage.world.sometimes.read('log node.rolled-back'), 0);
   }));
 
-test('a peer that is judged while the process of before still seems connected is let in all the same', () =>
+test('a restarted peer is admitted even while its previous process still seems connected', () =>
   onStage(async (stage) => {
     const { world, n3 } = stage;
     crash(n3);
     const snapshot = n3.snapshotDisk();
     await stage.start(n3);
-    // No peer hears that the machine has gone. It is back, with an old disk, before its silence is noticed.
+    // No peer learns that the machine is down. It is back, with an old disk, before its silence is noticed.
     n3.rollBackDisk(snapshot);
     stage.cluster.start(n3);
     await world.sleep((2 * limits.peerPresentMs + 2_000) * 1_000);
@@ -395,9 +395,9 @@ test('a peer that is judged while the process of before still seems connected is
     assert.equal(world.sometimes.read('exit.by-itself'), 0);
   }));
 
-describe('an acknowledged write is not denied because of an old disk', () => {
+describe('an old disk never makes an acknowledged write read as missing', () => {
   for (let seed = 1; seed <= 12; seed++) {
-    test(`seed ${seed}: a read finds it or says that it can't know`, () => onStage(playOldDisk, { seed }));
+    test(`seed ${seed}: a read finds it or fails as unavailable`, () => onStage(playOldDisk, { seed }));
   }
 });
 

@@ -16,7 +16,7 @@ export function ordinaryCluster(
     /** 3 by default. */
     readonly nodes?: number;
     readonly names?: readonly string[];
-    /** The network of another cluster, for clusters that meet. */
+    /** The network of another cluster, for clusters that become regions of each other. */
     readonly network?: SimNetwork;
     readonly config?: Partial<SharedConfig>;
     readonly store?: Partial<LogStoreOptions>;
@@ -42,7 +42,7 @@ export function ordinaryCluster(
         checksum: crc32,
         partitions,
         durability: { mode: 'always' },
-        // By default each start writes mebibytes of zeros, to keep room for the log.
+        // By default each start writes mebibytes of zeros, to preallocate space for the log.
         segmentBytesMax: 2 ** 20,
         preallocatedBytes: 2 ** 16,
         valueBytesMax,

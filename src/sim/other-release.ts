@@ -1,6 +1,6 @@
 /**
- * An earlier release, which some nodes run until their cluster is upgraded, so that two releases serve together under all faults.
- * Tests load the real code from the history of the repository (`test/support/releases/`). Otherwise the present program plays it.
+ * An earlier release, which some nodes run until their cluster is upgraded, so that two releases serve together under all faults. Tests
+ * load the real code from the history of the repository (`test/support/releases/`). Otherwise the current code plays that release.
  */
 
 import { firstLevel, latestLevel } from '../core/ring/cluster-level.ts';
@@ -19,7 +19,7 @@ export interface OtherRelease {
   readonly serveCaches: typeof serveCaches;
 }
 
-/** The levels of the releases that are guaranteed to serve beside this one: the last two. */
+/** The compatibility levels of the releases that are guaranteed to work with this release: the last two. */
 export const supportedEarlierLevels: readonly number[] = [latestLevel - 2, latestLevel - 1];
 
 /** The levels that a seed draws for an upgrade. Nodes still speak the first level, so it is drawn too, but less often. */
@@ -29,7 +29,7 @@ export const drawnEarlierLevels: readonly number[] = [
   ...supportedEarlierLevels,
 ];
 
-/** The present program, which announces that it speaks up to this level. */
+/** The current code, announcing that it supports compatibility levels only up to `level`. */
 export function presentProgramAt(level: number): OtherRelease {
   return { level, NodeProcess, openLogStore, StoreCaches, serveCaches };
 }

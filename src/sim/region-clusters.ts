@@ -26,7 +26,7 @@ export function farApart(
   }
 }
 
-/** Makes two clusters regions, as `mini-dynamo regions add` does: `follower` must be empty, and follows `home`. */
+/** Joins two clusters as regions, as `mini-dynamo regions add` does: `follower` must be empty, and follows `home`. */
 export async function meet(
   home: SimCluster,
   follower: SimCluster,

@@ -1,4 +1,4 @@
-/** Bits flip on one node's disk, in records without readers. A scrub finds them, and the other owners heal them. */
+/** Bits flip on one node's disk, in records without readers. A scrub finds them, and they are repaired from the other replicas. */
 
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
@@ -19,7 +19,7 @@ interface Stage {
   readonly rotten: SimNode;
 }
 
-/** Plays on three nodes with small segments and 200 keys. Only anti-entropy makes owners equal. */
+/** Plays on three nodes with small segments and 200 keys. Only anti-entropy brings replicas in sync. */
 function play(settings: Partial<NodeConfig>, story: (stage: Stage) => Promise<void>): Promise<void> {
   const body = async (world: World): Promise<void> => {
     const cluster = ordinaryCluster(world, {
@@ -63,10 +63,10 @@ async function rawRecord(node: SimNode, name: string): Promise<Buffer> {
   return Buffer.from((await node.store?.get(key, tokenOf(key)))?.bytes ?? []);
 }
 
-describe('a record that rots on one disk', () => {
+describe('a record that is corrupt on one disk', () => {
   const rotting = ['key-3', 'key-17', 'key-40'];
 
-  test('is found by a scrub, set aside, and healed by the other owners byte for byte', () =>
+  test('is found by a scrub, quarantined, and repaired from the other replicas byte for byte', () =>
     play({}, async ({ world, healthy, rotten }) => {
       assert.equal(flipBits(rotten, rotting), true);
       const progress: number[] = [];
@@ -89,7 +89,7 @@ describe('a record that rots on one disk', () => {
       assert.equal(clean?.corrupt, 0);
     }));
 
-  test('is found and healed by itself once the period is over', () =>
+  test('is found and repaired automatically after the scrub period', () =>
     play({ scrubMs: 20_000 }, async ({ world, healthy, rotten }) => {
       assert.equal(flipBits(rotten, rotting), true);
       await world.sleep(45 * second);

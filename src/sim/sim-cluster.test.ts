@@ -80,7 +80,7 @@ describe('SimCluster', () => {
       assert.equal(writerOf(end.outcome.version.value), put.id);
     }));
 
-  test('a client of a node that dies, or is down, learns that it knows nothing', () =>
+  test('a client of a node that dies, or is down, gets the outcome lost or not-sent', () =>
     onCluster({ nodes: 3, quorumMode: 'sloppy' }, async ({ client, nodes }) => {
       const node = at(nodes, 0);
       node.armCrash(1, { kind: 'killed', unsynced: 'lose' });
@@ -88,7 +88,7 @@ describe('SimCluster', () => {
       assert.equal((await client.put(node, key, 100)).end?.outcome.kind, 'not-sent');
     }));
 
-  test('under strict quorums a hint proves nothing to a read', () =>
+  test('under strict quorums a hint does not count toward a read quorum', () =>
     onCluster({ nodes: 4, quorumMode: 'strict' }, async ({ world, cluster, client, nodes }) => {
       const [first, other, third, spare] = [at(nodes, 0), at(nodes, 1), at(nodes, 2), at(nodes, 3)];
       cluster.network.partition([first.id, other.id], [third.id, spare.id]);

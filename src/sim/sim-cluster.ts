@@ -13,7 +13,7 @@ import type { SimRandom } from './kernel/sim-random.ts';
 import type { World } from './kernel/simulation.ts';
 import type { OtherRelease } from './other-release.ts';
 
-/** The settings that all nodes share; each gets its own id. The cluster is founded at the latest level by default. */
+/** The settings that all nodes share; each gets its own id. The cluster is founded at the latest compatibility level by default. */
 export type SharedConfig = Omit<NodeConfig, 'id' | 'members'>;
 
 export interface ClusterOptions {
@@ -21,11 +21,11 @@ export interface ClusterOptions {
   readonly config: SharedConfig;
   readonly openStore: OpenStore;
   readonly conditions?: LinkConditions;
-  /** The network of another cluster, for clusters that meet; a new one by default. */
+  /** The network of another cluster, for clusters that become regions of each other; a new network by default. */
   readonly network?: SimNetwork;
   /**
-   * The cluster is founded at the level of an earlier release, and until `atMicros` each start of a node picks that release or
-   * this one. Absent if all nodes run this one.
+   * The cluster is founded at the compatibility level of an earlier release. Until `atMicros`, each start of a node picks that release or
+   * the current release. Absent if all nodes run the current release.
    */
   readonly upgrade?: { readonly from: OtherRelease; readonly atMicros: number } | undefined;
   /** How far each node's wall clock is ahead at the start, and how many microseconds it gains each second. */
@@ -35,14 +35,17 @@ export interface ClusterOptions {
 
 /** How often a condition is checked while waiting for it. */
 const pollMicros = 10_000;
-/** The last node of an earlier release is upgraded early at one in so many starts. The level may then rise, which ends the mix. */
+/**
+ * The last node of an earlier release is upgraded early with a probability of 1 in this many per start. The compatibility level may then
+ * rise, which ends the mixed-version phase.
+ */
 const lastUpgradeOneIn = 8;
 
 export class SimCluster {
   readonly network: SimNetwork;
   /** The machines of the current members. */
   nodes: readonly SimNode[] = [];
-  /** Nodes that did not start although nothing had crashed them, which is a broken promise. */
+  /** Nodes that did not start although nothing had crashed them, which violates a guarantee. */
   readonly failedStarts: string[] = [];
   /** The owners of all keys. */
   placement: PlacementTable;
@@ -81,7 +84,7 @@ export class SimCluster {
     };
   }
 
-  /** Tells the network the present nodes, besides the nodes of another cluster. */
+  /** Tells the network the current nodes, besides the nodes of another cluster. */
   #tellNetwork(): void {
     const others = this.network.members.filter((id) => !this.#machines.has(id));
     this.network.members = [...others, ...this.nodes.map(({ id }) => id)];
@@ -150,7 +153,7 @@ export class SimCluster {
   }
 
   /**
-   * Waits until all nodes run this release and the level has risen; resolves to the obstacles. `startJoined` starts members
+   * Waits until all nodes run this release and the compatibility level has risen; resolves to the problems. `startJoined` starts members
    * without a machine, since the level waits for them too.
    */
   async whenUpgraded(withinMicros: number, startJoined?: () => void): Promise<readonly string[]> {
@@ -163,7 +166,7 @@ export class SimCluster {
     };
     if (await this.waitUntil(haveRisen, withinMicros)) return [];
     const levels = this.nodes.map(({ id, api }) => `${id} at ${api?.members.record.level}`);
-    return [`the level does not rise: ${levels.join(', ')}`];
+    return [`the compatibility level did not rise: ${levels.join(', ')}`];
   }
 
   /** Restarts the nodes that run an earlier release. */

@@ -1,8 +1,8 @@
 /**
- * One simulated machine: its disk and clock, which outlive the process, and the life that runs on them.
+ * One simulated machine: its disk and clock, which outlive the process, and the incarnation (`Life`) that runs on them.
  *
- * The life is the real process (`replica/node-process.ts`) over simulated ports. A crash ends it between two
- * events, or in the middle of a disk operation or a send. The disk then loses data as the crash says.
+ * An incarnation is the real node process (`replica/node-process.ts`) over simulated ports. A crash kills it between two events, or in the
+ * middle of a disk operation or a send. The kind of crash determines which data the disk loses.
  */
 
 import type { NodeConfig, NodeId } from '../core/config.ts';
@@ -39,9 +39,9 @@ interface StoreParts {
   readonly clock: Clock;
   readonly random: SimRandom;
   readonly observer: Observer;
-  /** Called after a failed sync. The process must end, because only a restart reads the disk again. */
+  /** Called after a failed fsync. The process must exit, because only a restart reads the disk again. */
   readonly onFailed: () => void;
-  /** The release that the node runs; the present one by default. */
+  /** The release that the node runs; the current release by default. */
   readonly otherRelease?: OtherRelease | undefined;
   /** Set if the cluster has caches. */
   readonly caches?: StoreCaches | undefined;
@@ -49,7 +49,7 @@ interface StoreParts {
 
 export type OpenStore = (parts: StoreParts) => Promise<Store>;
 
-/** Picks the earlier release for the next life of a node, or undefined for the present one. */
+/** Picks the earlier release for the next incarnation of a node, or undefined for the current release. */
 type PickEarlier = (random: SimRandom) => OtherRelease | undefined;
 
 export interface CrashManner {
@@ -80,7 +80,7 @@ export class SimNode {
   readonly #world: World;
   readonly #network: SimNetwork;
   #config: NodeConfig;
-  /** The record with which the node joined its cluster; undefined for founding members. */
+  /** The cluster record with which the node joined its cluster; undefined for founding members. */
   readonly #joined: ClusterRecord | undefined;
   readonly #openStore: OpenStore;
   readonly #pickEarlier: PickEarlier;
@@ -171,7 +171,7 @@ export class SimNode {
     return this.#life?.isStopping === true;
   }
 
-  /** Whether the latest life of the node, running or not, is of an earlier release. */
+  /** Whether the latest incarnation of the node, running or not, is of an earlier release. */
   get isEarlier(): boolean {
     return this.#isEarlier;
   }
@@ -180,17 +180,14 @@ export class SimNode {
     return this.#life !== undefined;
   }
 
-  /** Sets the configuration of the next life. */
+  /** Sets the configuration of the next incarnation. */
   configure(config: NodeConfig): void {
     this.#config = config;
   }
 
-  /**
-   * Starts the process. Resolves once it serves, rejects if it can't, and never settles if it crashes on the
-   * way.
-   */
+  /** Starts the process. Resolves once it serves, rejects if it can't, and never settles if it crashes during startup. */
   async start(): Promise<void> {
-    if (this.#life !== undefined) throw new StoreError('INTERNAL', `${this.id} runs already`);
+    if (this.#life !== undefined) throw new StoreError('INTERNAL', `${this.id} is already running`);
     const world = this.#world;
     this.#lives += 1;
     const scope = new ProcessScope(`${this.id}#${this.#lives}`, world.scheduler);
@@ -202,7 +199,7 @@ export class SimNode {
       scope,
     });
     const earlier = this.#pickEarlier(random.fork('release'));
-    // An earlier release refuses the disk of a cluster whose level has risen.
+    // An earlier release refuses the disk of a cluster whose compatibility level has risen.
     const isEarlier = earlier !== undefined && earlier.level >= this.#levelOnDisk;
     const release = isEarlier ? earlier : presentProgramAt(latestLevel);
     const life: Life = { scope, clock, release, servingSinceMicros: undefined, isStopping: false };
@@ -219,13 +216,13 @@ export class SimNode {
       // Errors of a dead process must not reach any caller.
       if (this.#life !== life) return await new Promise(() => undefined);
       this.#exitNow();
-      throw new StoreError('INTERNAL', `${this.id} does not start: ${errorMessageOf(error)}`, {
+      throw new StoreError('INTERNAL', `${this.id} did not start: ${errorMessageOf(error)}`, {
         cause: error,
       });
     }
   }
 
-  /** The format of the cluster file is the level of the cluster. */
+  /** The format of the cluster file is the compatibility level of the cluster. */
   get #levelOnDisk(): number {
     const head = new TextDecoder().decode(this.disk.readNow(clusterFilePath)?.subarray(0, 32));
     return Number(/^\{"format":(\d+),/.exec(head)?.[1] ?? firstLevel);
@@ -296,7 +293,7 @@ export class SimNode {
     };
   }
 
-  /** Stops the process cleanly. Rejects if that fails, but the process has ended in any case. */
+  /** Stops the process cleanly. Rejects if that fails, but the process has exited in any case. */
   async stop(): Promise<void> {
     const life = this.#life;
     if (life?.process?.node === undefined) throw new StoreError('INTERNAL', `${this.id} does not serve`);
@@ -309,14 +306,14 @@ export class SimNode {
     }
   }
 
-  /** Ends the process; the operating system closes its files and connections. */
+  /** Exits the process; the operating system closes its files and connections. */
   #exitNow(): void {
     this.#world.traceLog?.add('process', this.id, { event: 'exits' });
     this.disk.crash({ unsynced: 'keep' });
     this.#endLife('killed');
   }
 
-  /** Ends the process now. */
+  /** Crashes the process now. */
   crash(manner: CrashManner): void {
     if (this.#life === undefined) return;
     const { sometimes } = this.#world;
@@ -340,7 +337,7 @@ export class SimNode {
     this.disk.crash({ unsynced });
   }
 
-  /** The data that a power cut would leave on the disk now. */
+  /** The data that would survive a power loss now. */
   snapshotDisk(): DiskSnapshot {
     return this.disk.snapshot();
   }
@@ -350,9 +347,9 @@ export class SimNode {
     this.#replaceDisk('disk.replaced', 'gets an empty disk');
   }
 
-  /** Sets the disk back to an earlier content, as from a backup. A running process loses its power. */
+  /** Rolls the disk back to an earlier content, as from a backup. A running process loses its power. */
   rollBackDisk(snapshot: DiskSnapshot): void {
-    this.#replaceDisk('disk.rolled-back', 'has its disk set back', snapshot);
+    this.#replaceDisk('disk.rolled-back', 'has its disk rolled back', snapshot);
   }
 
   #replaceDisk(event: string, text: string, content?: DiskSnapshot): void {
@@ -373,7 +370,7 @@ export class SimNode {
     this.#crashCountdown = undefined;
   }
 
-  /** The process ends itself, as `serve` does after a failed sync. */
+  /** The process exits, as `serve` does after a failed fsync. */
   #exit(life: Life): void {
     this.#world.sometimes.count('exit.sync-failed');
     this.#world.scheduler.after(1, () => {

@@ -13,7 +13,7 @@ import type { WaitingClient } from '../replica/requests/admission-gate.ts';
 import type { SimClient } from './clients/sim-client.ts';
 import type { SimNode } from './sim-node.ts';
 
-/** Options for one request: another quorum than the cluster's, and the `context` of an earlier answer. */
+/** Options for one request: a quorum other than the cluster's, and the `context` of an earlier reply. */
 export interface SimulatedRequest {
   readonly r?: number;
   readonly w?: number;
@@ -38,7 +38,7 @@ export interface SimulatedWrite {
 }
 
 export interface SimulatedRead {
-  /** `missing` rests on R answers. After `unavailable`, `lost` and `not-sent` the value is unknown. */
+  /** `missing` is based on R replies. After `unavailable`, `lost` and `not-sent` the value is unknown. */
   readonly kind: 'found' | 'missing' | 'unavailable' | 'lost' | 'not-sent';
   readonly code: string | undefined;
   readonly context: string | undefined;
@@ -126,6 +126,7 @@ function requestOf(
   const request = { ...others, key: encoder.encode(key) };
   if (context === undefined) return request;
   const dot = parseDot(context);
-  if (dot === undefined) throw new StoreError('BAD_REQUEST', `${context} is no context of a read or write`);
+  if (dot === undefined)
+    throw new StoreError('BAD_REQUEST', `${context} is not a context from a read or write`);
   return { ...request, context: dot };
 }

@@ -1,7 +1,7 @@
 /**
  * A simulated cluster for the tests of an application: clients, and ways to cause faults.
  *
- * Nothing fails by itself. Times are in virtual milliseconds.
+ * No fault happens unless the test causes it. Times are in virtual milliseconds.
  */
 
 import type { NodeId } from '../core/config.ts';
@@ -50,7 +50,7 @@ export class SimulatedCluster {
     return this.#world.sleep(durationMs * 1000);
   }
 
-  /** Returns a client of one node, or one that asks any running node for each request. */
+  /** Returns a client of one node, or a client that picks a random running node for each request. */
   client(node?: string): SimulatedClient {
     const only = node === undefined ? undefined : this.#nodeNamed(node);
     return new SimulatedClient(this.#client, () => only ?? this.#anyThatRuns());
@@ -60,7 +60,7 @@ export class SimulatedCluster {
   ownersOf(key: string): readonly string[] {
     const api = this.#cluster.nodes.find((node) => node.api !== undefined)?.api;
     if (api === undefined)
-      throw new StoreError('NOT_READY', 'no node runs that could tell the owners of a key');
+      throw new StoreError('NOT_READY', 'cannot look up the owners of a key: no node is running');
     return api.placementOf(new TextEncoder().encode(key)).owners;
   }
 
@@ -68,7 +68,7 @@ export class SimulatedCluster {
     return this.#nodeNamed(node).isServing;
   }
 
-  /** Ends a process as SIGKILL does. Its disk keeps all written bytes. */
+  /** Kills a process as SIGKILL does. Its disk keeps all written bytes. */
   crash(node: string): void {
     this.#nodeNamed(node).crash({ kind: 'killed', unsynced: 'lose' });
   }
@@ -110,22 +110,19 @@ export class SimulatedCluster {
     this.#cluster.network.partition(idsOf(left), idsOf(right ?? others));
   }
 
-  /** Ends all partitions. Nodes find each other again within seconds: see `untilHealthy`. */
+  /** Heals all network partitions. Nodes reconnect within seconds: see `untilHealthy`. */
   heal(): void {
     this.#cluster.network.heal();
   }
 
-  /**
-   * Waits until every node runs, sees all others, and keeps no hint. After that replicas agree about all
-   * writes.
-   */
+  /** Waits until every node runs, sees all others, and keeps no hint. After that the replicas are in sync. */
   async untilHealthy(): Promise<void> {
     const isHealthy = (): boolean =>
       this.#cluster.isConnected && this.#cluster.nodes.every(({ store }) => store?.hints().length === 0);
     if (await this.#cluster.waitUntil(isHealthy, healthyMicros)) return;
     throw new StoreError(
       'NOT_READY',
-      'the cluster did not become healthy: is a node down, paused or cut off?',
+      'the cluster did not become healthy: check for a node that is down, paused or cut off',
     );
   }
 

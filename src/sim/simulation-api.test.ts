@@ -12,7 +12,7 @@ async function addClick(client: SimulatedClient, page: string, click: string): P
 }
 
 describe('simulate for applications', () => {
-  test('an application that tries again counts each click once, while nodes die', async () => {
+  test('an application that retries counts each click once, while nodes die', async () => {
     for (let seed = 1; seed <= 3; seed++) {
       const { result } = await simulate(seed, { nodes: 3 }, async (cluster) => {
         const client = cluster.client();
@@ -31,7 +31,7 @@ describe('simulate for applications', () => {
     }
   });
 
-  test('one seed is one history, minutes pass at once, and the trace can be heard', async () => {
+  test('a seed determines the history, virtual minutes pass instantly, and the trace is reported', async () => {
     const run = async (): Promise<readonly [text: string | undefined, hash: string, trace: string]> => {
       const lines: string[] = [];
       const options = { nodes: 3, onTrace: (line: string) => void lines.push(line) };
@@ -49,7 +49,7 @@ describe('simulate for applications', () => {
     assert.deepEqual(await run(), first);
   });
 
-  test('the side of a partition with a quorum goes on, the other says that it can not, and healing joins them', async () => {
+  test('the side of a partition with a quorum stays available, the other side reports failure, and both converge after healing', async () => {
     await simulate(3, { quorumMode: 'strict' }, async (cluster) => {
       cluster.partition(['n1']);
       await cluster.sleep(8_000);
@@ -63,7 +63,7 @@ describe('simulate for applications', () => {
     });
   });
 
-  test('a crash shows as lost or not sent, and a pause as silence that ends', async () => {
+  test('a crash shows as lost or not sent, and a pause as a temporary silence', async () => {
     await simulate(5, {}, async (cluster) => {
       const client = cluster.client('n1');
       const write = client.put('k', 'v');
@@ -83,7 +83,7 @@ describe('simulate for applications', () => {
     });
   });
 
-  test('a write that a paused node reads after its client has gone replaces nothing', async () => {
+  test('a write that a paused node reads after its client has timed out replaces nothing', async () => {
     await simulate(4, {}, async (cluster) => {
       cluster.pause('n1');
       assert.equal((await cluster.client('n1').put('k', 'old')).kind, 'lost');
@@ -113,7 +113,7 @@ describe('simulate for applications', () => {
     });
   });
 
-  test('lost power ends all nodes, and acknowledged writes are there when they are back', async () => {
+  test('a power loss stops all nodes, and acknowledged writes survive it', async () => {
     await simulate(2, {}, async (cluster) => {
       assert.equal((await cluster.client().put('k', 'v')).kind, 'stored');
       cluster.losePower();

@@ -10,10 +10,10 @@
  *     return (await client.get('cart')).text;
  *   });
  *
- * The nodes are the store's own code over simulated clocks, networks and disks. Time is virtual: an hour passes in the time its
- * events take. The whole run is one synchronous call, so one seed is one history, and a failure comes back with its seed. For the
- * same reason the story may only wait for promises of the cluster: timers, real I/O, `Date.now` and `Math.random` throw inside
- * (use `cluster.sleep`, `nowMs` and `random`).
+ * The nodes are the store's own code over simulated clocks, networks and disks. Time is virtual: an hour passes in the time its events
+ * take. The whole run is one synchronous call, so a seed determines the history, and rerunning a seed reproduces its failure. For the same
+ * reason the story (your test function) may only wait for promises of the cluster: timers, real I/O, `Date.now` and `Math.random` throw
+ * inside (use `cluster.sleep`, `nowMs` and `random`).
  */
 
 import { defaultTiming, type Timing } from '../core/config.ts';
@@ -126,7 +126,7 @@ async function startCluster(world: World, settings: Settings): Promise<SimCluste
   const { nodes, ...config } = settings;
   const cluster = ordinaryCluster(world, { nodes, config });
   const isUp = await cluster.startAll(startWithinMicros);
-  // Until a new node has heard the others, its "not found" is no evidence. At least two nodes must vouch.
+  // Until a new node has synced with the other nodes, its "not found" does not count toward a read quorum. At least two nodes must vouch.
   const isReady = (): boolean =>
     cluster.isConnected && cluster.nodes.every(({ store }) => store?.status().doubt === false);
   if (!isUp || !(await cluster.waitUntil(isReady, connectWithinMicros))) {

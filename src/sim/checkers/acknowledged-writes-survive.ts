@@ -1,9 +1,9 @@
 /**
- * Promise 1: an acknowledged write can be read again as soon as its replicas can, despite all faults in between.
+ * Checks that an acknowledged write is readable again once its replicas are available, despite all faults in between.
  *
- * After the last fault and a quiet phase every key is read. The answer must be the acknowledged write with
- * the greatest dot, or one that wins over it. So a deleted key also stays deleted (promise 2). Writes that a
- * power cut may take at this durability level (`losses-stay-within-the-level.ts`) are excused.
+ * After the last fault and a quiet phase, every key is read. The result must be the acknowledged write with the highest dot, or a later
+ * version. So a deleted key must also stay deleted. Writes that a power loss may destroy at this durability level
+ * (`losses-stay-within-the-level.ts`) are exempt.
  */
 
 import { compareDots, formatDot, type Dot } from '../../core/record/dot.ts';
@@ -19,7 +19,7 @@ import { byKey, type BrokenPromise } from './broken-promise.ts';
 
 const promise = 'acknowledged-writes-survive';
 
-/** `finalReads` began after every write of `history` had ended and every node was up. */
+/** `finalReads` began after every write of `history` had finished and every node was up. */
 export function acknowledgedWritesSurvive(evidence: {
   readonly history: readonly Operation[];
   readonly finalReads: readonly ReadOperation[];

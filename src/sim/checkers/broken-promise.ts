@@ -1,9 +1,9 @@
-/** A checker's finding: the broken promise, its key, and what happened. */
+/** A checker's finding: the violated guarantee, the key, and what happened. */
 
 import type { Operation } from '../clients/history.ts';
 
 export interface BrokenPromise {
-  /** The name of the promise, which is that of the checker's file. */
+  /** The name of the guarantee, which is usually the name of the checker's file. */
   readonly promise: string;
   readonly key: string | undefined;
   readonly message: string;

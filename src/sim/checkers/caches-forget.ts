@@ -1,10 +1,10 @@
-/** The promises of caches: keys that have gone don't come back, an idle cache stays within its size, and keys in use stay. */
+/** Checks the guarantees of caches: evicted keys do not come back, an idle cache stays within its size, and keys in use are not evicted. */
 
 import { formatDot } from '../../core/record/dot.ts';
 import { isWrite, type Operation } from '../clients/history.ts';
 import type { BrokenPromise } from './broken-promise.ts';
 
-/** The moment from which on so many nodes knew of a cut that every read meets one of them. */
+/** An eviction cutoff, and the time from which enough nodes knew it that every read quorum includes one of them. */
 export interface AgreedCut {
   readonly micros: number;
   readonly cutMs: number;
@@ -22,14 +22,14 @@ export function whatHasGoneStaysAway(evidence: {
     const { dot } = outcome.version;
     const cut = evidence.cuts.findLast(({ micros }) => micros < read.startMicros);
     if (cut === undefined || dot.wallMs > cut.cutMs) return [];
-    const message = `read #${read.id} at ${read.node} showed ${formatDot(dot)}, and all up to ${cut.cutMs} had gone`;
+    const message = `read #${read.id} at ${read.node} showed ${formatDot(dot)}, but all versions up to ${cut.cutMs} had been evicted`;
     return [{ promise: 'what-has-gone-stays-away', key: read.key, message }];
   });
 }
 
 export function cachesKeepTheirSize(evidence: {
   readonly bytesMax: number;
-  /** The bytes of the cache in the end, with each partition counted once. */
+  /** The bytes of the cache at the end of the run, with each partition counted once. */
   readonly bytes: number;
 }): BrokenPromise[] {
   const { bytes, bytesMax } = evidence;
@@ -45,8 +45,8 @@ export function usedKeysStay(evidence: {
   const broken = evidence.missing.map((key) => ({
     promise: 'used-keys-stay',
     key,
-    message: 'it was read all the time, and has gone',
+    message: 'the key was evicted although it was read constantly',
   }));
   if (evidence.isFull) return broken;
-  return [...broken, { promise: 'used-keys-stay', key: undefined, message: 'the cache has lost too much' }];
+  return [...broken, { promise: 'used-keys-stay', key: undefined, message: 'the cache evicted too much' }];
 }

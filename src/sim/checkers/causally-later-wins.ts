@@ -1,6 +1,5 @@
 /**
- * Promise 4: a write whose client names the version that it has seen gets a later stamp than that version, even if clocks are
- * wrong.
+ * Checks that a write whose client names the version that it has seen gets a later timestamp than that version, even if clocks are wrong.
  */
 
 import { compareDots, formatDot } from '../../core/record/dot.ts';
@@ -14,8 +13,8 @@ export function causallyLaterWins(evidence: { readonly history: readonly Operati
     if (!isWrite(write) || dot === undefined || write.context === undefined) continue;
     if (compareDots(dot, write.context) > 0) continue;
     const message =
-      `#${write.id} followed ${formatDot(write.context)} and was stamped ${formatDot(dot)} by ${write.node}, ` +
-      'which loses against it';
+      `#${write.id} followed ${formatDot(write.context)} but got the timestamp ${formatDot(dot)} by ${write.node}, ` +
+      'which is not later';
     broken.push({ promise: 'causally-later-wins', key: write.key, message });
   }
   return broken;

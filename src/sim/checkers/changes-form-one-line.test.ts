@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { dot } from '../../../test/support/sim/histories.ts';
 import { changesFormOneLine, type ListOperation } from './changes-form-one-line.ts';
 
-/** An operation that took a microsecond. `list` is the list in its answer, with a dot of that time. */
+/** An operation that took a microsecond. `list` is the list in its reply, with a dot of that time. */
 function operation(id: number, kind: ListOperation['kind'], list?: readonly number[]): ListOperation {
   const micros = 10 * id;
   const shown = list === undefined ? {} : { shown: { dot: dot(micros), list } };
@@ -16,17 +16,17 @@ function brokenBy(...operations: ListOperation[]): string[] {
 
 const begun = [operation(1, 'append', [1]), operation(2, 'append', [1, 2])];
 
-test('lists that extend each other, end, and begin anew are one line', () => {
+test('lists that extend each other, are deleted, and start again form one chain', () => {
   const next = [operation(3, 'delete', []), operation(4, 'begin', [4]), operation(5, 'replace', [5])];
   assert.deepEqual(brokenBy(...begun, ...next, operation(6, 'read', [5])), []);
 });
 
-test('a change that a later list lacks is found', () => {
+test('detects an update that a later list lacks', () => {
   const [message = ''] = brokenBy(...begun, operation(3, 'append', [1, 3]));
   assert.match(message, /^#3 tells of \[1 3\] and before there was \[1 2\]/);
 });
 
-test('an answer that goes back, a change made twice, and one that was refused are found', () => {
+test('detects a stale reply, an update applied twice, and a refused update that was applied', () => {
   const old = { ...operation(3, 'read', [1]), shown: { dot: dot(10), list: [1] } };
   assert.match(brokenBy(...begun, old).join(), /^#3 \(read\) tells of .* although #2 had told/);
   assert.match(brokenBy(...begun, operation(3, 'read', [1, 2, 2])).join(), /applied twice/);
@@ -37,7 +37,7 @@ test('an answer that goes back, a change made twice, and one that was refused ar
   );
 });
 
-test('a change that was said to be made before, and is in no list, is found', () => {
+test('detects an update that was reported as already applied but is in no list', () => {
   for (const kind of ['append', 'replace', 'delete'] as const) {
     const lost = brokenBy(...begun, operation(3, kind), operation(4, 'read', [1, 2]));
     assert.deepEqual(lost, [`#3 (${kind}) was made by its answer, and the later #4 tells of [1 2]`]);

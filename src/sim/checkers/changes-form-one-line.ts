@@ -1,13 +1,12 @@
 /**
- * Agreed changes take effect one after the other, in the order of real time, and each applies to the result
- * of the one before. So they are linearizable, and none is lost or applied twice.
+ * Checks that atomic updates are linearizable: they take effect one after the other, in real-time order, and each applies to the result of
+ * the previous update. So no update is lost or applied twice.
  *
- * Every change appends its id to the list under its key, or begins a new list, so each list shows its own
- * past. The checker needs two rules. Versions in the order of their dots extend each other, and no answer has
- * a dot below one that was known before the question. Both rules take linear time to check, and together they
- * give an order that explains every answer.
+ * Every update appends its id to the list under its key, or starts a new list, so each list shows its own history. The checker needs two
+ * rules. Ordered by their dots, versions extend each other. And no reply has a dot below a dot that was known before the request. Both
+ * rules take linear time to check, and together they give an order that explains every reply.
  *
- * A client that asks again may only hear that its change was made before. Later lists must show the change.
+ * A client that retries may only learn that its update was already applied. Later lists must contain that update.
  */
 
 import { compareDots, formatDot, type Dot } from '../../core/record/dot.ts';
@@ -26,7 +25,7 @@ export interface ListOperation {
   endMicros?: number;
   /** True if it certainly had no effect. */
   isRefused?: boolean;
-  /** The version and the list in its answer, after the operation. Undefined if the answer only confirmed the change. */
+  /** The version and the list after the operation, from its reply. Undefined if the reply only confirmed the update. */
   shown?: { readonly dot: Dot; readonly list: readonly number[] };
 }
 
@@ -48,7 +47,7 @@ function toldOf(operations: readonly ListOperation[]): Told[] {
   return operations.filter((operation): operation is Told => operation.shown !== undefined);
 }
 
-/** Finds versions that don't extend the one before, although no operation can have begun a new list in between. */
+/** Finds versions that don't extend the previous version, although no operation can have begun a new list in between. */
 function forks(operations: readonly ListOperation[]): string[] {
   const told = toldOf(operations).toSorted((left, right) => compareDots(left.shown.dot, right.shown.dot));
   const beginners = new Map(operations.map((operation) => [operation.id, operation]));
@@ -63,7 +62,7 @@ function forks(operations: readonly ListOperation[]): string[] {
     const isNew = list.length === 0 || (first !== undefined && !earlier.includes(first.id));
     if (!isExtended && !isNew) {
       messages.push(
-        `#${operation.id} tells of [${list.join(' ')}] at ${formatDot(dot)}, and before there was [${earlier.join(' ')}] ` +
+        `#${operation.id} returned [${list.join(' ')}] at ${formatDot(dot)}, and before there was [${earlier.join(' ')}] ` +
           `(#${before?.id} at ${before === undefined ? '' : formatDot(before.shown.dot)})`,
       );
     }
@@ -72,7 +71,7 @@ function forks(operations: readonly ListOperation[]): string[] {
   return messages;
 }
 
-/** Finds answers with a version below one that was known before their question. */
+/** Finds replies with a version below a version that was known before their request. */
 function goesBack(operations: readonly ListOperation[]): string[] {
   const told = toldOf(operations);
   const byStart = told.toSorted((left, right) => left.startMicros - right.startMicros);
@@ -90,7 +89,7 @@ function goesBack(operations: readonly ListOperation[]): string[] {
     }
     if (newest === undefined || compareDots(operation.shown.dot, newest.shown.dot) >= 0) continue;
     messages.push(
-      `#${operation.id} (${operation.kind}) tells of ${formatDot(operation.shown.dot)} although #${newest.id} had told of ` +
+      `#${operation.id} (${operation.kind}) returned ${formatDot(operation.shown.dot)} although #${newest.id} had returned ` +
         `${formatDot(newest.shown.dot)} before it started`,
     );
   }
@@ -98,12 +97,12 @@ function goesBack(operations: readonly ListOperation[]): string[] {
 }
 
 /**
- * Finds confirmed changes that are missing from a list that existed before and after them. A list that has ended never comes
- * back, so they can't have changed another one in between.
+ * Finds confirmed updates that are missing from a list that existed before and after them. A deleted or replaced list never comes back, so
+ * these updates cannot have applied to another list in between.
  */
 function lost(operations: readonly ListOperation[]): string[] {
   const told = toldOf(operations);
-  /** The time at which each list was first seen; the first change names a list. */
+  /** The time at which each list was first seen; a list is identified by its first update. */
   const seenMicros = new Map<number, number>();
   for (const { shown, endMicros } of told) {
     const [first] = shown.list;
@@ -117,21 +116,21 @@ function lost(operations: readonly ListOperation[]): string[] {
     });
     if (witness === undefined) return [];
     return [
-      `#${id} (${kind}) was made by its answer, and the later #${witness.id} tells of [${witness.shown.list.join(' ')}]`,
+      `#${id} (${kind}) was confirmed, but the later #${witness.id} returned [${witness.shown.list.join(' ')}]`,
     ];
   });
 }
 
-/** Finds changes that a list has twice, although they were refused, or before they were requested. */
+/** Finds updates that appear in a list twice, or although they were refused, or before they were requested. */
 function impossible(operations: readonly ListOperation[]): string[] {
   const byId = new Map(operations.map((operation) => [operation.id, operation]));
   return toldOf(operations).flatMap(({ id, endMicros, shown: { list } }) => {
     if (new Set(list).size !== list.length)
-      return [`#${id} tells of a change that was applied twice: [${list.join(' ')}]`];
+      return [`#${id} returned an update that was applied twice: [${list.join(' ')}]`];
     const wrong = list.find((listed) => {
       const change = byId.get(listed);
       return change === undefined || change.isRefused === true || change.startMicros > endMicros;
     });
-    return wrong === undefined ? [] : [`#${id} tells of #${wrong}, which had no effect`];
+    return wrong === undefined ? [] : [`#${id} returned #${wrong}, which had no effect`];
   });
 }

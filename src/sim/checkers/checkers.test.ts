@@ -36,7 +36,7 @@ describe('acknowledged-writes-survive', () => {
     write(3, [40, 50], { kind: 'lost' }),
   ];
 
-  test('the newest acknowledged write, or one that wins over it, satisfies the final read', () => {
+  test('the newest acknowledged write, or a later version, satisfies the final read', () => {
     for (const outcome of [found(7, 2), found(9, 3), missing(8)]) {
       assert.deepEqual(acknowledgedWritesSurvive({ history, finalReads: [read(4, [90, 99], outcome)] }), []);
     }
@@ -50,7 +50,7 @@ describe('acknowledged-writes-survive', () => {
     }
   });
 
-  test('a write that was never acknowledged may be gone', () => {
+  test('a write that was never acknowledged may be lost', () => {
     const unknown = [write(1, [0, 10], { kind: 'lost' })];
     const finalReads = [read(2, [90, 99], missing())];
     assert.deepEqual(acknowledgedWritesSurvive({ history: unknown, finalReads }), []);
@@ -64,12 +64,12 @@ describe('stamps-follow-time', () => {
       toleranceMicros: 100,
     }).length;
 
-  test('a write stamped below one that had long ended is found, although that one was never acknowledged', () => {
+  test('detects a timestamp below that of a write that finished long before, even an unacknowledged write', () => {
     assert.equal(brokenBy(111, stored(8)), 1);
     assert.equal(brokenBy(111, stored(10)), 0);
   });
 
-  test('clocks may differ a little, and what was not acknowledged may lose', () => {
+  test('clocks may differ slightly, and an unacknowledged write may lose', () => {
     assert.equal(brokenBy(109, stored(8)), 0);
     assert.equal(brokenBy(111, { kind: 'refused', code: 'CLOCK_AHEAD', message: '' }), 0);
   });
@@ -89,7 +89,7 @@ describe('no-invented-values', () => {
     assert.equal(brokenBy(missing()), 0);
   });
 
-  test('torn, foreign, refused, premature and restamped values are found', () => {
+  test('detects torn, foreign, refused and premature values, and values with a wrong dot', () => {
     const torn = uniqueValue(1, 30);
     torn[25] = (torn[25] ?? 0) ^ 1;
     assert.equal(brokenBy(found(5, torn)), 1);
@@ -105,16 +105,16 @@ describe('reads-never-go-back', () => {
   const brokenBy = (...reads: ReadOperation[]): number =>
     readsNeverGoBack({ history: [...writes, ...reads], readQuorumsMeet: true }).length;
 
-  test('a read may miss a write that had not ended when it began', () => {
+  test('a read may miss a write that had not finished when it began', () => {
     assert.equal(brokenBy(read(3, [29, 40], found(5, 1))), 0);
   });
 
-  test('a read that misses an acknowledged write is found', () => {
+  test('detects a read that misses an acknowledged write', () => {
     assert.equal(brokenBy(read(3, [31, 40], found(5, 1))), 1);
     assert.equal(brokenBy(read(3, [31, 40], missing())), 1);
   });
 
-  test('a read that shows less than an earlier read is found, where read quorums meet', () => {
+  test('detects a read that is older than an earlier read, if read quorums intersect', () => {
     const reads = [read(3, [31, 40], found(9, 4)), read(4, [41, 50], found(7, 2))];
     assert.equal(brokenBy(...reads), 1);
     const evidence = { history: [...writes, ...reads], readQuorumsMeet: false };
@@ -126,15 +126,15 @@ describe('reads-never-go-back', () => {
   });
 });
 
-describe('stamps', () => {
-  test('a write that loses against the version its client named is found', () => {
+describe('timestamps', () => {
+  test('detects a write that loses to the version that its client named', () => {
     const brokenBy = (wallMs: number): number =>
       causallyLaterWins({ history: [{ ...write(1, [0, 10], stored(5)), context: dot(wallMs) }] }).length;
     assert.equal(brokenBy(4), 0);
     assert.equal(brokenBy(5), 1);
   });
 
-  test('a node whose stamps go back or come twice is found', () => {
+  test('detects a node whose timestamps go back or repeat', () => {
     const later = (startMicros: number, outcome: WriteOutcome): number => {
       const history = [write(1, [0, 10], stored(5)), write(2, [startMicros, 30], outcome)];
       return clocksNeverRunBack({ history }).length;
@@ -150,13 +150,13 @@ describe('the quiet phase', () => {
   const record = (wallMs: number): StoredRecord =>
     encodeRecord({ key: Uint8Array.of(1), dot: dot(wallMs), value: uniqueValue(1, 30) }, crc32);
 
-  test('a hint that is left is found', () => {
+  test('detects an undelivered hint', () => {
     const hint = { target: node, count: 1, bytes: 10 };
     assert.equal(hintsDrain({ hints: [{ node: 'n2', hints: [hint] }] }).length, 1);
     assert.equal(hintsDrain({ hints: [{ node: 'n2', hints: [{ ...hint, count: 0 }] }] }).length, 0);
   });
 
-  test('owners that hold different bytes, or nothing, are found', () => {
+  test('detects replicas that hold different bytes, or nothing', () => {
     const copiesOf = (...records: (StoredRecord | undefined)[]): number => {
       const copies = records.map((held, index) => ({ node: `n${index}`, record: held }));
       return replicasConverge({ copies: [{ key: 'k', copies }] }).length;
@@ -167,7 +167,7 @@ describe('the quiet phase', () => {
     assert.equal(copiesOf(record(5), record(5), undefined), 1);
   });
 
-  test('sums that differ are found although the bytes are the same', () => {
+  test('detects sums that differ although the bytes are equal', () => {
     const sumsOf = (...counts: readonly number[]): number =>
       replicasConverge({
         copies: [],
@@ -178,7 +178,7 @@ describe('the quiet phase', () => {
     assert.equal(sumsOf(5, 5, 6), 1);
   });
 
-  test('a copy too few and a copy too many are found', () => {
+  test('detects a missing copy and an extra copy', () => {
     const [n1, n2, n3] = ['n1', 'n2', 'n3'].map((id) => id as NodeId);
     assert.ok(n1 !== undefined && n2 !== undefined && n3 !== undefined);
     const found = (...holders: readonly NodeId[]): string[] =>
@@ -190,11 +190,11 @@ describe('the quiet phase', () => {
     assert.deepEqual(found(), []);
     assert.deepEqual(found(n1), ['k: its owners are n1, n2; lacking it: n2; holding it besides: nobody']);
     assert.deepEqual(found(n1, n3, n2), [
-      'k: its owners are n1, n2; lacking it: nobody; holding it besides: n3',
+      'k: its owners are n1, n2; missing on: nobody; extra copies on: n3',
     ]);
   });
 
-  test('a node that does not start and a read that is not served in time are found', () => {
+  test('detects a node that does not start and a read that is not served in time', () => {
     const withinMicros = 100;
     const brokenBy = (troubles: string[], ...finalOperations: ReadOperation[]): number =>
       everythingIsServed({ troubles, finalOperations, withinMicros }).length;
@@ -215,7 +215,7 @@ describe('who-has-gone-writes-nothing', () => {
       toleranceMs: 500,
     }).length;
 
-  test('a write that was stamped long after its client had given up is found by what a read shows', () => {
+  test('a read reveals a write that got its timestamp long after its client had given up', () => {
     assert.equal(brokenBy(3_000, { kind: 'lost' }), 1);
     assert.equal(brokenBy(1_400, { kind: 'lost' }), 0);
   });

@@ -1,6 +1,6 @@
 /**
- * An actor stamps each write later than those before, over restarts and steps of the wall clock, and gives each dot once. A node
- * whose disk was lost or set back is a new actor.
+ * Checks that an actor gives each write a later timestamp than its earlier writes, across restarts and jumps of the wall clock, and uses
+ * each dot once. A node whose disk was lost or rolled back is a new actor.
  */
 
 import { formatDot } from '../../core/record/dot.ts';
@@ -30,10 +30,10 @@ export function clocksNeverRunBack(evidence: { readonly history: readonly Operat
         });
       }
       byDot.set(name, operation);
-      // Two writes that overlap may be stamped in either order, so only writes that had ended bind the next.
+      // Overlapping writes may get their timestamps in either order, so only finished writes constrain the next write.
       const before = floor.before(operation.startMicros);
       if (before === undefined || compareTimes(dot, before.dot) > 0) continue;
-      const message = `${actor} stamped #${operation.id} ${name}, after #${before.operation.id} ${formatDot(before.dot)}`;
+      const message = `${actor} gave #${operation.id} the timestamp ${name}, after #${before.operation.id} ${formatDot(before.dot)}`;
       broken.push({ promise, key: operation.key, message });
     }
   }

@@ -1,4 +1,4 @@
-/** Once everything has healed, a record lies on each of its N owners, and on no other disk. */
+/** Checks that, once repair has finished, a record is stored on each of its N replicas and on no other node. */
 
 import type { NodeId } from '../../core/config.ts';
 import { byKey, type BrokenPromise } from './broken-promise.ts';
@@ -25,7 +25,7 @@ export function copiesAreExactlyN(evidence: {
       {
         promise: 'copies-are-exactly-n',
         key,
-        message: `its owners are ${text(owners)}; lacking it: ${text(missing)}; holding it besides: ${text(strangers)}`,
+        message: `its owners are ${text(owners)}; missing on: ${text(missing)}; extra copies on: ${text(strangers)}`,
       },
     ];
   });

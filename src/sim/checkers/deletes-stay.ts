@@ -1,6 +1,6 @@
 /**
- * Promise 2: a deleted key does not come back. After a delete was acknowledged, or an expired value shown, no later read answers
- * with an older value. This holds long after the tombstone was forgotten, and also if an old node comes back.
+ * Checks that a deleted key does not come back. After a delete was acknowledged, or a read found the value expired, no later read returns
+ * an older value. This holds long after the tombstone was purged, and also if an old node comes back.
  */
 
 import { compareDots, formatDot } from '../../core/record/dot.ts';
@@ -12,7 +12,7 @@ import { VersionFloor } from './version-floor.ts';
 const promise = 'deletes-stay';
 
 export function deletesStay(evidence: {
-  /** Operations of clients whose quorums always meet. */
+  /** Operations of clients whose quorums always intersect. */
   readonly history: readonly Operation[];
   /** Whether any two read quorums share a replica. If so, versions that a read has shown count too. */
   readonly readQuorumsMeet: boolean;
@@ -31,7 +31,7 @@ export function deletesStay(evidence: {
       if (floor === undefined || !showsDelete(floor.operation)) continue;
       if (compareDots(outcome.version.dot, floor.dot) >= 0) continue;
       const message =
-        `#${floor.operation.id} (${floor.operation.kind}) had shown the end of the key at ${formatDot(floor.dot)}, and ` +
+        `#${floor.operation.id} (${floor.operation.kind}) had shown the key as deleted or expiring at ${formatDot(floor.dot)}, and ` +
         `the later read #${read.id} at ${read.node} answered ${formatDot(outcome.version.dot)}`;
       broken.push({ promise, key, message });
     }

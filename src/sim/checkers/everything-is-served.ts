@@ -1,4 +1,4 @@
-/** Liveness: after the last fault every node starts, and answers every request within a bound. */
+/** Checks liveness: after the last fault every node starts, and answers every request within a bound. */
 
 import type { Operation } from '../clients/history.ts';
 import type { BrokenPromise } from './broken-promise.ts';
@@ -9,7 +9,7 @@ export function everythingIsServed(evidence: {
   /** The reasons why nodes did not start, or were not ready in time. */
   readonly troubles: readonly string[];
   readonly finalOperations: readonly Operation[];
-  /** Longest time for an answer, if known. There are no faults at that time. */
+  /** Maximum response time, if known. No faults are active at that time. */
   readonly withinMicros?: number;
 }): BrokenPromise[] {
   const { withinMicros = Infinity } = evidence;

@@ -1,8 +1,8 @@
 /**
- * A region that follows another one may lag, but never shows an older version of a key after a newer one.
+ * Checks monotonic reads in a follower region: it may lag, but never returns an older version of a key after a newer version.
  *
- * Its clients only read. After a forgotten delete they find nothing. Then the other region must have had a delete, or an expiring
- * value, that wins over the version that was shown before.
+ * Its clients only read. After a tombstone was purged they find nothing. In that case the writing region must have had a delete, or an
+ * expiring value, that is at least as new as the version returned before.
  */
 
 import { compareDots, formatDot } from '../../core/record/dot.ts';

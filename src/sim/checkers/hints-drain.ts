@@ -1,4 +1,4 @@
-/** After the last fault every hint is delivered, so no node keeps any. */
+/** Checks that every hint is delivered after the last fault, so that no node keeps any. */
 
 import type { HintSummary } from '../../storage/store.ts';
 import type { BrokenPromise } from './broken-promise.ts';

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { indexSurvivesRestarts } from './index-survives-restarts.ts';
 
-test('index-survives-restarts finds what a restart forgot, and what it made up', () => {
+test('index-survives-restarts detects index entries that a restart lost or added', () => {
   const before = [{ node: 'n1', lines: ['a 1', 'b 2'] }];
   const brokenBy = (...lines: string[]): string[] =>
     indexSurvivesRestarts({ before, after: [{ node: 'n1', lines }], startedFrom: 'the log alone' }).map(

@@ -1,6 +1,6 @@
 /**
- * Index and disk agree: a node's index is the same after a restart from its checkpoint, and after one from
- * the log alone.
+ * Checks that a node's index matches its disk: the index is unchanged by a restart from the checkpoint, and by a restart from the log
+ * alone.
  */
 
 import type { BrokenPromise } from './broken-promise.ts';

@@ -1,9 +1,9 @@
 /**
- * A key is a linearizable register if any two quorums of its owners meet. There is one exception: a write
- * that was stamped below a known version may be ordered earlier.
+ * Checks that a key is a linearizable register if any two quorums of its replicas intersect. There is one exception: a write whose
+ * timestamp is below an already known version (an overtaken write) may be ordered earlier.
  *
- * Judged by zones (Gibbons and Korach 1997). No write is overtaken in this way if every write names the newest version shown of
- * the key, or if all writes go through one node. With `stampsFollowTime` the checker verifies this.
+ * Uses the zone algorithm of Gibbons and Korach (1997). No write is overtaken if every write names the newest known version of the key, or
+ * if all writes go through one node. With `stampsFollowTime` the checker verifies this too.
  */
 
 import { formatDot } from '../../core/record/dot.ts';
@@ -16,7 +16,7 @@ const promise = 'keys-are-registers';
 
 export function keysAreRegisters(evidence: {
   readonly history: readonly Operation[];
-  /** Whether the clients' way of writing stamps every write above all versions known before it. */
+  /** Whether the workload gives every write a timestamp above all versions known before it. */
   readonly stampsFollowTime: boolean;
 }): BrokenPromise[] {
   const broken: BrokenPromise[] = [];
@@ -27,7 +27,7 @@ export function keysAreRegisters(evidence: {
       const { id, dot, by } = overtaken;
       const message =
         `#${by.operation.id} (${by.operation.kind}) had shown ${formatDot(by.dot)}, and the later write #${id} was ` +
-        `stamped ${formatDot(dot)}, which loses against it`;
+        `given the earlier timestamp ${formatDot(dot)}`;
       broken.push({ promise, key, message });
     }
     const verdict = judgeByZones(

@@ -12,7 +12,7 @@ function judge(...grants: LockGrant[]): string[] {
   return locksExclude({ grants, driftPerMillion: 0 }).map(({ message }) => message);
 }
 
-test('a second holder within the TTL breaks the promise', () => {
+test('a second holder within the TTL violates the guarantee', () => {
   assert.deepEqual(judge(grant(1, 0, 10), grant(2, 980, 990)), [
     '#2 got the lock 990 ms after #1 had asked for it with a TTL of 1000 ms',
   ]);
@@ -24,6 +24,6 @@ test('the TTL counts from the request, and ends with a release', () => {
   assert.equal(judge({ ...grant(1, 0, 10), releasedMicros: 40_000 }, grant(2, 15, 30)).length, 1);
 });
 
-test('a grant whose answer came after its TTL excludes no other', () => {
+test('a grant whose reply came after its TTL conflicts with no other grant', () => {
   assert.deepEqual(judge(grant(1, 0, 1_500), grant(2, 1_100, 1_110)), []);
 });

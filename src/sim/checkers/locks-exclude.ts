@@ -1,6 +1,6 @@
 /**
- * A lock has no second holder before its TTL has passed since the first holder sent its request, or before that holder
- * releases it. This holds however far clocks are apart, unless one steps forward.
+ * Checks mutual exclusion: a lock gets no second holder until the first holder releases it, or its TTL has passed since the first holder's
+ * request. This holds for any clock skew, unless a clock jumps forward.
  */
 
 import type { LockGrant } from '../clients/mixed-history.ts';
@@ -21,7 +21,7 @@ export function locksExclude(evidence: {
   return [...byKey(evidence.grants)].flatMap(([key, grants]) => {
     const ordered = grants.toSorted((left, right) => left.endMicros - right.endMicros);
     return ordered.flatMap((second, index) => {
-      // An answer may be late, so the grant that was answered second may have been the first.
+      // A reply may be late, so the grant that was acknowledged second may have been the first.
       const first = ordered
         .slice(0, index)
         .find((other) => second.endMicros < heldUntil(other) && other.endMicros < heldUntil(second));

@@ -12,7 +12,7 @@ function loss(node: NodeId, durableToMicros: number, atMicros: number): PowerLos
 }
 
 describe('losses-stay-within-the-level', () => {
-  test('a write may be gone only when as many nodes as acknowledged it lost power before they had it durable', () => {
+  test('a write may be lost only if W nodes lost power before it was durable on them', () => {
     const written = write(1, [1_000, 2_000], stored(5));
     const struck = loss(n1, 1_500, 3_000);
     assert.equal(mayBeLostToPower(written, [struck, loss(n2, 500, 9_000)]), true);
@@ -24,7 +24,7 @@ describe('losses-stay-within-the-level', () => {
     assert.equal(mayBeLostToPower(written, [struck], new Set([n1])), false, 'frail and struck is one node');
   });
 
-  test('a cut that took more than the interval is found, and time without a process is no part of it', () => {
+  test('detects a power loss that destroyed more than the interval, not counting time without a process', () => {
     const durability = { mode: 'interval', intervalMs: 100 } as const;
     const broken = (powerLoss: PowerLoss): number =>
       lossesStayWithinTheLevel({ durability, powerLosses: [powerLoss], slackMicros: 10_000 }).length;
@@ -34,7 +34,7 @@ describe('losses-stay-within-the-level', () => {
     assert.equal(broken({ ...loss(n1, 1_000_000, 9_000_000), servingSinceMicros: 8_950_000 }), 0);
   });
 
-  test('never sets no bound', () => {
+  test('the durability level never sets no bound', () => {
     const powerLosses = [loss(n1, 0, 9_000_000)];
     const evidence = { powerLosses, slackMicros: 0 };
     assert.deepEqual(lossesStayWithinTheLevel({ durability: { mode: 'never' }, ...evidence }), []);

@@ -1,9 +1,9 @@
 /**
- * The weaker durability levels lose no more than they admit. `interval` and `never` lose writes only to power
- * cuts, and `interval` only those of the last interval before one.
+ * Checks that the weaker durability levels lose no more than documented. `interval` and `never` lose writes only in a power loss, and
+ * `interval` only the writes of the last interval before it.
  *
- * A simulated disk knows since when it had unsynced data, so the possible loss of each cut is certain. A write may be lost only
- * if at least W nodes lost power while they may have held it unsynced. With fewer such nodes, a holder is left.
+ * A simulated disk knows since when it has had unsynced data, so the possible loss is known exactly. A write may be lost only if at least W
+ * nodes lost power while they may have held it unsynced. With fewer such nodes, one copy survives.
  */
 
 import type { Durability } from '../../core/config.ts';
@@ -13,10 +13,7 @@ import type { BrokenPromise } from './broken-promise.ts';
 
 const promise = 'losses-stay-within-the-level';
 
-/**
- * Whether at least W holders of a write may have lost it. They lose writes to power cuts; `frail` nodes may also lose durable
- * data.
- */
+/** Whether at least W replicas of a write may have lost it: in a power loss, or as `frail` nodes, which may also lose durable data. */
 export function mayBeLostToPower(
   write: WriteOperation,
   powerLosses: readonly PowerLoss[],
@@ -34,20 +31,20 @@ export function mayBeLostToPower(
 export function lossesStayWithinTheLevel(evidence: {
   readonly durability: Durability;
   readonly powerLosses: readonly PowerLoss[];
-  /** How late a sync may be, because of late timers, slow disks or paused processes. */
+  /** How late an fsync may be, because of late timers, slow disks or paused processes. */
   readonly slackMicros: number;
 }): BrokenPromise[] {
   const { durability, powerLosses, slackMicros } = evidence;
-  // `always` acknowledges only synced writes, and `never` sets no bound.
+  // `always` acknowledges only fsynced writes, and `never` sets no bound.
   if (durability.mode !== 'interval') return [];
   const { intervalMs } = durability;
   const broken: BrokenPromise[] = [];
   for (const { node, atMicros, durableToMicros, servingSinceMicros } of powerLosses) {
-    // If a process ended before its sync, the data waits for the next process, however long that takes.
+    // If a process exited before its fsync, the data waits for the next process, however long that takes.
     if (servingSinceMicros === undefined || servingSinceMicros > durableToMicros) continue;
     const unsyncedMs = (atMicros - durableToMicros) / 1_000;
     if (unsyncedMs <= intervalMs + slackMicros / 1_000) continue;
-    const message = `${node} lost power with ${Math.round(unsyncedMs)} ms of its log not synced; the level allows ${intervalMs} ms`;
+    const message = `${node} lost power with ${Math.round(unsyncedMs)} ms of its log not fsynced; the durability level allows ${intervalMs} ms`;
     broken.push({ promise, key: undefined, message });
   }
   return broken;

@@ -1,6 +1,6 @@
 /**
- * No read returns a value that was never written. That excludes torn and mixed values, values of other keys,
- * of refused writes and of writes that had not begun, and values under a wrong dot.
+ * Checks that no read returns a value that was never written. That excludes torn and mixed values, values of other keys, of refused writes
+ * and of writes that had not begun, and values under a wrong dot.
  */
 
 import { compareDots, formatDot } from '../../core/record/dot.ts';

@@ -21,7 +21,7 @@ function sample(load: Partial<NodeLoad>): LoadSample[] {
 }
 
 describe('nothing-piles-up', () => {
-  test('each figure that passes its bound is found, while faults strike', () => {
+  test('detects each metric that exceeds its bound during faults', () => {
     const brokenBy = (load: Partial<NodeLoad>): number =>
       nothingPilesUp({ samples: sample(load), bounds }).length;
     assert.equal(brokenBy({}), 0);
@@ -31,7 +31,7 @@ describe('nothing-piles-up', () => {
     for (const figure of figures) assert.equal(brokenBy({ [figure]: tooMany }), 1, figure);
   });
 
-  test('one request, timer, file, event or hint too many is found once all is quiet', () => {
+  test('detects one request, timer, file, event or hint too many in the quiet phase', () => {
     const leftBy = (load: Partial<NodeLoad>, network = calm): number =>
       nothingIsLeftOver({ samples: sample(load), network, bounds }).length;
     assert.equal(leftBy({}), 0);
@@ -47,13 +47,13 @@ describe('nothing-piles-up', () => {
     assert.equal(leftBy({}, { ...calm, events: 1_000 }), 1);
   });
 
-  test('a figure is told once a node, however often it was seen', () => {
+  test('a metric is reported once per node, however often it exceeded its bound', () => {
     const [one] = sample({ waiting: 1_000_000 });
     assert.ok(one !== undefined);
     assert.equal(nothingPilesUp({ samples: [one, one], bounds }).length, 1);
   });
 
-  test('files may be open for as many segments as the node had, and not for more', () => {
+  test('the number of open files is bounded by the number of segments that the node had', () => {
     const [many] = sample({ segments: 50, openFiles: 60 });
     const [few] = sample({ segments: 3, openFiles: 80 });
     assert.ok(many !== undefined && few !== undefined);

@@ -1,9 +1,9 @@
 /**
- * No queue grows without bound, and no work is left over. The load of each node is checked during the whole
- * run, and once more after a quiet phase.
+ * Checks that no queue grows without bound, and no work is left over. The load of each node is checked during the whole run, and once more
+ * after a quiet phase.
  *
- * While faults happen, the bounds come from `core/limits.ts` and the number of clients. In the quiet phase
- * they are tight, so a single run shows a timer, call or file that is never released.
+ * While faults happen, the bounds come from `core/limits.ts` and the number of clients. In the quiet phase they are tight, so a single run
+ * shows a timer, call or file that is never released.
  */
 
 import { replicaLimits } from '../../replica/replica-limits.ts';
@@ -24,7 +24,7 @@ export interface LoadSample {
 export interface LoadBounds {
   /** Clients, each with one request at a time. */
   readonly clients: number;
-  /** Number of requests that one client may have under way, since it gives up before nodes do. */
+  /** Number of requests that one client may have in flight, since it times out before nodes do. */
   readonly requestsOfClient?: number;
   readonly nodes: number;
   /** Whether nodes run a Redis frontend and keep a cache. */
@@ -52,20 +52,18 @@ const quietCallsMax = (nodes: number): number => 4 * nodes;
  * own.
  */
 const quietEventsMax = (nodes: number): number => 20 + 4 * nodes * nodes;
-/** A stability floor or a heartbeat may cause a short write at that instant. */
+/** A tombstone floor or a heartbeat may cause a small write at that instant. */
 const quietLogBytesMax = 4_096;
 /** Files other than segments: a lock, and a checkpoint while it is written. */
 const filesBesideSegmentsMax = 8;
 /** Work that waits for a paused process: three seconds of frames, timers and completions. */
 const waitingMax = 5_000;
-/**
- * A write goes on after its answer, for as long as a request may take, so a busy client leaves many calls.
- */
+/** A write continues after its reply, for as long as a request may take, so a busy client leaves many calls. */
 const callsPerClient = 1_000;
-/** Old requests may still be under way when the next ones come. */
+/** Old requests may still be in flight when the next requests arrive. */
 const requestsOfClientUsually = 4;
 
-/** Finds bounds that were broken during a run. Only the greatest samples are needed. */
+/** Finds bounds that were exceeded during a run. Only the maximum samples are needed. */
 export function nothingPilesUp(evidence: {
   readonly samples: readonly LoadSample[];
   readonly bounds: LoadBounds;
@@ -73,7 +71,7 @@ export function nothingPilesUp(evidence: {
   const { clients, nodes, requestsOfClient = requestsOfClientUsually } = evidence.bounds;
   const requests = requestsOfClient * clients;
   const calls = Math.min(replicaLimits.peerRequestsInFlightMax * nodes, callsPerClient * clients);
-  return judge(evidence.samples, 'while faults struck', {
+  return judge(evidence.samples, 'during faults', {
     requests,
     calls,
     timers: quietTimersMax(nodes) + 2 * calls,
@@ -93,7 +91,7 @@ export function nothingIsLeftOver(evidence: {
   const { samples, network, bounds } = evidence;
   const { nodes } = bounds;
   const watches = bounds.hasFrontends === true ? watchesMax(nodes) : 0;
-  const broken = judge(samples, 'when all was quiet', {
+  const broken = judge(samples, 'in the quiet phase', {
     requests: 0,
     calls: quietCallsMax(nodes) + watches,
     timers: quietTimersMax(nodes) + timersOfWatch * watches,
@@ -104,7 +102,7 @@ export function nothingIsLeftOver(evidence: {
   });
   const hold = (what: string, is: number, bound: number): void => {
     if (is <= bound) return;
-    const message = `when all was quiet there were ${is} ${what}; at most ${bound} are expected`;
+    const message = `in the quiet phase there were ${is} ${what}; at most ${bound} are expected`;
     broken.push({ promise, key: undefined, message });
   };
   hold('connections', network.connections, (nodes * (nodes - 1)) / 2);
@@ -133,8 +131,8 @@ function judge(
   }
   for (const sample of samples) {
     const { load } = sample;
-    hold(sample, 'client requests under way', load.requests, bounds.requests);
-    hold(sample, 'calls to peers under way', load.calls, bounds.calls);
+    hold(sample, 'client requests in flight', load.requests, bounds.requests);
+    hold(sample, 'calls to peers in flight', load.calls, bounds.calls);
     hold(sample, 'timers', load.timers, bounds.timers);
     hold(sample, 'events waiting', load.waiting, bounds.waiting);
     hold(sample, 'bytes of hints', load.hintBytes, bounds.hintBytes);

@@ -28,7 +28,7 @@ function atLast(...seen: number[]): Step {
 }
 
 describe('a weak write', () => {
-  test('must not lose to an older value, whatever has rewritten that since', () => {
+  test('must not lose to an older value, even if that value was rewritten since', () => {
     assert.match(
       judge([['set', 0], ['set', 1_000, weak], ['check', 2_000, { seen: [1] }], atLast(1)]),
       /loss of #2/,
@@ -41,7 +41,7 @@ describe('a weak write', () => {
     assert.equal(judge([['set', 0], ['set', 1_000, weak], ['check', 2_000, { seen: [1] }], atLast(2)]), '');
   });
 
-  test('may lose to a later update that never saw it, but not to one that failed or never shows', () => {
+  test('may lose to a later update that never saw it, but not to an update that failed or is never observed', () => {
     const first: Step[] = [
       ['set', 0],
       ['delete', 1_000, weak],
@@ -149,7 +149,7 @@ describe('atomic updates and quorum reads', () => {
 });
 
 describe('an absent key', () => {
-  test('is explained by a TTL only once that has passed', () => {
+  test('is explained by a TTL only once the TTL has passed', () => {
     assert.equal(judge([['set', 0, { ttlMs: 5_000 }], ['append', 20], atLast()]), '');
     assert.equal(judge([['set', 0], ['expire', 20, { ttlMs: 5_000 }], atLast()]), '');
     assert.match(judge([['set', 0, { ttlMs: 50_000 }], atLast()]), /loss of #1/);

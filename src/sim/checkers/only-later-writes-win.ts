@@ -1,5 +1,5 @@
 /**
- * Plain writes and atomic updates on the same keys (`clients/mixed-history.ts`):
+ * Checks these guarantees for plain writes and atomic updates on the same keys (`clients/mixed-history.ts`):
  *
  * - A write takes effect at most once.
  * - An acknowledged plain write or delete loses only to a client's write with a later timestamp: one that had not finished
@@ -10,8 +10,8 @@
  * - Atomic updates and quorum reads are linearizable.
  * - A key may be absent after its TTL, and in a cache at any time. A deleted value comes back in neither case.
  *
- * Each list names the writes that made it, so no search is needed: every answer is compared with every write that had
- * taken effect before its request. Like the zones of Gibbons and Korach (1997), two lists must not interleave.
+ * Each list names the writes that made it, so no search is needed: every answer is compared with every write that had taken effect before
+ * its request. Like the zones of Gibbons and Korach (1997), two lists must not interleave.
  */
 
 import type { MixedOperation } from '../clients/mixed-history.ts';
@@ -70,7 +70,7 @@ class KeyHistory {
     }
   }
 
-  /** Finds values that no writes can have made. This is all that weak reads are judged by. */
+  /** Finds values that no sequence of writes can have produced. This is the only check for weak reads. */
   findImpossibleValues(): string[] {
     return [...this.#operations.values()].flatMap((reader) => {
       const { seen = [] } = reader;
@@ -113,7 +113,7 @@ class KeyHistory {
     return [...messages];
   }
 
-  /** Finds answers that lack a write which had taken effect, although nothing later can have replaced it. */
+  /** Finds replies that lack a write that had taken effect, although no later write can have replaced it. */
   findLosses(): string[] {
     return this.#observations.flatMap((observation) => {
       const { by, list } = observation;
@@ -128,14 +128,15 @@ class KeyHistory {
 
   #isLost(write: MixedOperation, { by, list }: Observation): boolean {
     if (write.kind === 'expire' || list.includes(write.id)) return false;
-    // To remove an absent key need not write anything.
+    // Removing an absent key may write nothing.
     if (write.kind === 'remove' && write.seen?.length === 0) return false;
     const hadTakenEffect = this.#effectiveByMicros(write) < by.startMicros;
     if (!hadTakenEffect && !(by.isSettled === true && isAcknowledgedBefore(write, by))) return false;
     const head = this.#operations.get(list[0] ?? 0);
     if (head === undefined) return !this.#mayBeAbsent(write, by);
     if (hadTakenEffect) return !this.#mayReplace(head, write);
-    // A weak write that no request has seen loses to any write with a later timestamp, but a delete not to a new expiry.
+    // A weak write that no request has seen loses to any write with a later timestamp, except that a delete does not lose to an expiry
+    // update.
     const updates = this.#writes.filter(
       ({ id, kind }) => list.includes(id) || (kind === 'expire' && write.kind === 'set'),
     );
@@ -191,14 +192,14 @@ class KeyHistory {
     );
   }
 
-  /** The time by which a quorum certainly had the write, or a later one. */
+  /** The time by which a quorum certainly had the write, or a later write. */
   #effectiveByMicros({ id, outcome, isWeak, endMicros }: MixedOperation): number {
     const acknowledgedMicros = outcome === 'acknowledged' && isWeak !== true ? endMicros : Infinity;
     return Math.min(acknowledgedMicros, this.#observed.get(id)?.byMicros ?? Infinity);
   }
 }
 
-/** The values before and after an operation, as far as its answer tells them. */
+/** The values before and after an operation, as far as its reply reveals them. */
 function observationsOf(by: MixedOperation): Observation[] {
   const { id, kind, outcome, seen, isWeak } = by;
   if (outcome !== 'acknowledged' || isWeak === true) return [];

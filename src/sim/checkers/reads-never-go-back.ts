@@ -1,10 +1,10 @@
 /**
- * If every read quorum meets every write quorum, a read never goes back in time. Its version is at least as
- * new as any that was acknowledged, or read by any client, before it began.
+ * Checks monotonic reads where every read quorum intersects every write quorum. A read returns a version at least as new as any version
+ * that was acknowledged, or read by any client, before the read began.
  *
- * This needs write-back before answering (Attiya, Bar-Noy, Dolev 1995). Under `sloppy` with spare nodes, quorums may miss each
- * other, so the checker skips those runs. A version shown by a read binds later reads only if two read quorums also meet (2R >
- * N). Otherwise a read at R = 1 may show a write that no other replica has yet.
+ * This needs write-back before the reply (Attiya, Bar-Noy, Dolev 1995). Under `sloppy` with spare nodes, quorums may not intersect, so the
+ * checker skips those runs. A version returned by a read constrains later reads only if any two read quorums also intersect (2R > N).
+ * Otherwise a read at R = 1 may return a write that no other replica has yet.
  */
 
 import { compareDots, formatDot, type Dot } from '../../core/record/dot.ts';

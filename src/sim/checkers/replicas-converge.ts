@@ -1,8 +1,8 @@
 /**
- * Promise 3: some time after the last fault all owners of a key hold the same bytes, even without reads.
+ * Checks convergence: some time after the last fault all replicas of a key hold the same bytes, even without reads.
  *
- * The checker compares the bytes and also the sums that anti-entropy uses. Equal sums alone could hide a
- * fault of the sums, and equal bytes a fault that makes owners compare for ever.
+ * The checker compares both the bytes and the Merkle tree sums that anti-entropy uses. Comparing only sums could miss a bug in the sums.
+ * Comparing only bytes could miss a bug that makes replicas compare forever.
  */
 
 import { equalBytes } from '../../core/bytes.ts';
@@ -13,13 +13,13 @@ import type { BrokenPromise } from './broken-promise.ts';
 
 export interface CopiesOfKey {
   readonly key: string;
-  /** The copy on each owner's own disk. */
+  /** The copy on each replica's own disk. */
   readonly copies: readonly { readonly node: string; readonly record: StoredRecord | undefined }[];
 }
 
 export interface SumsOfPartition {
   readonly partition: number;
-  /** The sum of the partition in each owner's hash tree. */
+  /** The sum of the partition in each replica's Merkle tree. */
   readonly sums: readonly { readonly node: string; readonly sum: VersionSum }[];
 }
 
@@ -40,7 +40,7 @@ export function replicasConverge(evidence: {
     const held = copies.map(
       ({ node, record }) => `${node}: ${record === undefined ? 'nothing' : describeVersion(record.version)}`,
     );
-    broken.push({ promise: 'replicas-converge', key, message: `the owners differ: ${held.join(', ')}` });
+    broken.push({ promise: 'replicas-converge', key, message: `the replicas differ: ${held.join(', ')}` });
   }
   return broken;
 }

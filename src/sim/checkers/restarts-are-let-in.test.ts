@@ -7,12 +7,12 @@ import { restartsAreLetIn } from './restarts-are-let-in.ts';
 
 const plan: SwarmPlan = { ...ordinaryPlan, durability: { mode: 'always' }, frailNodes: 0, faults: noFaults };
 
-test('restarts-are-let-in finds a node that was refused although its disk had kept all', () => {
+test('restarts-are-let-in detects a node that was refused although its disk had lost nothing', () => {
   assert.deepEqual(restartsAreLetIn({ plan, doubted: 0 }), []);
   assert.match(restartsAreLetIn({ plan, doubted: 2 })[0]?.message ?? '', /refused 2 starts/);
 });
 
-test('restarts-are-let-in says nothing where a disk may lack what peers heard of', () => {
+test('restarts-are-let-in reports nothing if a disk may have lost data that peers know of', () => {
   for (const changes of [
     { durability: { mode: 'never' } },
     { durability: { mode: 'interval', intervalMs: 20 } },

@@ -1,6 +1,6 @@
 /**
- * An ordinary restart is never mistaken for an old disk. If disks keep durable data, peers accept a node after any crash, since a
- * refusal would keep it away without a reason.
+ * Checks that an ordinary restart is never mistaken for a rolled-back disk. If disks keep durable data, peers must accept a node after any
+ * crash, since a refusal would keep the node out needlessly.
  */
 
 import { losesDurableBytes, type SwarmPlan } from '../plans/swarm-plan.ts';
@@ -13,6 +13,6 @@ export function restartsAreLetIn(evidence: {
 }): BrokenPromise[] {
   const { plan, doubted } = evidence;
   if (doubted === 0 || plan.durability.mode !== 'always' || losesDurableBytes(plan)) return [];
-  const message = `peers refused ${doubted} starts of nodes whose disks had kept all that was durable`;
+  const message = `peers refused ${doubted} starts of nodes whose disks had kept all durable data`;
   return [{ promise: 'restarts-are-let-in', key: undefined, message }];
 }

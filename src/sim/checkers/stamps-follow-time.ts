@@ -1,9 +1,8 @@
 /**
- * A replaced or deleted value stays replaced or deleted, even if clocks are wrong. If an acknowledged write began well after
- * another had ended, it has the later stamp, even if the other client heard `unknown`.
+ * Checks that a replaced or deleted value stays replaced or deleted, even if clocks are wrong. An acknowledged write that began well after
+ * another write had finished must have the later timestamp, even if the earlier write's outcome was `unknown`.
  *
- * Without a context the later stamp wins. An earlier write with a later stamp would therefore come back
- * sooner or later.
+ * Without a context the last write wins. An earlier write with a later timestamp would therefore come back sooner or later.
  */
 
 import { compareDots, formatDot } from '../../core/record/dot.ts';
@@ -14,9 +13,9 @@ import { VersionFloor } from './version-floor.ts';
 const promise = 'stamps-follow-time';
 
 export function stampsFollowTime(evidence: {
-  /** Operations on nodes most of which have a right clock at any time. */
+  /** Operations of a run in which a majority of the clocks is correct at any time. */
   readonly history: readonly Operation[];
-  /** Greatest difference between right clocks, plus the age of the times that nodes know from each other. */
+  /** Maximum skew between correct clocks, plus the age of the clock readings that nodes have from each other. */
   readonly toleranceMicros: number;
 }): BrokenPromise[] {
   const broken: BrokenPromise[] = [];
@@ -28,8 +27,8 @@ export function stampsFollowTime(evidence: {
       if (dot === undefined || before === undefined || compareDots(dot, before.dot) > 0) continue;
       const { operation } = before;
       const message =
-        `#${operation.id} was stamped ${formatDot(before.dot)} by ${operation.node}, and #${write.id}, which began ` +
-        `${Math.floor((write.startMicros - before.micros) / 1_000)} ms after its end, ${formatDot(dot)}, which loses against it`;
+        `#${operation.id} got the timestamp ${formatDot(before.dot)} from ${operation.node}, and #${write.id}, which began ` +
+        `${Math.floor((write.startMicros - before.micros) / 1_000)} ms after it finished, got the earlier timestamp ${formatDot(dot)}`;
       broken.push({ promise, key, message });
     }
   }

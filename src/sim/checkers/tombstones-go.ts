@@ -1,6 +1,6 @@
 /**
- * Deletes do not pile up. Once everything has healed and the stability floor has passed the last delete, no
- * node holds a tombstone, and after a rewrite no file of the log has one.
+ * Checks that tombstones are purged. Once repair has finished and the tombstone floor has passed the last delete, no node holds a
+ * tombstone, and after compaction no log file contains a tombstone.
  */
 
 import type { NodeId } from '../../core/config.ts';
@@ -23,7 +23,7 @@ export function tombstonesGo(evidence: { readonly nodes: readonly TombstonesOfNo
     ...onDisk.map(({ file, key }) => ({
       promise,
       key,
-      message: `${node} still has entries of it in ${file}`,
+      message: `${node} still has entries of the deleted key in ${file}`,
     })),
   ]);
 }

@@ -1,8 +1,4 @@
-/**
- * Each node has all pages of its versions, and pages without a use disappear.
- *
- * Looks at the disks of nodes at rest.
- */
+/** Checks that each node has all pages of the trees that it stores, and that unused pages are removed. Inspects the disks of idle nodes. */
 
 import type { PageName } from '../../core/pages/page-name.ts';
 import { decodePage, namesIn } from '../../core/pages/page.ts';
@@ -19,7 +15,7 @@ export interface TreeState {
   readonly wasteful: readonly TreeName[];
 }
 
-/** Dead pages may be half as many as live ones, and a few more. */
+/** The tolerated number of dead pages: half the number of live pages, plus a few. */
 const deadShareMax = 1 / 2;
 const deadMin = 8;
 

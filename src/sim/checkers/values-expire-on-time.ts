@@ -1,10 +1,9 @@
 /**
- * A value with an expiry time is there until then and never after. A value without one stays. The expiry time travels inside the
- * version, so all replicas agree.
+ * Checks that a value is readable until its expiry time and never after, and that a value without an expiry stays. The expiry time is part
+ * of the version, so it is the same on all replicas.
  *
- * The node that answers a read uses the time that the members agree on, as far as it knows it. So the checker
- * uses that time too, both when the read arrived and when it was answered. In between it may have stepped back, as the node
- * heard more members.
+ * The coordinator of a read uses its estimate of the cluster's time. So the checker uses that estimate too, both from the arrival of the
+ * read and from its reply. In between, the estimate may have stepped back as the node heard from more members.
  */
 
 import { formatDot } from '../../core/record/dot.ts';
@@ -39,14 +38,14 @@ function problemOf(read: ReadOperation, byId: ReadonlyMap<number, Operation>): s
       return `showed ${formatDot(dot)} to expire at ${expiresAtMs}, and #${write.id} said ${write.expiresAtMs}`;
     }
     if (expiresAtMs !== 0 && expiresAtMs <= firstMs) {
-      return `showed ${formatDot(dot)}, which had expired ${firstMs - expiresAtMs} ms before it came`;
+      return `showed ${formatDot(dot)}, which had expired ${firstMs - expiresAtMs} ms before the read arrived`;
     }
   }
   if (outcome?.kind === 'missing' && outcome.digest?.tombstone === false) {
     const { dot, expiresAtMs } = outcome.digest;
-    if (expiresAtMs === 0) return `took ${formatDot(dot)} for expired, which never does`;
+    if (expiresAtMs === 0) return `treated ${formatDot(dot)} as expired, although it has no expiry`;
     if (expiresAtMs > lastMs) {
-      return `took ${formatDot(dot)} for expired, ${expiresAtMs - lastMs} ms too early`;
+      return `treated ${formatDot(dot)} as expired, ${expiresAtMs - lastMs} ms too early`;
     }
   }
   return undefined;

@@ -1,4 +1,4 @@
-/** The newest version known at each time, from operations that had ended. */
+/** For checkers: the newest version that finished operations had revealed by each point in time. */
 
 import { compareDots, type Dot } from '../../core/record/dot.ts';
 import type { Operation } from '../clients/history.ts';

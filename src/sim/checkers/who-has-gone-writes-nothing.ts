@@ -1,8 +1,8 @@
 /**
- * A write whose client has given up gets no later stamp than that moment. Otherwise it would replace a value that the client has
- * written again through another node.
+ * Checks that a write gets no timestamp later than the moment at which its client gave up. Otherwise it would replace a value that the
+ * client has since written through another node.
  *
- * The client never got an answer, so only a read reveals the stamp of such a write.
+ * The client never got a reply, so only a read reveals the timestamp of such a write.
  */
 
 import { formatDot } from '../../core/record/dot.ts';
@@ -16,7 +16,7 @@ const promise = 'who-has-gone-writes-nothing';
 export function whoHasGoneWritesNothing(evidence: {
   /** Operations on nodes whose clocks were never set. */
   readonly history: readonly Operation[];
-  /** Greatest time by which these clocks may be ahead. */
+  /** Maximum time by which these clocks may be ahead. */
   readonly toleranceMs: number;
 }): BrokenPromise[] {
   const givenUp = new Map(
@@ -34,7 +34,7 @@ export function whoHasGoneWritesNothing(evidence: {
     if (goneMicros === undefined) continue;
     const lateMs = dot.wallMs - simulationStartWallMs - goneMicros / 1_000;
     if (lateMs <= evidence.toleranceMs) continue;
-    const message = `#${write} was stamped ${formatDot(dot)}, ${Math.floor(lateMs)} ms after its client had given up`;
+    const message = `#${write} got the timestamp ${formatDot(dot)}, ${Math.floor(lateMs)} ms after its client had given up`;
     broken.push({ promise, key: read.key, message });
     givenUp.delete(write);
   }

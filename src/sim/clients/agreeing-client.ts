@@ -1,4 +1,4 @@
-/** The common part of clients that change keys by agreement of their owners: lists, and transfers within a group. */
+/** Shared code of the simulated clients that make atomic updates: appends to lists, and transfers between accounts. */
 
 import type { Entry } from '../../core/pages/page.ts';
 import type { PageTree } from '../../core/pages/page-tree.ts';
@@ -14,18 +14,18 @@ import type { History } from './history.ts';
 import { SimClient } from './sim-client.ts';
 
 const retriesMax = 6;
-/** One change in this many picks another node for its key. */
+/** One in this many updates picks another node for its key. */
 const homeOneIn = 20;
 
 export interface AgreeingRun {
   readonly world: World;
   readonly cluster: Pick<SimCluster, 'nodes' | 'waitUntil'>;
   readonly history: History;
-  /** For each key or group, the node through which all clients change it at present; undefined if they use any node. */
+  /** For each key or group, the node through which all clients currently update it; undefined if they use any node. */
   readonly homes: Map<string, SimNode> | undefined;
 }
 
-/** In half of the runs, all clients change a key through the same node for a while, which then needs no claims. */
+/** In half of the runs, all clients update a key through the same node for a while, so that the fast path is used. */
 export function homesOf({ random }: World): AgreeingRun['homes'] {
   return random.fork('homes').below(2) === 0 ? new Map() : undefined;
 }
@@ -41,7 +41,7 @@ export class AgreeingClient {
     this.client = new SimClient({ ...run, random: random.fork('travel') });
   }
 
-  /** The node through which to change a key or a group. */
+  /** The node through which to update a key or a group. */
   nodeFor(name: string): SimNode {
     const { cluster, homes } = this.#run;
     const home = homes?.get(name);
@@ -52,9 +52,8 @@ export class AgreeingClient {
   }
 
   /**
-   * Asks again, at any node, while the outcome is unknown and has attempts to name. Resolves to the outcome
-   * if the change was certainly made, and notes a refusal. `counter` names the counter for this kind of
-   * change.
+   * Sends an update, and retries at any node while the outcome is unknown and lists the earlier attempts. Resolves to the outcome if the
+   * update was certainly applied, and records a refusal in `operation`. `counter` is the prefix of the rare-path counters.
    */
   async change<Answer>(
     operation: ListOperation,
@@ -88,7 +87,7 @@ export function entryOf(id: number): Entry {
   return { key: new Uint8Array(0), value: new TextEncoder().encode(String(id)), expiresAtMs: 0 };
 }
 
-/** Reads a list from a tree or a text. */
+/** Reads a list from a tree or a string. */
 export function listIn(value: Uint8Array, trees: readonly PageTree[] | undefined): number[] {
   const decoder = new TextDecoder();
   const [tree] = trees ?? [];

@@ -1,9 +1,9 @@
 /**
- * Clients of a key that starts and stops keeping siblings while they write it. They ask a node for siblings
- * or for a single value, by the rule that the node has at that moment.
+ * Clients that write a key while its siblings setting is switched on and off. They use the siblings API or the single-value API, according
+ * to the node's setting at that moment.
  *
- * In the end the key keeps siblings. Then every write must be there unless another one could have replaced
- * it, and overwritten or deleted values must stay away, under either rule.
+ * At the end the key keeps siblings. Then every write must be present unless another write could have replaced it. Overwritten or deleted
+ * values must not come back, under either setting.
  */
 
 import type { SharedSettings } from '../../core/config.ts';
@@ -27,10 +27,7 @@ interface Write {
   readonly read: readonly number[];
   /** The version that its client had read as one value, while the key kept no siblings. */
   readonly readVersion: Dot | undefined;
-  /**
-   * Whether the node treated this as the write of a sibling, by the version of the record that the node
-   * served.
-   */
+  /** Whether the node treated this write as a sibling, according to its version of the cluster record. */
   isSibling: boolean;
   startedIn: number;
   readonly startMicros: number;
@@ -51,11 +48,11 @@ interface Reading {
 
 export class ChangingKey {
   readonly #run: SiblingRun;
-  /** The values that each reader was shown together, and the time since which the key had kept siblings then. */
+  /** The values that each read returned together, and the time since which the key had kept siblings then. */
   readonly #shown: { readonly ids: readonly number[]; readonly sinceMs: number }[] = [];
   readonly #writes: Write[] = [];
   readonly #broken: string[] = [];
-  /** Whether the key keeps siblings, for each seen version of the record. */
+  /** Whether the key keeps siblings, for each seen version of the cluster record. */
   readonly #rules = new Map<number, boolean>();
 
   constructor(run: SiblingRun) {
@@ -70,7 +67,7 @@ export class ChangingKey {
     return this.#writes.filter(({ end }) => end === 'stored').length;
   }
 
-  /** Notes the rule of a version of the record. */
+  /** Records the siblings setting of a version of the cluster record. */
   look({ version }: ClusterRecord, { siblings = [] }: SharedSettings): void {
     this.#rules.set(version, siblings.length > 0);
   }
@@ -153,7 +150,7 @@ export class ChangingKey {
     if (outcome.kind !== 'lost') write.endMicros = scheduler.nowMicros;
   }
 
-  /** Compares the copies of all owners, and the answer to a client, with the expected ones. */
+  /** Compares the values that a client reads through each node with the expected values. */
   async judge(random: SimRandom): Promise<BrokenPromise[]> {
     const { nodes } = this.#run.cluster;
     const held = new Map<string, readonly number[]>();
@@ -178,7 +175,7 @@ export class ChangingKey {
     }));
   }
 
-  /** Finds plain writes that were shown together, or beside an earlier sibling that they had replaced. */
+  /** Finds plain writes that were returned together, or beside an earlier sibling that they had replaced. */
   #shownTogether(): readonly string[] {
     return this.#shown.flatMap(({ ids, sinceMs }) => {
       const shown = this.#writes.filter(({ id }) => ids.includes(id));
@@ -188,12 +185,12 @@ export class ChangingKey {
         ({ isSibling, dot }) => isSibling && isLater(newest.dot, dot) && (dot?.wallMs ?? sinceMs) < sinceMs,
       );
       return [...others, ...old].map(
-        ({ id }) => `a reader was shown write ${id} beside the plain one ${newest.id}`,
+        ({ id }) => `a reader got write ${id} together with the plain write ${newest.id}`,
       );
     });
   }
 
-  /** The version since which the key has kept siblings until the end. */
+  /** The version of the cluster record since which the key has kept siblings until the end. */
   get #keptSince(): number {
     const ended = [...this.#rules].flatMap(([version, keeps]) => (keeps ? [] : [version]));
     return Math.max(0, ...ended) + 1;
@@ -205,10 +202,10 @@ export class ChangingKey {
     return writes.filter((write) => {
       if (write.end !== 'stored' || write.isDelete || maybeReplaced.has(write.id)) return false;
       if (write.isSibling && write.startedIn >= this.#keptSince) return true;
-      // A reader of one value was shown the newest sibling in the place of all, and its write replaces that whole version.
+      // A single-value read returns only the newest sibling, but the reader's next write replaces all siblings of that version.
       const isInReadVersion = ({ readVersion }: Write): boolean => isLater(readVersion, write.dot);
       if (write.isSibling && writes.some(isInReadVersion)) return false;
-      // Unless another plain write competes, every write must survive a change of the rule.
+      // Unless another plain write competes, every write must survive a change of the setting.
       const rivals = writes.filter(
         (other) =>
           other !== write && !(other.isSibling && (write.isSibling || other.startedIn >= this.#keptSince)),
@@ -219,7 +216,7 @@ export class ChangingKey {
     });
   }
 
-  /** Forbidden values, each with the reason. */
+  /** Values that must be absent, each with the reason. */
   #mustBeGone(sinceMs: number): ReadonlyMap<number, string> {
     const stored = this.#writes.filter(({ end }) => end === 'stored');
     const before = this.#writes.filter(
@@ -233,7 +230,7 @@ export class ChangingKey {
       if (reader !== undefined) gone.set(id, `which ${reader.id} replaced`);
       const isPast = (other: Write): boolean =>
         isSibling
-          ? // A plain write replaces all siblings of before, unless it was overtaken by one of them.
+          ? // A plain write replaces all earlier siblings, unless one of them has a later timestamp.
             before.includes(write) &&
             (dot?.wallMs ?? Infinity) < sinceMs &&
             before.every((each) => isLater(other.dot, each.dot))
@@ -250,7 +247,7 @@ function isLater(dot: Dot | undefined, than: Dot | undefined): boolean {
   return dot !== undefined && than !== undefined && compareDots(dot, than) > 0;
 }
 
-/** Writes by agreement of the owners, like a counter or a condition. */
+/** Writes by an atomic update, as a counter or a conditional write does. */
 async function agreed(api: NodeApi, value: Uint8Array | undefined): Promise<WriteOutcome> {
   const outcome = await api.change({
     key,
@@ -274,7 +271,7 @@ function idOf(value: Uint8Array): number {
   return Number(new TextDecoder().decode(value));
 }
 
-/** The two rules of the key, which take turns. */
+/** The two settings between which the key alternates. */
 export const rules = {
   plain: { siblings: [] },
   siblings: { siblings: [siblingPrefix] },

@@ -15,7 +15,7 @@ import { tombstonesGo } from '../checkers/tombstones-go.ts';
 import { withForgottenDeletes } from './forgotten-deletes.ts';
 import { dotRead, type Operation, type ReadOperation, type WriteOperation } from './history.ts';
 
-/** A write that took a microsecond, and has that time as its stamp. */
+/** A write that took a microsecond, and has that time as its timestamp. */
 function write(kind: 'put' | 'delete', wallMs: number, outcome = stored): WriteOperation {
   return writeOf(wallMs, [wallMs, wallMs + 1], outcome(wallMs), kind);
 }
@@ -31,28 +31,28 @@ function dotsRead(operations: readonly Operation[]): (number | undefined)[] {
     .map((operation) => dotRead(operation)?.wallMs);
 }
 
-describe('a read of nothing', () => {
-  test('is a read of the delete that was known', () => {
+describe('a read that found nothing', () => {
+  test('is attributed to the known delete', () => {
     assert.deepEqual(dotsRead([write('put', 10), write('delete', 20), read(30)]), [20]);
   });
 
-  test('is a read of a delete that was never acknowledged, if only that can have ended the key', () => {
+  test('is attributed to an unacknowledged delete, if only that delete can explain it', () => {
     assert.deepEqual(dotsRead([write('put', 10), write('delete', 20, unknown), read(30)]), [20]);
   });
 
-  test('says nothing where a delete of unknown stamp may have ended the key', () => {
+  test('is left out if a delete with an unknown timestamp may explain it', () => {
     const lost: WriteOperation = { ...write('delete', 20), end: { micros: 25, outcome: { kind: 'lost' } } };
     assert.deepEqual(dotsRead([write('put', 10), lost, read(30)]), []);
     assert.deepEqual(dotsRead([write('put', 10), read(12), lost]), [undefined]);
   });
 
-  test('says nothing after a rewrite that may hide an unacknowledged delete, unless a later write was acknowledged', () => {
+  test('is left out after a rewrite that may hide an unacknowledged delete, unless a later write was acknowledged', () => {
     const first = [write('put', 10), write('delete', 20, unknown)];
     assert.deepEqual(dotsRead([...first, read(35, 30), read(40)]), [30]);
     assert.deepEqual(dotsRead([...first, write('put', 25), read(35, 30), read(40)]), [30, undefined]);
   });
 
-  test('stays what it is when nothing has ended the key, or nothing was ever there', () => {
+  test('stays unchanged if no delete explains it, or if the key never existed', () => {
     assert.deepEqual(dotsRead([read(5), write('put', 10), read(30)]), [undefined, undefined]);
     assert.deepEqual(dotsRead([write('delete', 10), write('put', 20), read(30)]), [undefined]);
   });
@@ -62,7 +62,7 @@ describe('deletes-stay', () => {
   const brokenBy = (...operations: Operation[]): number =>
     deletesStay({ history: operations, readQuorumsMeet: true }).length;
 
-  test('finds a value that comes back, and no other read', () => {
+  test('detects a deleted value that comes back, and reports no other read', () => {
     const history = [write('put', 10), write('delete', 20)];
     assert.equal(brokenBy(...history, read(30), read(15, 10)), 0);
     assert.equal(brokenBy(...history, write('put', 40), read(50, 40)), 0);
@@ -72,7 +72,7 @@ describe('deletes-stay', () => {
 });
 
 describe('tombstones-go', () => {
-  test('finds what is held and what is on a disk', () => {
+  test('detects tombstones in the index and on disk', () => {
     const nodes = [
       { node, held: ['a'], onDisk: [{ file: 'log/1.seg', key: 'b' }] },
       { node, held: [], onDisk: [] },

@@ -1,11 +1,10 @@
 /**
- * Explains reads that found neither a value nor a tombstone: below the stability floor, the tombstones of
- * deletes are forgotten.
+ * Explains reads that found neither a value nor a tombstone, because tombstones below the tombstone floor are purged.
  *
- * If a value had been shown before, such a read is assigned the delete that it may have seen. That is the
- * version known when the read began, if it is a delete. Otherwise it is the earliest delete that wins over
- * that version and may have taken effect. If no client was told the stamp of that delete, the read is left
- * out, and so it is if a round may have adopted an unacknowledged delete over a rewrite. If there is no such delete, the read stays unchanged, so that the checkers report it.
+ * If a value was known before, such a read is attributed to a delete. If the newest version known when the read began is a delete, that
+ * delete is used. Otherwise it is the earliest later delete that may have taken effect. The read is left out if no client learned the
+ * timestamp of that delete, or if a Paxos round may have adopted an unacknowledged delete over a rewrite. If no delete explains the read,
+ * it stays unchanged, so that the checkers report it.
  */
 
 import { compareDots, noDot, type Dot } from '../../core/record/dot.ts';
@@ -22,8 +21,8 @@ import {
 } from './history.ts';
 
 /**
- * Fills forgotten deletes into operations, and keeps their order. The deletes may be among the operations of `others`, which
- * have shown nothing to these clients.
+ * Returns the operations in the same order, with such reads attributed to deletes. `others` are operations of other clients: they may
+ * contain the delete, but their results do not count as known versions.
  */
 export function withForgottenDeletes<Kind extends Operation>(
   operations: readonly Kind[],
@@ -68,9 +67,7 @@ export function showsDelete(operation: Operation): boolean {
   return outcome?.kind === 'missing' || (outcome?.kind === 'found' && outcome.version.expiresAtMs > 0);
 }
 
-/**
- * Whether a write may have deleted the key before the read ended, with a stamp that its client was not told.
- */
+/** Whether a write may have deleted the key before the read finished, with a timestamp that its client never learned. */
 function isUnstampedDelete(write: Operation, read: Operation): boolean {
   const endMicros = read.end?.micros ?? Number.POSITIVE_INFINITY;
   return (

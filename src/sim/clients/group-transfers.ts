@@ -1,12 +1,10 @@
 /**
- * Clients that move amounts between the accounts of a bank, through any node. Each transfer changes two
- * accounts and notes itself in a log beside them, in one step. The log sometimes moves to another key, and
- * other keys come, go and expire. The keys of a bank are in one group, in several groups, or outside all
- * groups.
+ * Clients that transfer amounts between the accounts of a bank, through any node. Each transfer is one transaction that updates two
+ * accounts and appends to a log. The log sometimes moves to another key, and other keys are created, deleted and expire. The keys of a bank
+ * are in one key group, in several groups, or in no group.
  *
- * A look at the log and the accounts at one moment tells whether they fit: every account has the amount that
- * follows from the transfers in the log. If they fit, each change took effect exactly once, and clients saw
- * only whole changes.
+ * A read-only transaction on the log and the accounts checks the invariant: every balance follows from the transfers in the log. If it
+ * holds, each transfer took effect exactly once, and no client saw a partial transaction.
  */
 
 import { noPages, PageTree } from '../../core/pages/page-tree.ts';
@@ -44,7 +42,7 @@ const renamedOneIn = 7;
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();
 
-/** A group at one moment. */
+/** A snapshot of a bank. */
 interface Seen {
   readonly dot: Dot;
   readonly list: readonly number[];
@@ -134,7 +132,7 @@ export class TransferClient {
     this.#agreeing = new AgreeingClient(options, random);
   }
 
-  /** Makes a random request to a random group. */
+  /** Makes a random request to a random bank. */
   async step(): Promise<void> {
     const group = this.#random.pick(transferGroups);
     const kind = this.#random.below(8);
@@ -167,7 +165,7 @@ export class TransferClient {
     const outcome = await this.#agreeing.client.call(
       this.#random.pick(this.#options.cluster.nodes),
       async (api) => {
-        // Before the cluster has risen to its level, these keys are in no group.
+        // Before the cluster has raised its compatibility level, these keys are in no group.
         if (!areTogether(api)) return { kind: 'not-sent' } as const;
         const read = await api.readTogether(this.#keysFor(group));
         if (read.kind !== 'read') return read;
@@ -181,14 +179,14 @@ export class TransferClient {
     return true;
   }
 
-  /** Some requests name all their keys in advance, and others ask for them while they run. */
+  /** Some requests name all their keys in advance, and others request keys while they run. */
   #keysFor(group: Group): Pick<ChangeTogetherRequest<never>, 'key' | 'keys'> {
     const keys = wantedKeys(group);
     const count = this.#random.below(2) === 0 ? 0 : this.#random.below(keys.length + 1);
     return { key: keyIn(group, 'log'), keys: keys.slice(0, count) };
   }
 
-  /** Other keys of the group come and go, and some of them expire. */
+  /** Creates and deletes other keys of the group, some with an expiry. */
   async #disturb(group: Group): Promise<void> {
     const key = keyIn(group, `other ${this.#random.below(20)}`);
     const value = encoder.encode('x'.repeat(this.#random.below(100)));
@@ -202,7 +200,7 @@ export class TransferClient {
   }
 }
 
-/** Before the cluster has risen to its level, no key is in a group. */
+/** Before the cluster has raised its compatibility level, no key is in a group. */
 function areTogether(api: NodeApi): boolean {
   return api.groupOf(keyIn('{bank}', 'log')) !== undefined;
 }
@@ -212,7 +210,7 @@ function keyIn(group: Group, name: string): Uint8Array {
   return encoder.encode(isSpread ? `${group} {${name}}` : `${group}${name}`);
 }
 
-/** The keys that each transfer and each look needs. */
+/** The keys that each transfer and each read needs. */
 function wantedKeys(group: Group): readonly Uint8Array[] {
   const names = [...logNames, ...Array.from({ length: accounts }, (_, account) => `account ${account}`)];
   return names.map((name) => keyIn(group, name));
@@ -235,7 +233,7 @@ function amountsAfter(list: readonly number[]): number[] {
 
 function amountIn(held: HeldKeys, group: Group, account: number): number {
   const value = held(keyIn(group, `account ${account}`))?.value;
-  // Every account was there at first.
+  // Every account was created at the start.
   return value === undefined ? 0 : Number(decoder.decode(value));
 }
 

@@ -1,15 +1,14 @@
 /**
- * The operations of clients and their answers, which checkers judge.
+ * The history of client operations and their outcomes, which the checkers verify.
  *
- * An operation without an answer is *maybe*: it may have taken effect, or may do so later. After `not-sent`
- * or a refusal it never will.
+ * An operation without a reply is indeterminate: it may have taken effect, or may do so later. After `not-sent` or a refusal it never will.
  */
 
 import type { NodeId } from '../../core/config.ts';
 import type { Dot } from '../../core/record/dot.ts';
 import type { ReadOutcome, WriteOutcome } from '../../replica/requests/request-outcomes.ts';
 
-/** No answer: `lost` if the node may have received the request, `not-sent` if it did not. */
+/** No reply: `lost` if the node may have received the request, `not-sent` if it did not. */
 export type NoAnswer = { readonly kind: 'lost' } | { readonly kind: 'not-sent' };
 
 interface OperationBase {
@@ -84,7 +83,7 @@ export function mayHaveTakenEffect(operation: WriteOperation): boolean {
   return kind !== 'refused' && kind !== 'not-sent';
 }
 
-/** The version in a read's answer; undefined if it had none. */
+/** The version that a read returned; undefined if it returned none. */
 export function dotRead(operation: Operation): Dot | undefined {
   if (isWrite(operation)) return undefined;
   const outcome = operation.end?.outcome;

@@ -36,7 +36,7 @@ interface Arguments {
   readonly ttl: string;
 }
 
-/** What a request does to one key. */
+/** The effect of a request on one key. */
 type Effect = Pick<MixedOperation, 'kind' | 'seen'> & { readonly isUncertain?: boolean };
 
 interface RedisRequest {
@@ -44,7 +44,7 @@ interface RedisRequest {
   /** What the request may do to its key, and to the other key if it has two. */
   readonly kinds: readonly MixedOperation['kind'][];
   readonly hasTtl?: true;
-  /** What the request did, where its reply tells more than `kinds`. */
+  /** What the request did, if its reply reveals more than `kinds`. */
   readonly effects?: (reply: unknown) => readonly Effect[];
 }
 
@@ -139,7 +139,7 @@ export interface MixedRequest {
 }
 
 export class MixedClient {
-  /** In the order of their ends. */
+  /** In the order in which they finished. */
   readonly operations: MixedOperation[] = [];
   readonly grants: LockGrant[] = [];
   readonly cluster: MixedCluster;
@@ -149,7 +149,7 @@ export class MixedClient {
     this.cluster = cluster;
   }
 
-  /** Sends a request and records it. Any number may be under way. */
+  /** Sends a request and records it. Any number may be in flight. */
   async send({ name, key, other = key, ttlMs, isSettled }: MixedRequest): Promise<Outcome> {
     const { cluster } = this;
     const id = this.#lastId + 1;
@@ -217,13 +217,13 @@ export class MixedClient {
   }
 }
 
-/** Every error but `UNKNOWN` says that nothing was done. */
+/** Every error but `UNKNOWN` means that nothing was done. */
 function outcomeOf(reply: unknown): Outcome {
   if (typeof reply !== 'object' || reply === null || !('error' in reply)) return 'acknowledged';
   return String(reply.error).startsWith('UNKNOWN') ? 'unknown' : 'refused';
 }
 
-/** A reply that is no list becomes one with an impossible id, which the checker reports. */
+/** A reply that is not a list is recorded as a list with an impossible id, which the checker reports. */
 function saw(kind: Effect['kind'], value: unknown): Effect {
   if (value === null) return { kind, seen: [] };
   const isList = typeof value === 'string' && /^(?:\d+,)+$/.test(value);

@@ -1,9 +1,9 @@
 /**
- * The history of clients that mix plain writes and atomic updates on the same keys. It holds only what clients sent and
- * were told, so the same checkers judge simulated and real nodes.
+ * The history of clients that mix plain writes and atomic updates on the same keys. It holds only what clients sent and received, so the
+ * same checkers judge simulated and real nodes.
  *
- * A value is a list of operation ids. `set` and `replace` begin a list with their own id, and `append` adds its id to the
- * list, or begins one. So every value shows which writes made it. An absent key is the empty list.
+ * A value is a list of operation ids. `set` and `replace` begin a list with their own id, and `append` adds its id to the list, or begins
+ * one. So every value shows which writes made it. An absent key is the empty list.
  */
 
 interface Request {
@@ -24,13 +24,11 @@ export interface MixedOperation extends Request {
   /** Unique in a history, and above 0. */
   readonly id: number;
   readonly kind: PlainKind | AtomicKind;
-  /** The value before the operation, if the answer tells it. */
+  /** The value before the operation, if the reply reveals it. */
   readonly seen?: readonly number[] | undefined;
   /** The TTL that the operation gives its key. */
   readonly ttlMs?: number | undefined;
-  /**
-   * Marks a plain request that need not meet every prepare quorum: hints may have counted, or its `w` or R is too small.
-   */
+  /** Marks a plain request that need not intersect every prepare quorum: hints may have counted, or its `w` or R is too small. */
   readonly isWeak?: boolean | undefined;
   /** Marks a request that began after all hints were delivered and all replicas were equal. */
   readonly isSettled?: boolean | undefined;

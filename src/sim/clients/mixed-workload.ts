@@ -1,8 +1,8 @@
 /**
- * When the mixed workload sends which request (`mixed-client.ts`).
+ * Schedules the requests of the mixed workload (`mixed-client.ts`).
  *
- * A lost write shows only until the next one hides it. So there are many keys with few requests each, and each key draws
- * its own kinds of requests. They come in bursts, some at the same moment and some one after the other.
+ * A lost write is detectable only until the next write hides it. So there are many keys with few requests each, and each key draws its own
+ * kinds of requests. They come in bursts, some at the same moment and some one after the other.
  */
 
 import type { SimRandom } from '../kernel/sim-random.ts';
@@ -18,11 +18,11 @@ const burstsMax = 2;
 const writesPerBurstMax = 2;
 /** Each key has a kind of plain write, a kind of delete, and some further kinds of requests. */
 const furtherKindsMax = 3;
-/** Bounds of the pause between the requests of a burst: round trips of quick and slow networks, and a clock skew. */
+/** Bounds of the pause between the requests of a burst: round trips of fast and slow networks, and a clock skew. */
 const gapsMicros = [1_000, 10_000, 100_000, 1_000_000];
 const lookAfterMicrosMax = 1_000_000;
 const rushMicros = 1_000_000;
-/** Most TTLs outlast the run, like those of sessions. */
+/** Most TTLs outlast the run, like the TTLs of sessions. */
 const longTtlMs = 86_400_000;
 const shortTtlMsMax = 3_000;
 const lockTtlsMs = [100, 300, 1_000];

@@ -1,4 +1,4 @@
-/** An operator who names a group of keys while clients write them (`mini-dynamo settings --groups`). */
+/** A simulated operator who adds a key group while clients write its keys (`mini-dynamo settings --groups`). */
 
 import { errorMessageOf } from '../../core/errors.ts';
 import type { SimRandom } from '../kernel/sim-random.ts';
@@ -12,9 +12,9 @@ export interface GroupNaming {
   readonly world: World;
   readonly cluster: SimCluster;
   readonly random: SimRandom;
-  /** The group is named before this time. */
+  /** The group is added before this time. */
   readonly withinMicros: number;
-  /** Whether other groups begin by themselves, which must happen first. */
+  /** Whether the cluster creates other groups automatically, which must happen first. */
   readonly hasFirst: boolean;
   readonly isOver: () => boolean;
 }

@@ -1,7 +1,4 @@
-/**
- * Clients in one of several regions: some wait until another region has their write, and some change keys in
- * one step.
- */
+/** Clients in one of several regions: some wait until their write is replicated to another region, and some run transactions. */
 
 import type { SimCluster } from '../sim-cluster.ts';
 import type { SimRandom } from '../kernel/sim-random.ts';
@@ -22,7 +19,7 @@ export interface RegionClientsOptions {
 }
 
 export class RegionClients {
-  /** Writes that outlive the loss of their region. */
+  /** Writes that survive the loss of their region. */
   readonly reached = new Set<Operation>();
   readonly #options: RegionClientsOptions;
   readonly #client: SimClient;
@@ -51,7 +48,7 @@ export class RegionClients {
     }
   }
 
-  /** Makes some agreed changes of one key or two, which leave claims and open versions behind. */
+  /** Makes some atomic updates of one or two keys, which leave Paxos promises and write intents behind. */
   async changeKeys(changes: number): Promise<void> {
     const { world, cluster, keys } = this.#options;
     const random = this.#options.random.fork('changes');

@@ -1,9 +1,8 @@
 /**
- * Clients that write one key that keeps siblings, through any node: they add to what they have read, write without
- * reading, and delete.
+ * Clients that write one key that keeps siblings, through any node: they add to what they have read, write without reading, and delete.
  *
- * In the end every acknowledged write must be there, unless a later writer had read it. Writes that an
- * acknowledged write replaced must be gone.
+ * At the end every acknowledged write must be there, unless a later writer had read it. Writes that an acknowledged write replaced must be
+ * gone.
  */
 
 import { errorCodeOf } from '../../core/errors.ts';
@@ -60,7 +59,7 @@ export class SiblingWrites {
     return new SiblingWriter(this.#run, this.#writes, random);
   }
 
-  /** Compares the copies of all owners, and the answer to a client, with the expected ones. */
+  /** Compares the copies of all replicas, and the result of a client's read, with the expected values. */
   async judge(): Promise<BrokenPromise[]> {
     const writes = this.#writes;
     const read = await this.writer(this.#run.world.random.fork('last reader of siblings')).readAll();
@@ -80,13 +79,13 @@ export class SiblingWrites {
     return messages.map((message) => ({ promise: 'siblings-stay', key: keyText, message }));
   }
 
-  /** The writes that each owner holds. */
+  /** The writes that each replica holds. */
   async #held(): Promise<ReadonlyMap<string, readonly number[]>> {
     const held = new Map<string, readonly number[]>();
     for (const { id, api } of this.#run.cluster.nodes) {
       if (api?.placementOf(key).owners.includes(api.id) !== true) continue;
       const record = await api.local.get(key).catch((error: unknown) => {
-        // The record was not read since its disk rotted. By now it is being healed.
+        // The record was not read since it became corrupt. This read triggers its repair.
         if (errorCodeOf(error) === 'RECORD_CORRUPT') return 'damaged' as const;
         throw error;
       });

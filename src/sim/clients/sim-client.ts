@@ -1,9 +1,8 @@
 /**
  * A client of the simulated cluster. Its requests take time to travel, and answers may be lost.
  *
- * Its connection is TCP, so a request is carried out at most once. If the node dies or takes longer than the
- * client waits, the client does not know the outcome. It then closes the connection, which a paused node learns after
- * the request.
+ * Its connection is TCP, so a request is executed at most once. If the node dies or the client times out, the outcome is unknown. The
+ * client then closes the connection; a paused node sees the request first, and then the close.
  */
 
 import type { NodeApi } from '../../replica/node-api.ts';
@@ -22,10 +21,10 @@ const usualPatienceMicros = 8_000_000;
 const travelMicrosMax = 300;
 /** A client notices that its node died within this time. */
 const noticeMicrosMax = 200_000;
-/** If a clock gains or loses more than this during a read, it was set. Drift is less. */
+/** If a clock gains or loses more than this during a read, it has jumped. Drift is smaller. */
 const jumpMs = 10;
 
-/** A request that joins other requests takes the cluster's settings, so it can't have these options. */
+/** Batches the request with other requests. A batched request uses the cluster's settings, so it can't have options of its own. */
 export interface TogetherOption {
   readonly together?: SimGathering | undefined;
 }
@@ -42,7 +41,7 @@ export class SimClient {
     readonly world: World;
     readonly history: History;
     readonly random: SimRandom;
-    /** Time that the client waits for an answer. */
+    /** The client's timeout. */
     readonly patienceMicros?: number | undefined;
   }) {
     this.#world = options.world;

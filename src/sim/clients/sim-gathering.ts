@@ -1,8 +1,7 @@
 /**
- * Gathers requests that reach a node within a short time and hands them over together, as pipelined
- * connections do.
+ * Batches requests that reach a node within a short time, as pipelined connections do.
  *
- * The requests belong to one life of the node. If that life ends, their clients hear nothing.
+ * A batch belongs to one incarnation of the node. If that process dies, the clients get no reply.
  */
 
 import type { NodeApi } from '../../replica/node-api.ts';

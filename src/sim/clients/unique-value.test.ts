@@ -29,7 +29,7 @@ describe('unique values', () => {
     assert.equal(writerOf(value), undefined, '900,001 and 100,001 are 3,125 x 256 apart');
   });
 
-  test('a value that is cut or too long names no writer', () => {
+  test('a value that is truncated or too long names no writer', () => {
     assert.equal(writerOf(uniqueValue(7, 100).subarray(0, 99)), undefined);
     assert.equal(writerOf(new Uint8Array([...uniqueValue(7, 100), 0])), undefined);
     assert.equal(writerOf(new Uint8Array(0)), undefined);

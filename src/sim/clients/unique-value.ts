@@ -9,7 +9,7 @@
  * writer.
  */
 
-/** Shortest value: room for its name. */
+/** Minimum length of a value: enough for its id and length. */
 export const uniqueValueBytesMin = 20;
 
 /** The value that operation `id` writes, `length` bytes long (at least `uniqueValueBytesMin`). */

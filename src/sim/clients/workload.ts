@@ -16,14 +16,14 @@ const aroundExpiryMicros = 20_000;
 /** Longest time that a client waits for an expiry. */
 const expiryWaitMicrosMax = 1_000_000;
 
-/** Shorter than the pauses of nodes. */
+/** Timeouts of impatient clients, shorter than the pauses of nodes. */
 export const impatientMicrosMin = 100_000;
 const impatientMicrosMax = 1_000_000;
 
-/** The greatest number of requests in one pipeline. */
+/** The maximum number of requests in one pipeline. */
 const pipelineMax = 12;
 
-/** The greatest number of requests that all clients together have under way. */
+/** The maximum number of requests that all clients together have in flight. */
 export function requestsAtOnceMax({ clients, pipelinePerMillion }: Workload): number {
   return pipelinePerMillion > 0 ? clients * pipelineMax : clients;
 }
@@ -43,7 +43,7 @@ export async function runWorkload(options: {
   readonly cluster: SimCluster;
   readonly workload: Workload;
   readonly history: History;
-  /** Whether clients give up within a second, and write anew through another node. */
+  /** Whether clients time out within a second, and then write again through another node. */
   readonly areImpatient?: boolean;
 }): Promise<void> {
   const random = options.world.random.fork('workload');

@@ -17,7 +17,7 @@ function sharesOf(keys: number, exponent: number): number[] {
 }
 
 describe('ZipfKeys', () => {
-  test('a key is drawn as often as its rank says', () => {
+  test('a key is drawn with the frequency that its rank implies', () => {
     for (const exponent of [0, 1, 2]) {
       const weights = [1, 2, 3, 4].map((rank) => 1 / rank ** exponent);
       const sum = weights.reduce((total, weight) => total + weight, 0);
@@ -28,7 +28,7 @@ describe('ZipfKeys', () => {
     }
   });
 
-  test('one key is always drawn, and of many even the rarest now and then', () => {
+  test('a single key is always drawn, and among many keys even the rarest is drawn sometimes', () => {
     assert.deepEqual(sharesOf(1, 2), [1]);
     assert.ok(sharesOf(300, 1).every((share) => share > 0));
   });

@@ -7,10 +7,7 @@
 
 import type { SimRandom } from '../kernel/sim-random.ts';
 
-/**
- * The weight of the first key. With the greatest number of keys that a plan may have, the sum of all weights
- * stays below 2^32.
- */
+/** The weight of the first key. With the maximum number of keys that a plan may have, the sum of all weights stays below 2^32. */
 const firstWeight = 1 << 14;
 
 export class ZipfKeys {

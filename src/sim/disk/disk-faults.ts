@@ -80,7 +80,7 @@ export class DiskFaults {
   }
 }
 
-/** The code under which an operation fails. */
+/** The error code of a failed operation. */
 export function failureCodeOf(operation: DiskOperation): ErrorCode {
   switch (operation) {
     case 'read':

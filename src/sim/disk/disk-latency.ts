@@ -10,7 +10,7 @@ export interface DiskLatency {
   readonly syncMicrosMax: number;
 }
 
-/** Similar to measured disks: 0.2 to 0.4 ms for a sync, sometimes more. */
+/** Similar to measured disks: 0.2 to 0.4 ms for an fsync, sometimes more. */
 export const ordinaryDisk: DiskLatency = {
   operationMicrosMax: 120,
   syncMicrosMin: 150,

@@ -43,7 +43,7 @@ export class PagedBytes {
     this.#length = Math.max(this.#length, position + bytes.length);
   }
 
-  /** Cuts or extends with zeros. */
+  /** Truncates, or extends with zeros. */
   truncate(length: number): void {
     if (length < this.#length) {
       const offset = length % pageBytes;

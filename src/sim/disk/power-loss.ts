@@ -1,6 +1,5 @@
 /**
- * The possible losses of a power cut, noted before it happens. The simulated disk knows since when the log
- * had unsynced data.
+ * Records which data a power loss may destroy, just before it happens. The simulated disk knows since when the log has had unsynced data.
  */
 
 import type { NodeId } from '../../core/config.ts';

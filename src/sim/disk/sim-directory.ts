@@ -1,9 +1,9 @@
 /**
- * A simulated folder, with its entries as processes see them and as a power cut leaves them.
+ * A simulated folder. It tracks both the entries that processes see and the entries that survive a power loss.
  *
- * When an entry is created, renamed, linked or removed, the change is durable after a sync of the folder.
- * Before that it may be lost or kept. A rename within one folder is atomic. A rename between two folders is
- * two changes, each durable with its own folder, because POSIX promises no more.
+ * When an entry is created, renamed, linked or removed, the change is durable after an fsync of the folder. Before that it may be lost or
+ * kept. A rename within one folder is atomic. A rename between two folders is two changes, each durable with its own folder, because POSIX
+ * guarantees no more.
  */
 
 import type { Random } from '../../ports/random.ts';
@@ -22,7 +22,7 @@ export class SimDirectory {
   #entries = new Map<string, SimEntry>();
   readonly #durable = new Map<string, SimEntry>();
   #unsynced: EntryChange[] = [];
-  /** How many changes have left the front of `#unsynced`. This keeps the mark of a sync valid. */
+  /** How many changes have left the front of `#unsynced`. This keeps the mark of an fsync valid. */
   #settled = 0;
 
   get(name: string): SimEntry | undefined {
@@ -50,7 +50,7 @@ export class SimDirectory {
     this.#change({ unset: from, set: { name: to, entry } });
   }
 
-  /** The mark of the latest change, for a sync that begins now. */
+  /** The mark of the latest change, for an fsync that begins now. */
   syncMark(): number {
     return this.#settled + this.#unsynced.length;
   }
@@ -60,10 +60,7 @@ export class SimDirectory {
     for (const change of this.#take(mark)) applyTo(this.#durable, change);
   }
 
-  /**
-   * Copies the durable content of this folder and all below it. `copied` keeps several names of one file
-   * together.
-   */
+  /** Copies the durable content of this folder and all below it. `copied` preserves hard links. */
   durableCopy(copied: Map<SimEntry, SimEntry>): SimDirectory {
     const copy = new SimDirectory();
     for (const [name, entry] of this.#durable) {

@@ -1,8 +1,7 @@
 /**
- * A simulated disk as one life of a node sees it, until the crash that ends it.
+ * A simulated disk as one incarnation of a node sees it, until the next crash.
  *
- * Every operation takes effect when it completes. After a kill, operations under way never settle, and later
- * ones reject.
+ * Every operation takes effect when it completes. After a kill, operations in flight never settle, and later operations reject.
  */
 
 import { StoreError } from '../../core/errors.ts';
@@ -20,7 +19,7 @@ export interface DiskSessionParts {
   readonly afterDeath: 'reject' | 'hang';
   /** How many more bytes fit on the disk. */
   readonly roomBytes: () => number;
-  /** Whether the sync of a file succeeds without making anything durable. */
+  /** Whether the fsync of a file succeeds without making anything durable. */
   readonly syncLies: (path: string) => boolean;
   /** Counts the operation and returns its planned failure, if any. May kill this session. */
   readonly admit: (operation: DiskOperation, path: string) => InjectedFailure | undefined;

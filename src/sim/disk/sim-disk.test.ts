@@ -76,7 +76,7 @@ describe('SimDisk', () => {
     assert.deepEqual(disk.readNow('a'), abc);
   });
 
-  test('a killed process leaves its unsynced writes to the operating system, which a power cut takes', async () => {
+  test('unsynced writes survive a killed process, but not a power loss', async () => {
     const disk = new SimDisk();
     const file = await createDurably(disk, 'a', abc);
     await file.write([abc], 3);
@@ -96,7 +96,7 @@ describe('SimDisk', () => {
     assert.equal(disk.readNow('a')?.length, 3);
   });
 
-  test('a torn crash keeps every byte or the old content, never other bytes', async () => {
+  test('a torn crash leaves each byte either new or old, never other bytes', async () => {
     const lengths = new Set<number>();
     for (let seed = 0; seed < 200; seed++) {
       const disk = new SimDisk({ random: dice(seed) });
@@ -116,7 +116,7 @@ describe('SimDisk', () => {
     );
   });
 
-  test('files, locks and sessions of before a crash are dead', async () => {
+  test('files, locks and sessions from before a crash are unusable', async () => {
     const disk = new SimDisk();
     const session = disk.session();
     const file = await createDurably(disk, 'a', abc);
@@ -131,7 +131,7 @@ describe('SimDisk', () => {
     await disk.lock();
   });
 
-  test('an operation under way at the crash never settles', async () => {
+  test('an operation in flight at the crash never settles', async () => {
     const disk = new SimDisk();
     let settled = false;
     const file = await disk.open('a', 'create');
@@ -144,7 +144,7 @@ describe('SimDisk', () => {
     assert.equal(settled, false);
   });
 
-  test('the hook can put out the power before any operation', async () => {
+  test('the hook can cut the power before any operation', async () => {
     const disk = new SimDisk();
     disk.beforeOperation = (operation) => {
       if (operation === 'sync') throw new SimulatedCrash();
@@ -154,7 +154,7 @@ describe('SimDisk', () => {
     assert.deepEqual(disk.paths(), []);
   });
 
-  test('a failed sync is never made good by a later one', async () => {
+  test('a later fsync does not make the data of a failed fsync durable', async () => {
     const disk = new SimDisk();
     const file = await createDurably(disk, 'a', abc);
     await file.write([abc], 3);
@@ -166,7 +166,7 @@ describe('SimDisk', () => {
     assert.equal(disk.readNow('a')?.length, 3);
   });
 
-  test('a full disk takes part of a write and says so, until there is room', async () => {
+  test('a full disk accepts part of a write and reports DISK_FULL, until there is space', async () => {
     const disk = new SimDisk({ capacityBytes: 4 });
     const file = await createDurably(disk, 'a', abc);
     await assert.rejects(file.write([abc], 3), rejectsWith('DISK_FULL'));
@@ -177,7 +177,7 @@ describe('SimDisk', () => {
     assert.equal(disk.usedBytes, 6);
   });
 
-  test('planned faults hit the named operation and path so many times', async () => {
+  test('planned faults hit the named operation and path the given number of times', async () => {
     const disk = new SimDisk();
     const a = await createDurably(disk, 'a', abc);
     const b = await createDurably(disk, 'b', abc);
@@ -189,7 +189,7 @@ describe('SimDisk', () => {
     await b.write([abc], 3);
   });
 
-  test('a sync that lies succeeds and makes nothing durable, until an honest one does', async () => {
+  test('a lying fsync succeeds but makes nothing durable, until an honest fsync follows', async () => {
     const disk = new SimDisk();
     const file = await createDurably(disk, 'a', abc);
     disk.lyingFolder = '';
@@ -203,7 +203,7 @@ describe('SimDisk', () => {
     assert.equal(disk.readNow('a')?.length, 6);
   });
 
-  test('it is known since when something is not durable, also after a failed sync has given it up', async () => {
+  test('the disk knows since when data is not durable, also after a failed fsync', async () => {
     let nowMicros = 0;
     const disk = new SimDisk({ nowMicros: () => nowMicros });
     await disk.makeDirectory('log');
@@ -235,7 +235,7 @@ describe('SimDisk', () => {
     assert.deepEqual(disk.paths(), ['backup/a']);
   });
 
-  test('a snapshot holds what a power cut would leave, and a disk set back to it holds that durably', async () => {
+  test('a snapshot holds the durable data, and a disk rolled back to it holds that data durably', async () => {
     const disk = new SimDisk();
     const file = await createDurably(disk, 'a', abc);
     await disk.makeDirectory('backup');
@@ -261,7 +261,7 @@ describe('SimDisk', () => {
     assert.deepEqual(disk.paths(), []);
   });
 
-  test('damage is written and durable at once', async () => {
+  test('injected corruption is visible and durable immediately', async () => {
     const disk = new SimDisk();
     disk.writeNow('segments/1', abc);
     disk.corrupt('segments/1', 1, 0xff);

@@ -1,12 +1,11 @@
 /**
- * A disk in memory that keeps exactly POSIX's promises. Bytes are durable after a sync of the file, names
- * after a sync of the folder, and a crash takes or tears the rest.
+ * An in-memory disk that gives exactly POSIX's guarantees. Bytes are durable after an fsync of the file, names after an fsync of the
+ * folder, and a crash drops or tears the rest.
  *
- * A write becomes visible and pending when it completes, not when it is requested. This exposes code that
- * syncs or reads without awaiting its write. After `crash` all earlier files, locks and operations are dead:
- * operations under way never settle, and later ones reject with `STORE_CLOSED`. Code that may still run after
- * the crash, such as another flow of the same node, must use a `session()`, which dies as a whole. The disk
- * itself always acts for the next process.
+ * A write becomes visible, though not durable, when it completes, not when it is requested. This exposes code that fsyncs or reads without
+ * awaiting its write. After `crash` all earlier files, locks and operations are dead: operations in flight never settle, and later
+ * operations reject with `STORE_CLOSED`. Code that may still run after the crash, such as another async task of the same node, must use a
+ * `session()`, which dies as a whole. Calls on the disk itself always go to the newest session.
  *
  * Without `schedule` an operation takes one microtask, so plain tests need no scheduler.
  */
@@ -21,7 +20,7 @@ import type { SimInode, UnsyncedFate } from './sim-inode.ts';
 import { SimNamespace } from './sim-namespace.ts';
 
 export interface SimDiskOptions {
-  /** Draws the remains of a tearing crash. Without it, `tear` is refused. */
+  /** Decides which unsynced data survives a torn crash. Without it, `tear` is refused. */
   readonly random?: Random;
   /**
    * When all files together exceed this number of bytes, writes fail with `DISK_FULL`. By default there is no
@@ -33,8 +32,7 @@ export interface SimDiskOptions {
    */
   readonly schedule?: (operation: DiskOperation, bytes: number, complete: () => void) => void;
   /**
-   * How calls from before a crash end. `reject` (default) shows a test its mistake, and `hang` does what
-   * happens to a dead process.
+   * What happens to calls on a session after its crash. `reject` (default) shows a test its mistake, and `hang` imitates a dead process.
    */
   readonly afterDeath?: 'reject' | 'hang';
   /** Called for each operation as it takes effect, for a trace. */
@@ -59,9 +57,7 @@ export class SimDisk implements Disk {
   capacityBytes: number;
   /** Called before every operation; `index` counts from 0 over the life of the disk. */
   beforeOperation: BeforeOperation | undefined;
-  /**
-   * Syncs of files below this folder succeed but make nothing durable, as on some drives; '' for all files.
-   */
+  /** Fsyncs of files below this folder succeed but make nothing durable, as on some drives; '' for all files. */
   lyingFolder: string | undefined;
   /** The fate of unsynced data when `beforeOperation` throws `SimulatedCrash`. */
   crashFate: UnsyncedFate = 'lose';
@@ -84,7 +80,7 @@ export class SimDisk implements Disk {
     return this.#operations;
   }
 
-  /** Bytes of all files. A file with several names counts once, and a removed one counts while it is open. */
+  /** Bytes of all files. A file with several names counts once, and a removed file counts while it is open. */
   get usedBytes(): number {
     return this.#namespace.usedBytes(this.#session.openFiles);
   }
@@ -112,7 +108,7 @@ export class SimDisk implements Disk {
     for (const wake of this.#crashWaiters.splice(0)) wake();
   }
 
-  /** The data that a power cut would leave now. */
+  /** The data that would survive a power loss now. */
   snapshot(): DiskSnapshot {
     return this.#namespace.root.durableCopy(new Map()) as DiskSnapshot;
   }
@@ -145,7 +141,7 @@ export class SimDisk implements Disk {
     return this.#namespace.file(path)?.written.toBytes();
   }
 
-  /** The file's content that a power cut would leave now. */
+  /** The file's content that would survive a power loss now. */
   readDurable(path: string): Uint8Array | undefined {
     return this.#namespace.file(path)?.durable.toBytes();
   }
@@ -180,10 +176,7 @@ export class SimDisk implements Disk {
     this.#existing(path).editBoth((content) => content.truncate(length));
   }
 
-  /**
-   * The time before which all writes below a folder, to files with this ending, are durable; undefined if all
-   * writes are durable.
-   */
+  /** The time before which all writes below a folder, to files with this suffix, are durable; undefined if all writes are durable. */
   unsyncedSinceMicros(folder: string, ending = ''): number | undefined {
     return this.#namespace.unsyncedSinceMicros(folder, ending);
   }

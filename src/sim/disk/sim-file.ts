@@ -19,13 +19,13 @@ export interface DiskStep<Result> {
   readonly failed?: (failure: InjectedFailure) => void;
 }
 
-/** The disk of a file, until the crash that ends it. */
+/** The disk session that a file belongs to, until the next crash. */
 export interface FileSession {
   readonly isAlive: boolean;
   /** How many more bytes fit on the disk. */
   readonly roomBytes: number;
   isShared(inode: SimInode): boolean;
-  /** Whether the sync of a file succeeds without making anything durable. */
+  /** Whether the fsync of a file succeeds without making anything durable. */
   syncLies(path: string): boolean;
   perform<Result>(step: DiskStep<Result>): Promise<Result>;
   performSync<Result>(step: DiskStep<Result>): Result;

@@ -1,20 +1,19 @@
 /**
- * The content of a simulated file, twice: as written, which reads see, and as durable, which a power cut
- * leaves. The list of writes in between is kept too.
+ * The content of a simulated file in two states: written, which reads see, and durable, which survives a power loss. The writes that
+ * separate the two states are kept in a list.
  *
- * A sync makes durable exactly the writes that had completed when it was requested. After a failed sync those
- * writes are forsaken: reads still see them, but no later sync makes them durable. Page caches behave like
- * this (Rebello et al., "Can Applications Recover from fsync Failures?", 2020). A power cut may leave any
- * subset of the unsynced writes, each torn at any byte, or only the greater length with zeros inside. Each
- * write has its time, so a checker knows which writes a power cut could take.
+ * An fsync makes durable exactly the writes that had completed when it was requested. After a failed fsync those writes are abandoned:
+ * reads still see them, but no later fsync makes them durable. Page caches behave like this (Rebello et al., "Can Applications Recover from
+ * fsync Failures?", 2020). A power loss may leave any subset of the unsynced writes, each torn at any byte, or only the new file length,
+ * filled with zeros. Each write has its time, so a checker knows which writes a power loss could destroy.
  */
 
 import type { Random } from '../../ports/random.ts';
 import { PagedBytes } from './paged-bytes.ts';
 
 /**
- * The fate of unsynced data in a crash. `lose` drops all of it and `tear` leaves a random part. `keep` leaves all: only the
- * process died, and the operating system still has the data, but a later power cut may take it.
+ * The fate of unsynced data in a crash. `lose` drops all of it and `tear` leaves a random part. `keep` leaves all: only the process died,
+ * and the operating system still has the data, but a later power loss may destroy it.
  */
 export type UnsyncedFate = 'lose' | 'tear' | 'keep';
 
@@ -34,14 +33,11 @@ export class SimInode {
   readonly written = new PagedBytes();
   readonly durable = new PagedBytes();
   #unsynced: Change[] = [];
-  /**
-   * How many changes have left the front of `#unsynced`. This keeps the mark of a sync valid while others
-   * finish.
-   */
+  /** How many changes have left the front of `#unsynced`. This keeps the mark of an fsync valid while other fsyncs finish. */
   #settled = 0;
   readonly #inFlight = new Set<WriteInFlight>();
   readonly #nowMicros: () => number;
-  /** Time of the first write that was lost to a failed sync. */
+  /** Time of the first write that was lost to a failed fsync. */
   #forsakenSinceMicros: number | undefined;
 
   constructor(nowMicros: () => number = () => 0) {
@@ -68,7 +64,7 @@ export class SimInode {
     this.#unsynced.push({ kind: 'truncate', length, atMicros: this.#nowMicros() });
   }
 
-  /** The mark of the latest change, for a sync that begins now. */
+  /** The mark of the latest change, for an fsync that begins now. */
   syncMark(): number {
     return this.#settled + this.#unsynced.length;
   }
@@ -78,7 +74,7 @@ export class SimInode {
     for (const change of this.#take(mark)) applyTo(this.durable, change);
   }
 
-  /** After a failed sync the changes up to the mark stay readable but never become durable. */
+  /** After a failed fsync the changes up to the mark stay readable but never become durable. */
   forsakeTo(mark: number): void {
     const first = this.#take(mark)[0];
     this.#forsakenSinceMicros ??= first?.atMicros;
@@ -104,7 +100,7 @@ export class SimInode {
     return copy;
   }
 
-  /** Runs `edit` on both contents, for damage and test set-up that needs no sync. */
+  /** Runs `edit` on both contents, to inject corruption or set up a test without an fsync. */
   editBoth(edit: (content: PagedBytes) => void): void {
     edit(this.written);
     edit(this.durable);
@@ -124,7 +120,7 @@ export class SimInode {
   }
 }
 
-/** Applies no change, the first few in order, or any subset, by chance. */
+/** Randomly applies no change, a prefix of the changes, or any subset. */
 function tear(content: PagedBytes, changes: readonly Change[], random: Random): void {
   const manner = random.below(3);
   if (manner === 0) return;

@@ -1,6 +1,4 @@
-/**
- * The tree of names of a simulated disk, from a root that always exists.
- */
+/** The directory tree of a simulated disk. Its root always exists. */
 
 import { StoreError } from '../../core/errors.ts';
 import { SimDirectory, type SimEntry } from './sim-directory.ts';
@@ -83,7 +81,7 @@ export class SimNamespace {
     return folder;
   }
 
-  /** Time of the first write that is not durable yet, among the files below a folder with this ending; undefined without any. */
+  /** Time of the first write that is not durable yet, among the files with this suffix below a folder; undefined if there is none. */
   unsyncedSinceMicros(folder: string, ending: string): number | undefined {
     let since: number | undefined;
     walk(this.root, '', (path, inode) => {

@@ -28,14 +28,14 @@ describe('withAlarm', () => {
     });
   }
 
-  test('dates of given times can be made', () => {
+  test('a Date can be created from a given time', () => {
     assert.equal(
       withAlarm(() => new Date(0).toISOString()),
       '1970-01-01T00:00:00.000Z',
     );
   });
 
-  test('the real world comes back after a simulation that threw', () => {
+  test('the real clocks and timers are restored after a simulation that threw', () => {
     assert.throws(() => withAlarm(() => assert.fail('broken')), /broken/);
     assert.ok(Date.now() > 0);
   });

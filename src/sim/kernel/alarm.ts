@@ -1,8 +1,8 @@
 /**
- * Stops simulated code that uses the real world.
+ * Detects simulated code that uses a source of nondeterminism.
  *
- * While `body` runs, the real clocks, randomness, timers and `fetch` throw; afterwards they work again. A
- * simulation that used one of them could not be repeated. The clocks of Lua scripts are frozen, so a script never pauses.
+ * While `body` runs, the real clocks, randomness, timers and `fetch` throw; afterwards they work again. A simulation that used one of them
+ * could not be repeated. The clocks of Lua scripts are frozen, so a script never pauses.
  */
 
 import { StoreError } from '../../core/errors.ts';
@@ -10,7 +10,7 @@ import { stepClock } from '../../frontends/redis/long-step.ts';
 
 type Restore = () => void;
 
-/** Runs `body` without access to the real world. */
+/** Runs `body` without access to real clocks, randomness, timers and `fetch`. */
 export function withAlarm<Result>(body: () => Result): Result {
   const restore = armAlarm();
   try {
@@ -20,7 +20,7 @@ export function withAlarm<Result>(body: () => Result): Result {
   }
 }
 
-/** Takes the real world away, until the returned function is called. */
+/** Disables real clocks, randomness, timers and `fetch` until the returned function is called. */
 export function armAlarm(): Restore {
   const restores = [
     ...globalNames.map((name) => replace(globalThis, name, forbidden(name))),
@@ -50,7 +50,7 @@ function methods(): [path: string, holder: object, name: string][] {
 
 function forbidden(name: string): () => never {
   return () => {
-    const instead = 'use a port, or in a story the time and chance of its cluster: sleep, nowMs and random';
+    const instead = 'use a port, or in a story the cluster's sleep, nowMs and random';
     throw new StoreError('INTERNAL', `${name} was called inside a simulation: ${instead}`);
   };
 }

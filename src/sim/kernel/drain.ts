@@ -1,10 +1,10 @@
 /**
  * Runs all pending microtasks now, synchronously, so that a whole simulation is one call.
  *
- * `process._tickCallback` does this on every Node so far, including the `process.nextTick` queue and unhandled rejections, but it
- * is undocumented. So `provenDrain` checks at every start that a chain of 40 awaits really drains, and else uses V8's
- * `%PerformMicrotaskCheckpoint`. Neither works inside a microtask, so a simulation must start from a macrotask (`inMacrotask`).
- * In this folder, only this file depends on Node.
+ * `process._tickCallback` does this on every Node so far, including the `process.nextTick` queue and unhandled rejections, but it is
+ * undocumented. So `provenDrain` checks at every start that a chain of 40 awaits really drains, and otherwise uses V8's
+ * `%PerformMicrotaskCheckpoint`. Neither works inside a microtask, so a simulation must start from a macrotask (`inMacrotask`). In this
+ * folder, only this file depends on Node.
  */
 
 import { setFlagsFromString } from 'node:v8';
@@ -36,14 +36,14 @@ export function provenDrain(): Drain {
   if (checkpoint !== undefined && drains(checkpoint)) return checkpoint;
   throw new StoreError(
     'INTERNAL',
-    'microtasks can not be drained synchronously here: start the simulation from a macrotask (see inMacrotask), ' +
+    'microtasks cannot be drained synchronously here: start the simulation from a macrotask (see inMacrotask), ' +
       'not from the body of a module or from an async function',
   );
 }
 
 /**
- * Calls `onRejection`, and no other listener, for every unhandled rejection while `body` runs. Rejections are
- * reported inside the drain, and without a listener they would end the process.
+ * Calls `onRejection`, and no other listener, for every unhandled rejection while `body` runs. Rejections are reported inside the drain,
+ * and without a listener they would crash the process.
  */
 export function watchingRejections<Result>(
   onRejection: (reason: unknown) => void,

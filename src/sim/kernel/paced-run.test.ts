@@ -25,19 +25,19 @@ async function playPaced(text: string, seed: number): Promise<{ text: string; tr
 }
 
 for (const name of ['partition', 'power-loss', 'write-back']) {
-  test(`${name}.story is the same history with a viewer as without`, async () => {
+  test(`${name}.story has the same history with a viewer as without`, async () => {
     const text = readFileSync(new URL(`../stories/${name}.story`, import.meta.url), 'utf8');
     assert.deepEqual(await playPaced(text, 7), await inMacrotask(() => playStory(text, 7)));
   });
 }
 
-test('a long sleep and several short ones are the same history', async () => {
+test('one long sleep and several short sleeps give the same history', async () => {
   const cluster = 'cluster 3 n=3 r=2 w=2\nkill n2\n';
   const { traceHash } = await playPaced(`${cluster}sleep 100ms\nsleep 100ms\nsleep 300ms\nput n1 a b\n`, 1);
   assert.equal((await playPaced(`${cluster}sleep 500ms\nput n1 a b\n`, 1)).traceHash, traceHash);
 });
 
-test('the next step comes after all that the last event of a step has set off, with a viewer or without', async () => {
+test("the next step starts after all effects of the previous step's last event, with or without a viewer", async () => {
   const stepsIn = ({ scheduler }: World, order: string[]): (() => Promise<void>)[] => [
     () =>
       new Promise((resolve) => {
@@ -68,7 +68,7 @@ test('the next step comes after all that the last event of a step has set off, w
   assert.deepEqual(watched, alone);
 });
 
-test('a flow that waits for what never comes ends with an error, not for ever', async () => {
+test('a flow that can never finish fails with an error instead of hanging', async () => {
   const run = new PacedRun({ seed: 1, turn });
   const never = (): Promise<never> => new Promise(() => undefined);
   await assert.rejects(run.play(never), /nothing can happen any more/);

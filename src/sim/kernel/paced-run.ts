@@ -1,9 +1,8 @@
 /**
- * Runs a world with a viewer who takes part: one event, then a turn of the real event loop.
+ * Runs a simulation interactively: after each event it yields to the real event loop for one tick.
  *
- * A turn drains all microtasks, which `runWorld` (simulation.ts) does without a turn. No other code changes
- * the world, so the history is the same, at a tenth of the speed. Between two flows virtual time stands
- * still.
+ * A tick drains all microtasks, which `runWorld` (simulation.ts) does synchronously. No other code changes the world, so the history is the
+ * same, at a tenth of the speed. Virtual time does not advance between two calls of `play`.
  */
 
 import { StoreError } from '../../core/errors.ts';
@@ -30,7 +29,7 @@ export class PacedRun {
   async play<Result>(flow: () => Promise<Result>): Promise<Result> {
     let isSettled = false;
     const result = flow().finally(() => (isSettled = true));
-    // The loop below ends when the flow settles, and `await` then passes its error on.
+    // The loop below exits when the flow settles, and `await` then passes its error on.
     result.catch(() => undefined);
     await this.#turn();
     while (!isSettled) {
@@ -46,7 +45,7 @@ export class PacedRun {
     const before = scheduler.events;
     const end = scheduler.run({ until: () => scheduler.events > before, deadlineMicros: virtualMicrosMax });
     if (end === 'done') return;
-    const reason = end === 'deadline' ? 'an hour of virtual time is over' : 'nothing can happen any more';
+    const reason = end === 'deadline' ? 'an hour of virtual time is over' : 'no events are left';
     throw new StoreError('INTERNAL', `the run has ended: ${reason}`);
   }
 }

@@ -1,8 +1,8 @@
 /**
- * The life of one simulated process. Every callback enters the process through here.
+ * One simulated process. Every callback of the process runs through its scope.
  *
- * A kill ends all callbacks, and skips every `finally`. Between two events this is exactly a SIGKILL. During
- * a pause, as in a long garbage collection or under SIGSTOP, callbacks wait, and enter in order afterwards.
+ * A kill drops all callbacks, and skips every `finally`. Between two events this is exactly a SIGKILL. During a pause, as in a long garbage
+ * collection or under SIGSTOP, callbacks wait, and run in order afterwards.
  */
 
 import type { Scheduler } from './scheduler.ts';
@@ -44,7 +44,7 @@ export class ProcessScope {
     this.#isPaused = true;
   }
 
-  /** Lets the waiting callbacks enter one by one, each in its own event. New callbacks wait behind them. */
+  /** Runs the waiting callbacks one by one, each in its own event. New callbacks wait behind them. */
   resume(): void {
     this.#isPaused = false;
     this.#scheduler.after(1, () => this.#enterFirst());

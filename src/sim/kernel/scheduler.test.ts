@@ -19,7 +19,7 @@ function withScheduler<Result>(seed: number, body: (scheduler: Scheduler) => Res
 }
 
 describe('Scheduler', () => {
-  test('events run in the order of virtual time, whenever they were planned', async () => {
+  test('events run in the order of virtual time, whenever they were scheduled', async () => {
     const order = await withScheduler(1, (scheduler) => {
       const random = new SimRandom(7);
       const seen: number[] = [];
@@ -66,7 +66,7 @@ describe('Scheduler', () => {
     assert.deepEqual(log, ['chain of the first event', 'second event']);
   });
 
-  test('a cancelled event does not run, and thousands of them take no room', async () => {
+  test('a cancelled event does not run, and thousands of them take no memory', async () => {
     const ran = await withScheduler(1, (scheduler) => {
       let count = 0;
       for (let index = 0; index < 10_000; index++) {
@@ -83,7 +83,7 @@ describe('Scheduler', () => {
     assert.deepEqual(ran, { count: 10_000, events: 10_000 });
   });
 
-  test('a run ends at its deadline, its condition or its stop, and goes on from there', async () => {
+  test('a run returns at its deadline, its condition or its stop, and can continue from there', async () => {
     await withScheduler(1, (scheduler) => {
       const seen: number[] = [];
       for (const time of [10, 20, 30, 40]) scheduler.at(time, () => seen.push(time));
@@ -97,7 +97,7 @@ describe('Scheduler', () => {
     });
   });
 
-  test('events that follow each other without delay for ever are reported as a livelock', async () => {
+  test('events that follow each other without delay forever are reported as a livelock', async () => {
     await withScheduler(1, (scheduler) => {
       const again = (): void => {
         scheduler.after(0, again);
@@ -107,7 +107,7 @@ describe('Scheduler', () => {
     });
   });
 
-  test('one seed leaves one trace', async () => {
+  test('the same seed gives the same trace', async () => {
     const traceOf = (seed: number): Promise<string> =>
       withScheduler(seed, (scheduler) => {
         const random = new SimRandom(seed);

@@ -1,10 +1,10 @@
 /**
  * The core of a simulation: one queue of events in the order of virtual time.
  *
- * A run is one synchronous call. It takes the earliest event, runs it, drains all microtasks, and continues with the next. No
- * other code runs in between, so one seed is one history. Events of the same microsecond run in an order drawn from the seed. If
- * the queue is empty before the work is done, that is a deadlock, and the caller is told. Technique: FoundationDB (Zhou et al.
- * 2021), TigerBeetle's VOPR.
+ * A run is one synchronous call. It takes the earliest event, runs it, drains all microtasks, and continues with the next. No other code
+ * runs in between, so a seed determines the history. Events of the same microsecond run in an order drawn from the seed. If the queue is
+ * empty before the work is done, that is a deadlock, and the caller is told. Technique: FoundationDB (Zhou et al. 2021), TigerBeetle's
+ * VOPR.
  */
 
 import { StoreError } from '../../core/errors.ts';

@@ -1,8 +1,8 @@
 /**
  * The clock of one node under virtual time. It may start wrong, drift, and be set forwards or backwards.
  *
- * The hardware clock outlives the process, but timers do not: they belong to one life and never fire after
- * it. Timers run on the drifting monotonic clock, as on a real machine.
+ * The hardware clock outlives the process, but timers do not: they belong to one incarnation and never fire after it. Timers run on the
+ * drifting monotonic clock, as on a real machine.
  */
 
 import type { CancelTimer, Clock } from '../../ports/clock.ts';
@@ -15,7 +15,7 @@ export const simulationStartWallMs = 1_893_456_000_000;
 
 /** A timer fires up to this late, as real timers do. */
 const timerLatenessMicrosMax = 1_000;
-/** The longest turn of the event loop while nothing delays it. */
+/** Maximum duration of an event-loop tick without other delays. */
 const turnMicrosMax = 40;
 
 /** The clock hardware of a machine. */
@@ -41,7 +41,7 @@ export class SimClockHardware {
     this.#offsetMs += byMs;
   }
 
-  /** Sets how far the wall clock is ahead of this machine's count of time. */
+  /** Sets how far the wall clock is ahead of this machine's monotonic clock. */
   setOffset(offsetMs: number): void {
     this.#offsetMs = offsetMs;
   }
@@ -62,13 +62,13 @@ export class SimClockHardware {
   }
 }
 
-/** The clock as one life of a node sees it. */
+/** The clock as one incarnation of a node sees it. */
 export class SimClock implements Clock {
   readonly #hardware: SimClockHardware;
   readonly #scheduler: Scheduler;
   readonly #random: SimRandom;
   readonly #scope: ProcessScope;
-  /** When the latest requested turn is due. The next one comes after it. */
+  /** When the latest requested tick is due. The next tick comes after it. */
   #lastTurnMicros = 0;
   /** The cancel functions of timers that have neither fired nor been cancelled. */
   readonly #timers = new Set<CancelTimer>();
@@ -109,7 +109,7 @@ export class SimClock implements Clock {
     const delayMicros = this.#hardware.trueMicros(Math.max(0, delayMs) * 1000 + 1) + latenessMicros;
     const cancel = this.#scheduler.after(delayMicros, () => {
       this.#scope.enter(() => {
-        // A timer that came due during a pause can still be cancelled by a callback that enters before it.
+        // A timer that came due during a pause can still be cancelled by a callback that runs before it.
         if (this.#timers.delete(cancel)) callback();
       });
     });

@@ -8,7 +8,7 @@ function draw(random: SimRandom, count: number): number[] {
 }
 
 describe('SimRandom', () => {
-  test('the sequence of a seed is fixed for ever', () => {
+  test('the sequence of a seed never changes', () => {
     assert.deepEqual(draw(new SimRandom(1), 4), draw(new SimRandom(1), 4));
     assert.deepEqual(draw(new SimRandom(42), 3), [2_241_159_378, 4_120_041_894, 141_946_914]);
   });
@@ -44,7 +44,7 @@ describe('SimRandom', () => {
     assert.ok(draws.some((value) => value > 900));
   });
 
-  test('a chance of nothing never comes and one of all always', () => {
+  test('a probability of 0 is never true, and a probability of 1 is always true', () => {
     const random = new SimRandom(3);
     for (let index = 0; index < 100; index++) {
       assert.equal(random.chance(0), false);

@@ -67,10 +67,7 @@ export class SimRandom implements Random {
     return item;
   }
 
-  /**
-   * A value that is mostly near `from` and seldom near `to`. The range is halved as long as draws say so,
-   * each time with a chance of three in four.
-   */
+  /** A value that is mostly near `from` and seldom near `to`. The range is halved repeatedly, each time with a probability of 3/4. */
   skewed(from: number, to: number): number {
     let span = to - from;
     while (span > 1 && this.below(4) !== 0) span >>>= 1;

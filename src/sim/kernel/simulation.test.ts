@@ -14,14 +14,14 @@ describe('simulate', () => {
     assert.deepEqual([result, virtualMicros], ['done', 1_800_000_000]);
   });
 
-  test('a flow that waits for nothing is a deadlock and is reported', async () => {
+  test('a flow that waits while no event is left is reported as a deadlock', async () => {
     await assert.rejects(
       inMacrotask(() => runWorld({ seed: 1 }, () => new Promise<void>(() => undefined))),
       /stuck at 0 µs: empty/,
     );
   });
 
-  test('an error of the flow ends the run', async () => {
+  test('an error of the flow aborts the run', async () => {
     const run = inMacrotask(() =>
       runWorld({ seed: 1 }, async (world) => {
         await world.sleep(5);
@@ -31,7 +31,7 @@ describe('simulate', () => {
     await assert.rejects(run, /broken flow/);
   });
 
-  test('an unhandled rejection ends the run', async () => {
+  test('an unhandled rejection aborts the run', async () => {
     const run = inMacrotask(() =>
       runWorld({ seed: 1 }, async (world) => {
         void Promise.reject(new Error('forgotten'));
@@ -41,7 +41,7 @@ describe('simulate', () => {
     await assert.rejects(run, /not handled by anyone: forgotten/);
   });
 
-  test('the real clock is out of reach inside, and back afterwards', async () => {
+  test('the real clock is unavailable during a run, and restored afterwards', async () => {
     const run = inMacrotask(() => runWorld({ seed: 1 }, () => Promise.resolve(Date.now())));
     await assert.rejects(run, /Date.now was called inside a simulation/);
     assert.ok(Date.now() > 0);

@@ -1,9 +1,8 @@
 /**
- * One simulated run: a seed, virtual time, and a flow that lives in it.
+ * Runs one simulation: a seed, virtual time, and a flow, which is the async function that drives the scenario.
  *
- * The flow is ordinary async code. The run is one synchronous call that runs the scheduler until the flow has
- * settled. If the queue is empty before that, the flow is in a deadlock, and the run ends with an error. Call
- * it from a macrotask (`inMacrotask`).
+ * The run is one synchronous call that runs the scheduler until the flow has settled. If the queue is empty before that, the flow is
+ * deadlocked, and the run fails with an error. Call it from a macrotask (`inMacrotask`).
  */
 
 import { errorMessageOf, StoreError } from '../../core/errors.ts';
@@ -57,7 +56,7 @@ export function runWorld<Result>(
           const end = scheduler.run({ until, deadlineMicros: virtualMicrosMax });
           if (end !== 'done') {
             const rule =
-              'a run may take an hour of virtual time, and waits for simulated events alone, not for a real file, a ' +
+              'a run may take at most an hour of virtual time, and may wait only for simulated events, not for a real file, a ' +
               'connection, or a promise that nobody settles';
             const place = `the simulation is stuck at ${scheduler.nowMicros} µs: ${end}`;
             throw new StoreError('INTERNAL', `${place}; ${rule}`);

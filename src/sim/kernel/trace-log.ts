@@ -1,9 +1,8 @@
 /**
- * The trace of a run for programs: one JSON line for each thing that happens, in the order of virtual time.
+ * The machine-readable trace of a run: one JSON line for each thing that happens, in the order of virtual time.
  *
- * Every line has `micros` (virtual time), `kind`, and `node` if it concerns one. The other fields depend on
- * the kind. Two runs of one seed and plan write the same bytes. So the traces of two versions of the code
- * show where the versions begin to differ.
+ * Every line has `micros` (virtual time), `kind`, and `node` if it concerns one. The other fields depend on the kind. Two runs of one seed
+ * and plan write the same bytes. So the traces of two versions of the code show where the versions begin to differ.
  */
 
 import type { NodeId } from '../../core/config.ts';
@@ -14,7 +13,7 @@ import type { Message } from '../../protocol/messages.ts';
 import type { Scheduler } from './scheduler.ts';
 
 export type TraceKind =
-  /** `event`: a process `starts`, `serves`, `stops`, `ends` by itself, `exits`, is `killed`, or its disk changes; `text`. */
+  /** `event`: a process `starts`, `serves`, `stops`, `ends` (shuts itself down), `exits`, is `killed`, or its disk changes; `text`. */
   | 'process'
   /** The plan causes a `fault`, with a name from `fault-kinds.ts`. */
   | 'fault'
@@ -25,13 +24,13 @@ export type TraceKind =
   /** A client gets its answer, or gives up: `id`, `operation`, `key`, `outcome`. */
   | 'answer'
   /**
-   * A frame `from` one node `to` another: `what` happened to it, its `bytes`, the `id` of the question, the `request` or `reply`,
-   * and the number of `refused` claims.
+   * A frame `from` one node `to` another: `what` happened to it, its `bytes`, the `id` of the RPC, the `request` or `reply`, and the number
+   * of `refused` claims.
    */
   | 'frame'
   /** A disk `operation` completes: `path`, `position`, `bytes`. */
   | 'disk'
-  /** A record is merged, read, or kept as a hint: `key`, `text`, and the beginning of its `value`. */
+  /** A record is merged, read, or kept as a hint: `key`, `text`, and the prefix of its `value`. */
   | 'store'
   /** A node logs: `level`, `event`, `message`. */
   | 'log';
@@ -39,7 +38,7 @@ export type TraceKind =
 export type TraceFields = Readonly<Record<string, string | number | undefined>>;
 
 const decoder = new TextDecoder();
-/** A trace has only the beginning of longer values. */
+/** A trace has only a prefix of larger values. */
 const valueBytesMax = 64;
 
 export class TraceLog {
@@ -73,7 +72,7 @@ export function keyText(key: Uint8Array): string {
   return decoder.decode(key);
 }
 
-/** The beginning of a value as text for a trace. */
+/** The prefix of a value as text for a trace. */
 export function valueText(value: Uint8Array): string {
   return decoder.decode(value.subarray(0, valueBytesMax));
 }

@@ -1,9 +1,8 @@
 /**
  * The world of one run: virtual time, randomness and listeners.
  *
- * Two loops run it. `simulate` (simulation.ts) is one synchronous call, which needs Node. `PacedRun`
- * (paced-run.ts) lets the real event loop turn after each event, so it also runs in a browser. One seed is
- * the same history in both.
+ * Two loops run it. `simulate` (simulation.ts) is one synchronous call, which needs Node. `PacedRun` (paced-run.ts) yields to the real
+ * event loop after each event, so it also runs in a browser. A seed gives the same history in both.
  */
 
 import type { Narrator } from '../narrator.ts';
@@ -21,19 +20,19 @@ export interface World {
   /** Fork it, so that each concern has its own stream. */
   readonly random: SimRandom;
   readonly sometimes: Sometimes;
-  /** Tells the story of one key, if it was requested. */
+  /** Narrates the events of one key, if requested. */
   readonly narrator: Narrator | undefined;
   /** Writes a trace of everything, if it was requested. */
   readonly traceLog: TraceLog | undefined;
-  /** Another release, which some nodes run beside the present one; usually none. */
+  /** Another release, which some nodes run beside the current release; usually none. */
   readonly otherRelease: OtherRelease | undefined;
   /** Notes an action on the cluster, in the story and in the trace. */
   note(text: string): void;
   /** Resolves after this much virtual time. */
   sleep(micros: number): Promise<void>;
   /**
-   * Resolves before the next event, after all effects of the running one. So the caller's next action has the same result,
-   * whether it has waited for a person in between or not.
+   * Resolves after all effects of the running event, and before the next event. So the caller's next action has the same result whether or
+   * not it waited for a user in between.
    */
   afterEvent(): Promise<void>;
 }
@@ -93,7 +92,7 @@ export class SimulatedWorld implements World {
     return this.#waiting.length > 0;
   }
 
-  /** For the loop, between two events: lets the first flow go on that waits for this. */
+  /** Called by the loop between two events: resumes the first flow that waits in `afterEvent`. */
   endEvent(): void {
     this.#waiting.shift()?.();
   }

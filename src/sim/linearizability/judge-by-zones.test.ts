@@ -15,7 +15,7 @@ function read(id: number, [startMicros, endMicros]: Times, writer?: number): Reg
   return { id, kind: 'read', value: writer === undefined ? undefined : `v${writer}`, startMicros, endMicros };
 }
 
-/** Both judges, which must agree. */
+/** Runs both checkers, which must give the same result. */
 function isLinearizable(operations: readonly RegisterOperation[]): boolean {
   const byZones = judgeByZones(operations).linearizable;
   assert.equal(byZones, isLinearizableBySearch(operations), 'the two judges differ');
@@ -92,7 +92,7 @@ describe('linearizability of a register', () => {
     assert.ok(isLinearizable([...writes, read(3, [25, 30], 2), read(4, [31, 35], 2)]));
   });
 
-  test('a read that goes back is found, and the verdict names both operations', () => {
+  test('detects a stale read, and the verdict names both operations', () => {
     const history = [write(1, [0, 10]), write(2, [20, 40]), read(3, [25, 30], 2), read(4, [31, 35], 1)];
     assert.equal(isLinearizable(history), false);
     const verdict = judgeByZones(history);
@@ -101,12 +101,12 @@ describe('linearizability of a register', () => {
     assert.match(verdict.message, /#3 \(read of “v2”\) had ended before #4 \(read of “v1”\) started/);
   });
 
-  test('a write that loses against one that ended before it started is found', () => {
+  test('detects a write that loses to a write that finished before it started', () => {
     const history = [write(1, [0, 10]), write(2, [20, 30]), read(3, [40, 50], 1)];
     assert.equal(isLinearizable(history), false);
   });
 
-  test('nothing may be read after a write ended, and before it started only nothing', () => {
+  test('a read may not return the empty value after a write finished, and must return it before the write started', () => {
     assert.equal(isLinearizable([write(1, [0, 10]), read(2, [11, 12])]), false);
     assert.equal(isLinearizable([read(2, [0, 5], 1), write(1, [6, 10])]), false);
     assert.equal(isLinearizable([read(2, [0, 5], 1)]), false);
@@ -117,7 +117,7 @@ describe('linearizability of a register', () => {
     assert.ok(isLinearizable([write(1, [0, 10]), read(2, [10, 12])]));
   });
 
-  test('a maybe-write takes effect late, or never, but not twice', () => {
+  test('an indeterminate write takes effect late, or never, but not twice', () => {
     const writes = [write(1, [0, undefined]), write(2, [10, 20])];
     assert.ok(isLinearizable([...writes, read(3, [30, 40], 2)]));
     assert.ok(isLinearizable([...writes, read(3, [30, 40], 2), read(4, [50, 60], 1)]));
@@ -125,7 +125,7 @@ describe('linearizability of a register', () => {
     assert.equal(isLinearizable([...writes, ...again]), false);
   });
 
-  test('a history that is linearizable by construction passes both judges', () => {
+  test('a history that is linearizable by construction passes both checkers', () => {
     fc.assert(
       fc.property(fc.array(drawnOperation, { maxLength: 14 }), (drawn) => {
         assert.ok(isLinearizable(validHistory(drawn)));
@@ -134,7 +134,7 @@ describe('linearizability of a register', () => {
     );
   });
 
-  test('zones and search agree on histories that were tampered with, and condemn many of them', () => {
+  test('zones and search agree on histories that were tampered with, and reject many of them', () => {
     let condemned = 0;
     const mutations = fc.array(mutation, { minLength: 1, maxLength: 4 });
     fc.assert(
@@ -157,7 +157,7 @@ describe('linearizability of a register', () => {
   });
 });
 
-/** A writing client and three reading ones that overlap. Every fifth write is a maybe-write. */
+/** A writing client and three reading ones that overlap. Every fifth write is indeterminate. */
 function longHistory(operations: number): RegisterOperation[] {
   const history: RegisterOperation[] = [];
   let newest = 1;

@@ -1,16 +1,15 @@
 /**
- * Judges in O(n log n) whether a register's history is linearizable, by zones (Gibbons and Korach, "Testing
- * shared memories", SIAM J. Comput. 1997, §4.1).
+ * Checks in O(n log n) whether a register's history is linearizable, using zones (Gibbons and Korach, "Testing shared memories", SIAM J.
+ * Comput. 1997, §4.1).
  *
- * Values are unique, so in any order a write stands together with the reads of its value. They form a
- * *cluster*. The zone of a cluster runs from the earliest end of its operations to their latest start.
- * Cluster A must come before B if some operation of A ended before one of B started, that is, if A's earliest
- * end lies before B's latest start. A history is linearizable exactly if no two clusters must each come
- * before the other, and no read ended before the write of its value started. Longer circles always contain
- * such a pair.
+ * Values are unique, so in any valid order a write is directly followed by the reads of its value. They form a *cluster*. The zone of a
+ * cluster runs from the earliest end of its operations to their latest start. Cluster A must come before B if some operation of A ended
+ * before an operation of B started, that is, if A's earliest end lies before B's latest start. A history is linearizable if and only if no
+ * two clusters must each come before the other, and no read ended before the write of its value started. Longer cycles always contain such
+ * a pair.
  *
- * A maybe-write has no end of its own. Its cluster ends with its first read. Without a read it has no end, so
- * it need not come before anything.
+ * An indeterminate write has no end of its own. Its cluster ends with its first read. Without a read it has no end, so it need not come
+ * before anything.
  */
 
 import type { RegisterOperation, RegisterVerdict } from './register.ts';
@@ -23,7 +22,7 @@ interface Cluster {
   latestStart: { micros: number; operation: RegisterOperation | undefined };
 }
 
-/** Leave out reads without an end, since they show nothing. Throws if two writes have the same value. */
+/** The caller must leave out unfinished reads, since they show nothing. Throws if two writes have the same value. */
 export function judgeByZones(operations: readonly RegisterOperation[]): RegisterVerdict {
   const clusters = clustersOfWrites(operations);
   for (const read of operations) {
@@ -66,10 +65,9 @@ function extend(cluster: Cluster, read: RegisterOperation): void {
 }
 
 /**
- * Looks for two clusters that must each come before the other. The clusters that must come before a given one
- * are the clusters with the earliest ends. Among them only the one with the latest start can cause a
- * conflict. If that is the given cluster itself, its conflict with an earlier one is found when that one is
- * checked.
+ * Looks for two clusters that must each come before the other. The clusters that must precede a cluster C are a prefix of the list sorted
+ * by earliest end. In that prefix only the cluster with the latest start needs checking. If that is C itself, any conflict of C is found
+ * when the other cluster of the pair is checked.
  */
 function judgeClusters(clusters: Cluster[]): RegisterVerdict {
   clusters.sort((left, right) => left.earliestEnd.micros - right.earliestEnd.micros);
@@ -118,7 +116,7 @@ function describeConflict(one: Cluster, other: Cluster): RegisterVerdict {
 
 function zoneName(cluster: Cluster, edge: 'end' | 'start'): string {
   const { operation } = edge === 'end' ? cluster.earliestEnd : cluster.latestStart;
-  if (operation === undefined) return 'the empty beginning';
+  if (operation === undefined) return 'the initial empty value';
   const what = cluster.value === undefined ? 'nothing' : `“${cluster.value}”`;
   return `#${operation.id} (${operation.kind} of ${what})`;
 }

@@ -12,7 +12,7 @@ function problems(history: readonly Operation[], stampsFollowTime = true): strin
 }
 
 describe('the register of a key', () => {
-  test('a write without an answer is known by the value that is read, and may come late', () => {
+  test('a write without a reply is identified by the value that is read, and may take effect late', () => {
     const history = [
       write(1, [0, 10], { kind: 'lost' }),
       write(2, [20, 30], stored(5)),
@@ -30,7 +30,7 @@ describe('the register of a key', () => {
     });
   });
 
-  test('a tombstone needs an unanswered delete at the node that stamped it', () => {
+  test('a tombstone needs an unanswered delete at the node in its dot', () => {
     const lost = write(1, [0, 10], { kind: 'lost' }, 'delete');
     assert.deepEqual(problems([lost, read(2, [20, 30], missing(5))]), []);
     assert.match(problems([lost, read(2, [20, 30], missing(5, 'n3'))])[0] ?? '', /nobody wrote/);
@@ -51,7 +51,7 @@ describe('the register of a key', () => {
     );
   });
 
-  test('an overtaken write breaks the stronger promise only', () => {
+  test('an overtaken write violates only the stronger guarantee', () => {
     const history = [
       write(1, [0, 10], stored(9)),
       write(2, [20, 30], stored(5)),
@@ -73,7 +73,7 @@ describe('the register of a key', () => {
     assert.deepEqual(problems(history, false), []);
   });
 
-  test('a read that goes back breaks the weaker promise too', () => {
+  test('a stale read also violates the weaker guarantee', () => {
     const history = [
       write(1, [0, 10], stored(5)),
       write(2, [20, 60], stored(7)),
@@ -112,7 +112,7 @@ describe('a history as JSON', () => {
     read(4, [40, 50], missing(6)),
   ];
 
-  test('it has one entry an operation, with what was asked and answered', () => {
+  test('it has one entry per operation, with its input and output', () => {
     const parsed: unknown = JSON.parse(historyJson(history));
     const common = { key: 'k', node: 'n1' };
     assert.deepEqual(parsed, {
@@ -159,7 +159,7 @@ describe('a history as JSON', () => {
     });
   });
 
-  test('no client starts an operation before its last one ended, or after one that may still take effect', () => {
+  test('no client starts an operation before its previous operation finished, or after a write that may still take effect', () => {
     const last = read(5, [41, 51], missing(6));
     const clients = (
       JSON.parse(historyJson([...history, last])) as { operations: { client: number }[] }

@@ -1,13 +1,12 @@
 /**
- * The operations on one key, as the history of a register whose values are dots.
+ * Converts the operations on one key to the history of a register whose values are dots.
  *
- * A write is *maybe* if it was answered `unknown` or not at all. If the client never learned its dot, only a
- * read can show it. A put is then recognised by its value. A tombstone that matches no other operation
- * belongs to one of the unanswered deletes at the node in its dot, and starts no earlier than the first of
- * these.
+ * A write is *indeterminate* if its outcome was `unknown` or it got no reply. If the client never learned its dot, only a read can reveal
+ * it. A put is then recognised by its value. A tombstone that matches no other operation belongs to one of the unanswered deletes at the
+ * node in its dot, and starts no earlier than the first of these deletes.
  *
- * A write is *overtaken* if its stamp lies below a version that was acknowledged or read before it started.
- * It loses although it came later. This is the only way in which keys are weaker than registers.
+ * A write is *overtaken* if its timestamp is below a version that was acknowledged or read before the write started. It loses although it
+ * came later. This is the only way in which keys are weaker than registers.
  */
 
 import { compareDots, formatDot, nodeOfActor, type Dot } from '../../core/record/dot.ts';

@@ -1,9 +1,8 @@
 /**
  * The history of one register. Each operation took effect somewhere between its start and its end.
  *
- * No two writes have the same value, so a value names its write. A write without an end is *maybe*: it takes
- * effect at any time after its start, or never. An operation precedes another if it ended before the other
- * started; operations at the same instant are concurrent.
+ * No two writes have the same value, so a value names its write. A write without an end is indeterminate: it takes effect at any time after
+ * its start, or never. An operation precedes another if it ended before the other started; operations at the same instant are concurrent.
  */
 
 export interface RegisterOperation {

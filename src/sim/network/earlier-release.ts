@@ -1,6 +1,6 @@
 /**
- * Tells which cluster records an earlier release can read (`core/ring/cluster-level.ts`). In the simulator the present program plays
- * that release, and would otherwise understand too much.
+ * Determines which cluster records an earlier release can read (`core/ring/cluster-level.ts`). In the simulator the current code plays that
+ * release, and would otherwise accept records that the release cannot read.
  */
 
 import { StoreError } from '../../core/errors.ts';
@@ -8,7 +8,7 @@ import { firstLevel } from '../../core/ring/cluster-level.ts';
 import { headerBytes } from '../../protocol/message-frame.ts';
 import { recordKinds } from '../../protocol/record-messages.ts';
 
-/** The fields of a cluster record that each level added. */
+/** The fields of a cluster record that each compatibility level added. */
 const fieldsByLevel: readonly (readonly string[])[] = [
   ['version', 'founding', 'members', 'owners', 'next'],
   ['level', 'followsFile', 'removed', 'settings'],

@@ -1,10 +1,9 @@
 /**
- * One simulated TCP connection between two lives of two nodes.
+ * One simulated TCP connection between incarnations of two nodes.
  *
- * Each end learns separately that the connection is open or has ended. In between it may send frames that
- * never arrive. The accepting end knows first, as in a real handshake. Before that, each end judges the life
- * at the other end and remembers it, as `platform/handshake.ts` does. If remembering takes time on the disk,
- * the handshake takes as long.
+ * Each end learns separately that the connection is open or closed. In between it may send frames that never arrive. Before the connection
+ * opens, each end checks and stores the incarnation of the other end, as `platform/network/handshake.ts` does. If storing it takes time on
+ * the disk, the handshake takes as long.
  */
 
 import type { NodeId } from '../../core/config.ts';
@@ -35,7 +34,7 @@ export interface ConnectionNetwork {
   forget(connection: SimConnection): void;
 }
 
-/** The life of a node at one end. */
+/** The incarnation of a node at one end of a connection. */
 export interface ConnectedLife {
   readonly id: NodeId;
   readonly self: Introduction;
@@ -64,7 +63,7 @@ export interface ConnectionEnd {
   isOpen: boolean;
   /** When this end learns that the connection is open. */
   opensAtMicros: number;
-  /** When the latest frame toward this end arrives. The next one comes after it. */
+  /** When the latest frame toward this end arrives. The next frame arrives after it. */
   lastArrivalMicros: number;
   /** Frames toward this end that a partition holds back. */
   held: Uint8Array[];
@@ -111,7 +110,7 @@ export class SimConnection {
     return this.touches(one) && this.touches(other) && one !== other;
   }
 
-  /** Shakes hands. The acceptor knows after a full round trip, and the dialer half a round trip later. */
+  /** Runs the handshake. The acceptor opens when the dialer's welcome arrives, and the dialer half a round trip later. */
   establish(): void {
     const [dialer, acceptor] = this.ends;
     const there = (): number => this.#network.delayMicros(dialer.transport.id, acceptor.transport.id);
@@ -125,7 +124,7 @@ export class SimConnection {
     });
   }
 
-  /** Delivers one end's hello after a delay. The other end judges and remembers it, and only then goes on. */
+  /** Delivers one end's hello after a delay. The other end checks and stores it, and only then continues. */
   #introduce(from: ConnectionEnd, to: ConnectionEnd, delayMicros: number, onward: () => void): void {
     const { scheduler } = this.#network;
     scheduler.after(delayMicros, () => {
@@ -210,7 +209,7 @@ export class SimConnection {
     return true;
   }
 
-  /** The partition on the way from `from` has ended, so the frames that it held back arrive. */
+  /** Delivers the frames from `from` that a partition held back, after that partition has healed. */
   releaseHeld(from: NodeId): void {
     for (const end of this.ends) {
       if (end.transport.id === from) continue;
@@ -218,7 +217,7 @@ export class SimConnection {
     }
   }
 
-  /** One end learns that the connection is over. */
+  /** One end learns that the connection is closed. */
   close(end: ConnectionEnd, reason: string): void {
     if (!this.#isEstablished) return this.#fail();
     if (end.isOpen) {
@@ -229,7 +228,7 @@ export class SimConnection {
     if (!this.ends[0].isOpen && !this.ends[1].isOpen) this.#network.forget(this);
   }
 
-  /** The life at one end has ended. The other end does not know yet. */
+  /** The process at one end has died. The other end does not know yet. */
   abandon(transport: ConnectedLife): void {
     this.#isAbandoned = true;
     for (const end of this.ends) {
@@ -272,7 +271,7 @@ export class SimConnection {
     });
   }
 
-  /** Ends a failed handshake; has no effect on an open connection. */
+  /** Aborts a failed handshake; has no effect on an open connection. */
   #fail(): void {
     if (this.#hasFailed || this.#isEstablished) return;
     this.#hasFailed = true;

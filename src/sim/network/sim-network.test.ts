@@ -21,7 +21,7 @@ const a = nodeId('a');
 const b = nodeId('b');
 const second = 1_000_000;
 
-/** Records everything that a node hears. */
+/** Records everything that a node receives. */
 class Listener implements TransportHandler {
   readonly heard: string[] = [];
   readonly numbers: number[] = [];
@@ -121,7 +121,7 @@ describe('SimNetwork', () => {
       assert.deepEqual(other.listener.numbers, [7]);
     }));
 
-  test('a lossy link loses, doubles and reorders', () =>
+  test('a lossy link loses, duplicates and reorders', () =>
     withWorld(
       { lossPerMillion: 100_000, duplicatePerMillion: 100_000, reorderPerMillion: 200_000 },
       (world) => {
@@ -137,7 +137,7 @@ describe('SimNetwork', () => {
       },
     ));
 
-  test('a link may refuse to take a frame, and says so', () =>
+  test('a link may refuse a frame, and `send` reports that', () =>
     withWorld({ refusePerMillion: 500_000 }, (world) => {
       const [one, other] = [world.live(a), world.live(b)];
       world.run(second);
@@ -147,7 +147,7 @@ describe('SimNetwork', () => {
       assert.ok(other.listener.numbers.length > 20 && other.listener.numbers.length < 80);
     }));
 
-  test('a killed peer is noticed at once, and its next life is another incarnation', () =>
+  test('a killed peer is noticed immediately, and restarts as a new incarnation', () =>
     withWorld({}, (world) => {
       const [one, other] = [world.live(a), world.live(b)];
       world.run(second);
@@ -173,7 +173,7 @@ describe('SimNetwork', () => {
       assert.match(one.listener.heard.at(-1) ?? '', /^disconnected b.1: no answer/);
     }));
 
-  test('a machine that comes back quickly replaces the connection that its peer still believes in', () =>
+  test('a machine that restarts quickly replaces the connection that its peer still considers open', () =>
     withWorld({}, (world) => {
       const [one, other] = [world.live(a), world.live(b)];
       world.run(second);
@@ -204,7 +204,7 @@ describe('SimNetwork', () => {
       assert.deepEqual(other.listener.numbers, [77]);
     }));
 
-  test('both sides of a long partition give the connection up and find each other afterwards', () =>
+  test('both sides of a long partition close the connection, and reconnect afterwards', () =>
     withWorld({}, (world) => {
       const [one, other] = [world.live(a), world.live(b)];
       world.run(second);
@@ -231,7 +231,7 @@ describe('SimNetwork', () => {
       assert.equal(one.transport.isConnected(b), true);
     }));
 
-  test('a transport that stops in good order is heard to close', () =>
+  test('peers see the close of a transport that stops cleanly', () =>
     withWorld({}, (world) => {
       const [one, other] = [world.live(a), world.live(b)];
       world.run(second);
@@ -241,7 +241,7 @@ describe('SimNetwork', () => {
       assert.equal(other.transport.send(a, new Uint8Array(1)), false);
     }));
 
-  test('a paused node hears everything after its pause, in order', () =>
+  test('a paused node receives everything after its pause, in order', () =>
     withWorld({}, (world) => {
       const [one, other] = [world.live(a), world.live(b)];
       world.run(second);
@@ -255,7 +255,7 @@ describe('SimNetwork', () => {
       assert.ok(isSorted(other.listener.numbers));
     }));
 
-  test('a frame that is cut arrives nowhere, and both ends lose the connection and find each other again', async () => {
+  test('a truncated frame is never delivered, and both ends lose the connection and reconnect', async () => {
     await inMacrotask(() => {
       const world = new World(healthyLink);
       const [one, other] = [world.live(a), world.live(b)];
@@ -267,7 +267,7 @@ describe('SimNetwork', () => {
       assert.equal(world.network.framesCut, 1);
       for (const { listener } of [one, other]) {
         const [, lost, again] = listener.heard;
-        assert.match(lost ?? '', /^disconnected .* in the midst of a frame/);
+        assert.match(lost ?? '', /^disconnected .* in the middle of a frame/);
         assert.match(again ?? '', /^connected/);
       }
       one.transport.send(b, Uint8Array.of(0, 8));

@@ -1,10 +1,10 @@
 /**
- * The network between simulated nodes: delays, loss, doubling, reordering, partitions.
+ * The network between simulated nodes: delays, loss, duplication, reordering, partitions.
  *
- * Connections behave like TCP. If a peer's process dies, they are reset at once. A partition or a machine
- * without power is noticed only after a silence. Frames in flight are lost when their connection ends. Within
- * a connection frames stay in order unless the link reorders them. A frame is copied when it arrives, so
- * nodes share no memory. If a sender changes a frame after `send`, the receiver sees a damaged frame.
+ * Connections behave like TCP. If a peer's process dies, they are reset at once. A partition or a machine without power is noticed only
+ * after a silence. Frames in flight are lost when their connection ends. Within a connection frames stay in order unless the link reorders
+ * them. A frame is copied when it arrives, so nodes share no memory. If a sender changes a frame after `send`, the receiver sees a damaged
+ * frame.
  */
 
 import type { NodeId } from '../../core/config.ts';
@@ -18,7 +18,7 @@ import { SimTransport, type TransportNetwork } from './sim-transport.ts';
 import type { TraceLog } from '../kernel/trace-log.ts';
 import type { ProcessScope } from '../kernel/process-scope.ts';
 
-/** A silent connection is given up after a time from this range. */
+/** A silent connection is closed after a time from this range. */
 const silenceMicros = { min: 1_000_000, max: 6_000_000 };
 /** The connections of a dead process are reset within this time. */
 const resetMicrosMax = 2_000;
@@ -35,9 +35,9 @@ export class SimNetwork implements ConnectionNetwork, TransportNetwork {
   framesCut = 0;
   readonly narrator: Narrator | undefined;
   readonly traceLog: TraceLog | undefined;
-  /** Called before each frame is taken. It may end the sender's life, and the frame is then lost. */
+  /** Called before each frame is taken. It may crash the sender, and the frame is then lost. */
   beforeSend: ((from: NodeId, frame: Uint8Array) => void) | undefined;
-  /** The nodes to which a new life connects. */
+  /** The nodes to which a new incarnation connects. */
   members: readonly NodeId[];
   readonly #transports = new Map<NodeId, SimTransport>();
   readonly #connections = new Set<SimConnection>();
@@ -60,7 +60,7 @@ export class SimNetwork implements ConnectionNetwork, TransportNetwork {
     this.traceLog = options.traceLog;
   }
 
-  /** Creates the transport for a new life of a node. */
+  /** Creates the transport for a new incarnation of a node. */
   attach(options: {
     readonly self: Introduction;
     readonly scope: ProcessScope;
@@ -69,7 +69,7 @@ export class SimNetwork implements ConnectionNetwork, TransportNetwork {
     readonly peers?: readonly NodeId[];
     /** The cluster record that names the peers; the first by default. */
     readonly record?: SimTransport['record'];
-    /** The latest level of a cluster that this life knows; the latest of this release by default. */
+    /** The latest compatibility level that this incarnation supports; by default the latest level of this release. */
     readonly speaks?: number | undefined;
   }): SimTransport {
     const { id } = options.self;
@@ -84,9 +84,7 @@ export class SimNetwork implements ConnectionNetwork, TransportNetwork {
     return transport;
   }
 
-  /**
-   * A node's life has ended. Its kernel resets the connections (`killed`), or can't any more (`powerLost`).
-   */
+  /** Called when a node's process has died. Its kernel resets the connections (`killed`), or cannot do so (`powerLost`). */
   lifeEnded(id: NodeId, manner: 'killed' | 'powerLost'): void {
     const transport = this.#transports.get(id);
     this.#transports.delete(id);
@@ -103,7 +101,7 @@ export class SimNetwork implements ConnectionNetwork, TransportNetwork {
     return this.#transports.get(id);
   }
 
-  /** Sets the conditions of one direction; undefined restores the general ones. */
+  /** Sets the conditions of one direction; undefined restores the default conditions. */
   setLink(from: NodeId, to: NodeId, conditions: LinkConditions | undefined): void {
     if (conditions === undefined) this.#linkConditions.delete(linkName(from, to));
     else this.#linkConditions.set(linkName(from, to), conditions);
@@ -114,7 +112,7 @@ export class SimNetwork implements ConnectionNetwork, TransportNetwork {
     return this.#linkConditions.get(linkName(from, to)) ?? this.conditions;
   }
 
-  /** Blocks one direction. Its connections are given up after a silence. */
+  /** Blocks one direction. Its connections are closed after a silence. */
   block(from: NodeId, to: NodeId, manner: Blocked = 'drop'): void {
     this.#blocked.set(linkName(from, to), manner);
     for (const connection of this.#connections) {
@@ -132,7 +130,7 @@ export class SimNetwork implements ConnectionNetwork, TransportNetwork {
     }
   }
 
-  /** Ends a partition of these two groups. */
+  /** Heals a partition between these two groups. */
   rejoin(left: readonly NodeId[], right: readonly NodeId[]): void {
     for (const one of left) {
       for (const other of right) {
@@ -149,7 +147,7 @@ export class SimNetwork implements ConnectionNetwork, TransportNetwork {
     }
   }
 
-  /** Ends all partitions and special link conditions, and cancels planned resets. */
+  /** Heals all partitions, removes special link conditions, and cancels planned resets. */
   heal(): void {
     for (const from of this.members) {
       for (const to of this.members) this.unblock(from, to);
@@ -170,7 +168,7 @@ export class SimNetwork implements ConnectionNetwork, TransportNetwork {
     );
   }
 
-  /** Ends the connection of two nodes like a reset: frames in flight are lost. */
+  /** Resets the connection of two nodes: frames in flight are lost. */
   reset(one: NodeId, other: NodeId): void {
     for (const connection of this.#connections) {
       if (connection.links(one, other)) this.#closeSoon(connection, resetMicrosMax, 'reset by the network');
@@ -184,10 +182,10 @@ export class SimNetwork implements ConnectionNetwork, TransportNetwork {
     }
   }
 
-  /** A frame was cut off. Half a frame is no message, so the receiver sees only the reset. */
+  /** A frame was truncated. A partial frame is never delivered, so the receiver sees only the reset. */
   frameCut(connection: SimConnection): void {
     this.framesCut += 1;
-    this.#closeSoon(connection, resetMicrosMax, 'reset in the midst of a frame');
+    this.#closeSoon(connection, resetMicrosMax, 'reset in the middle of a frame');
   }
 
   /** Connections that at least one end believes to be open, or that are being made. */
@@ -205,7 +203,7 @@ export class SimNetwork implements ConnectionNetwork, TransportNetwork {
   /** Tries to connect `from` to a peer; false if the peer does not answer. */
   dial(from: SimTransport, to: NodeId): boolean {
     const target = this.#transports.get(to);
-    // If both nodes dialled at once, they would have two connections. So the second one waits.
+    // If both nodes dialled at once, they would have two connections. So the second dialer waits.
     if (target === undefined || !target.isListening || target.isDialling(from.id)) return false;
     if (this.blockedBetween(from.id, to) !== undefined || this.blockedBetween(to, from.id) !== undefined) {
       return false;

@@ -1,7 +1,4 @@
-/**
- * The `Transport` of one life of a simulated node. It keeps at most one connection to each peer and redials
- * by itself.
- */
+/** The `Transport` of one incarnation of a simulated node. It keeps at most one connection to each peer, and redials automatically. */
 
 import type { NodeId } from '../../core/config.ts';
 import { limits } from '../../core/limits.ts';
@@ -32,7 +29,7 @@ import type { SimRandom } from '../kernel/sim-random.ts';
 export interface TransportNetwork {
   readonly scheduler: Scheduler;
   readonly random: SimRandom;
-  /** Called before each frame is taken. It may end the sender's life, and the frame is then lost. */
+  /** Called before each frame is taken. It may crash the sender, and the frame is then lost. */
   beforeSend: ((from: NodeId, frame: Uint8Array) => void) | undefined;
   /** Tries to connect to a peer; false if the peer doesn't answer. */
   dial(from: SimTransport, to: NodeId): boolean;
@@ -60,7 +57,7 @@ export class SimTransport implements Transport, ConnectedLife {
   #peerIds: readonly NodeId[];
   /** The cluster record that names the peers. */
   record: PeersRecord & Partial<Pick<ClusterRecord, 'founding'>>;
-  /** The latest level of a cluster that this node knows. */
+  /** The latest compatibility level that this node supports. */
   readonly speaks: number;
   readonly #open = new Map<NodeId, OpenPeer>();
   readonly #backoffMicros = new Map<NodeId, number>();
@@ -70,7 +67,7 @@ export class SimTransport implements Transport, ConnectedLife {
   constructor(options: {
     readonly self: Introduction;
     readonly scope: ProcessScope;
-    /** By default, a peer is judged by the lives met since this transport started. */
+    /** By default, a peer is checked against the incarnations seen since this transport started. */
     readonly admission?: Admission;
     readonly network: TransportNetwork;
     readonly peers: readonly NodeId[];
@@ -90,7 +87,7 @@ export class SimTransport implements Transport, ConnectedLife {
     return this.self.id;
   }
 
-  /** True if this life takes part: it has started, and is neither stopped nor dead. */
+  /** True if this transport has started, and is neither stopped nor dead. */
   get isListening(): boolean {
     return this.#handler !== undefined && this.scope.isAlive;
   }
@@ -154,7 +151,7 @@ export class SimTransport implements Transport, ConnectedLife {
     return Promise.resolve();
   }
 
-  /** Whether a peer speaks the level of the cluster. */
+  /** Whether a peer supports the compatibility level of the cluster. */
   canSpeakWith(peer: ConnectedLife): boolean {
     return peer.speaks >= this.record.level;
   }
@@ -189,7 +186,7 @@ export class SimTransport implements Transport, ConnectedLife {
     return this.record.regions?.others.find(({ founding }) => founding === record.founding);
   }
 
-  /** The reason to refuse a peer's life; undefined if it is accepted. */
+  /** The reason to refuse a peer's incarnation; undefined if it is accepted. */
   judge(peer: Introduction): LifeRefusal | undefined {
     return this.#admission.judge(peer, (known) => {
       const open = this.#open.get(peer.id);
@@ -201,26 +198,26 @@ export class SimTransport implements Transport, ConnectedLife {
     });
   }
 
-  /** Remembers the life of a peer; undefined if there is nothing to wait for. */
+  /** Stores the incarnation of a peer; undefined if there is nothing to wait for. */
   remember(peer: Introduction): Promise<void> | undefined {
     return this.#admission.remember(peer);
   }
 
-  /** A peer refuses this life. */
+  /** A peer refuses this incarnation. */
   refusedBy(peer: NodeId, refusal: LifeRefusal): void {
     this.scope.enter(() => {
       if (this.isListening) this.#admission.refusedBy(peer, refusal);
     });
   }
 
-  /** The answer of this node to a node that is not its peer. */
+  /** How this node treats a node that is not its peer. */
   termsFor({ record: { founding } }: ConnectedLife): StrangerTerms {
-    // Transports of tests without a record belong to one cluster.
+    // Test transports without a cluster record all belong to one cluster.
     if (founding === this.record.founding) return { since: this.record.version };
     return strangerTerms(knownRegions(this.record), founding ?? 0);
   }
 
-  /** A peer refuses this node as a stranger. */
+  /** A peer refuses this node as a non-member. */
   unknownTo(peer: NodeId, recordVersion: number): void {
     this.scope.enter(() => {
       if (this.isListening) this.#handler?.onUnknown(peer, recordVersion);
@@ -228,9 +225,8 @@ export class SimTransport implements Transport, ConnectedLife {
   }
 
   /**
-   * Accepts a connection to a peer, whichever end dialled it, and ends an older one to a past life of the
-   * peer. Returns false if this life can't take it: it has ended, is paused and can't shake hands, or has met
-   * a later life of the peer.
+   * Accepts a connection to a peer, whichever end dialled it, and closes any older connection to that peer. Returns false if this process
+   * is dead or paused, or has seen a later incarnation of the peer.
    */
   accept(connection: SimConnection, end: ConnectionEnd, from: ConnectedLife): boolean {
     this.#dialling.delete(from.id);
@@ -256,7 +252,7 @@ export class SimTransport implements Transport, ConnectedLife {
     return true;
   }
 
-  /** A connection ended. A paused process learns of the end later, perhaps after it has a new connection. */
+  /** A connection was closed. A paused process learns of it later, perhaps after it has a new connection. */
   lost(connection: SimConnection, peer: ConnectedLife, reason: string): void {
     this.scope.enter(() => {
       const held = this.#open.get(peer.id);

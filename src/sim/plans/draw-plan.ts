@@ -29,7 +29,7 @@ export function drawPlan(random: SimRandom): SwarmPlan {
       ...defaultTiming,
       requestTimeoutMs: random.pick([200, 500, 2_000]),
       hintRetryMsMax: random.pick([400, 2_000, 10_000]),
-      // Forgetting deletes has its own scenario. The checkers of this scenario need every tombstone.
+      // Purging tombstones has its own scenario. The checkers of this scenario need every tombstone.
       floorMs: dayMs,
       floorLagMs: dayMs,
     },
@@ -52,7 +52,7 @@ export function drawPlan(random: SimRandom): SwarmPlan {
     logTailBytes: random.fork('tail').pick([0, 2_048, 8_192]),
     ...drawUpgrade(random.fork('upgrade')),
   };
-  // The guarantee for mixed writes needs synced writes, the latest level, and disks that are not set back.
+  // The guarantee for mixed writes needs fsynced writes, the latest compatibility level, and disks that are not rolled back.
   const mayMix = durability.mode === 'always' && plan.upgradedAtMicros === undefined && !plan.faults.oldDisks;
   return mayMix && random.fork('mixed keys').below(4) === 0 ? { ...plan, mixedKeys: 18 } : plan;
 }
@@ -61,10 +61,7 @@ function drawUpgrade(random: SimRandom): Pick<SwarmPlan, 'upgradedAtMicros'> {
   return random.below(4) === 0 ? { upgradedAtMicros: random.pick([3_000_000, 15_000_000, 40_000_000]) } : {};
 }
 
-/**
- * Draws the number of machines; usually there are no zones. The draw has its own stream, which keeps known
- * plans the same.
- */
+/** Draws the number of zones; usually there are no zones. The draw has its own stream, which keeps known plans the same. */
 function drawZones(random: SimRandom, nodes: number): number {
   return nodes >= 4 && random.below(3) === 0 ? random.between(2, nodes - 1) : 1;
 }

@@ -14,7 +14,7 @@ interface Draw {
   readonly on: () => boolean;
   /** Like `on`, but false in the quarter of all runs without crashes: there hints alone must make all replicas equal. */
   readonly crash: () => boolean;
-  /** The weaker durability levels make no promise about failed syncs. */
+  /** The weaker durability levels give no guarantee after a failed fsync. */
   readonly canFail: boolean;
   /** Some disks may lose durable data. */
   readonly isFrail: boolean;
@@ -34,15 +34,15 @@ const kinds = {
   tornWrites: ({ on }) => on(),
   partitions: ({ on }) => on(),
   oneWayPartitions: ({ random }) => random.below(4) === 0,
-  /** Single links are much slower than others for a while, so writes reach some owners late. */
+  /** Single links are much slower than others for a while, so writes reach some replicas late. */
   slowLinks: ({ on }) => on(),
   /** All links of one node are slow for a while, like those of an overloaded machine. */
   slowOwners: ({ random }) => random.below(4) === 0,
-  /** Connections end at any time, even halfway through a frame. */
+  /** Connections are reset at any time, even halfway through a frame. */
   resets: ({ on }) => on(),
   pauses: ({ random }) => random.below(4) === 0,
   slowDisks: ({ random }) => random.below(4) === 0,
-  /** Writes and syncs fail now and then. After a failed sync the store ends its process. */
+  /** Writes and fsyncs fail occasionally. After a failed fsync the process exits. */
   diskErrors: ({ crash, on, canFail }) => crash() && on() && canFail,
   /** Reads fail, once or for a while. */
   readErrors: ({ crash, on, canFail }) => crash() && on() && canFail,
@@ -62,7 +62,7 @@ const kinds = {
   oldDisks: ({ isFrail, on }) => isFrail && on(),
   /** Frail nodes come back with an empty disk. */
   emptyDisks: ({ isFrail, on }) => isFrail && on(),
-  /** Syncs of frail nodes succeed but make nothing durable. Only a special plan switches it on. */
+  /** Fsyncs of frail nodes succeed but make nothing durable. Only a special plan switches it on. */
   lyingSyncs: () => false,
 } satisfies Record<string, (draw: Draw) => boolean>;
 

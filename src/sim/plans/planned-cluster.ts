@@ -12,7 +12,7 @@ import type { OpenStore } from '../sim-node.ts';
 import type { World } from '../kernel/simulation.ts';
 import type { SwarmPlan } from './swarm-plan.ts';
 
-/** Trees are deep with a few dozen entries. */
+/** Tiny pages, so that a few dozen entries make a deep tree. */
 export const shortPages: PageLimits = { pageBytesMax: 64, inlineBytesMax: 2 };
 
 /** Creates the nodes `n1` to `n<nodes>`, without starting them. */
@@ -26,9 +26,9 @@ export function plannedCluster(
     letter = 'n',
     network,
   }: Pick<NodeConfig, 'groups' | 'caches'> & {
-    /** The beginning of the names of the nodes. */
+    /** The prefix of the node names. */
     readonly letter?: string;
-    /** The network of another cluster, for clusters that meet. */
+    /** The network of another cluster, for clusters that become regions of each other. */
     readonly network?: SimNetwork;
   } = {},
 ): SimCluster {
@@ -78,6 +78,6 @@ export function plannedMember({ zones }: SwarmPlan, number: number, letter = 'n'
 /** An ordinary member with this name. */
 export function memberNamed(name: string): Member {
   const id: NodeId | undefined = isNodeId(name) ? name : undefined;
-  if (id === undefined) throw new StoreError('INTERNAL', `${name} is no node id`);
+  if (id === undefined) throw new StoreError('INTERNAL', `${name} is not a valid node id`);
   return { id, weight: 1, zone: '' };
 }

@@ -1,4 +1,4 @@
-/** Runs one seed, from its number to its verdict. */
+/** Runs one seed: draws its plan, plays its scenario, and returns the verdict. */
 
 import { crc32 } from '../../core/crc32.ts';
 import { assert, errorMessageOf, isError } from '../../core/errors.ts';
@@ -20,7 +20,7 @@ import type { TraceLog } from '../kernel/trace-log.ts';
 
 export interface SeedVerdict extends ScenarioReport {
   readonly seed: number;
-  /** Empty if the run did not end. */
+  /** Empty if the run did not finish. */
   readonly traceHash: string;
   readonly virtualMicros: number;
   readonly sometimes: Sometimes;
@@ -31,9 +31,9 @@ export interface SeedOptions {
   readonly plan?: SwarmPlan | undefined;
   readonly narrator?: Narrator | undefined;
   readonly traceLog?: TraceLog | undefined;
-  /** Gets all operations of the clients and their answers. */
+  /** Receives all operations of the clients and their answers. */
   readonly history?: History | undefined;
-  /** Another release, which some nodes run instead of the present one. */
+  /** Another release, which some nodes run instead of the current release. */
   readonly otherRelease?: OtherRelease | undefined;
 }
 
@@ -44,7 +44,7 @@ export function planOfSeed(seed: number, scenario?: string): SwarmPlan {
   return (scenario === undefined ? drawScenario(random) : scenarioNamed(scenario)).planFrom(drawn);
 }
 
-/** Runs one seed; call it from a macrotask. An error thrown by the run is a broken promise too. */
+/** Runs one seed; call it from a macrotask. An error thrown by the run is reported as a violated guarantee too. */
 export function judgeSeed(seed: number, options: SeedOptions = {}): SeedVerdict {
   const { narrator, traceLog, otherRelease, history = new History() } = options;
   const plan = options.plan ?? planOfSeed(seed);

@@ -35,7 +35,7 @@ describe('shrinkPlan', () => {
     assert.equal(shrunk.seed, 7 + shrunk.kept, 'the seed that failed last');
   });
 
-  test('every reduction of any plan is smaller: shrinking comes to an end', async () => {
+  test('every reduction of any plan is smaller, so shrinking terminates', async () => {
     for (let seed = 1; seed <= 50; seed++) {
       const shrunk = await shrinkWhile(planOfSeed(seed), () => true);
       assert.deepEqual(reductionsOf(shrunk.plan), []);
@@ -43,7 +43,7 @@ describe('shrinkPlan', () => {
     }
   });
 
-  test('quorums go on to overlap with fewer nodes', () => {
+  test('quorums still overlap with fewer nodes', () => {
     for (let seed = 1; seed <= 50; seed++) {
       for (const { plan } of reductionsOf(planOfSeed(seed))) {
         const { n, r, w } = plan.quorum;
@@ -52,7 +52,7 @@ describe('shrinkPlan', () => {
     }
   });
 
-  test('a plan of which nothing can be spared stays as it is, also when time is up', async () => {
+  test('a plan stays unchanged if it cannot be reduced, or if time is up', async () => {
     const plan = planOfSeed(14);
     const kept = await shrinkWhile(plan, never);
     assert.deepEqual([kept.plan, kept.seed], [plan, 7]);

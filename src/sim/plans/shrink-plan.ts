@@ -1,10 +1,9 @@
 /**
- * Finds a smaller plan that still breaks a promise.
+ * Finds a smaller plan that still violates a guarantee.
  *
- * The search is greedy. It tries one reduction after the other: a kind of fault off, fewer nodes, clients, operations or keys, a
- * healthy network. It keeps each reduction with which the run still fails, until none is left. A smaller plan draws other
- * histories from the same seed, so each is tried with several seeds. This is delta debugging (Zeller and Hildebrandt 2002) on a
- * structure whose parts are known.
+ * The search is greedy. It tries one reduction after the other: a kind of fault off, fewer nodes, clients, operations or keys, a healthy
+ * network. It keeps each reduction with which the run still fails, until none is left. A smaller plan draws other histories from the same
+ * seed, so each is tried with several seeds. This is delta debugging (Zeller and Hildebrandt 2002) on a structure whose parts are known.
  */
 
 import { defaultTiming } from '../../core/config.ts';
@@ -42,7 +41,7 @@ export async function shrinkPlan(options: {
   let { plan, seed } = options;
   let tried = 0;
   let kept = 0;
-  // The position goes round, so a reduction that has just failed to help is tried again last.
+  // The position wraps around, so a reduction that has just failed to help is tried again last.
   let position = 0;
   let failuresInARow = 0;
   for (;;) {
@@ -143,7 +142,7 @@ function addConditions(plan: SwarmPlan, add: Add): void {
   }
   if (!isSame(disk, ordinaryDisk)) add('ordinary disks', { disk: ordinaryDisk });
   if (!isSame(timing, defaultTiming)) add('ordinary timing', { timing: defaultTiming });
-  if (plan.clockOffsetMsMax > 0) add('clocks that agree', { clockOffsetMsMax: 0 });
+  if (plan.clockOffsetMsMax > 0) add('clocks without skew', { clockOffsetMsMax: 0 });
   if (plan.clockDriftPerMillionMax > 0) add('clocks without drift', { clockDriftPerMillionMax: 0 });
 }
 

@@ -26,7 +26,7 @@ export interface Workload {
   /** Operations in a row without a pause of the client. */
   readonly burstMax: number;
   readonly pauseMicrosMax: number;
-  /** Steps in which a client sends several requests, for different keys, to one node at once. */
+  /** The share of client iterations that send a pipeline: several requests, for different keys, to one node at once. */
   readonly pipelinePerMillion: number;
 }
 
@@ -34,14 +34,14 @@ export interface SwarmPlan {
   /** The name of the scenario in `scenario-list.ts`. */
   readonly scenario: string;
   readonly nodes: number;
-  /** The number of machines, over which the nodes are spread in turn; 1 if zones are not used. */
+  /** The number of machines, over which the nodes are spread round-robin; 1 if zones are not used. */
   readonly zones: number;
   readonly partitions: number;
   readonly quorum: QuorumSettings;
   readonly quorumMode: NodeConfig['quorumMode'];
   readonly durability: Durability;
   readonly timing: Timing;
-  /** Without hints, anti-entropy alone must bring owners the writes that they missed. */
+  /** Without hints, anti-entropy alone must bring replicas the writes that they missed. */
   readonly hintedHandoff: boolean;
   readonly workload: Workload;
   /** Keys that get mixed writes beside the scenario's own workload (`mixed-load.ts`): 0, or at least 2. */
@@ -52,11 +52,11 @@ export interface SwarmPlan {
   readonly clockDriftPerMillionMax: number;
   readonly faults: FaultKinds;
   /**
-   * End of the upgrade: until then, each start of a node picks this release or an earlier one. Absent if all nodes run this one
-   * from the beginning.
+   * End of the upgrade: until then, each start of a node picks the current or an earlier release. Absent if all nodes run the current
+   * release from the beginning.
    */
   readonly upgradedAtMicros?: number | undefined;
-  /** The first `frailNodes` nodes have disks that may lose durable data. With W or more of them, no promise holds. */
+  /** The first `frailNodes` nodes have disks that may lose durable data. With W or more of them, no guarantee holds. */
   readonly frailNodes: number;
   /** The average pause between two faults of one kind. */
   readonly faultPauseMicros: number;
@@ -66,25 +66,25 @@ export interface SwarmPlan {
   readonly checkpointAfterBytes: number;
   /** The log is compacted once it has this many dead bytes. */
   readonly compactionDeadBytesMin: number;
-  /** Length of the log's end that is kept in memory: nothing, or so little that it is overwritten all the time. */
+  /** Size of the log tail that is cached in memory: 0, or so small that it is overwritten constantly. */
   readonly logTailBytes: number;
 }
 
 /**
- * Number of disks that may lose durable data while a cluster keeps all its promises. These nodes are fewer than a write quorum,
- * enough other nodes can still vouch for a read, and most nodes are not frail.
+ * Number of disks that may lose durable data while a cluster keeps all its guarantees. These nodes are fewer than a write quorum, enough
+ * other nodes can still vouch for a read, and most nodes are not frail.
  */
 export function frailNodesMax({ n, r, w }: QuorumSettings): number {
   return Math.max(0, Math.min(w - 1, n - r, Math.floor((n - 1) / 2)));
 }
 
-/** Whether disks lose durable data; only the disks of frail nodes ever do. A segment that a start can't read is lost too. */
+/** Whether disks lose durable data; only the disks of frail nodes ever do. A segment that is unreadable at startup is lost too. */
 export function losesDurableBytes(plan: SwarmPlan): boolean {
   const { bitRot, oldDisks, emptyDisks, lyingSyncs, readErrors } = plan.faults;
   return plan.frailNodes > 0 && (bitRot || oldDisks || emptyDisks || lyingSyncs || readErrors);
 }
 
-/** Whether a power cut may take acknowledged writes, as `interval` and `never` allow. */
+/** Whether a power loss may destroy acknowledged writes, as `interval` and `never` allow. */
 export function powerTakesWrites(plan: SwarmPlan): boolean {
   const { powerLosses, powerLossesOfAll, armedCrashes } = plan.faults;
   return plan.durability.mode !== 'always' && (powerLosses || powerLossesOfAll || armedCrashes);

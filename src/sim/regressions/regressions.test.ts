@@ -1,4 +1,4 @@
-/** Scenarios that once broke a promise, each with its seed and the next; see README.md. */
+/** Scenarios that once violated a guarantee, each run with its seed and the next seed; see README.md. */
 
 import assert from 'node:assert/strict';
 import { readdirSync, readFileSync } from 'node:fs';
@@ -12,7 +12,7 @@ const seedsEach = 2;
 const folder = import.meta.dirname;
 const files = readdirSync(folder).filter((name) => name.endsWith('.json'));
 
-describe('faults that the simulator once found stay fixed', () => {
+describe('bugs that the simulator once found stay fixed', () => {
   test('every scenario is listed with its reason', () => {
     const list = readFileSync(path.join(folder, 'README.md'), 'utf8');
     assert.deepEqual(

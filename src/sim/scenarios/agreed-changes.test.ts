@@ -8,8 +8,8 @@ import { ordinaryPlan } from '../plans/ordinary-plan.ts';
 import { noFaults } from '../plans/fault-kinds.ts';
 import { agreedChanges } from './agreed-changes.ts';
 
-test('changes that owners agree on are lost, doubled or reordered by no fault', async () => {
-  // A fixed plan, because the drawn ones change when new faults are added.
+test('no fault loses, duplicates or reorders atomic updates', async () => {
+  // A fixed plan, because the drawn plans change when new faults are added.
   const faults = {
     ...noFaults,
     kills: true,
@@ -27,7 +27,7 @@ test('changes that owners agree on are lost, doubled or reordered by no fault', 
     nodes: 3,
     faults,
     frailNodes: 1,
-    // Many things happen at once, and requests are short.
+    // Many things happen at once, and requests time out quickly.
     faultPauseMicros: 200_000,
     restartMicrosMax: 400_000,
     timing: { ...ordinaryPlan.timing, requestTimeoutMs: 100 },
@@ -37,7 +37,7 @@ test('changes that owners agree on are lost, doubled or reordered by no fault', 
   await playRarePaths(plan, { paths: agreedChanges.rarePaths, firstSeed: 1 });
 });
 
-test('where nodes rarely want the same key at the same time, most changes need no claim', async () => {
+test('with little contention between nodes, most atomic updates take the fast path', async () => {
   const faults = {
     ...noFaults,
     kills: true,
@@ -55,7 +55,7 @@ test('where nodes rarely want the same key at the same time, most changes need n
     conditions: { ...ordinaryPlan.conditions, delayMicrosMax: 300 },
     workload: { ...ordinaryPlan.workload, pauseMicrosMax: 3_000_000 },
   });
-  // Three of these seeds break a promise when a line that keeps it is taken out (test/mutations).
+  // Three of these seeds violate a guarantee when a line that ensures it is removed (test/mutations).
   const { sometimes, acknowledged } = await playRarePaths(plan, { paths: [], firstSeed: 5, seedsMin: 11 });
   const quick = sometimes.read('agreement.quick');
   assert.ok(quick > acknowledged / 2, `${quick} of ${acknowledged}, plain writes included`);

@@ -1,13 +1,11 @@
 /**
- * Changes of a few keys that their owners agree on, through any node, mixed with plain writes, deletes and
- * reads. Meanwhile nodes crash or lose their disks, and clocks and networks misbehave as the seed's plan
- * says.
+ * Scenario: atomic updates of a few keys through any node, mixed with plain writes, deletes and reads. Meanwhile nodes crash or lose their
+ * disks, and clocks and networks fail as the seed's plan says.
  *
- * Under a sloppy quorum, a plain write counts as taking effect later or never, and reads ask for a strict quorum.
+ * Under a sloppy quorum, a plain write counts as taking effect later or never, and reads ask for a strict quorum. In half of the runs the
+ * keys are moved into a key group during the run.
  *
- * In half of the runs the keys come into a group meanwhile.
- *
- * After an unknown outcome, a client asks again and names its attempts. In the end everything is repaired, and no claim may be
+ * After an unknown outcome, a client retries and names its earlier attempts. At the end all faults are undone, and no Paxos promise may be
  * left.
  */
 
@@ -54,14 +52,14 @@ export const agreedChanges: Scenario = {
 };
 
 /**
- * The plan of a seed with majority reads, and with frail disks as far as quorums allow. The durability level
- * stays as drawn, because agreed versions are synced at every level.
+ * The plan of a seed with majority reads, and with frail disks as far as quorums allow. The durability level stays as drawn, because
+ * consensus versions are fsynced at every level.
  */
 function withAgreedChanges(plan: SwarmPlan): SwarmPlan {
   const sound = withMajorityReads(plan);
   const frailNodes = Math.min(plan.frailNodes, frailNodesMax(sound.quorum));
-  // An empty disk has no vote. A disk that is set back is believed until its node meets a peer that has heard
-  // of its later life.
+  // A node with an empty disk has no vote. But a rolled-back disk is trusted until its node meets a peer that knows a later incarnation, so
+  // that fault stays off.
   const { emptyDisks, bitRot } = plan.faults;
   const faults = {
     ...sound.faults,
@@ -78,7 +76,7 @@ async function play({ world, plan, openStore, history }: ScenarioRun): Promise<S
   const operations: ListOperation[] = [];
   const run = { world, cluster, plan, operations, history, homes: homesOf(world), isSloppy: isSloppy(plan) };
   const mixed = new MixedLoad(run);
-  // Keys are agreed on from the start, since plain writes before that would have weaker promises.
+  // Keys are under consensus from the start, since plain writes before that would have weaker guarantees.
   const first = new ListClient(run, random.fork('first changes'));
   for (let key = 0; key < keys; key++) await first.repeat(keyName(key), 'append');
   const work = (_: unknown, index: number): Promise<void> =>
@@ -134,13 +132,13 @@ interface Run extends AgreeingRun {
   readonly ask?: typeof changeList;
 }
 
-/** A change of a list, which can also be sent as JSON. */
+/** An update of a list, which can also be sent as JSON. */
 export interface ListRequest extends Pick<ListOperation, 'id' | 'key' | 'kind'> {
   readonly isTree: boolean;
   readonly retryOf?: readonly Dot[];
 }
 
-/** A client that changes lists depending on their content, and asks again if an outcome is unknown. */
+/** A client that makes atomic updates of lists, and retries if an outcome is unknown. */
 export class ListClient {
   readonly #run: Run;
   readonly #random: SimRandom;
@@ -193,7 +191,7 @@ export class ListClient {
       if (shown !== undefined) operation.shown = shown;
     };
     if (kind === 'read') await this.#read(operation, end);
-    // Half of the writes that don't depend on the old value are plain ones.
+    // Half of the writes that don't depend on the old value are plain writes.
     else if (kind === 'replace' && this.#random.below(2) === 0) await this.#put(operation, end);
     else await this.#change(operation, end);
     this.#tell(operation);
@@ -205,7 +203,7 @@ export class ListClient {
     if (narrator?.concerns(encoder.encode(key)) !== true) return;
     const told = shown === undefined ? 'nothing' : `[${shown.list.join(' ')}] at ${formatDot(shown.dot)}`;
     const outcome =
-      endMicros === undefined ? (isRefused === true ? 'refused' : 'unknown') : `told of ${told}`;
+      endMicros === undefined ? (isRefused === true ? 'refused' : 'unknown') : `returned ${told}`;
     narrator.tell(`client: ${kind} #${id}, sent at ${(startMicros / 1000).toFixed(3)} ms: ${outcome}`);
   }
 
@@ -224,7 +222,7 @@ export class ListClient {
       // If a part of the value is unavailable now, the read has no answer.
       if (list !== undefined) end({ dot: outcome.version.dot, list });
     }
-    // A forgotten delete has no dot.
+    // A delete whose tombstone was purged has no dot.
     else if (outcome.kind === 'missing') end(outcome.digest && { dot: outcome.digest.dot, list: [] });
   }
 
@@ -249,7 +247,7 @@ export class ListClient {
   }
 }
 
-/** Changes a list by agreement of its owners; the answer is the new list. */
+/** Updates a list atomically, and returns the new list. */
 export function changeList(api: NodeApi, request: ListRequest): Promise<ChangeOutcome<readonly number[]>> {
   const { key, retryOf } = request;
   const decide = (held: HeldValue | undefined): Decision<readonly number[]> => decisionOn(request, held);

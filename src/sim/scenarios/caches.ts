@@ -1,10 +1,9 @@
 /**
- * A cache is filled again and again while clients read some of its keys all the time. Nodes crash, are cut
- * off, are upgraded, and their networks and disks misbehave. One node is away while the cut rises.
+ * Scenario: a cache is filled repeatedly while clients read some of its keys constantly. Nodes crash, are cut off and are upgraded, and
+ * their networks and disks fail. One node is unreachable while the eviction cutoff rises.
  *
- * Once everything is mended the cache is filled several times more. In the end
- * all owners hold the same versions, within the size of the cache. Keys in use are still there, and evicted
- * keys were never shown again.
+ * After the last fault the cache is filled several more times. At the end all replicas must hold the same versions, within the size of the
+ * cache. Keys in use must still exist, and no read may have returned an evicted key.
  */
 
 import { keyBytes } from '../../core/record/key-bytes.ts';
@@ -52,7 +51,7 @@ function planFrom(drawn: SwarmPlan): SwarmPlan {
   const workload = {
     ...plan.workload,
     keys: Math.max(plan.workload.keys, 100),
-    // Without this, few values are long enough to fill the cache.
+    // Without this, few values are large enough to fill the cache.
     valueBytesMax: 400,
     deletePerMillion: 50_000,
     expiryPerMillion: 100_000,
@@ -113,7 +112,7 @@ async function play({ world, plan, openStore, history }: ScenarioRun): Promise<S
   };
 }
 
-/** One node is away until the others have dropped all keys that it has. Then clients ask for these keys. */
+/** Cuts one node off until the others have evicted all keys that it has. Then clients read these keys. */
 async function takeOneAway(world: World, cluster: SimCluster, history: History): Promise<void> {
   if (cluster.nodes.length === 1) return;
   const random = world.random.fork('away');
@@ -141,7 +140,7 @@ async function takeOneAway(world: World, cluster: SimCluster, history: History):
   }
 }
 
-/** Reads some keys all the time, and writes missing ones again, like a user of a cache. */
+/** Reads some keys constantly, like a user of a cache. */
 class Reader {
   isStopped = false;
   readonly #world: World;
@@ -177,14 +176,14 @@ class Reader {
   }
 }
 
-/** Notes the cuts that are known to so many nodes that every read meets one of them. */
+/** Records the eviction cutoffs that enough nodes know for every read quorum to include one of them. */
 class CutWatch {
   isStopped = false;
   readonly cuts: AgreedCut[] = [];
   readonly #world: World;
   readonly #cluster: SimCluster;
   readonly #needed: number;
-  /** The latest cut of each node. It is on the disk, so a crash can't take it back. */
+  /** The latest cutoff of each node. It is on disk, so it survives a crash. */
   readonly #known = new Map<string, number>();
 
   constructor(world: World, cluster: SimCluster, { nodes, quorum }: SwarmPlan) {

@@ -1,4 +1,4 @@
-/** A few seeds of the scenarios in which floors rise; `mini-dynamo simulate` plays them among others. */
+/** A few seeds of the scenarios in which tombstone floors rise; `mini-dynamo simulate` plays them among others. */
 
 import { test } from 'node:test';
 
@@ -8,15 +8,15 @@ import { noFaults } from '../plans/fault-kinds.ts';
 import { withFloors } from './deletes-stay.ts';
 import { membersChange } from './members-change.ts';
 
-test('deletes are forgotten, and the keys stay deleted when old disks come back', async () => {
-  // A fixed plan, because the drawn ones change when new faults are added.
+test('tombstones are purged, and the keys stay deleted when old disks come back', async () => {
+  // A fixed plan, because the drawn plans change when new faults are added.
   const faults = { ...noFaults, kills: true, powerLosses: true, partitions: true, gracefulRestarts: true };
   const plan = withFloors({ ...ordinaryPlan, quorumMode: 'strict', faults });
   const paths = ['floor.forgotten', 'away.old-disk', 'floor.strays-dropped'];
   await playRarePaths(plan, { paths, firstSeed: 4 });
 });
 
-test('hints for former owners reach the owners of another nodes file', async () => {
+test('hints for former owners reach the new owners after the nodes file changes', async () => {
   const faults = { ...noFaults, kills: true, powerLosses: true, partitions: true };
   const plan = membersChange.planFrom({ ...ordinaryPlan, nodes: 4, faults });
   await playRarePaths(plan, { paths: membersChange.rarePaths, firstSeed: 4 });

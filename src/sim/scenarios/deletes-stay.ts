@@ -1,11 +1,10 @@
 /**
- * Deletes are forgotten, but deleted keys do not come back. Clients put, delete and let values expire while
- * the stability floor rises every few hundred milliseconds. Nodes crash and networks misbehave. One node is
- * away for a hundred floor periods. It comes back with its own disk or, if a disk may be lost, with a disk
- * from an earlier life.
+ * Scenario: tombstones are purged, but deleted keys do not come back. Clients put, delete and let values expire while the tombstone floor
+ * rises every few hundred milliseconds. Nodes crash and networks fail. One node is cut off for a hundred floor periods. It comes back with
+ * its own disk or, if the quorum tolerates a lost disk, with a disk from an earlier incarnation.
  *
- * In the end everything is repaired, the floor passes the last write, every key is read, and the disks are searched for
- * remains of deleted keys. Earlier reads are judged too, unless the quorum is sloppy.
+ * At the end all faults are undone, the floor passes the last write, every key is read, and the disks are searched for remains of deleted
+ * keys. Earlier reads are checked too, unless the quorum is sloppy.
  */
 
 import { clientLimits } from '../../frontends/client-limits.ts';
@@ -44,17 +43,17 @@ const rarePaths = [
   'store.compacted',
 ];
 
-/** Keys that are written, deleted and forgotten around the snapshot of a disk that comes back. */
+/** Keys that are written before the snapshot of the old disk, and deleted and purged after it. */
 const onceKeys = Array.from({ length: 5 }, (_, index) => `once-${index}`);
 
 const floorMs = 300;
-/** Time for which the one node is away, in floor periods. */
+/** Time for which one node is cut off, in floor periods. */
 const awayPeriods = 100;
 const forgottenWithinMicros = 60_000_000;
 
 export const deletesStayScenario: Scenario = { name: 'deletes-stay', rarePaths, planFrom: withFloors, play };
 
-/** The plan of a seed with deletes, quick floors, and at most one node whose disk is set back. */
+/** The plan of a seed with deletes, a fast-rising tombstone floor, and at most one node whose disk is rolled back. */
 export function withFloors(plan: SwarmPlan): SwarmPlan {
   const requestTimeoutMs = Math.min(plan.timing.requestTimeoutMs, 500);
   const { workload, faults } = plan;
@@ -127,7 +126,7 @@ async function play({ world, plan, openStore, history }: ScenarioRun): Promise<S
   };
 }
 
-/** Takes one node away while the others go on, and brings it back. */
+/** Cuts one node off while the others continue, and brings it back. */
 class NodeAway {
   readonly #world: World;
   readonly #cluster: SimCluster;
@@ -145,7 +144,7 @@ class NodeAway {
     this.#client = new SimClient({ world, history, random: this.#random.fork('travel') });
     this.#valueBytes = options.plan.workload.valueBytesMin;
     const { quorum, mixedKeys } = options.plan;
-    // A disk that is set back has forgotten its promises, which atomic updates rest on.
+    // A rolled-back disk has lost its Paxos promises, on which atomic updates depend.
     this.#mayLoseItsDisk = frailNodesMax(quorum) > 0 && mixedKeys === 0 && this.#random.below(2) === 0;
   }
 
@@ -175,7 +174,7 @@ class NodeAway {
     }
   }
 
-  /** Puts or deletes each of the once-keys, until that is acknowledged or hopeless. */
+  /** Puts or deletes each of `onceKeys`, with up to 20 attempts per key. */
   async #writeAll(kind: 'put' | 'delete'): Promise<void> {
     for (const key of onceKeys) {
       for (let attempt = 0; attempt < 20; attempt++) {
@@ -188,7 +187,7 @@ class NodeAway {
     }
   }
 
-  /** Returns the disk from before the latest life that peers know, because peers notice only such disks. */
+  /** Returns the disk from before the latest incarnation that peers know, because peers notice only such disks. */
   async #snapshotOfAnEarlierLife(node: SimNode): Promise<DiskSnapshot> {
     const old = node.snapshotDisk();
     node.crash({ kind: 'powerLost', unsynced: 'lose' });
@@ -198,8 +197,7 @@ class NodeAway {
   }
 
   /**
-   * Deletes the keys of the old disk, and waits until every other node has forgotten them. Only then may the
-   * old disk come back.
+   * Deletes the keys of the old disk, and waits until every other node has purged their tombstones. Only then may the old disk come back.
    */
   async #deleteAndForget(node: SimNode): Promise<void> {
     await this.#writeAll('delete');
@@ -237,7 +235,7 @@ async function tombstonesOf(
       // A value that expires after the floor reads as missing now, but is still here.
       const held = new Set(entries.map(({ key }) => decoder.decode(key)));
       await store?.compactNow();
-      // A damaged segment may have to stay as it is.
+      // A corrupt segment may have to stay as it is.
       const mayBeDamaged = faults.diskErrors || faults.fullDisks;
       const isDamaged = mayBeDamaged || (store?.status().quarantined.length ?? 0) > 0;
       const paths = isDamaged ? [] : disk.paths();

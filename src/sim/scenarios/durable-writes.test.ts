@@ -6,7 +6,7 @@ import { inMacrotask } from '../kernel/drain.ts';
 import { Narrator } from '../narrator.ts';
 import { judgeSeed } from '../plans/seed-verdict.ts';
 
-test('one seed is one history, with a listener or without', async () => {
+test('a seed gives the same history with or without a listener', async () => {
   for (const seed of [7, 1074]) {
     const { broken, traceHash } = await inMacrotask(() => judgeSeed(seed));
     assert.deepEqual(broken, [], `npx mini-dynamo simulate --seed ${seed}`);

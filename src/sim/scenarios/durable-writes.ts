@@ -1,13 +1,12 @@
 /**
- * No acknowledged write is lost. Clients write while nodes crash or all lose power, and the network
- * misbehaves. Then everything is repaired, a quiet phase passes, and every promise is checked.
+ * Scenario: no acknowledged write is lost. Clients write while nodes crash or all lose power, and the network fails. Then all faults are
+ * undone, a quiet phase passes, and every guarantee is checked.
  *
- * After the quiet phase all nodes lose power once more, so the values that were read must be durable. A start from the log alone
- * follows, so index and disk must agree.
+ * After the quiet phase all nodes lose power once more, so the values that were read must be durable. A restart from the log alone follows,
+ * so the index must match the disk.
  *
- * A plan may weaken promises, and the checks allow for exactly that: writes that a power cut may take at this
- * durability level, and quorums that need not meet while holders lose data. Once owners have compared, all
- * promises hold again.
+ * A plan may weaken the guarantees, and the checks allow for exactly that: a power loss may destroy writes at a weaker durability level,
+ * and quorums need not intersect while replicas lose data. After anti-entropy, all guarantees hold again.
  */
 
 import type { BrokenPromise } from '../checkers/broken-promise.ts';
@@ -93,15 +92,15 @@ const rarePaths: readonly string[] = [
   'store.compacted',
 ];
 
-/** The longest start of a node: it may have to wait two seconds for its own clock. */
+/** Maximum startup time of a node: it may have to wait two seconds for its own clock. */
 const startWithinMicros = 5_000_000;
-/** A silent connection is given up within six seconds, and dialled again within one more. */
+/** A silent connection is closed within six seconds, and dialled again within one more. */
 const readyWithinMicros = 10_000_000;
-/** With healthy nodes a read takes some round trips and a sync. */
+/** With healthy nodes a read takes some round trips and an fsync. */
 const servedWithinMicros = 200_000;
-/** Right clocks differ by less than half a second, but members may know their times from some seconds ago. */
+/** Correct clocks differ by less than half a second, but a member's readings of the other clocks may be some seconds old. */
 const stampToleranceMicros = 3_000_000;
-/** A clock that is never set is ahead by less than this, and so are its stamps. */
+/** A clock that is never set is ahead by less than this, and so are its timestamps. */
 const clocksAheadMsMax = 600;
 /**
  * Timers of a paused process are late by the length of the pause, and there may be several pauses in a row.
@@ -151,7 +150,7 @@ class DurableWrites {
     if (haveStepped) letHoursPass(this.#world, this.#cluster);
     await this.#forgiveFailedDisks();
     await this.#rest();
-    // Before any read: owners must have found by comparison all versions that came without a hint.
+    // Before any read: anti-entropy must have repaired all versions that no hint delivered.
     const levelled = await this.#whatIsHeld();
     const firstReads = await this.#readAll({});
     const hints = this.#cluster.nodes.map((node) => ({ node: node.id, hints: node.store?.hints() ?? [] }));
@@ -244,21 +243,20 @@ class DurableWrites {
     return { bounds, samples: watch.samples, faults: injector.injected };
   }
 
-  /** Checks the promises that need only the history. */
+  /** Checks the guarantees that need only the history. */
   #judgeHistory(history: readonly Operation[]): BrokenPromise[] {
     const { r, n } = this.#plan.quorum;
     const readQuorumsMeet = 2 * r > n;
     const holdersKeep = this.#frail.size === 0 && !powerTakesWrites(this.#plan);
     const registers = !isSloppy(this.#plan) && holdersKeep;
-    // A disk that lies or is set back loses its node's clock bound too, which the node notices only when it meets a peer.
+    // A disk that lies or is rolled back loses its node's clock bound too, which the node notices only when it meets a peer.
     const { lyingSyncs, oldDisks } = this.#plan.faults;
     const forgetful: ReadonlySet<string> = lyingSyncs || oldDisks ? this.#frail : new Set();
     return [
       ...noInventedValues({ history }),
       ...valuesExpireOnTime({ history }),
       ...(registers ? readsNeverGoBack({ history, readQuorumsMeet }) : []),
-      // A single node stamps all writes in their order. With several, each client knows only what it saw
-      // itself.
+      // A single node gives all writes increasing timestamps. With several nodes, each client knows only the versions that it has seen.
       ...(registers && readQuorumsMeet
         ? keysAreRegisters({ history, stampsFollowTime: this.#plan.nodes === 1 })
         : []),
@@ -272,9 +270,9 @@ class DurableWrites {
   }
 
   /**
-   * After the clocks are right again, writes must succeed, even if clocks were ahead before. A time ahead
-   * counts for all as soon as two members have stamped or accepted it. So at most one node may refuse writes:
-   * the only node that remembers the latest time, after crashes or a jump of milliseconds.
+   * Checks that writes succeed once the clocks are correct again, even if they were ahead before. The cluster adopts a future time as soon
+   * as two members have used or accepted it as a timestamp. So at most one node may refuse writes: the only node that remembers the latest
+   * time, after crashes or a jump of milliseconds.
    */
   async #writeByRightClocks(): Promise<void> {
     const { nodes } = this.#cluster;
@@ -286,13 +284,13 @@ class DurableWrites {
       const { end } = await this.#client.put(node, keyName(0), this.#plan.workload.valueBytesMin);
       const outcome = end?.outcome;
       if (outcome?.kind !== 'refused' || outcome.code !== 'CLOCK_AHEAD') continue;
-      refusals.push(`${node.id} takes no write, although all clocks are right: ${outcome.message}`);
+      refusals.push(`${node.id} refuses writes, although all clocks are correct: ${outcome.message}`);
     }
     const refusalsMax = this.#plan.faults.clockStepsOfAll && nodes.length > 1 ? 1 : 0;
     if (refusals.length > refusalsMax) this.#troubles.push(...refusals);
   }
 
-  /** A node need not start on a failing disk, so failures from before the repair do not count. */
+  /** A node may fail to start on a failing disk, so failed starts during the faults do not count. */
   async #forgiveFailedDisks(): Promise<void> {
     const { diskErrors, readErrors, fullDisks } = this.#plan.faults;
     if (!diskErrors && !readErrors && !fullDisks) return;
@@ -300,7 +298,7 @@ class DurableWrites {
     this.#cluster.failedStarts.length = 0;
   }
 
-  /** Waits until all nodes serve as soon as promised, and are at rest. */
+  /** Waits until all nodes serve, within the guaranteed time, and are quiescent. */
   async #rest(): Promise<void> {
     const [world, cluster] = [this.#world, this.#cluster];
     if (!(await this.#startAll())) return;
@@ -321,9 +319,9 @@ class DurableWrites {
   }
 
   /**
-   * Reads all data that may be damaged. A flipped bit is found only when the record is read, and then healed
-   * from the other owners. If clients may be answered from memory, only a scrub finds it. In the same way, a
-   * record that could not be read once, on any disk, counts again only after it was read again.
+   * Reads all data that may be corrupt. A flipped bit is found only when the record is read, and is then repaired from the other replicas.
+   * If reads may be served from memory, only a scrub finds it. Likewise, a record that had a read error, on any disk, counts as intact
+   * again only after a successful read.
    */
   async #readFrailDisks(): Promise<void> {
     const { faults, logTailBytes } = this.#plan;
@@ -404,7 +402,8 @@ class DurableWrites {
   }
 
   /**
-   * Whether most clocks are right and every write needs a majority. Then every write is stamped by a node with contact to others.
+   * Whether most clocks are correct and every write needs a majority. Then every write gets its timestamp from a node that is in contact
+   * with other nodes.
    */
   #mostClocksAreRight(): boolean {
     const { nodes, quorum, faults } = this.#plan;
@@ -417,7 +416,7 @@ class DurableWrites {
   }
 }
 
-/** Greatest delay of a sync: disks are slow, and a paused process starts no sync. */
+/** Maximum delay of an fsync: disks may be slow, and a paused process starts no fsync. */
 function syncSlackMicros({ disk, faults }: SwarmPlan): number {
   const slowest = faults.slowDisks ? slowDisk : disk;
   const pauses = faults.pauses ? pausesInARow * pauseMicrosMax : 0;

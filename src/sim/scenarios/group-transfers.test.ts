@@ -7,8 +7,8 @@ import { ordinaryPlan } from '../plans/ordinary-plan.ts';
 import { noFaults } from '../plans/fault-kinds.ts';
 import { groupTransfers } from './group-transfers.ts';
 
-test('keys of a group change in one step, whatever fails meanwhile', async () => {
-  // A fixed plan, because the drawn ones change when new faults are added.
+test('transactions on the keys of a group are atomic under any faults', async () => {
+  // A fixed plan, because the drawn plans change when new faults are added.
   const faults = {
     ...noFaults,
     kills: true,

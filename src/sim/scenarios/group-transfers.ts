@@ -1,9 +1,8 @@
 /**
- * Transfers between keys of one group, of several groups, and outside all groups
- * (`clients/group-transfers.ts`), while nodes crash or lose their disks, and clocks and networks misbehave as
- * for other changes that owners agree on. `owners-move` plays them while members come and go.
+ * Scenario: transactions that transfer amounts between keys of one key group, of several groups, and of no group
+ * (`clients/group-transfers.ts`), under the faults of `agreed-changes`. `owners-move` runs the same transfers during membership changes.
  *
- * In the end all owners hold the same versions, and every tree has all its pages and few other pages.
+ * At the end all replicas must hold the same versions, and every tree must have all its pages and few unused pages.
  */
 
 import { homesOf } from '../clients/agreeing-client.ts';
@@ -41,14 +40,14 @@ export const groupTransfers: Scenario = {
   name: 'group-transfers',
   rarePaths,
   planFrom: (drawn) => {
-    // Groups begin only after an upgrade.
+    // Key groups are enabled only after an upgrade, so all nodes run the current release.
     const { upgradedAtMicros: _, ...plan } = agreedChanges.planFrom(drawn);
     return { ...plan, scenario: 'group-transfers' };
   },
   play,
 };
 
-/** A step over several records sends many messages. It often fails if messages get lost and all owners are needed. */
+/** A transaction over several records sends many RPCs. It often fails if the network loses them and all replicas are needed. */
 function mayFail({ quorum: { n, w }, conditions }: SwarmPlan, group: string): boolean {
   return !group.startsWith('{') && w === n && conditions.lossPerMillion > lossPerMillionMax;
 }
@@ -58,7 +57,7 @@ async function play({ world, plan, openStore, history }: ScenarioRun): Promise<S
   await cluster.startAll(startWithinMicros);
   const transfers = new Transfers({ world, cluster, history, homes: homesOf(world) });
   await transfers.open();
-  // Keys are taken into their groups while clients and faults go on.
+  // Keys are moved into their groups while clients and faults continue.
   const hasBegun = await transfers.whenBegun(beginWithinMicros);
   const random = world.random.fork('transfers');
   const work = async (client: TransferClient): Promise<void> => {
@@ -72,7 +71,7 @@ async function play({ world, plan, openStore, history }: ScenarioRun): Promise<S
   const all = Array.from({ length: clients }, (_, index) => transfers.client(random.fork(`client ${index}`)));
   const faults = await workUnderFaults(stage, () => mixed.beside(() => Promise.all(all.map(work))));
   const troubles = await rest(stage);
-  if (!hasBegun) troubles.push('groups do not begin');
+  if (!hasBegun) troubles.push('key groups were not enabled in time');
   const last = transfers.client(random.fork('last'));
   for (const group of transferGroups) {
     for (const request of ['read', 'transfer', 'read'] as const) {

@@ -7,7 +7,7 @@ import { noFaults } from '../plans/fault-kinds.ts';
 import { ordinaryPlan } from '../plans/ordinary-plan.ts';
 import { homeRequests } from './home-requests.ts';
 
-test('a change that is sent home takes effect once at most, and its answer is true', async () => {
+test('an update that is forwarded to the home region takes effect at most once, and its reply is correct', async () => {
   const faults = { ...noFaults, kills: true, partitions: true };
   const conditions = { ...ordinaryPlan.conditions, duplicatePerMillion: 20_000, lossPerMillion: 5_000 };
   const plan = homeRequests.planFrom({

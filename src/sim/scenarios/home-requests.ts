@@ -1,9 +1,9 @@
 /**
- * Two regions whose clients change the same lists. A node decides on lists with their home in its region, and sends changes of
- * other lists to their home. Meanwhile nodes crash in both regions, the way between them is cut, and one list gets another home.
- * The lists show whether each change took effect once at most, and whether its answer was true.
+ * Scenario: clients in two regions update the same lists. A node executes updates of lists whose home region is its own, and forwards other
+ * updates to their home region. Meanwhile nodes crash in both regions, the regions are partitioned, and one list moves to another home
+ * region. The lists show whether each update took effect at most once, and whether its reply was correct.
  *
- * In a third of the runs `us` takes the lists by force instead (`taken-home.ts`).
+ * In a third of the runs `us` takes over the lists by a forced failover instead (`taken-home.ts`).
  */
 
 import { changesFormOneLine, type ListOperation } from '../checkers/changes-form-one-line.ts';
@@ -36,15 +36,15 @@ const clientsOfRegion = 3;
 const changesPerClient = 30;
 const movesTried = 8;
 const lastTries = 60;
-/** Longer than any change takes at home. */
+/** Longer than any update takes in its home region. */
 const answerMsMax = 6_000;
 const service = 'lists';
 
 export const homeRequests: Scenario = { name: 'home-requests', rarePaths, planFrom, play };
 
 /**
- * All nodes run this release. Clocks are never set hours ahead, since a list moves only after the clocks of
- * its new home have reached its stamps.
+ * All nodes run this release. Clocks are never set hours ahead, since a list moves only after the clocks of its new home region have
+ * reached its timestamps.
  */
 function planFrom(drawn: SwarmPlan): SwarmPlan {
   const { upgradedAtMicros: _, ...plan } = withMajorityReads(drawn);
@@ -77,10 +77,10 @@ async function play(run: ScenarioRun): Promise<ScenarioReport> {
   };
 }
 
-/** Lists that clients of both regions change, wherever their home is. */
+/** Lists that clients of both regions update, whatever their home region. */
 class DistantLists {
   readonly operations: ListOperation[] = [];
-  /** Changes on which nodes of `us` have decided. */
+  /** Updates that nodes of `us` have executed. */
   readonly decidedByUs = new Set<number>();
   readonly #run: ScenarioRun;
   readonly #stage: TwoRegions;
@@ -110,7 +110,7 @@ class DistantLists {
     );
   }
 
-  /** Gives the second list another home from time to time, if all nodes are up for that. */
+  /** Moves the second list to another home region from time to time. A move needs all nodes to be up. */
   async move(): Promise<void> {
     const { world } = this.#run;
     const { eu, us } = this.#stage;
@@ -129,10 +129,7 @@ class DistantLists {
     }
   }
 
-  /**
-   * At rest, a change of each list must get an answer through both regions. Resolves to the changes without
-   * an answer.
-   */
+  /** After the faults, an update of each list must succeed through both regions. Resolves to a message for each that does not. */
   async end(): Promise<string[]> {
     const { eu, us, random } = this.#stage;
     const troubles: string[] = [];
@@ -140,12 +137,12 @@ class DistantLists {
       const client = this.#client(nodes, random.fork('last changes'));
       for (const key of keys) {
         let isDone = false;
-        // A home that moves opens soon.
+        // After a move, the new home region soon accepts updates.
         for (let tries = 0; tries < lastTries && !isDone; tries++) {
           if (tries > 0) await this.#run.world.sleep(500_000);
           isDone = (await client.do(key, 'append')).shown !== undefined;
         }
-        if (!isDone) troubles.push(`the last change of ${key} had no answer`);
+        if (!isDone) troubles.push(`the last update of ${key} had no answer`);
       }
     }
     return troubles;
@@ -168,7 +165,7 @@ class DistantLists {
     );
   }
 
-  /** Sends a change to the home that its node believes in. One change in twenty goes astray. */
+  /** Sends an update to the region that its node considers the home region. One update in twenty goes to the wrong region on purpose. */
   async #ask(
     api: NodeApi,
     request: ListRequest,
@@ -197,7 +194,7 @@ class DistantLists {
     return outcome;
   }
 
-  /** Each life of a node answers other regions as soon as it serves clients. */
+  /** Each incarnation of a node answers other regions as soon as it serves clients. */
   #serveAll(): void {
     for (const { api } of [...this.#stage.eu.nodes, ...this.#stage.us.nodes]) {
       if (api === undefined || this.#served.has(api)) continue;

@@ -1,16 +1,15 @@
 /**
- * The nodes file changes between the lives of a cluster: up to three members are added, a dead one is taken out, or both.
+ * Scenario: the nodes file changes between full restarts of a cluster: up to three members are added, a dead member is removed, or both.
  *
- * Clients write while faults happen. Then one node dies, and others keep hints for it. All nodes are stopped,
- * get another nodes file and start again, into more faults. This happens twice. All data kept for former
- * owners must reach the present ones.
+ * Clients write during faults. Then one node dies, and other nodes keep hints for it. All nodes are stopped, get another nodes file and
+ * start again, into more faults. This happens twice. All data kept for former owners must reach the current owners.
  *
- * Then up to half of the nodes are cut off, and the others remove them while clients write and delete on both
- * sides. Under `sloppy` quorums each side acknowledges alone. The removed nodes come back, hand over their
- * records, and end. Clusters that are too small to lose a member only grow.
+ * Then up to half of the nodes are partitioned away, and the other nodes remove them while clients write and delete on both sides. Under
+ * `sloppy` quorums each side acknowledges writes alone. The removed nodes come back, hand over their records, and exit. Clusters that are
+ * too small to lose a member only grow.
  *
- * In the end no hint is left, every record lies on its owners and nowhere else, no acknowledged write or delete is
- * missing, and the stability floor has passed the last write.
+ * At the end no hint may be left, every record must be on its owners and nowhere else, no acknowledged write or delete may be missing, and
+ * the tombstone floor must have passed the last write.
  */
 
 import type { Member } from '../../core/config.ts';
@@ -57,9 +56,7 @@ export const membersChange: Scenario = {
   play,
 };
 
-/**
- * The plan of a seed with quick floors and the drawn quorums. Under `sloppy` a write may exist only as hints.
- */
+/** The plan of a seed with a fast-rising tombstone floor and the drawn quorums. Under `sloppy` a write may exist only as hints. */
 function withChangingMembers(plan: SwarmPlan): SwarmPlan {
   const withQuickFloors = withFloors(plan);
   const { workload } = withQuickFloors;
@@ -86,7 +83,7 @@ async function play({ world, plan, openStore, history }: ScenarioRun): Promise<S
     );
   let faults = await letThingsFail();
   for (let change = 0; change < changes; change++) {
-    // One change at a time, with equal owners before the next, as operators are told to do.
+    // One change at a time, with replicas in sync before the next change, as operators are told to do.
     troubles.push(...(await rest({ world, cluster, plan })));
     members = await changeMembers({ world, cluster, plan, history, random }, members);
     faults += await letThingsFail();
@@ -116,7 +113,7 @@ async function play({ world, plan, openStore, history }: ScenarioRun): Promise<S
   };
 }
 
-/** One node dies, clients go on without it, and all nodes are started again with another nodes file. */
+/** One node dies, clients continue without it, and all nodes are started again with another nodes file. */
 async function changeMembers(
   { world, cluster, plan, history, random }: StageWithClients,
   members: readonly Member[],
@@ -145,7 +142,7 @@ async function changeMembers(
   return changed;
 }
 
-/** Resolves to the problems. */
+/** Partitions some members away, removes them, and lets them come back. Resolves to the problems. */
 async function removeCutOff(stage: StageWithClients): Promise<readonly string[]> {
   const { world, cluster, plan, history, random } = stage;
   const { network, nodes } = cluster;
@@ -156,10 +153,10 @@ async function removeCutOff(stage: StageWithClients): Promise<readonly string[]>
   const members = staying[0]?.api?.members;
   if (away.length === 0 || staying.length < Math.max(r, w) || members === undefined) return [];
   const [awayIds, stayingIds] = [away.map(({ id }) => id), staying.map(({ id }) => id)];
-  // The owners decide on the members, and a majority of them must be left.
+  // Membership changes need consensus among the owners, so a majority of them must remain.
   const owners = [...new Set(members.record.owners.flat())];
   if (2 * owners.filter((id) => stayingIds.includes(id)).length <= owners.length) return [];
-  // A new version of the record names the replaced disks, whose nodes have no vote before that.
+  // A new version of the record names the replaced disks, whose nodes have no vote until then.
   await members.wish(new Map(awayIds.map((id) => [id, { weight: 1 }])));
   network.partition(awayIds, stayingIds);
   const workload = { ...plan.workload, operationsPerClient: operationsWithoutOne };
@@ -182,5 +179,5 @@ async function removeCutOff(stage: StageWithClients): Promise<readonly string[]>
     members.record.removed === undefined && away.every((node) => !node.isRunning);
   const isWell = await cluster.waitUntil(haveEnded, returnWithinMicros);
   for (const id of awayIds) cluster.forget(id);
-  return isWell ? [] : [`${awayIds.join()} came back, and do not end`];
+  return isWell ? [] : [`${awayIds.join()} came back, but did not exit`];
 }

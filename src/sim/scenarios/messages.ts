@@ -1,9 +1,9 @@
 /**
- * Clients publish messages through any node, in long runs without waiting for answers, while nodes crash, stand still and
- * are cut off, and links lose, double and reorder frames. Every node has a subscriber for as long as it lives.
+ * Scenario: clients publish pub/sub messages through any node, in long pipelined runs, while nodes crash, stall and are cut off, and links
+ * lose, duplicate and reorder frames. Every node has a subscriber for as long as it runs.
  *
- * No subscriber gets a message twice, or the messages of one publisher in another order. Once all nodes hear each other again,
- * every subscriber gets all messages.
+ * No subscriber may receive a message twice, or the messages of one publisher out of order. Once all nodes are connected again, every
+ * subscriber must receive all new messages.
  */
 
 import type { BrokenPromise } from '../checkers/broken-promise.ts';
@@ -104,7 +104,7 @@ function listen({ id, api }: SimNode): Heard {
   return heard;
 }
 
-/** Finds messages that came twice, or after a later one of their run. */
+/** Finds messages that came twice, or after a later message of their run. */
 function disorderIn({ node, texts }: Heard): BrokenPromise[] {
   const latest = new Map<string, number>();
   return texts.flatMap((text) => {
@@ -112,7 +112,7 @@ function disorderIn({ node, texts }: Heard): BrokenPromise[] {
     const before = latest.get(run) ?? 0;
     latest.set(run, Math.max(before, Number(number)));
     if (Number(number) > before) return [];
-    const message = `${node} heard message ${number} of ${run} after ${before}`;
+    const message = `${node} received message ${number} of ${run} after ${before}`;
     return [{ promise: 'messages-keep-their-order', key: undefined, message }];
   });
 }
@@ -120,7 +120,7 @@ function disorderIn({ node, texts }: Heard): BrokenPromise[] {
 /** Lets every node publish after all have recovered, and finds missing messages. */
 async function missedAtRest(world: World, cluster: SimCluster): Promise<BrokenPromise[]> {
   if (!(await cluster.startAll(startWithinMicros)))
-    return brokenBy('messages-arrive', ['some node does not start', ...cluster.failedStarts]);
+    return brokenBy('messages-arrive', ['a node did not start', ...cluster.failedStarts]);
   await world.sleep(restMicros);
   const heard = cluster.nodes.map(listen);
   await Promise.all(cluster.nodes.flatMap(({ api }) => api?.messages.whenSubscribed() ?? []));
@@ -136,7 +136,7 @@ async function missedAtRest(world: World, cluster: SimCluster): Promise<BrokenPr
       .map((text) => ({
         promise: 'messages-arrive',
         key: undefined,
-        message: `${node} has not heard ${text}`,
+        message: `${node} did not receive ${text}`,
       })),
   );
 }

@@ -1,9 +1,9 @@
 /**
- * Mixed writes on a simulated cluster: plain writes (some at `w=1`), deletes, expiries, appends, failing conditions,
- * transactions, Lua scripts and reads on the same keys, half of them in a cache that renews and evicts.
+ * Mixed writes on a simulated cluster: plain writes (some at `w=1`), deletes, expiries, appends, failing conditions, transactions, Lua
+ * scripts and reads on the same keys, half of them in a cache that renews and evicts.
  *
- * `mixed-writes` plays them alone. Every other scenario plays them beside its own clients, on keys of their own, if its
- * plan has `mixedKeys`. Only what clients were told is judged (`only-later-writes-win.ts`).
+ * `mixed-writes` runs this workload alone. Every other scenario runs it beside its own clients, on separate keys, if its plan has
+ * `mixedKeys`. Only the replies that clients received are checked (`only-later-writes-win.ts`).
  */
 
 import type { NodeConfig } from '../../core/config.ts';
@@ -48,12 +48,12 @@ export class MixedLoad {
     const { world, plan } = stage;
     this.#stage = stage;
     this.client = new MixedClient(connect(stage, { membersChange }));
-    // Nodes of another release keep the cluster below the level that the guarantee needs.
+    // Nodes of another release keep the cluster below the compatibility level that the guarantee needs.
     const count = world.otherRelease === undefined ? plan.mixedKeys : 0;
     this.keys = Array.from({ length: count }, (_, index) => keyName(index));
   }
 
-  /** Does a scenario's own work, with mixed writes beside it from the moment at which the cluster has the latest level. */
+  /** Does a scenario's own work, with mixed writes beside it from the moment at which the cluster has the latest compatibility level. */
   async beside(work: () => Promise<unknown>): Promise<void> {
     const { cluster } = this.#stage;
     const isLatest = (): boolean =>
@@ -66,7 +66,7 @@ export class MixedLoad {
     await Promise.all([work(), mix()]);
   }
 
-  /** Sends a round of requests on all keys, and fills the cache meanwhile. */
+  /** Sends a series of requests on all keys, and fills the cache meanwhile. */
   async send(durationMicros: number, rush: { readonly rushAfterMicros?: number } = {}): Promise<void> {
     const { world } = this.#stage;
     const random = world.random.fork(`mixed writes ${++this.#rounds}`);
@@ -81,7 +81,7 @@ export class MixedLoad {
     this.#endMicros = world.scheduler.nowMicros;
   }
 
-  /** Waits until the cluster is at rest, reads every key, and judges all requests. Call it after the last fault. */
+  /** Waits until the cluster is quiescent, reads every key, and checks all requests. Call it after the last fault. */
   async judge(): Promise<BrokenPromise[]> {
     if (this.#rounds === 0) return [];
     const troubles = await rest(this.#stage);
@@ -97,7 +97,7 @@ export class MixedLoad {
   }
 }
 
-/** Of six keys, three are in the cache and one has a `{tag}`; every second one of these is in the cache too. */
+/** Of six keys, three are in the cache and one has a `{tag}`; every second tagged key is in the cache too. */
 function keyName(index: number): string {
   if (index % 6 === 5) return `${index % 12 === 5 ? 'mixed:' : cachePrefix}{${index % 24}}${index}`;
   return `${index % 2 === 0 ? cachePrefix : 'mixed:'}${index}`;

@@ -1,9 +1,9 @@
 /**
- * Mixed writes (`mixed-load.ts`) on many keys, some of them in groups, while other clients contend for locks. Nodes crash or
- * lose their disks, and clocks and networks misbehave as the seed's plan says. Up to half of the nodes are cut off for seconds.
+ * Scenario: mixed writes (`mixed-load.ts`) on many keys, some of them in key groups, while other clients contend for locks. Nodes crash or
+ * lose their disks, and clocks and networks fail as the seed's plan says. Up to half of the nodes are cut off for seconds.
  *
- * In the end everything is repaired, and every key is read. A write may have lost only to a later one, and no lock may have
- * had two holders.
+ * At the end all faults are undone, and every key is read. A write may have lost only to a later write, and no lock may have had two
+ * holders.
  */
 
 import { latestLevel } from '../../core/ring/cluster-level.ts';
@@ -34,7 +34,7 @@ const lockKeys = ['lock', '{0}lock'];
 
 export const mixedWrites: Scenario = { name: 'mixed-writes', rarePaths, planFrom, play };
 
-/** Quorums stay as drawn. Plain writes are synced, and no disk is set back: its node would vote with forgotten promises. */
+/** Quorums stay as drawn. Plain writes are fsynced, and no disk is rolled back: its node would vote after losing its Paxos promises. */
 function planFrom(drawn: SwarmPlan): SwarmPlan {
   const { faults, workload } = drawn;
   const forgetsDeletes =
@@ -91,7 +91,9 @@ async function play({ world, plan, openStore }: ScenarioRun): Promise<ScenarioRe
   };
 }
 
-/** The guarantee needs the latest compatibility level. Half of the keys are written before, in the formats of an earlier one. */
+/**
+ * The guarantee needs the latest compatibility level. Half of the keys are written before the upgrade, in the formats of an earlier level.
+ */
 async function upgrade({ cluster }: Stage, { client, keys }: MixedLoad): Promise<string[]> {
   const tagged = new TextEncoder().encode('{0}');
   const isUpgraded = (): boolean =>
@@ -101,7 +103,8 @@ async function upgrade({ cluster }: Stage, { client, keys }: MixedLoad): Promise
   const early = isUpgraded() ? [] : keys.slice(0, keys.length / 2);
   await Promise.all(early.map((key, index) => client.send({ name: index % 4 < 2 ? 'set' : 'append', key })));
   const troubles = [...(await cluster.whenUpgraded(upgradedWithinMicros))];
-  if (!(await cluster.waitUntil(isUpgraded, upgradedWithinMicros))) troubles.push('groups do not begin');
+  if (!(await cluster.waitUntil(isUpgraded, upgradedWithinMicros)))
+    troubles.push('key groups were not enabled in time');
   return troubles;
 }
 

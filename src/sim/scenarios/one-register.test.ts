@@ -13,7 +13,7 @@ import { logStoreOf, planOfSeed } from '../plans/seed-verdict.ts';
 import { runWorld } from '../kernel/simulation.ts';
 import { withMajorityReads, type SwarmPlan } from '../plans/swarm-plan.ts';
 
-/** Without a quorum of writes, or without write-back, some of these seeds break a promise. */
+/** Without a write quorum, or without write-back, some of these seeds violate a guarantee. */
 const seeds = 4;
 
 async function historyOf(
@@ -39,13 +39,13 @@ async function assertLinearizable(discipline: WriteDiscipline): Promise<void> {
 }
 
 describe('a key under strict quorums', () => {
-  test('is a linearizable register when writers hand on the newest version they were shown', () =>
+  test('is a linearizable register when writers pass the newest version that they have seen as their context', () =>
     assertLinearizable('hand-on'));
 
   test('is a linearizable register when all its writes go through one coordinator', () =>
     assertLinearizable('one-coordinator'));
 
-  test('is weaker without such discipline: writes are ordered by their stamps, and reads never go back', async () => {
+  test('is weaker otherwise: writes are ordered by their timestamps, and reads are monotonic', async () => {
     const overtaken: number[] = [];
     for (let seed = 1; seed <= seeds; seed++) {
       const history = await historyOf(seed, strictPlan(seed), 'anywhere');
@@ -56,7 +56,7 @@ describe('a key under strict quorums', () => {
     assert.ok(overtaken.length > 0, 'some seed has to show that the stronger promise would be broken');
   });
 
-  test('has no write overtaken by more than the tick of a millisecond while all clocks show true time', async () => {
+  test('has no write overtaken by more than a millisecond while all clocks are exact', async () => {
     for (let seed = 1; seed <= seeds; seed++) {
       const history = await historyOf(seed, withTrueClocks(strictPlan(seed)), 'anywhere');
       for (const operations of byKey(history).values()) {
@@ -67,7 +67,7 @@ describe('a key under strict quorums', () => {
     }
   });
 
-  test('is read without going back only where two read quorums meet: at R = 1 an old version comes back', async () => {
+  test('has monotonic reads only if read quorums intersect: at R = 1 an old version comes back', async () => {
     const wentBack: number[] = [];
     for (let seed = 1; seed <= seeds / 2; seed++) {
       const plan = strictPlan(seed);

@@ -7,7 +7,7 @@ import { movingOwnersPlan } from '../../../test/support/sim/moving-owners-plan.t
 import { inMacrotask } from '../kernel/drain.ts';
 import { judgeSeed } from '../plans/seed-verdict.ts';
 
-test('no write is lost and no read goes back while members come and go', async () => {
+test('no write is lost and reads are monotonic while members join and leave', async () => {
   const { workload } = movingOwnersPlan;
   const plan = { ...movingOwnersPlan, workload: { ...workload, operationsPerClient: 80 } };
   const { broken, acknowledged } = await inMacrotask(() => judgeSeed(1, { plan }));

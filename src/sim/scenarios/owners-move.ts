@@ -1,15 +1,14 @@
 /**
- * Members come and go while clients write: nodes join, leave, die for good, are replaced, and get other weights. Some
- * are removed although they were only cut off, and come back.
- * Plans are applied through any node and sometimes cancelled, while nodes crash, disks fail and networks
- * misbehave as the seed's plan says.
+ * Scenario: membership changes while clients write. Nodes join, leave, die permanently, are replaced, and get other weights. Some are
+ * removed although they were only cut off, and come back. Membership plans are applied through any node and sometimes cancelled, while
+ * nodes crash, and disks and networks fail as the seed's plan says. A cluster that is too small to lose a member grows first.
  *
- * No acknowledged write may be missing in the end. Under a strict quorum none may be missing at any time, and no read may go
- * back. A cluster that is too small to lose a member grows first. Some clients append
- * to lists by agreement of the owners, and no change may be lost or doubled. Others write a key that keeps siblings, without any
- * loss, or move amounts between the keys of a group. In many runs the other keys come into a group meanwhile. In the end no
- * change is left under way, every record lies on its owners and nowhere else, and the stability floor has passed the last write.
- * At any time, all nodes must have had the same cluster record for each version.
+ * No acknowledged write may be missing at the end. Under a strict quorum no write may be missing at any time, and reads must be monotonic.
+ * Some clients append to lists by atomic updates, and no update may be lost or duplicated. Other clients write a key that keeps siblings,
+ * without any loss, or transfer amounts between the keys of a key group. In many runs the other keys are moved into a group during the run.
+ *
+ * At the end no membership change may be in progress, every record must be on its owners and nowhere else, and the tombstone floor must
+ * have passed the last write. Each version of the cluster record must have had the same content on all nodes.
  */
 
 import type { NodeId, SharedSettings } from '../../core/config.ts';
@@ -68,12 +67,12 @@ const listClients = 2;
 const siblingClients = 2;
 const transferClients = 2;
 const listPauseMicrosMax = 400_000;
-/** A change ends, or can be cancelled, within this time after the last fault. */
+/** A membership change finishes, or can be cancelled, within this time after the last fault. */
 const endWithinMicros = 60_000_000;
 const changePauseMicros = { min: 500_000, max: 5_000_000 };
-/** Clients work at least this long on average, which is enough for several changes. */
+/** Clients work at least this long on average, which is enough for several membership changes. */
 const workMicrosMin = 20_000_000;
-/** The longest pause is this many times the average one. */
+/** The longest pause is this many times the average pause. */
 const pausesPerLongest = 5;
 /** Some cut-off members come back in time to hand over their records, and others later. */
 const awaitRemovedMs = 15_000;
@@ -82,7 +81,7 @@ const answerWithinMicros = 15_000_000;
 
 export const ownersMove: Scenario = { name: 'owners-move', rarePaths, planFrom: withMovingOwners, play };
 
-/** The plan of a seed with quick floors, and with the workload spread over the changes. */
+/** The plan of a seed with a fast-rising tombstone floor, and with the workload spread over the membership changes. */
 function withMovingOwners(plan: SwarmPlan): SwarmPlan {
   const withQuickFloors = withFloors(plan);
   const { operationsPerClient, burstMax, pauseMicrosMax } = withQuickFloors.workload;
@@ -112,7 +111,7 @@ async function play({ world, plan, openStore, history }: ScenarioRun): Promise<S
   const isSloppy = plan.quorumMode === 'sloppy';
   const lists = { world, cluster, plan, operations: changes, history, homes: homesOf(world), isSloppy };
   const mixed = new MixedLoad(lists, { membersChange: true });
-  // The key is agreed on from the start, since plain writes before that would have weaker promises.
+  // The keys are under consensus from the start, since plain writes before that would have weaker guarantees.
   for (const key of listKeys)
     await new ListClient(lists, world.random.fork('first change')).repeat(key, 'append');
   const transfers = new Transfers({ world, cluster, history, homes: homesOf(world) });
@@ -151,11 +150,11 @@ async function play({ world, plan, openStore, history }: ScenarioRun): Promise<S
   // A member that was removed while it was down fails one start because of its own disk, before it is out of
   // the cluster.
   cluster.failedStarts.length = 0;
-  // A proposed change without a decision may take effect only with the next change, which raises the level.
+  // An undecided proposal for the cluster record may take effect only with the next change, which raises the compatibility level.
   if ((await cluster.whenUpgraded(endWithinMicros)).length > 0) {
     troubles.push(...(await mover.finish()), ...(await cluster.whenUpgraded(endWithinMicros)));
   }
-  // A proposal that was open when groups took in their last keys may take effect late, too.
+  // A proposal that was undecided when the last keys moved into their groups may take effect late, too.
   const settingsOf = ({ api }: SimNode): Required<SharedSettings> | undefined => api?.members.settings;
   const areWhole = (): boolean =>
     cluster.nodes.every((node) => settingsOf(node)?.wholeGroups.length === settingsOf(node)?.groups.length);
@@ -192,7 +191,7 @@ async function play({ world, plan, openStore, history }: ScenarioRun): Promise<S
   };
 }
 
-/** Makes no deletes: after a forgotten delete, the key would be a plain one again. */
+/** Makes no deletes: once its tombstone is purged, the key would no longer be under consensus. */
 async function changeList(client: ListClient, mover: Mover, world: World): Promise<void> {
   const random = world.random.fork('list');
   const kinds = ['append', 'append', 'append', 'replace', 'read', 'read'] as const;
@@ -221,11 +220,11 @@ class Mover {
   readonly #cluster: SimCluster;
   readonly #plan: SwarmPlan;
   readonly #random: SimRandom;
-  /** The text of each version that some node served. */
+  /** The text of each version of the cluster record that some node served. */
   readonly #versions = new Map<number, string>();
-  /** Records that were compared with those of other nodes. */
+  /** Cluster records that were already compared with the records of other nodes. */
   readonly #compared = new WeakSet<ClusterRecord>();
-  /** Members that are dead for good, or cut off. */
+  /** Members that are permanently dead, or cut off. */
   readonly #dead = new Set<NodeId>();
   #latest: ClusterRecord | undefined;
   #numbers: number;
@@ -241,7 +240,7 @@ class Mover {
 
   async run(): Promise<void> {
     const watching = this.#watch();
-    // Until all nodes have compared their data, a node that dies for good may take the only evidence with it.
+    // Until all nodes have compared their data, a node that dies permanently may be the only replica that vouches for a partition.
     const founders = new Set<NodeId>();
     const haveMet = (): boolean => {
       for (const { id, store } of this.#cluster.nodes) if (store?.status().doubt === false) founders.add(id);
@@ -260,7 +259,7 @@ class Mover {
     this.isStopped = true;
   }
 
-  /** Waits until all changes have ended; resolves to the obstacles. */
+  /** Waits until all membership changes have finished; resolves to the problems. */
   async finish(): Promise<string[]> {
     const isAtRest = (): boolean => {
       this.#look();
@@ -278,7 +277,7 @@ class Mover {
     };
     for (const node of this.#cluster.nodes) this.#cluster.start(node);
     if (!(await this.#cluster.waitUntil(isAtRest, endWithinMicros))) {
-      // An operator can always go back.
+      // An operator can always cancel a change.
       await this.#attempt(async () => void (await this.#serving()?.api?.members.cancel()));
       if (!(await this.#cluster.waitUntil(isAtRest, endWithinMicros))) return [this.#hindrance()];
     }
@@ -293,10 +292,10 @@ class Mover {
       const { version, next } = api?.members.record ?? { version: 0, next: undefined };
       return `${id} at version ${version}${next === undefined ? '' : ', moving'}`;
     });
-    return `a change does not end: ${records.join('; ')}`;
+    return `a membership change did not finish: ${records.join('; ')}`;
   }
 
-  /** Removes members that are dead or never came, since they hold up the floors. */
+  /** Removes members that are dead or never started, since they block the tombstone floors. */
   async #removeMissing(): Promise<string | undefined> {
     const isMissing = ({ id }: ClusterMember): boolean => this.#cluster.nodes.every((node) => node.id !== id);
     const missing = this.#latest?.members.filter(isMissing) ?? [];
@@ -307,12 +306,12 @@ class Mover {
         if (at === undefined) throw new Error('no node serves');
         await this.#answered(this.#wishOut(at, isMissing));
         const members = at.api?.members;
-        if (members === undefined) throw new Error(`${at.id} has ended`);
+        if (members === undefined) throw new Error(`${at.id} has exited`);
         await this.#answered(members.apply({ version: members.plan().version, acceptLoss: false }));
         break;
       } catch (error) {
-        // A paused member may not know yet that it was removed. An earlier wish may take effect only now. And a node that has
-        // restarted with another release answers no earlier questions.
+        // A paused member may not know yet that it was removed. An earlier staged change (`wish`) may take effect only now. And a node that
+        // has restarted with another release does not reply to earlier requests.
         if (tries === 5) throw error;
         await this.#world.sleep(2_000 * this.#plan.timing.peerDownAfterMs);
       }
@@ -324,12 +323,12 @@ class Mover {
     return (await this.#cluster.waitUntil(areOut, endWithinMicros)) ? undefined : this.#hindrance();
   }
 
-  /** Plans the removal of the missing members, and lets new ones join until the quorums can be met. */
+  /** Plans the removal of the missing members, and lets new members join until the quorums can be met. */
   async #wishOut(at: SimNode, isMissing: (member: ClusterMember) => boolean): Promise<void> {
     const members = at.api?.members;
     if (members === undefined) return;
     if (members.record.members.some(({ wish }) => wish !== undefined)) {
-      // Another node may have cancelled the wishes, which this one learns only now.
+      // Another node may have cancelled the staged changes, which this node learns only now.
       await this.#attempt(async () => void (await members.cancel()));
     }
     const { r, w } = this.#plan.quorum;
@@ -340,7 +339,7 @@ class Mover {
     if (left.length > 0) await members.wish(new Map(left.map(({ id }) => [id, { go: 'remove' }])));
   }
 
-  /** Looks at the records of all nodes from time to time. */
+  /** Periodically inspects the cluster records of all nodes. */
   async #watch(): Promise<void> {
     while (!this.isStopped) {
       this.#look();
@@ -358,7 +357,7 @@ class Mover {
     const { members = [], removed = [] } = this.#latest ?? {};
     for (const node of this.#cluster.nodes) {
       if (members.length === 0 || members.some(({ id }) => id === node.id)) continue;
-      // A removed member may come back, and then ends by itself.
+      // A removed member may come back, and then exits on its own.
       if (removed.some(({ id }) => id === node.id)) continue;
       // A node that has left is switched off. A node that has just joined is not known everywhere yet.
       if (!this.#versionsKnow(node.id)) continue;
@@ -375,7 +374,7 @@ class Mover {
     const known = this.#versions.get(record.version) ?? text;
     this.#versions.set(record.version, known);
     if (known === text) return;
-    const message = `${id} serves another record ${record.version} than some other node did: ${text}, not ${known}`;
+    const message = `${id} and another node differ in version ${record.version} of the cluster record: ${text}, not ${known}`;
     this.broken.push({ promise: 'one-record-a-version', key: undefined, message });
   }
 
@@ -395,7 +394,7 @@ class Mover {
     );
   }
 
-  /** Rejects without an answer in time, since a node that dies never answers. */
+  /** Rejects after a timeout, since a node that dies never replies. */
   async #answered(outcome: Promise<unknown>): Promise<void> {
     const late = this.#world.sleep(answerWithinMicros).then(() => {
       throw new Error('no answer');
@@ -437,7 +436,7 @@ class Mover {
   }
 
   async #wish(at: SimNode, id: NodeId, wish: MemberWish): Promise<void> {
-    this.#world.note(`${at.id} wishes for ${id}: ${JSON.stringify(wish)}`);
+    this.#world.note(`${at.id} stages a change for ${id}: ${JSON.stringify(wish)}`);
     await at.api?.members.wish(new Map([[id, wish]]));
   }
 
@@ -451,7 +450,7 @@ class Mover {
     return member.id;
   }
 
-  /** A node dies for good, if enough are left. Another node may take over exactly its partitions. */
+  /** A node dies permanently, if enough nodes are left. Another node may take over exactly its partitions. */
   async #replaceOrRemove(at: SimNode, id: NodeId): Promise<void> {
     const { nodes } = this.#cluster;
     const { n, r, w } = this.#plan.quorum;
@@ -470,7 +469,7 @@ class Mover {
       else {
         node.crash({ kind: 'powerLost', unsynced: 'lose' });
         this.#cluster.forget(id);
-        this.#world.note(`${id} is dead for good`);
+        this.#world.note(`${id} is permanently dead`);
       }
       await this.#world.sleep(2_000 * this.#plan.timing.peerDownAfterMs);
     }
@@ -489,7 +488,7 @@ class Mover {
     this.#world.note(`${id} is cut off`);
     network.partition([id], others);
     await this.#world.sleep(this.#random.between(2_000 * this.#plan.timing.peerDownAfterMs, cutOffMicrosMax));
-    this.#world.note(`${id} is cut off no more`);
+    this.#world.note(`${id} is reachable again`);
     network.rejoin([id], others);
     this.#dead.delete(id);
   }

@@ -7,8 +7,8 @@ import { noFaults } from '../plans/fault-kinds.ts';
 import { ordinaryPlan } from '../plans/ordinary-plan.ts';
 import { regions } from './regions.ts';
 
-test('two regions become equal after cuts and crashes, and either may lose its disks', async () => {
-  // A fixed plan, because the drawn ones change when new faults are added.
+test('two regions converge after partitions and crashes, and either may lose its disks', async () => {
+  // A fixed plan, because the drawn plans change when new faults are added.
   const faults = { ...noFaults, kills: true, powerLosses: true, partitions: true, gracefulRestarts: true };
   const plan = regions.planFrom({
     ...ordinaryPlan,

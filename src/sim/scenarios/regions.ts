@@ -1,14 +1,14 @@
 /**
- * Clients write in one of two regions, and read in both, while nodes crash and the way between the regions is cut
- * (`two-regions.ts`). In half of the runs some keys become free meanwhile, and clients write them in both regions.
+ * Scenario: clients write in one of two regions, and read in both, while nodes crash and the regions are partitioned (`two-regions.ts`). In
+ * half of the runs some keys become active-active during the run, and clients write them in both regions.
  *
- * Then the follower may lose some of its disks, or all. Or the home is lost: the follower is told to take the writes, clients go
- * on there, and the former home begins anew and follows. Before that it comes back on its old disks, and must end.
+ * Then the follower region may lose some or all of its disks. Or the home region is lost: the follower takes over by failover, and clients
+ * continue there. The former home region first comes back on its old disks, and its nodes must exit. It then starts again empty, as a
+ * follower.
  *
- * In the end all owners in both regions hold the same versions, the stability floor has passed the last
- * write, and the home has every acknowledged write and delete. No region lost a write of its own clients, and
- * writes that had reached both regions outlive the loss of one. Unless the quorum is sloppy, no region ever showed an older
- * version after a newer one.
+ * At the end all replicas in both regions must hold the same versions, the tombstone floor must have passed the last write, and the home
+ * region must have every acknowledged write and delete. No surviving region may lose a write of its own clients, and writes that had
+ * reached both regions must survive the loss of one region. Unless the quorum is sloppy, reads in each region must be monotonic.
  */
 
 import { acknowledgedWritesSurvive } from '../checkers/acknowledged-writes-survive.ts';
@@ -53,7 +53,7 @@ const endedWithinMicros = 60_000_000;
 
 export const regions: Scenario = { name: 'regions', rarePaths, planFrom: withTwoRegions, play };
 
-/** The plan of a seed with quick floors, for two clusters of equal size. All nodes run this release. */
+/** The plan of a seed with a fast-rising tombstone floor, for two clusters of equal size. All nodes run this release. */
 function withTwoRegions(drawn: SwarmPlan): SwarmPlan {
   const { upgradedAtMicros: _, ...plan } = withFloors(drawn);
   const { workload } = plan;
@@ -125,7 +125,7 @@ class RegionStory extends TwoRegions {
     this.#plan = run.plan;
   }
 
-  /** Lets each region write keys with this beginning, as soon as enough nodes agree. */
+  /** Makes the keys with this prefix active-active, retrying until enough nodes are available. */
   async free(prefix: string, random: SimRandom): Promise<void> {
     await this.#world.sleep(random.skewed(0, 10_000_000));
     const client = new SimClient({
@@ -165,16 +165,16 @@ class RegionStory extends TwoRegions {
     return [];
   }
 
-  /** The nodes of a region start on empty disks, and follow another one. */
+  /** The nodes of a region start on empty disks, and follow another region. */
   async startAnew(home: SimCluster, follower: SimCluster): Promise<string[]> {
     for (const node of follower.nodes) node.replaceDisk();
     return await this.meet(home, follower);
   }
 
-  /** The home is lost, and its follower takes the writes. */
+  /** The home region is lost, and its follower takes over. */
   async loseHome(): Promise<string[]> {
     this.#world.sometimes.count('regions.home-lost');
-    // Writes that the home has not sent by now are lost with it.
+    // Writes that the home region has not replicated by now are lost with it.
     await this.us.startAll(startWithinMicros);
     await this.#world.sleep(this.random.skewed(0, 10_000_000));
     this.eu.powerLoss('lose');
@@ -183,11 +183,11 @@ class RegionStory extends TwoRegions {
       await regions?.part({ name: 'eu', acceptLoss: true });
       return [];
     } catch (error) {
-      return [`the home can't be given up: ${errorMessageOf(error)}`];
+      return [`the home region can't be removed: ${errorMessageOf(error)}`];
     }
   }
 
-  /** Nodes of a home that was given up start again on their disks, and end. */
+  /** Nodes of a removed home region start again on their disks, and must exit. */
   async endHome(): Promise<string[]> {
     const { nodes } = this.eu;
     for (const node of nodes.slice(this.random.below(nodes.length))) this.eu.start(node);
@@ -195,7 +195,7 @@ class RegionStory extends TwoRegions {
     const haveEnded = (): boolean => nodes.every(({ isRunning }) => !isRunning);
     const areGone = await this.eu.waitUntil(haveEnded, endedWithinMicros, 200_000);
     this.eu.failedStarts.length = 0;
-    return areGone ? [] : ['a home that was given up goes on'];
+    return areGone ? [] : ['nodes of the removed home region keep running'];
   }
 
   async judge({
@@ -211,10 +211,10 @@ class RegionStory extends TwoRegions {
     readonly home: SimCluster;
     readonly follower: SimCluster;
     readonly ofHome: History;
-    /** Operations in the first home, while other clients read in its follower. */
+    /** Operations in the first home region, while other clients read in its follower. */
     readonly first: History;
     readonly ofFollower: History;
-    /** The prefix of free keys. */
+    /** The prefix of active-active keys. */
     readonly freed: string | undefined;
     /** Operations in a lost region, except writes that another region had received. */
     readonly mayBeLost: ReadonlySet<Operation>;
@@ -238,7 +238,7 @@ class RegionStory extends TwoRegions {
         sums: [...sums, ...(there[partition]?.sums ?? [])],
       }));
     };
-    // Each region forgets expired values by itself, some moments before or after the other.
+    // Each region purges expired values independently, shortly before or after the other region.
     const areEqual = (): boolean => replicasConverge({ copies: [], sums: sumsNow() }).length === 0;
     await home.waitUntil(areEqual, equalWithinMicros, 200_000);
     return [
@@ -280,7 +280,7 @@ function regionsShowTheSame(
   return here.flatMap((read, index) => {
     const [one, other] = [shown(read), shown(there[index])];
     if (one === other) return [];
-    const message = `the home has ${one}, and its follower ${other}`;
+    const message = `the home region has ${one}, and its follower ${other}`;
     return [{ promise: 'regions-show-the-same', key: read.key, message }];
   });
 }

@@ -1,7 +1,7 @@
 /**
- * Waits until a cluster is at rest after its faults: every node runs, sees the others and vouches for its
- * data, owners hold the same versions, and no hint, claim or dead page is left. In a plan with quick
- * stability floors, the floors have also passed the last write.
+ * Waits until a cluster is quiescent ("at rest") after its faults: every node runs, sees the other nodes and vouches for its data, replicas
+ * hold the same versions, and no hint, Paxos promise or dead page is left. In a plan with fast-rising tombstone floors, the floors must
+ * also have passed the last write.
  */
 
 import { placementOfRecord } from '../../core/ring/cluster-record.ts';
@@ -13,15 +13,15 @@ import type { SimNode } from '../sim-node.ts';
 import { startWithinMicros, type Stage } from './under-faults.ts';
 
 const restWithinMicros = 120_000_000;
-/** A look at all claims and trees costs as much as many events. */
+/** Inspecting all Paxos promises and trees is as expensive as many events. */
 const lookEveryMicros = 200_000;
 
 /** Resolves to the reasons why the cluster is still busy after two minutes, and to failed starts. */
 export async function rest(stage: Stage): Promise<string[]> {
   const { world, cluster, plan } = stage;
   const failed = (): string[] => cluster.failedStarts.splice(0);
-  if (!(await cluster.startAll(startWithinMicros))) return ['some node does not start', ...failed()];
-  // By then, writes that still waited for an owner at the last fault have left their hints.
+  if (!(await cluster.startAll(startWithinMicros))) return ['a node did not start', ...failed()];
+  // By then, writes that still waited for a replica at the last fault have left their hints.
   await world.sleep(4_000 * plan.timing.requestTimeoutMs);
   let lastStampMs = latestWallMs(cluster);
   const record = cluster.nodes[0]?.api?.members.record;
@@ -49,7 +49,7 @@ async function unrestIn({ cluster, plan }: Stage, lastStampMs: number): Promise<
       ...(store.status().doubt === false ? [] : [`${id} does not vouch yet (${store.status().doubt})`]),
       ...(!hasQuickFloors || hasFloorPast(node, lastStampMs)
         ? []
-        : [`the floor of ${id} does not pass (${[...reasons].join(', ')})`]),
+        : [`the tombstone floor of ${id} has not passed the last write (${[...reasons].join(', ')})`]),
     ];
   });
   if (busy.length > 0) return busy;
@@ -60,7 +60,7 @@ async function unrestIn({ cluster, plan }: Stage, lastStampMs: number): Promise<
       if (store === undefined) return [];
       const { torn, wasteful } = await treesOf(store.pages, plan.partitions);
       return [
-        ...(await store.claims(9)).map(() => `${id} keeps a claim`),
+        ...(await store.claims(9)).map(() => `${id} keeps a Paxos promise`),
         ...torn.map(() => `${id} lacks pages of a tree`),
         ...wasteful.map(() => `${id} keeps dead pages of a tree`),
       ];

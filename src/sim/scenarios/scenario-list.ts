@@ -18,8 +18,8 @@ import { siblings } from './siblings.ts';
 import { smallDisks } from './small-disks.ts';
 
 /**
- * A seed plays the first scenario that it draws: one in `oneIn` of the seeds that get there. Each draw has a stream of its own,
- * so that a new scenario changes only the seeds that play it.
+ * A seed goes through this list in order, and picks each scenario with a probability of 1/`oneIn`; it plays the first pick. Each draw has a
+ * stream of its own, so that a new scenario changes only the seeds that play it.
  */
 const choices: readonly { readonly scenario: Scenario; readonly oneIn: number; readonly stream: string }[] = [
   { scenario: homeRequests, oneIn: 24, stream: 'home requests' },

@@ -8,7 +8,7 @@ import type { OpenStore } from '../sim-node.ts';
 
 export interface Scenario {
   readonly name: string;
-  /** Counters that must move within some two hundred seeds. Otherwise the runs are too tame to prove anything. */
+  /** Counters that must be nonzero after about two hundred seeds. Otherwise the runs are too tame to prove anything. */
   readonly rarePaths: readonly string[];
   /** Makes the plan of this scenario from the plan that a seed has drawn. */
   readonly planFrom: (drawn: SwarmPlan) => SwarmPlan;

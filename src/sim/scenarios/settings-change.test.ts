@@ -6,6 +6,6 @@ import { playRarePaths } from '../../../test/support/sim/rare-paths.ts';
 import { settingsChangePlan } from '../../../test/support/sim/settings-change-plan.ts';
 import { settingsChange } from './settings-change.ts';
 
-test('a key begins and ends to keep siblings while clients write it, and nothing is lost or comes back', async () => {
+test('siblings are switched on and off while clients write a key, and no value is lost or comes back', async () => {
   await playRarePaths(settingsChangePlan, { paths: settingsChange.rarePaths, firstSeed: 1, seedsMin: 3 });
 });

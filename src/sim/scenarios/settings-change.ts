@@ -1,10 +1,9 @@
 /**
- * A setting that all nodes share changes again and again while clients write: whether a key keeps siblings
- * (`clients/changing-key.ts`).
+ * Scenario: a cluster-wide setting changes repeatedly while clients write: whether a key keeps siblings (`clients/changing-key.ts`).
  *
- * At first the setting is in the nodes files. The files are changed once while all nodes are stopped, perhaps
- * when some owners lack versions that other owners have. Then operators change it through any node, while
- * nodes crash, lose disks, are cut off or upgraded, members join, and owners move.
+ * At first the setting is in the nodes files. The files are changed once while all nodes are stopped, perhaps while the replicas are out of
+ * sync. Then operators change the setting through any node, while nodes crash, lose disks, are cut off or upgraded, members join, and
+ * partitions move.
  */
 
 import type { History } from '../clients/history.ts';
@@ -62,7 +61,7 @@ async function play({ world, plan, openStore, history }: ScenarioRun): Promise<S
   await world.sleep(mendMicros);
   cluster.failedStarts.length = 0;
   if (random.below(2) === 0) {
-    // The faults have kept nodes down, so some owners lack the latest writes now.
+    // The faults have kept nodes down, so some replicas lack the latest writes now.
     cluster.powerLoss('lose');
     cluster.changeMembers(members, rules.siblings);
     await cluster.startAll(startWithinMicros);
@@ -120,7 +119,7 @@ class Operator {
     }
   }
 
-  /** Lets a member join, or changes a member's share, which moves owners. */
+  /** Lets a member join, or changes a member's weight, which moves partitions. */
   async #move(): Promise<void> {
     const { nodes } = this.#cluster;
     await this.#client.call(this.#random.pick(nodes), async ({ members }) => {
@@ -136,7 +135,7 @@ class Operator {
         this.#world.sometimes.count('settings.changed-with-moves');
         return { kind: 'stored' };
       } catch {
-        // Another change is under way, or too few members can agree.
+        // Another membership change is in progress, or there is no quorum.
         return { kind: 'refused' };
       }
     });
@@ -152,7 +151,7 @@ class Operator {
     }
   }
 
-  /** In the end the key keeps siblings, at all nodes. Resolves to the problems. */
+  /** Switches siblings on for the final check, and waits until all nodes know it. Resolves to the problems. */
   async finish(): Promise<readonly string[]> {
     const isStill = (): boolean => {
       this.startJoined();
@@ -161,7 +160,8 @@ class Operator {
         ({ api }) => api !== undefined && api.members.record.next === undefined,
       );
     };
-    if (!(await this.#cluster.waitUntil(isStill, settledWithinMicros))) return ['owners move without end'];
+    if (!(await this.#cluster.waitUntil(isStill, settledWithinMicros)))
+      return ['a membership change did not finish'];
     const isSettled = (): boolean =>
       this.#cluster.nodes.every(({ api }) => api?.siblings.keys.prefixes.length === 1);
     for (let tries = 0; tries < 5; tries++) {
@@ -169,14 +169,14 @@ class Operator {
       if (isSet && (await this.#cluster.waitUntil(isSettled, settledWithinMicros))) return [];
       await this.#world.sleep(mendMicros);
     }
-    return ['the members do not agree on a setting'];
+    return ['the setting did not reach all members'];
   }
 
   async #set(rule: keyof typeof rules): Promise<boolean> {
     const node = this.#random.pick(this.#cluster.nodes);
     this.#world.narrator?.tell(`an operator at ${node.id} wants ${rule}`);
     const outcome = await this.#client.call(node, async ({ members }) => {
-      // The members may be unable to agree now, or may not all speak the level yet.
+      // There may be no quorum now, or some members may not support the compatibility level yet.
       const record = await members.set(rules[rule]).catch(() => undefined);
       return { kind: record === undefined ? 'refused' : 'stored' };
     });

@@ -8,7 +8,7 @@ import { noFaults } from '../plans/fault-kinds.ts';
 import { siblings } from './siblings.ts';
 
 test('no concurrent write of a key with siblings is lost, while a plain key loses some', async () => {
-  // A fixed plan, because the drawn ones change when new faults are added.
+  // A fixed plan, because the drawn plans change when new faults are added.
   const faults = {
     ...noFaults,
     kills: true,

@@ -1,7 +1,7 @@
 /**
- * Concurrent writers of one key that keeps siblings (`clients/sibling-writers.ts`), while nodes crash, lose their disks or are
- * cut off, clocks jump by hours, and the stability floor rises. Other clients add to a set under a plain key, which counts the
- * losses without siblings.
+ * Scenario: concurrent writers of one key that keeps siblings (`clients/sibling-writers.ts`), while nodes crash, lose their disks or are
+ * cut off, clocks jump by hours, and the tombstone floor rises. For comparison, other clients add to a set under a last-write-wins key, and
+ * the lost additions are counted.
  */
 
 import { SiblingWrites, type SiblingRun } from '../clients/sibling-writers.ts';
@@ -23,10 +23,7 @@ const stepsOfClient = 25;
 
 export const siblings: Scenario = { name: 'siblings', rarePaths, planFrom: withSiblings, play };
 
-/**
- * The plan of a seed with quick floors, clocks that jump by hours, and disks that may be lost as far as
- * quorums allow.
- */
+/** The plan of a seed with a fast-rising tombstone floor, clocks that jump by hours, and disks that may be lost as far as quorums allow. */
 function withSiblings(plan: SwarmPlan): SwarmPlan {
   const floors = withFloors(plan);
   const frailNodes = Math.min(plan.frailNodes, frailNodesMax(floors.quorum));
@@ -68,7 +65,7 @@ async function play({ world, plan, openStore, history }: ScenarioRun): Promise<S
   };
 }
 
-/** A set under a plain key. Its clients read, change and write it as if each were alone. */
+/** A set under a plain key. Its clients read, change and write it without any concurrency control. */
 class PlainSet {
   /** Additions that were acknowledged. */
   readonly added = new Set<number>();

@@ -6,7 +6,7 @@ import { noFaults } from '../plans/fault-kinds.ts';
 import { ordinaryPlan } from '../plans/ordinary-plan.ts';
 import { smallDisks } from './small-disks.ts';
 
-test('disks that filled up free themselves when values are deleted, whatever happens to the nodes', async () => {
+test('full disks regain space when values are deleted, whatever happens to the nodes', async () => {
   const faults = { ...noFaults, kills: true, powerLosses: true, armedCrashes: true, tornWrites: true };
   const plan = smallDisks.planFrom({ ...ordinaryPlan, nodes: 3, faults, faultPauseMicros: 2_000_000 });
   await playRarePaths(plan, { paths: smallDisks.rarePaths, firstSeed: 1 });

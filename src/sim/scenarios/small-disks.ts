@@ -1,6 +1,6 @@
 /**
- * Disks that stay too small. Clients write until every value is refused, and then delete nearly all values,
- * while nodes crash. The nodes must accept values again without help, and keep all acknowledged values.
+ * Scenario: disks of a fixed, small size fill up. Clients write until every value is refused, and then delete nearly all values, while
+ * nodes crash. The nodes must accept values again without help, and keep all acknowledged values.
  */
 
 import { acknowledgedWritesSurvive } from '../checkers/acknowledged-writes-survive.ts';
@@ -20,14 +20,14 @@ import { brokenBy, startWithinMicros, workUnderFaults, type StageWithClients } f
 const rarePaths = ['log log.full', 'log log.writable', 'store.compacted'];
 
 const segmentBytesMax = 8_192;
-/** Room beside the files that nodes write at their start. */
+/** Free space beyond the files that nodes write at startup. */
 const roomBytes = 8 * segmentBytesMax;
 const valueBytes = 1_000;
 const keysKept = 5;
-/** Number of consecutive refusals after which the disks count as full, if a node says so too. */
+/** Number of consecutive refusals after which the disks count as full, if a node also reports a full disk. */
 const refusalsMax = 6;
 const valuesMax = 300;
-/** Least pause between faults of one kind: with more faults hardly any value would be stored. */
+/** Minimum pause between faults of one kind: with more faults hardly any value would be stored. */
 const faultPauseMicrosMin = 3_000_000;
 const attemptsMax = 200;
 const attemptPauseMicros = 250_000;
@@ -48,7 +48,7 @@ function withSmallDisks(plan: SwarmPlan): SwarmPlan {
     frailNodes: 0,
     faults: {
       ...faults,
-      // These faults are off: they end with disks that have room, or take hours.
+      // These faults are off: undoing them would enlarge the disks, or take hours.
       fullDisks: false,
       diskErrors: false,
       readErrors: false,
@@ -77,9 +77,9 @@ async function play({ world, plan, openStore, history }: ScenarioRun): Promise<S
   const faulty = [...history.operations];
   const troubles: string[] = [];
   if (!(await cluster.startAll(startWithinMicros)))
-    troubles.push('some node does not start', ...cluster.failedStarts);
+    troubles.push('a node did not start', ...cluster.failedStarts);
   const stateOf = ({ store }: SimNode): string => `${store?.status().state}, doubt ${store?.status().doubt}`;
-  // A disk that was full from the start has not been compared yet, and so vouches for nothing.
+  // A node whose disk was full from the start has not run anti-entropy yet, and so vouches for nothing.
   const isFree = (): boolean => cluster.nodes.every((node) => stateOf(node) === 'open, doubt false');
   if (!(await cluster.waitUntil(isFree, freeWithinMicros))) {
     const states = cluster.nodes.map((node) => `${node.id} is ${stateOf(node)}`);
@@ -88,7 +88,7 @@ async function play({ world, plan, openStore, history }: ScenarioRun): Promise<S
   // `count` includes writes that faults kept from every disk, so it can exceed the capacity.
   const capacity = (roomBytes * plan.nodes) / (plan.quorum.n * valueBytes);
   const fitted = Math.floor(Math.min(count, capacity));
-  // The deletes still take some room.
+  // The tombstones still take some space.
   const wanted = Math.floor(fitted / 3);
   const again = await writer.fill('again', wanted);
   if (again < wanted) troubles.push(`${again} values fit where ${fitted} did before`);

@@ -1,6 +1,7 @@
 /**
- * The region `us` takes lists from `eu` by force, while `eu` is cut off but still running. Afterwards `us` must keep all changes
- * on which it has decided. Clients of `eu` also write pairs of keys in one step, and `us` must never have half of such a step.
+ * A forced failover: the region `us` takes over lists from `eu`, while `eu` is cut off but still running. Afterwards `us` must keep all
+ * updates that it has executed. Clients of `eu` also write pairs of keys in transactions, and `us` must never have half of such a
+ * transaction.
  */
 
 import type { ListOperation } from '../checkers/changes-form-one-line.ts';
@@ -23,10 +24,7 @@ export class TakenHome {
   readonly #stage: TwoRegions;
   readonly #random: SimRandom;
   readonly #client: SimClient;
-  /**
-   * Steps over the pair. Steps pause just before the regions are cut off, since the cut may stop one half of
-   * a step.
-   */
+  /** The transactions on the pair. They pause just before the partition, since it could stop the replication of half a transaction. */
   readonly #steps: number[] = [];
   #areStepsResting = false;
   #isTaken = false;
@@ -38,7 +36,7 @@ export class TakenHome {
     this.#client = new SimClient({ ...run, random: this.#random.fork('travel') });
   }
 
-  /** Waits until `us` has all records that it owns: only then can it take a home. */
+  /** Waits until `us` has all records that it owns: only then can it become a home region. */
   async untilFilled(): Promise<void> {
     const { eu, us } = this.#stage;
     const isFilled = ({ api }: SimNode): boolean => {
@@ -66,7 +64,7 @@ export class TakenHome {
     }
   }
 
-  /** Adds an id to the list under each key, in one step; resolves to the lists, or undefined without an answer. */
+  /** Adds an id to the list under each key, in one transaction; resolves to the lists, or undefined without an answer. */
   async #append(
     node: SimNode,
     id: number,
@@ -120,7 +118,7 @@ export class TakenHome {
     this.#stage.mend();
   }
 
-  /** Judges the last version of each list, once both regions are at rest. */
+  /** Checks the last version of each list, once both regions are quiescent. */
   async judge(
     operations: readonly ListOperation[],
     decidedByUs: ReadonlySet<number>,
@@ -129,7 +127,7 @@ export class TakenHome {
     const lost = operations.filter(({ id, key }) => decidedByUs.has(id) && !lists.get(key)?.includes(id));
     return [
       ...lost.map(({ id, key }) => {
-        const message = `us has decided on #${id}, and the list is [${lists.get(key)?.join(' ')}] in the end`;
+        const message = `region us applied #${id}, but the final list is [${lists.get(key)?.join(' ')}]`;
         return { promise: 'taken-homes-lose-nothing', key, message };
       }),
       ...(await this.#halves()).map((message) => {
@@ -138,20 +136,20 @@ export class TakenHome {
     ];
   }
 
-  /** One more step shows both lists of the pair. */
+  /** Finds partly applied transactions. One more transaction returns both lists of the pair. */
   async #halves(): Promise<string[]> {
     const { eu, us } = this.#stage;
-    // Without enough nodes `us` may have taken nothing.
+    // Without enough nodes, the failover to `us` may have failed.
     const { nodes } = this.#isTaken ? us : eu;
     for (let tries = 0; tries < triesMax; tries++) {
       const [one, other] = (await this.#append(this.#random.pick(nodes), 0, pair)) ?? [];
       if (one !== undefined && other !== undefined) {
         const halves = this.#steps.filter((id) => one.includes(id) !== other.includes(id));
-        return halves.map((id) => `step ${id} is there by halves`);
+        return halves.map((id) => `transaction ${id} was applied to only one key`);
       }
       await this.#run.world.sleep(triedAgainMicros);
     }
-    return ['the pair can not be changed any more'];
+    return ['the pair can no longer be updated'];
   }
 }
 

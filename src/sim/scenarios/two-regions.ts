@@ -1,6 +1,6 @@
 /**
- * The stage of scenarios with two regions: clusters `eu` and `us` of one plan, with trips of 20 to 150 ms between them. Faults
- * strike in both while clients work, and the regions are cut off from each other, sometimes for minutes.
+ * The shared setup of scenarios with two regions: clusters `eu` and `us` of one plan, with round trips of 20 to 150 ms between them. Faults
+ * are injected in both while clients work, and the regions are partitioned from each other, sometimes for minutes.
  */
 
 import { errorMessageOf } from '../../core/errors.ts';
@@ -48,7 +48,7 @@ export class TwoRegions {
     return [this.eu.nodes.map(({ id }) => id), this.us.nodes.map(({ id }) => id)];
   }
 
-  /** Starts both clusters, and lets an empty one follow the other. Resolves to the obstacles. */
+  /** Starts both clusters, and makes the empty cluster a follower of the other cluster. Resolves to the problems. */
   async meet(home = this.eu, follower = this.us): Promise<string[]> {
     const [world, { network }] = [this.#world, this.eu];
     const fromMs = this.random.between(10, 40);
@@ -64,7 +64,7 @@ export class TwoRegions {
         const names = home === this.eu ? (['eu', 'us'] as const) : (['us', 'eu'] as const);
         const problem = await meet(home, follower, names).then(() => undefined, errorMessageOf);
         if (problem === undefined) return [];
-        if (world.scheduler.nowMicros >= deadline) return [`the regions do not meet: ${problem}`];
+        if (world.scheduler.nowMicros >= deadline) return [`the regions could not be joined: ${problem}`];
         await world.sleep(meetAgainMicros);
       }
     } finally {
@@ -74,8 +74,8 @@ export class TwoRegions {
   }
 
   /**
-   * Lets faults strike in both regions until the work is done; resolves to their number. `hasCuts`: the regions are also cut off
-   * from each other.
+   * Injects faults in both regions until the work is done; resolves to their number. `hasCuts`: the regions are also cut off from each
+   * other.
    */
   async underFaults(
     work: () => Promise<unknown>,
@@ -111,11 +111,11 @@ export class TwoRegions {
   }
 
   mend(): void {
-    this.#world.note('the regions hear each other again');
+    this.#world.note('the regions can reach each other again');
     this.eu.network.rejoin(...this.#sides);
   }
 
-  /** Waits until both regions are at rest; resolves to the obstacles. */
+  /** Waits until both regions are quiescent; resolves to the problems. */
   async rest(): Promise<string[]> {
     const stage = { world: this.#world, plan: this.#plan };
     await this.eu.startAll(startWithinMicros);

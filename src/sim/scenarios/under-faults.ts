@@ -1,4 +1,4 @@
-/** The frame of most scenarios: faults strike while clients work, and then everything is repaired. */
+/** The common structure of most scenarios: faults are injected while clients work, and then all faults are undone. */
 
 import { clockStepMsMax, FaultInjector } from '../fault-injector.ts';
 import type { BrokenPromise } from '../checkers/broken-promise.ts';
@@ -8,9 +8,9 @@ import type { World } from '../kernel/simulation.ts';
 import type { SwarmPlan } from '../plans/swarm-plan.ts';
 import type { SimCluster } from '../sim-cluster.ts';
 
-/** The longest start of a node that has to wait for others. */
+/** Maximum startup time of a node that has to wait for others. */
 export const startWithinMicros = 30_000_000;
-/** By then, starts on a failing disk have given up. */
+/** Time after the last fault within which starts on a failing disk have failed. */
 export const mendMicros = 2_000_000;
 
 export interface Stage {
@@ -25,7 +25,7 @@ export interface StageWithClients extends Stage {
   readonly random: SimRandom;
 }
 
-/** Lets faults strike until the work is done; resolves to their number. */
+/** Injects faults until the work is done; resolves to their number. */
 export async function whileFaultsStrike(stage: Stage, work: () => Promise<unknown>): Promise<number> {
   const injector = new FaultInjector(stage);
   injector.start();
@@ -34,26 +34,23 @@ export async function whileFaultsStrike(stage: Stage, work: () => Promise<unknow
   return injector.injected;
 }
 
-/** Lets faults strike until the work is done, and then repairs disks and clocks; resolves to the number of faults. */
+/** Injects faults until the work is done, and then repairs disks and clocks; resolves to the number of faults. */
 export async function workUnderFaults(stage: Stage, work: () => Promise<unknown>): Promise<number> {
   const { world, cluster, plan } = stage;
   const faults = await whileFaultsStrike(stage, work);
   await world.sleep(mendMicros);
-  // Owners compare no versions whose stamps lie ahead of their time.
+  // Anti-entropy skips versions whose timestamps are in the future.
   if (plan.faults.clockSteps || plan.faults.clockStepsOfAll) letHoursPass(world, cluster);
   cluster.failedStarts.length = 0;
   return faults;
 }
 
-/** Turns obstacles into broken promises. */
+/** Reports each problem as a violation of the named guarantee. */
 export function brokenBy(promise: string, troubles: readonly string[]): BrokenPromise[] {
   return troubles.map((message) => ({ promise, key: undefined, message }));
 }
 
-/**
- * Keeps all nodes off for longer than any clock was ahead, so that stamps from the future lie in the past
- * when they start.
- */
+/** Keeps all nodes off for longer than any clock was ahead, so that timestamps from the future lie in the past when they start. */
 export function letHoursPass(world: World, cluster: SimCluster): void {
   world.narrator?.tell('all nodes are off for some hours');
   for (const node of cluster.nodes) {

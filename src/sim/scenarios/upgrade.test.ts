@@ -1,4 +1,4 @@
-/** Upgrades in which the present program plays the earlier release. `test/simulation/former-release.test.ts` has the real ones. */
+/** Upgrades in which the current code plays the earlier release. `test/simulation/former-release.test.ts` uses the real releases. */
 
 import { test } from 'node:test';
 

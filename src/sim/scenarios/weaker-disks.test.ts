@@ -1,7 +1,4 @@
-/**
- * Plans with disks that keep less than ordinary ones. The weaker promises hold, and the checkers notice when
- * more is lost than the plan admits.
- */
+/** Plans with weaker durability. The weaker guarantees hold, and the checkers detect a larger loss than the plan allows. */
 
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
@@ -24,7 +21,7 @@ const plan: SwarmPlan = {
   workload: { ...ordinaryPlan.workload, clients: 4, operationsPerClient: 60, pauseMicrosMax: 500_000 },
 };
 
-/** The promises that some seeds break when the plan claims more than the stores do. */
+/** The guarantees that some seeds violate when the plan claims more durability than the stores provide. */
 async function brokenBy(claimed: SwarmPlan, actual = claimed): Promise<readonly BrokenPromise[]> {
   const broken: BrokenPromise[] = [];
   for (let seed = 1; seed <= seeds; seed++) {
@@ -42,39 +39,39 @@ function promisesOf(broken: readonly BrokenPromise[]): string[] {
 }
 
 describe('a durability level', () => {
-  test('of interval or never loses what it admits and no more', async () => {
+  test('of interval or never loses no more than it allows', async () => {
     const interval = { ...plan, durability: { mode: 'interval', intervalMs: 200 } } as const;
     assert.deepEqual(await brokenBy(interval), []);
     assert.deepEqual(await brokenBy({ ...plan, durability: { mode: 'never' } }), []);
   });
 
-  test('that is weaker than claimed loses acknowledged writes, which is found', async () => {
+  test('that is weaker than claimed loses acknowledged writes, which is detected', async () => {
     const broken = await brokenBy(plan, { ...plan, durability: { mode: 'never' } });
     assert.ok(promisesOf(broken).includes('acknowledged-writes-survive'), promisesOf(broken).join());
   });
 
-  test('that syncs later than its interval is found', async () => {
+  test('that fsyncs later than its interval is detected', async () => {
     const claimed = { ...plan, durability: { mode: 'interval', intervalMs: 20 } } as const;
     const broken = await brokenBy(claimed, { ...plan, durability: { mode: 'interval', intervalMs: 2_000 } });
     assert.deepEqual(promisesOf(broken), ['losses-stay-within-the-level']);
   });
 });
 
-describe('a disk that lies about its syncs', () => {
+describe('a disk that lies about its fsyncs', () => {
   const lying: SwarmPlan = {
     ...plan,
     frailNodes: 1,
     faults: { ...plan.faults, lyingSyncs: true },
   };
 
-  test('costs no promise while fewer than W nodes have one', async () => {
+  test('violates no guarantee while fewer than W nodes have such a disk', async () => {
     for (let seed = 1; seed <= seeds; seed++) {
       const { broken } = await inMacrotask(() => judgeSeed(seed, { plan: lying }));
       assert.deepEqual(broken, [], `seed ${seed}`);
     }
   });
 
-  test('costs acknowledged writes where all nodes have one, which is found', async () => {
+  test('loses acknowledged writes if all nodes have such a disk, which is detected', async () => {
     const broken = await brokenBy({ ...lying, frailNodes: 3 });
     assert.ok(promisesOf(broken).includes('acknowledged-writes-survive'), promisesOf(broken).join());
   });

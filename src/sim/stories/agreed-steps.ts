@@ -1,6 +1,6 @@
 /**
- * Steps of stories that depend on the held value: `add`, `cas` and `lock`. The owners of the key agree on each of them, as on
- * requests of clients.
+ * The story commands that are atomic updates: `add`, `cas` and `lock`. Each runs by consensus among the key's replicas, like a request of a
+ * real client.
  */
 
 import { StoreError } from '../../core/errors.ts';
@@ -8,13 +8,13 @@ import { ttlStartMs, type TimeBounds } from '../../core/time-bounds.ts';
 import type { NodeApi } from '../../replica/node-api.ts';
 import type { Change, HeldValue } from '../../replica/requests/change-request.ts';
 
-/** Decides on the change of the held value, and on the answer. */
+/** The change function: computes the update and the reply from the current value. */
 export type AgreedStep = (
   held: string | undefined,
   time: TimeBounds,
 ) => { readonly change: Change; readonly answer: string };
 
-/** A lock ends by itself, since its holder may die. */
+/** A lock expires after this time, since its holder may die. */
 const lockMs = 10_000;
 
 const keep: Change = { kind: 'keep' };
@@ -23,13 +23,13 @@ const keep: Change = { kind: 'keep' };
 export function adding(by: number, least: number | undefined): AgreedStep {
   return (held = '0') => {
     const sum = Number(held) + by;
-    if (!Number.isSafeInteger(sum)) throw new StoreError('NOT_A_NUMBER', `${held} is no whole number`);
+    if (!Number.isSafeInteger(sum)) throw new StoreError('NOT_A_NUMBER', `${held} is not an integer`);
     if (least !== undefined && sum < least) return { change: keep, answer: `refused: ${sum} would be left` };
     return { change: put(String(sum)), answer: String(sum) };
   };
 }
 
-/** Writes a value if the key holds the expected one (compare and set). */
+/** Compare-and-set: writes a value if the key holds the expected value. */
 export function replacing(expected: string, value: string): AgreedStep {
   return (held) =>
     held === expected
@@ -45,7 +45,7 @@ export function locking(holder: string): AgreedStep {
       : { change: keep, answer: `refused: ${held} has it` };
 }
 
-/** Plays a step by agreement of the owners. Resolves to the answer for its client. */
+/** Runs a command as an atomic update. Resolves to the reply for its client. */
 export async function agree(api: NodeApi, key: Uint8Array, step: AgreedStep): Promise<string> {
   const outcome = await api.change({
     key,

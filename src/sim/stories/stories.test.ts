@@ -27,7 +27,7 @@ for (const name of stories) {
   });
 }
 
-test('a story with an unknown command, or with other output than what happens, does not pass', async () => {
+test('a story fails if it has an unknown command, or if its recorded output differs', async () => {
   await assert.rejects(
     inMacrotask(() => playStory('cluster 3 n=3 r=2 w=2\nfly n1\n')),
     /"fly n1": there is no such command/,

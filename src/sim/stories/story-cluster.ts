@@ -1,6 +1,6 @@
 /**
- * The cluster of a golden story. The first command creates it, and the others name its nodes. Another region may follow it
- * (core/ring/regions.ts), whose nodes have names too.
+ * The cluster of a golden story. The first command creates it, and later commands refer to its nodes by name. A second region may follow it
+ * (core/ring/regions.ts).
  */
 
 import { partitionsFor, type NodeId } from '../../core/config.ts';
@@ -14,7 +14,7 @@ import type { SimNode } from '../sim-node.ts';
 import type { World } from '../kernel/simulation.ts';
 
 const second = 1_000_000;
-/** Longest start of a node, and the time in which nodes then hear of each other. */
+/** Maximum startup time of a node, and the time that nodes then get to connect to each other. */
 const startMicrosMax = 10 * second;
 const acquaintanceMicros = 2 * second;
 const partitionsPerNodeMin = 4;
@@ -23,7 +23,7 @@ export const farMs = 40;
 /** Longest time to fill a new region. */
 const fillMicrosMax = 30 * second;
 
-/** The name of the first region, in stories with another one. */
+/** The name of the first region, in stories with two regions. */
 export const firstRegion = 'eu';
 
 export interface StoryClusterShape {
@@ -58,7 +58,7 @@ export class StoryCluster {
     await this.startAll();
   }
 
-  /** Creates an equal number of nodes far away, which follow the present ones. In a region `us` their names are us1, us2, … */
+  /** Creates a follower region far away, with the same number of nodes. In a region `us` their names are us1, us2, … */
   async addRegion(name: string): Promise<void> {
     const home = this.simulated;
     if (this.#follower !== undefined) throw new StoreError('BAD_REQUEST', 'there are two regions already');
@@ -120,7 +120,7 @@ export class StoryCluster {
     const serve = (): boolean => nodes.every((node) => node.isServing);
     if (!(await this.simulated.waitUntil(serve, startMicrosMax))) {
       const why = nodes.flatMap((node) => this.#clusterOf(node).failedStarts);
-      throw new StoreError('INTERNAL', `they do not start: ${why.join('; ')}`);
+      throw new StoreError('INTERNAL', `the nodes did not start: ${why.join('; ')}`);
     }
     await this.world.sleep(acquaintanceMicros);
   }

@@ -1,8 +1,8 @@
 /**
  * The commands of golden stories. Each takes its words and returns the lines that a reader sees.
  *
- * Answers show facts that a client or an operator could see, without durations and the order of messages. So a story changes only
- * if its content does.
+ * Answers show facts that a client or an operator could see, but no durations and no order of messages. So a story's output changes only if
+ * the behaviour does.
  */
 
 import { errorMessageOf, StoreError } from '../../core/errors.ts';
@@ -19,11 +19,11 @@ type StoryCommand = (cluster: StoryCluster, words: Lines) => Promise<Lines | voi
 
 const unitMs: Readonly<Record<string, number>> = { ms: 1, s: 1_000, min: 60_000, h: 3_600_000 };
 
-/** As in other simulations, and as many as fit on a page. */
+/** The same limit as in other simulations; more nodes would not fit on the playground's page. */
 const nodesMax = 9;
-/** Virtual time that passes between two looks of a viewer. */
+/** Virtual time that passes between two updates of the playground. */
 const sleepPieceMs = 100;
-/** Longest time that a client waits for a paused node. */
+/** The client's timeout for a paused node. */
 const patienceMs = 10_000;
 
 /** Carries out one line of a story. Throws for an unknown or invalid command. */
@@ -63,11 +63,11 @@ const commands: Readonly<Record<string, StoryCommand>> = {
   /** `region us`: an equal number of nodes far away follows the cluster, whose region is called `eu` from now on. */
   region: (cluster, [name = '']) => {
     if (!/^[a-z]{1,8}$/.test(name) || name === firstRegion || name === 'n') {
-      throw new StoreError('BAD_REQUEST', `${name} is no name like us`);
+      throw new StoreError('BAD_REQUEST', `${name} is not a valid region name; use a name like us`);
     }
     return cluster.addRegion(name);
   },
-  /** `home session/ any`: each region writes these keys by itself. With the name of a region, that region decides on them. */
+  /** `home session/ any`: makes the keys with this prefix active-active. With the name of a region, sets their home region. */
   home: async (cluster, [prefix = '', home = '']) => {
     const api = cluster.nodes.find((node) => node.isServing)?.api;
     await api?.members.regions.giveKeys(new Map([[prefix, home]]));
@@ -75,7 +75,7 @@ const commands: Readonly<Record<string, StoryCommand>> = {
   /** `owners cart/1` */
   owners: (cluster, [key = '']) => {
     const up = cluster.nodes.find((node) => node.isServing)?.id;
-    if (up === undefined) throw new StoreError('BAD_REQUEST', 'no node runs that could tell');
+    if (up === undefined) throw new StoreError('BAD_REQUEST', 'no node is running');
     const { owners, fallbacks } = cluster.api(up).placementOf(bytesOf(key));
     return [owners.join(' ') + (fallbacks.length > 0 ? `, then ${fallbacks.join(' ')}` : '')];
   },
@@ -104,7 +104,7 @@ const commands: Readonly<Record<string, StoryCommand>> = {
   /** `add n1 stock/apples -1 [least=0]` */
   add: (cluster, [id, key = '', by = '', ...rest]) => {
     const { least } = numbersOf(rest);
-    if (!/^[+-]?\d{1,15}$/.test(by)) throw new StoreError('BAD_REQUEST', `${by} is no whole number`);
+    if (!/^[+-]?\d{1,15}$/.test(by)) throw new StoreError('BAD_REQUEST', `${by} is not an integer`);
     return answerAgreed(cluster, [id, key], adding(Number(by), least));
   },
   /** `cas n1 stock/apples 1 0`: compare and set. */
@@ -116,7 +116,8 @@ const commands: Readonly<Record<string, StoryCommand>> = {
   both: async (cluster, words) => {
     const bar = words.indexOf('|');
     const steps = [words.slice(0, bar), words.slice(bar + 1)];
-    if (steps.some(([name]) => name === 'both')) throw new StoreError('BAD_REQUEST', 'two steps, no more');
+    if (steps.some(([name]) => name === 'both'))
+      throw new StoreError('BAD_REQUEST', 'both takes exactly two steps');
     const answers = await Promise.all(steps.map((step) => answerWords(cluster, step)));
     return answers.flatMap((lines, at) => lines.map((line) => `${steps[at]?.[1] ?? ''}: ${line}`));
   },
@@ -148,7 +149,7 @@ const commands: Readonly<Record<string, StoryCommand>> = {
   },
   /** `power-loss lose|tear`: all machines at once; unsynced data is lost, or torn. */
   'power-loss': (cluster, [fate]) => {
-    if (fate !== 'lose' && fate !== 'tear') throw new StoreError('BAD_REQUEST', 'lose or tear?');
+    if (fate !== 'lose' && fate !== 'tear') throw new StoreError('BAD_REQUEST', 'expected lose or tear');
     cluster.powerLoss(fate);
   },
   start: async (cluster, ids) => {
@@ -170,7 +171,7 @@ const commands: Readonly<Record<string, StoryCommand>> = {
     cluster.simulated.network.partition(left ?? [], right ?? []);
   },
   heal: (cluster) => cluster.simulated.network.heal(),
-  /** `sleep 2s`: in pieces, so that a viewer's pieces can be written as one sleep. */
+  /** `sleep 2s`: sleeps in pieces, so that the playground's many short sleeps give the same run as one long sleep. */
   sleep: async ({ world }, [duration = '']) => {
     for (let leftMs = millisecondsOf(duration); leftMs > 0; leftMs -= sleepPieceMs) {
       await world.afterEvent();
@@ -185,7 +186,7 @@ const commands: Readonly<Record<string, StoryCommand>> = {
     if (state === 'full') disk.failNext({ operation: 'write', code: 'DISK_FULL', times: Infinity });
     else if (state === 'syncs-fail') disk.failNext({ operation: 'sync', times: Infinity });
     else if (state === 'well') disk.clearFaults();
-    else throw new StoreError('BAD_REQUEST', 'full, syncs-fail or well?');
+    else throw new StoreError('BAD_REQUEST', 'expected full, syncs-fail or well');
   },
   /** Remembers the durable content, for `roll-back-disk`. */
   'snapshot-disk': (cluster, ids) => {
@@ -204,7 +205,7 @@ const commands: Readonly<Record<string, StoryCommand>> = {
     for (const node of cluster.nodesNamed(ids)) node.replaceDisk();
   },
   incarnation: (cluster, [id]) => [String(cluster.api(id).incarnation)],
-  /** Whether a node may be believed when it lacks a key, and if not, the reason. */
+  /** Whether a node's "not found" counts toward a read quorum, and if not, the reason. */
   evidence: (cluster, [id]) => {
     const { doubt } = cluster.api(id).storage();
     return [doubt === false ? 'yes' : `no, ${doubt}`];
@@ -239,7 +240,7 @@ function describeRead(outcome: ReadOutcome): readonly string[] {
 
 async function heldBy(node: SimNode, key: string): Promise<string> {
   if (node.api === undefined) return '(down)';
-  if (node.scope?.isPaused === true) return '(stands still)';
+  if (node.scope?.isPaused === true) return '(paused)';
   const record = await node.api.local.get(bytesOf(key));
   if (record === undefined) return '-';
   return record.version.tombstone ? 'tombstone' : textOf(record.version.value);
@@ -258,7 +259,7 @@ function answerOf(
   const node = cluster.node(id);
   const api = cluster.api(id);
   if (node.scope?.isPaused === true) {
-    return cluster.world.sleep(patienceMs * 1_000).then(() => [`no answer: ${node.id} stands still`]);
+    return cluster.world.sleep(patienceMs * 1_000).then(() => [`no answer: ${node.id} is paused`]);
   }
   return new Promise((resolve, reject) => {
     node.scope?.onKilled(() => resolve([`no answer: ${node.id} died`]));
@@ -297,7 +298,8 @@ function numbersOf(words: readonly string[]): Partial<Record<'n' | 'r' | 'w' | '
 function millisecondsOf(text: string): number {
   const [, count = '', unit = ''] = /^([+-]?\d+)(ms|s|min|h)$/.exec(text) ?? [];
   const factor = unitMs[unit];
-  if (factor === undefined) throw new StoreError('BAD_REQUEST', `${text} is no time like 200ms, 2s or +1h`);
+  if (factor === undefined)
+    throw new StoreError('BAD_REQUEST', `${text} is not a duration like 200ms, 2s or +1h`);
   return Number(count) * factor;
 }
 

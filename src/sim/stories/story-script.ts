@@ -11,7 +11,7 @@
  * plays the story, renders it again and compares the two texts.
  */
 
-/** One line that is no output. */
+/** A line of prose or a command, as opposed to a line of output. */
 export interface StoryLine {
   readonly kind: 'prose' | 'command';
   readonly text: string;
@@ -93,7 +93,7 @@ export function wordsOf(command: string): string[] {
   });
 }
 
-/** The fault in the words of a command; undefined if they are right, or if there is no such command. */
+/** The error in the arguments of a command; undefined if they are valid, or if there is no such command. */
 export function problemOfWords([name, ...words]: readonly string[]): string | undefined {
   const form = formOf.get(name);
   if (form === undefined) return undefined;
@@ -101,14 +101,16 @@ export function problemOfWords([name, ...words]: readonly string[]): string | un
   const needed = parts.filter((part) => !/^\[|^…$/.test(part));
   const hasSides = !needed.includes('|') || (words.indexOf('|') > 0 && words.at(-1) !== '|');
   if (words.length < needed.length || !hasSides)
-    return `some words are missing, as in ${[name, ...needed].join(' ')}`;
+    return `missing arguments; example: ${[name, ...needed].join(' ')}`;
   if (parts.includes('…')) return undefined;
   const optional = new Set(
     parts.filter((part) => part.startsWith('[')).map((part) => kindOf(part.slice(1, -1))),
   );
   // Each optional word may occur once.
   const unknown = words.slice(needed.length).find((word) => !optional.delete(kindOf(word)));
-  return unknown === undefined ? undefined : `${name} does not know the word ${unknown}: ${form}`;
+  return unknown === undefined
+    ? undefined
+    : `${name} does not accept the argument ${unknown}; usage: ${form}`;
 }
 
 /** `w=` for a word like `w=2`; other words stay unchanged. */
