@@ -1,7 +1,7 @@
-# a clock that is an hour ahead is outvoted, and nothing that it showed comes back
+# a clock that is an hour ahead is outvoted, and its writes do not override later writes
 #
-# The later write wins, so a node that stamped by a clock in the future would make the writes of the others lose for an
-# hour. It stamps by the time that most members show instead, and tells its operator.
+# The last write wins, so a node with timestamps in the future would make the other nodes' writes lose for an hour.
+# Instead, the node takes its timestamps from the time that most members report, and warns its operator.
 
 cluster 3 n=3 r=2 w=2
 put n1 cart/1 apples
@@ -23,8 +23,8 @@ put n3 cart/1 plums
 get n2 cart/1
     plums
 
-# When all clocks were wrong together, versions may be stored that no clock will reach for an hour. What follows them is
-# stamped later still, and the node that slept through it all takes the word of the others.
+# If all running clocks were ahead together, stored versions may have timestamps an hour in the future. Later writes get
+# even later timestamps, and the node that was down adopts that time from the other nodes.
 
 kill n3
 clock n1 +1h

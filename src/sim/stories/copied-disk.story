@@ -1,7 +1,7 @@
-# a copy of a disk from the life that ended last is noticed by what its log lacks
+# a disk copy from a node's most recent run is detected, because its log is too short
 #
-# The copy of n3's disk is made while n3 runs, and n3 goes on. Put back, it counts the next incarnation like any
-# restart; but n1 has heard how far n3's log had come, and this one ends before.
+# n3's disk is copied while n3 runs, and n3 keeps writing. When the copy is restored, n3 increments its incarnation number
+# as in any restart. But n1 knows how long n3's log was, and the restored log is shorter.
 
 cluster 3 n=3 r=2 w=2
 put n1 cart/1 apples w=3
@@ -14,14 +14,14 @@ kill n2 n3
 roll-back-disk n3
 start n3
 
-# It came as incarnation 2, was refused, and is the one after.
+# n3 started as incarnation 2, was refused, and is now incarnation 3.
 
 incarnation n3
     3
 evidence n3
     no, rolled-back
 
-# Nobody may be told that there are no pears, although n3 has none and n2 is away.
+# n3 has lost the pears and n2 is down. The read must fail instead of reporting that the key does not exist.
 
 get n3 cart/2
     unavailable, QUORUM_NOT_MET: 1 of 2 answered
@@ -32,7 +32,7 @@ sleep 5s
 evidence n3
     yes
 
-# The same copy once more comes as incarnation 2 again, which is past by now.
+# If the same copy is restored again, n3 starts as incarnation 2 again, which its peers know to be outdated.
 
 kill n3
 roll-back-disk n3

@@ -1,7 +1,7 @@
-# a delete does not come back through the replica that missed it
+# a deleted key does not come back through a replica that missed the delete
 #
-# A delete is a write: its tombstone is later than what it deletes, so the merge that would bring the old value
-# back keeps the tombstone instead.
+# A delete is a write: it stores a tombstone with a later timestamp than the value. When replicas merge their versions,
+# the tombstone wins over the old value.
 
 cluster 3 n=3 r=2 w=2
 put n1 cart/1 apples
@@ -16,7 +16,7 @@ held cart/1
     n2: tombstone
     n3: (down)
 
-# The old value is still on the disk of the node that slept, and it is asked at once.
+# The old value is still on the disk of the node that was down, and a client reads through that node immediately.
 
 start n3
 get n3 cart/1
@@ -27,7 +27,7 @@ held cart/1
     n2: tombstone
     n3: tombstone
 
-# Nor does it come back when all lose power.
+# The value does not come back after a power loss of all nodes either.
 
 power-loss lose
 start all

@@ -1,7 +1,7 @@
-# a disk whose sync has failed is not asked to try again
+# a node never retries a failed fsync
 #
-# After a failed sync the page cache claims to have what the disk has not (Rebello et al. 2020). The node refuses,
-# ends itself, and trusts after its restart only what it reads from the disk.
+# After a failed fsync, the page cache shows data that is not on the disk (Rebello et al. 2020). The node refuses the
+# write and exits. After its restart it trusts only data that is on the disk.
 
 cluster 3 n=3 r=2 w=2
 put n1 cart/1 apples w=3
@@ -13,7 +13,7 @@ sleep 1s
 running
     n1 n2
 
-# The other two have it, and the hint waits for the third.
+# The other two replicas have the write, and a hint waits for the third replica.
 
 get n1 cart/1
     pears

@@ -1,7 +1,7 @@
-# a node that comes back with an empty disk is not taken for a new one
+# a node that comes back with an empty disk is not mistaken for a new node
 #
-# A disk that never held anything and that nobody knows is where every cluster begins. n3's peers know better:
-# it has acknowledged writes that this disk does not hold.
+# An empty disk looks like a first start. But the peers remember the node, and know that it has acknowledged writes that
+# this disk does not hold.
 
 cluster 3 n=3 r=2 w=2
 put n1 cart/1 apples w=3
@@ -14,8 +14,8 @@ incarnation n3
 evidence n3
     no, lost
 
-# Peers may remember different lives: n2 is away while n1 meets two more. Back with an empty disk again, n3 gets
-# past what n2 knows first, and then past what n1 knows.
+# Peers may remember different incarnations: n2 is down while n1 sees two more incarnations of n3. When n3 comes back with
+# another empty disk, it first skips past the incarnation that n2 knows, and then past the incarnation that n1 knows.
 
 kill n3
 start n3

@@ -1,7 +1,7 @@
-# a write that missed its quorum is unknown, not failed, and may surface
+# a write that misses its quorum has an unknown outcome, and may still take effect
 #
-# One of three nodes is up. It takes the write to its disk, says how far it came, and cannot take it back: what
-# is on one disk may reach the others. A client that has to know reads, or writes again.
+# Only one of three nodes is up. It stores the write, reports too few acknowledgements, and cannot undo it: a write on one
+# disk may still reach the other replicas. A client that needs to know the outcome must read the key, or write again.
 
 cluster 3 n=3 r=2 w=2
 kill n2 n3
@@ -16,7 +16,7 @@ sleep 5s
 get n2 cart/1
     apples
 
-# A full disk does not acknowledge either. W = 3 needs the node that has no room.
+# A node with a full disk does not acknowledge a write either, and W = 3 needs that node.
 
 disk n3 full
 put n1 cart/2 pears w=3
@@ -27,7 +27,7 @@ disk n3 well
 put n1 cart/2 pears w=3
     stored
 
-# The node calls itself full until it has seen for some seconds that there is room.
+# The node reports a full disk until it has had free space for some seconds.
 
 sleep 10s
 health n3

@@ -1,7 +1,7 @@
-# a node that comes back with an old disk is noticed, and what it does not hold proves nothing
+# a node that comes back with an old disk is detected, and its "not found" does not count toward a read quorum
 #
-# The copy of n3's disk is from before the pears. Its peers remember which life of n3 they met last, so they do
-# not let in one that comes before; n3 then goes on as a new actor that knows of its loss.
+# The copy of n3's disk was made before the pears were written. The peers remember the latest incarnation of n3, and
+# refuse an outdated incarnation. n3 then continues under a new identity, and knows that it has lost data.
 
 cluster 3 n=3 r=2 w=2
 put n1 cart/1 apples w=3
@@ -17,14 +17,14 @@ kill n2 n3
 roll-back-disk n3
 start n3
 
-# The disk would have made it incarnation 2 again.
+# By its disk alone, n3 would have been incarnation 2 again.
 
 incarnation n3
     3
 evidence n3
     no, rolled-back
 
-# Nobody may be told that there are no pears: n1 knows better, and n3 does not count.
+# The read must not report that the key does not exist: n1 has the pears, and the reply of n3 does not count.
 
 get n1 cart/2
     unavailable, QUORUM_NOT_MET: 1 of 2 answered
@@ -34,7 +34,7 @@ start n2
 get n3 cart/2
     pears
 
-# A restart later n3 still is what it is now, and nobody objects.
+# After an ordinary restart, the peers accept n3 without objection.
 
 kill n3
 start n3

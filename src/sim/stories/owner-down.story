@@ -1,7 +1,7 @@
-# while an owner is down, another node keeps its writes as hints, and hands them over once it is back
+# while an owner is down, another node keeps its writes as hints, and delivers them once it is back
 #
-# Two of three owners are enough for a write, so the client notices nothing. One of the two notes on its disk what
-# the third has missed (hinted handoff, §4.6 of the Dynamo paper).
+# Two of three owners are enough for a write, so the client notices nothing. One of these two owners stores a hint on its
+# disk: the write that the third owner has missed (hinted handoff, §4.6 of the Dynamo paper).
 
 cluster 3 n=3 r=2 w=2
 kill n3
@@ -16,7 +16,7 @@ held cart/1
     n2: apples
     n3: (down)
 
-# The node that keeps the hint may die too: the hint was durable before it counted.
+# The node that keeps the hint may crash too: the hint is on disk, so it survives.
 
 kill n1
 start n1

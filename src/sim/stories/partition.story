@@ -1,7 +1,7 @@
-# both sides of a partition take writes, and agree after it
+# both sides of a network partition accept writes, and converge after it heals
 #
-# W = 1 on this key: whoever is alone may still write. That is a choice per request, and it means that the
-# two sides may differ for as long as they can't talk.
+# These writes use W = 1, so even an isolated node may acknowledge them. That is a choice per request, and it means that
+# the two sides may differ for as long as the partition lasts.
 
 cluster 3 n=3 r=2 w=2
 put n1 cart/1 apples
@@ -23,8 +23,8 @@ get n1 cart/1 r=1
 get n3 cart/1 r=1
     plums
 
-# With W = 2 the lone node can't say that the write is safe, and doesn't. It doesn't say either that the write
-# failed, for it is on one disk and may win later. The other side has its quorum.
+# With W = 2 the isolated node cannot acknowledge the write. It does not report a failure either, because the write is on
+# one disk and may win later. The other side has its quorum.
 
 put n1 cart/2 lonely
     unknown, QUORUM_NOT_MET: 1 of 2 acknowledged
@@ -35,7 +35,7 @@ get n1 cart/2
 get n3 cart/2
     together
 
-# When they can talk again the hints go out, and on each key the later write is the one that all end with.
+# When the partition heals, the hints are delivered, and all replicas converge on the last write of each key.
 
 heal
 sleep 15s

@@ -1,7 +1,7 @@
-# a power loss of all nodes loses nothing that was acknowledged
+# a power loss of all nodes loses no acknowledged write
 #
-# "Stored" is said after the sync of W disks, not after the write: all the rest, in page caches and in
-# directories, may vanish or be torn at any byte.
+# A write is acknowledged only after an fsync on W disks. All other data, in page caches and in directories, may vanish or
+# be torn at any byte.
 
 cluster 3 n=3 r=2 w=2
 put n1 cart/1 apples
@@ -24,7 +24,7 @@ get n1 cart/2
 get n2 cart/3
     plums
 
-# Not even those that happened to hear of it first can go backwards: W = 3 is on all three disks.
+# With W = 3 the write is on all three disks, so every replica still has it after the power loss.
 
 put n1 cart/1 figs w=3
     stored

@@ -1,6 +1,6 @@
-# two regions outlast each other, and sessions live in both
+# two regions keep serving when they are cut off from each other, and both accept writes of sessions
 #
-# The second one is a cluster of its own, 40 ms away. It has all keys, and answers reads from its own disks.
+# The second region is a separate cluster, 40 ms away. It replicates all keys, and serves reads from its own disks.
 
 cluster 3 n=3 r=2 w=2
 put n1 cart/1 apples
@@ -9,7 +9,8 @@ region us
 get us1 cart/1
     apples
 
-# Sessions are written where their users are. For everything else one region decides, which is the first one.
+# Sessions are active-active: each region writes them locally. All other keys are written in their home region, the first
+# one.
 
 home session/ any
 sleep 5s
@@ -19,7 +20,7 @@ sleep 1s
 get n3 session/ada
     signed-in
 
-# The way between them is cut. Both go on.
+# The network between the regions is partitioned. Both regions keep serving.
 
 partition n1 n2 n3 | us1 us2 us3
 sleep 3s
@@ -34,7 +35,8 @@ put n2 session/ada shopping
 put us2 session/ada signed-out
     stored
 
-# Afterwards both hold the same again: what the home of the cart decided, and the later write of the session.
+# After the partition heals, both regions converge: on the home region's value of the cart, and on the last write of the
+# session.
 
 heal
 sleep 10s

@@ -1,7 +1,7 @@
-# with two of three owners down, fallbacks take writes and answer reads
+# with two of three owners down, fallback nodes accept writes and serve reads
 #
-# Five nodes, three owners a key. Under a sloppy quorum the next healthy nodes stand in for owners that are down:
-# the record is a hint there, durable, and counts (always writable, §4.6 of the Dynamo paper).
+# The cluster has five nodes. When an owner is down, the next node in the key's preference list takes its place. It stores
+# the write as a durable hint, which counts toward W (always writable, §4.6 of the Dynamo paper).
 
 cluster 5 n=3 r=2 w=2
 owners cart/1
@@ -24,14 +24,14 @@ hints
 get n2 cart/1
     apples
 
-# The last owner goes down too: the fallbacks alone still know.
+# The last owner goes down too, and the fallbacks alone still serve the read.
 
 kill n5
 sleep 1s
 get n2 cart/1
     apples
 
-# The owners are back, the hints go home, and nobody but the owners holds the key.
+# The owners are back, the hints are delivered, and only the owners hold the key.
 
 start n3 n4 n5
 sleep 10s

@@ -1,7 +1,7 @@
-# under a strict quorum a hint does not make up for an owner
+# under a strict quorum, a hint does not count in place of an owner
 #
-# The same five nodes with the same two owners down. Strict counts owners only, because a read that asks owners
-# would not see what only fallbacks have. The hints are kept all the same, so nothing is lost by asking.
+# The same five nodes, with the same two owners down. A strict quorum counts only owners, because a read from the owners
+# would miss a write that only fallbacks have. Hints are still stored, so the write may take effect later.
 
 cluster 5 n=3 r=2 w=2 strict
 owners cart/1

@@ -1,6 +1,6 @@
 # two buyers want the last apple, and one gets it
 #
-# Both look, and both see one apple. What they do next decides whether the shop sells it twice.
+# Both buyers read the stock, and both see one apple. Their next request decides whether the shop sells it twice.
 
 cluster 3 n=3 r=2 w=2
 put n1 stock/apples 1
@@ -9,13 +9,14 @@ both get n1 stock/apples | get n3 stock/apples
     n1: 1
     n3: 1
 
-# Each writes what is left after its purchase. Both are told that this is stored, and one apple was sold to two buyers.
+# Each buyer writes the remaining stock with a plain write. Both writes succeed, and one apple is sold to two buyers.
 
 both put n1 stock/apples 0 | put n3 stock/apples 0
     n1: stored
     n3: stored
 
-# Now they write only if one apple is still there. The owners of the key vote, and a majority can agree on one buyer alone.
+# Now they use compare-and-set: write only if the stock is still 1. The owners of the key vote (Paxos), and only one buyer
+# can win.
 
 put n2 stock/apples 1
     stored
@@ -23,7 +24,7 @@ both cas n1 stock/apples 1 0 | cas n3 stock/apples 1 0
     n1: refused: there is 0
     n3: stored
 
-# It is shorter to take one away, unless less than nothing would be left.
+# An atomic decrement is simpler: subtract one, unless the stock would fall below zero.
 
 add n2 stock/apples 1
     1
@@ -33,13 +34,13 @@ both add n1 stock/apples -1 least=0 | add n3 stock/apples -1 least=0
 get n2 stock/apples
     0
 
-# Who needs more time than one step takes a lock first. It ends by itself, should its holder die.
+# A client that needs several requests takes a lock first. The lock expires automatically, in case its holder dies.
 
 both lock n1 lock/apples ada | lock n3 lock/apples linus
     n1: refused: linus has it
     n3: linus has it
 
-# With one owner left there is no majority. So nobody is told that the apple is theirs.
+# With one owner left there is no majority, so atomic updates are refused.
 
 kill n1 n2
 sleep 1s

@@ -1,7 +1,7 @@
-# any node takes a write, and any other node reads it
+# any node takes a write, and any other node can read it
 #
-# Three nodes, and every key has three owners. A write is acknowledged by two of them before the client
-# hears "stored", and a read asks two: two and two of three always have one in common.
+# There are three nodes, and every key has three owners (replicas). Two of them must acknowledge a write before the client
+# gets "stored", and a read asks two. Any two such quorums have at least one node in common.
 
 cluster 3 n=3 r=2 w=2
 put n1 cart/1 apples
@@ -9,7 +9,7 @@ put n1 cart/1 apples
 get n3 cart/1
     apples
 
-# W says when the client is answered. The third owner gets the record all the same.
+# W only determines when the client gets its reply. The third owner still receives the write.
 
 sleep 1s
 held cart/1
@@ -17,7 +17,7 @@ held cart/1
     n2: apples
     n3: apples
 
-# Who writes later wins, whichever node it is written through.
+# The last write wins, whichever node it is sent to.
 
 put n2 cart/1 pears
     stored

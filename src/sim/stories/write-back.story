@@ -1,7 +1,8 @@
-# once a read has shown a value, no later read shows an older one
+# once a read has returned a value, no later read returns an older value
 #
-# A coordinator that owns no copy dies while one of three owners has heard of its write. Nobody was told "stored",
-# so both answers, old and new, are right at first. But not the new one and then the old one.
+# A coordinator that is not an owner crashes when only one of three owners has received its write. The write was never
+# acknowledged, so a read may return the old or the new value. But once a read has returned the new value, no later read
+# may return the old value.
 
 cluster 5 n=3 r=2 w=2
 owners cart/1
@@ -22,14 +23,14 @@ held cart/1
     n4: apples
     n5: apples
 
-# The read finds that fewer than two hold the newer value, and brings it to a second owner before it answers.
+# The read finds that only one owner has the new value, and writes it back to a second owner before it replies.
 
 get n3 cart/1
     pears
 count n3 reads.written-back
     1
 
-# So the first holder may go: whoever reads next meets the second.
+# Now the first of these two owners may fail: the next read finds the value on the second.
 
 kill n3
 sleep 1s
