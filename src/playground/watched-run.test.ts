@@ -54,7 +54,7 @@ test('a partition, read repair and anti-entropy are shown', async () => {
     ['n1', 'n5'],
   ]);
   assert.match(sentencesOf(reports.get('sleep 50ms')), /Messages from n1 to n4 and n5 are lost\./);
-  assert.match(sentencesOf(reports.get('get n3 cart/1')), /Read repair: n3 brings n5 the newer version\./);
+  assert.match(sentencesOf(reports.get('get n3 cart/1')), /Read repair: n3 sends the newer version to n5\./);
   assert.match(sentencesOf(reports.get('sleep 1s')), /Anti-entropy: n4 differs from n5/);
 });
 
@@ -89,8 +89,8 @@ test('a client times out on a stalled node, which does not execute the requests 
     `cluster 3 n=3 r=2 w=2\npause n2\n${asked.join('\n')}\nresume n2\nsleep 1s\nget n3 a`,
   );
   const answers = asked.map((step) => reports.get(step)?.answer.find((line) => line.includes('n2')) ?? '');
-  const none = 'no answer: n2 stands still';
-  assert.deepEqual(answers, [none, none, none, 'n2: (stands still)', '']);
+  const none = 'no answer: n2 is paused';
+  assert.deepEqual(answers, [none, none, none, 'n2: (paused)', '']);
   assert.deepEqual(reports.get('')?.answer, ['nothing']);
 });
 

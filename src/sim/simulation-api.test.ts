@@ -109,7 +109,7 @@ describe('simulate for applications', () => {
       const next = await client.put('k', 'later', { context: ahead });
       const [before, after] = [ahead, next.context].map((dot) => Number(dot?.split('-')[0]));
       assert.ok((after ?? 0) >= (before ?? Infinity), 'stamped above what it had seen');
-      await assert.rejects(client.put('k', 'v', { context: 'x' }), /x is no context/);
+      await assert.rejects(client.put('k', 'v', { context: 'x' }), /x is not a context/);
     });
   });
 

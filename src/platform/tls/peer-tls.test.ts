@@ -108,8 +108,8 @@ describe('a peer is refused, and told why,', () => {
   test('that presents no certificate', () =>
     withNode(async (node) => {
       const refusal = await refusalOf(await RawPeer.overTls(node.port, {}));
-      assert.equal(refusal, 'CERTIFICATE_REFUSED n1 shows n2 no certificate');
-      await node.observer.untilLogged('peer.refused', /n1 shows n2 no certificate/);
+      assert.equal(refusal, 'CERTIFICATE_REFUSED n1 presented no certificate to n2');
+      await node.observer.untilLogged('peer.refused', /n1 presented no certificate to n2/);
     }));
 
   test('that connects without TLS', () =>

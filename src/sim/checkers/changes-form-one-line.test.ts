@@ -23,12 +23,12 @@ test('lists that extend each other, are deleted, and start again form one chain'
 
 test('detects an update that a later list lacks', () => {
   const [message = ''] = brokenBy(...begun, operation(3, 'append', [1, 3]));
-  assert.match(message, /^#3 tells of \[1 3\] and before there was \[1 2\]/);
+  assert.match(message, /^#3 returned \[1 3\] and before there was \[1 2\]/);
 });
 
 test('detects a stale reply, an update applied twice, and a refused update that was applied', () => {
   const old = { ...operation(3, 'read', [1]), shown: { dot: dot(10), list: [1] } };
-  assert.match(brokenBy(...begun, old).join(), /^#3 \(read\) tells of .* although #2 had told/);
+  assert.match(brokenBy(...begun, old).join(), /^#3 \(read\) returned .* although #2 had returned/);
   assert.match(brokenBy(...begun, operation(3, 'read', [1, 2, 2])).join(), /applied twice/);
   const { endMicros: _, ...refused } = { ...operation(3, 'append'), isRefused: true };
   assert.match(
@@ -40,7 +40,7 @@ test('detects a stale reply, an update applied twice, and a refused update that 
 test('detects an update that was reported as already applied but is in no list', () => {
   for (const kind of ['append', 'replace', 'delete'] as const) {
     const lost = brokenBy(...begun, operation(3, kind), operation(4, 'read', [1, 2]));
-    assert.deepEqual(lost, [`#3 (${kind}) was made by its answer, and the later #4 tells of [1 2]`]);
+    assert.deepEqual(lost, [`#3 (${kind}) was confirmed, but the later #4 returned [1 2]`]);
   }
   assert.deepEqual(brokenBy(...begun, operation(3, 'append'), operation(4, 'read', [1, 2, 3])), []);
   const replaced = [operation(3, 'append'), operation(4, 'replace', [4]), operation(5, 'read', [4])];

@@ -188,7 +188,7 @@ describe('the quiet phase', () => {
       }).map(({ key, message }) => `${key}: ${message}`);
     assert.deepEqual(found(n1, n2), []);
     assert.deepEqual(found(), []);
-    assert.deepEqual(found(n1), ['k: its owners are n1, n2; lacking it: n2; holding it besides: nobody']);
+    assert.deepEqual(found(n1), ['k: its owners are n1, n2; missing on: n2; extra copies on: nobody']);
     assert.deepEqual(found(n1, n3, n2), [
       'k: its owners are n1, n2; missing on: nobody; extra copies on: n3',
     ]);

@@ -50,7 +50,7 @@ function methods(): [path: string, holder: object, name: string][] {
 
 function forbidden(name: string): () => never {
   return () => {
-    const instead = 'use a port, or in a story the cluster's sleep, nowMs and random';
+    const instead = "use a port, or in a story the cluster's sleep, nowMs and random";
     throw new StoreError('INTERNAL', `${name} was called inside a simulation: ${instead}`);
   };
 }

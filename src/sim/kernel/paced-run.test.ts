@@ -71,7 +71,7 @@ test("the next step starts after all effects of the previous step's last event, 
 test('a flow that can never finish fails with an error instead of hanging', async () => {
   const run = new PacedRun({ seed: 1, turn });
   const never = (): Promise<never> => new Promise(() => undefined);
-  await assert.rejects(run.play(never), /nothing can happen any more/);
+  await assert.rejects(run.play(never), /no events are left/);
   run.world.scheduler.after(7_200_000_000, () => undefined);
   await assert.rejects(run.play(never), /an hour of virtual time is over/);
 });

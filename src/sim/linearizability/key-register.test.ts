@@ -58,7 +58,10 @@ describe('the register of a key', () => {
       read(3, [40, 50], found(9, 1)),
     ];
     const [stamp, zones] = problems(history);
-    assert.match(stamp ?? '', /#1 \(put\) had shown 9-0.*the later write #2 was stamped 5-0/);
+    assert.match(
+      stamp ?? '',
+      /#1 \(put\) had shown 9-0.*the later write #2 was given the earlier timestamp 5-0/,
+    );
     assert.match(zones ?? '', /each of the two values would have to come wholly before the other/);
     assert.deepEqual(problems(history, false), []);
   });
@@ -69,7 +72,10 @@ describe('the register of a key', () => {
       read(2, [12, 15], found(9, 1)),
       write(3, [20, 30], stored(5)),
     ];
-    assert.match(problems(history)[0] ?? '', /#2 \(get\) had shown 9-0.*the later write #3 was stamped 5-0/);
+    assert.match(
+      problems(history)[0] ?? '',
+      /#2 \(get\) had shown 9-0.*the later write #3 was given the earlier timestamp 5-0/,
+    );
     assert.deepEqual(problems(history, false), []);
   });
 
