@@ -24,11 +24,11 @@ export interface HandshakeContext {
   readonly onClusterId?: (hello: Hello & { readonly clusterId: string }) => void;
   /** See `AddressAnswers.doubts`. */
   readonly doubts?: (id: NodeId) => boolean;
-  /** A dialler sends this in place of its hello. */
+  /** If set, the dialler sends this refusal instead of its hello. */
   readonly refusal?: HandshakeRefusal;
   /** The node that this end dialled; undefined if it accepted the connection. */
   readonly dialled: NodeId | undefined;
-  /** Also true for the nodes of other regions. */
+  /** Whether the cluster record names this node, as a member or as a node of another region. */
   readonly isMember: (id: NodeId) => boolean;
   /** The fingerprint of a node's cluster, if it differs from this node's cluster. */
   readonly otherCluster?: (id: NodeId) => number | undefined;
@@ -76,7 +76,7 @@ export function judgeClusterId(hello: Hello, context: HandshakeContext): Handsha
   const isMember = context.isMember(hello.id);
   const founding = isMember ? context.otherCluster?.(hello.id) : hello.fingerprint;
   const region = founding === undefined ? undefined : context.strangerTerms?.(founding).region;
-  // Such a node is refused as unknown. If its region was removed, it learns so from the refusal.
+  // A node of an unknown cluster is refused later, as unknown. If its region was removed, that refusal tells it so.
   if (!isMember && region === undefined && hello.fingerprint !== own.fingerprint) return undefined;
   const [claimed, ownId] = [hello.clusterId, context.cluster?.id];
   if (isExpectedCluster(claimed, { own: ownId, region })) {

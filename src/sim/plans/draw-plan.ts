@@ -61,7 +61,7 @@ function drawUpgrade(random: SimRandom): Pick<SwarmPlan, 'upgradedAtMicros'> {
   return random.below(4) === 0 ? { upgradedAtMicros: random.pick([3_000_000, 15_000_000, 40_000_000]) } : {};
 }
 
-/** Draws the number of zones; usually there are no zones. The draw has its own stream, which keeps known plans the same. */
+/** Draws the number of zones, usually 1. The draw has its own stream, which keeps known plans the same. */
 function drawZones(random: SimRandom, nodes: number): number {
   return nodes >= 4 && random.below(3) === 0 ? random.between(2, nodes - 1) : 1;
 }
