@@ -60,18 +60,18 @@ export function AboutKey({
   const [failure] = failures;
   return (
     <section class="about" aria-label="About this key" tabIndex={0}>
-      <h2>Who wrote it last</h2>
+      <h2>Last writer</h2>
       <p>{lastWriter(activity, why)}</p>
       {failure !== undefined && failure.outcome !== 'Not read' && (
         <p>
-          {timeOf(failure.at)} {failure.client} was told <code>{failure.code}</code>.{' '}
+          {timeOf(failure.at)} {failure.client} got the error <code>{failure.code}</code>.{' '}
           <strong>{failure.outcome}.</strong>
         </p>
       )}
       {why !== undefined && <Holders why={why} />}
-      <h2>What happens to it now</h2>
+      <h2>Recent writes</h2>
       {activity === undefined || activity.changes.length === 0 ? (
-        <p class="faint">No change since you have opened it.</p>
+        <p class="faint">No writes since you opened this key.</p>
       ) : (
         <ul class="log">
           {activity.changes.map(({ at, client, request }, index) => (
@@ -86,11 +86,12 @@ export function AboutKey({
       )}
       {others.length > 0 && (
         <>
-          <h2>Who else has it open</h2>
+          <h2>Also viewing this key</h2>
           <ul>
             {others.map(({ window, name: person, has_changed: hasChanged }) => (
               <li key={window}>
-                <strong>{person}</strong>, who {hasChanged ? 'is changing it' : 'has changed nothing'}.
+                <strong>{person}</strong>, who {hasChanged ? 'has unsaved changes' : 'has no unsaved changes'}
+                .
               </li>
             ))}
           </ul>
@@ -111,9 +112,8 @@ function lastWriter(activity: ActivityPage | undefined, why: Why | undefined): J
       </>
     );
   }
-  if (newest !== undefined)
-    return `A client that is not remembered any more, ${ago(newest.ts)}, through ${newest.writer_id}`;
-  return activity === undefined ? 'Asking…' : 'No node remembers a writer.';
+  if (newest !== undefined) return `Unknown client, ${ago(newest.ts)}, through ${newest.writer_id}`;
+  return activity === undefined ? 'Loading…' : 'The last writer is unknown.';
 }
 
 function ago(ms: number): string {
@@ -139,7 +139,7 @@ function Holders({ why }: { readonly why: Why }): JSX.Element {
   }));
   return (
     <>
-      <h2>Who holds it</h2>
+      <h2>Replicas</h2>
       <p id="verdict">{why.verdict}</p>
       <div id="copies">
         <Table
@@ -157,7 +157,7 @@ function Holders({ why }: { readonly why: Why }): JSX.Element {
               ),
             },
             { title: 'Holds', cell: ({ holds }) => holds },
-            { title: 'How it came', kind: 'text', cell: ({ came }) => came },
+            { title: 'Source', kind: 'text', cell: ({ came }) => came },
           ]}
         />
       </div>
@@ -167,7 +167,7 @@ function Holders({ why }: { readonly why: Why }): JSX.Element {
 
 function heldOf(copy: Copy | null): string {
   if (copy === null) return 'nothing';
-  const what = copy.deleted ? 'delete, ' : copy.expired === true ? 'expired, ' : '';
+  const what = copy.deleted ? 'tombstone, ' : copy.expired === true ? 'expired, ' : '';
   return what + (copy.newest ? 'newest' : 'older');
 }
 

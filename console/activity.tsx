@@ -97,7 +97,7 @@ interface NotedRow extends NotedRequest {
 const when: Column<NotedRow> = { title: 'When', cell: ({ at }) => timeOf(at) };
 const client: Column<NotedRow> = { title: 'Client', kind: 'wide', cell: (request) => request.client };
 const node: Column<NotedRow> = { title: 'Node', kind: 'wide', cell: (request) => request.node };
-const cause: Column<NotedRow> = { title: 'Why', kind: 'wide grow', cell: (request) => request.cause };
+const cause: Column<NotedRow> = { title: 'Cause', kind: 'wide grow', cell: (request) => request.cause };
 
 /** The column for the request. On a narrow screen it also shows `narrowText`, in place of the hidden columns. */
 function requestColumn(narrowText: (request: NotedRequest) => string): Column<NotedRow> {
@@ -117,7 +117,7 @@ const failedColumns: readonly Column<NotedRow>[] = [
   when,
   client,
   requestColumn((request) => `${request.client}. ${request.outcome}`),
-  { title: 'What became of it', kind: 'wide', cell: ({ outcome }) => outcome },
+  { title: 'Outcome', kind: 'wide', cell: ({ outcome }) => outcome },
   { title: 'Code', kind: 'wide', cell: ({ code }) => <code>{code}</code> },
   node,
   cause,
@@ -176,11 +176,11 @@ function Queues({ queues, share, onOpen }: FoundQueues & Pick<ActivityProps, 'on
   if (queues.length === 0 && share < 1)
     return (
       <p>
-        Looking for queues of BullMQ: {Math.floor(100 * share)} % of all keys looked at. “bull:mails” and Open
-        on the left show the queue “mails” at once.
+        Scanning for BullMQ queues: {Math.floor(100 * share)} % of all keys scanned. To open the queue “mails”
+        now, type “bull:mails” on the left and press Open.
       </p>
     );
-  if (queues.length === 0) return <p>No queue of BullMQ was found. They are looked for below “bull:”.</p>;
+  if (queues.length === 0) return <p>No BullMQ queues were found under the prefix “bull:”.</p>;
   return (
     <Table
       rows={queues}
@@ -204,10 +204,10 @@ function Queues({ queues, share, onOpen }: FoundQueues & Pick<ActivityProps, 'on
         { title: 'Waiting', kind: 'n', cell: ({ waiting }) => countOf(waiting) },
         { title: 'Delayed', kind: 'n wide', cell: ({ delayed }) => countOf(delayed) },
         {
-          title: 'Oldest waits for',
+          title: 'Longest wait',
           kind: 'wide grow',
           cell: ({ oldestMs }) =>
-            oldestMs === undefined ? 'nothing waits' : durationOf(Date.now() - oldestMs),
+            oldestMs === undefined ? 'no waiting jobs' : durationOf(Date.now() - oldestMs),
         },
       ]}
     />
@@ -235,7 +235,7 @@ function Messages(): JSX.Element {
     const source = new EventSource(`messages?pattern=${encodeURIComponent(wanted)}`);
     source.addEventListener('open', () => setStatus(`Listening to ${wanted}`));
     source.addEventListener('error', () =>
-      setStatus(`Can’t listen to ${wanted}: you may not, or the node is away.`),
+      setStatus(`Can’t subscribe to ${wanted}: permission denied, or the node is unreachable.`),
     );
     source.addEventListener('message', ({ data }: MessageEvent<string>) => {
       const event = JSON.parse(data) as Partial<
@@ -260,7 +260,7 @@ function Messages(): JSX.Element {
     })
       .then(async (reply) => ((await reply.json()) as { delivered: number }).delivered)
       .then(
-        (count) => setStatus(`Reached ${count}.`),
+        (count) => setStatus(`Delivered to ${count} ${count === 1 ? 'subscriber' : 'subscribers'}.`),
         (error: unknown) => setStatus(messageOf(error)),
       );
   };

@@ -164,7 +164,7 @@ export class Overtaken extends Error {
   readonly found: string | undefined;
 
   constructor(edit: number, found: string | undefined) {
-    super('Somebody has changed it meanwhile.');
+    super('Another client has changed this element.');
     this.edit = edit;
     this.found = found;
   }
@@ -207,7 +207,7 @@ export async function applyEdits(name: string, kind: CollectionKind, edits: read
   const failed = checks[Number(place) - 1];
   if (failed === undefined) return;
   if (failed.freeName !== undefined)
-    throw new Error(`There is a ${kind.element} “${failed.freeName}” already. Change or remove that one.`);
+    throw new Error(`The ${kind.element} “${failed.freeName}” already exists. Edit or remove it instead.`);
   // `SISMEMBER` returns 0 for a removed member.
   throw new Overtaken(failed.edit, found === null || found === 0 ? undefined : textOf(found));
 }

@@ -77,7 +77,7 @@ export function CommandLine({ node }: { readonly node: string }): JSX.Element {
       ? fitting
           .slice(0, 8)
           .map(({ name }) => name.toUpperCase())
-          .join('  ') || 'Tab completes, ↑ brings back, F6 goes to the next part'
+          .join('  ') || 'Tab completes, ↑ recalls history, F6 moves to the next pane'
       : exact.syntax;
   return (
     <>

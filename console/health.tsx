@@ -17,7 +17,7 @@ export function Top({ seen }: { readonly seen: Seen }): JSX.Element {
       <Health seen={seen} />
       {cluster !== undefined && (
         <>
-          <button class="nodes" popovertarget="nodes" title="What each node has and does">
+          <button class="nodes" popovertarget="nodes" title="Node details">
             {cluster.members.slice(0, 9).map((member) => (
               <span key={member.id} class={isWell(member) ? '' : 'trouble'}>
                 <Mark member={member} />
@@ -51,7 +51,7 @@ export function isWell({ state }: Pick<Member, 'state'>): boolean {
 function Health({ seen }: { readonly seen: Seen }): JSX.Element {
   const { cluster, requests, isAbsent, atMs } = seen;
   const isTroubled = troubleOf(seen) !== undefined;
-  let text = 'Asking the node…';
+  let text = 'Connecting…';
   if (isTroubled) text = isAbsent || cluster === undefined ? '' : `Seen by ${cluster.id}`;
   else if (cluster !== undefined) {
     const count = cluster.members.length;
@@ -112,22 +112,22 @@ function Nodes({ cluster, seen }: { readonly cluster: ClusterFigures; readonly s
             },
             { title: 'Requests/s', kind: 'n', cell: ({ recent }) => figure(recent?.requests.at(-1)) },
             { title: 'Keys', kind: 'n', cell: ({ keys }) => figure(keys) },
-            { title: 'Up to date', cell: (member) => member.level ?? '–' },
-            { title: 'Keeps for others', cell: keptBy },
+            { title: 'In sync', cell: (member) => member.level ?? '–' },
+            { title: 'Hints', cell: keptBy },
           ]}
         />
       </div>
       <ul class="faint">
         {seen.caches.map((cache) => (
           <li key={cache.prefix}>
-            {cache.prefix === '' ? 'All keys' : `Keys under ${cache.prefix}`} take{' '}
+            {cache.prefix === '' ? 'All keys' : `Keys under ${cache.prefix}`} use{' '}
             {cache.used_bytes === null ? 'at most' : `${sizeOf(cache.used_bytes)} of`} {sizeOf(cache.bytes)}
           </li>
         ))}
         <li>
-          {quorum.n === 1 ? 'One copy' : `${quorum.n} copies`} of each key · version{' '}
-          {programs.join(' and ') || 'unknown'}, level {level}
-          {prefixes.length > 0 && ` · several values under ${prefixes.join(', ')}`} · seen by {cluster.id}
+          {quorum.n === 1 ? 'One replica' : `${quorum.n} replicas`} of each key · version{' '}
+          {programs.join(' and ') || 'unknown'}, compatibility level {level}
+          {prefixes.length > 0 && ` · siblings under ${prefixes.join(', ')}`} · seen by {cluster.id}
         </li>
       </ul>
     </div>
@@ -141,7 +141,7 @@ function figure(value: number | undefined): string {
 function keptBy({ hints }: Member): string {
   if (hints === undefined) return '–';
   const kept = Object.entries(hints).map(([target, count]) => `${several(count, 'write')} for ${target}`);
-  return kept.join(', ') || 'nothing';
+  return kept.join(', ') || 'none';
 }
 
 export function Alarm({ seen }: { readonly seen: Seen }): JSX.Element | null {

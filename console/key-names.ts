@@ -23,7 +23,7 @@ export function bytesOf(name: string): Uint8Array<ArrayBuffer> {
     return Uint8Array.from(atob(name.slice(base64Prefix.length)), (character) => character.charCodeAt(0));
   } catch {
     throw new Error(
-      `What follows ${base64Prefix} must be base64. The key of that text is ${nameOf({ key: name })}`,
+      `The text after ${base64Prefix} must be base64. For a key with exactly this name, enter ${nameOf({ key: name })}`,
     );
   }
 }

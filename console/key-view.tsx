@@ -49,7 +49,7 @@ export function KeyView({ name, mayWrite, onFound, onUnsaved, onDeleted }: KeyVi
     <article aria-label={name}>
       <header class="head">
         <h2>{name}</h2>
-        {isQueue && <span class="chip">queue of BullMQ</span>}
+        {isQueue && <span class="chip">BullMQ queue</span>}
         {isThere && (
           <Expiry name={name} expiresAt={about.expires_at ?? null} mayWrite={mayWrite} onChanged={renew} />
         )}
@@ -132,7 +132,8 @@ function Expiry({
     event.preventDefault();
     // The time that is shown is rounded.
     if (draft === undefined || draft === shown) return;
-    if (ms === undefined) return setProblem('Say it like “10 min”, “4 d 9 h”, “1 month” or “never”.');
+    if (ms === undefined)
+      return setProblem('Enter a duration such as “10 min”, “4 d 9 h”, “1 month” or “never”.');
     const words = ms === Infinity ? ['PERSIST', wordOf(name)] : ['PEXPIRE', wordOf(name), ms];
     run(...words).then(
       () => {

@@ -89,7 +89,7 @@ export function Keys(props: KeysProps): JSX.Element {
             </option>
           ))}
         </select>
-        <button id="read" title="Opens the key of exactly this name, or makes a new one">
+        <button id="read" title="Opens the key with exactly this name, or creates it">
           Open
         </button>
       </form>

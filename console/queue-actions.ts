@@ -118,5 +118,5 @@ async function runScript(
 /** Says why a queue without rules has no buttons. */
 export function withoutActions(version: string): string {
   const what = version === '' ? 'This queue does not name its library' : `This is a queue of ${version}`;
-  return `${what}. The console retries and pauses only those of BullMQ 5 and 6.`;
+  return `${what}. The console retries and pauses only queues of BullMQ 5 and 6.`;
 }

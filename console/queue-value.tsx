@@ -38,15 +38,11 @@ function useQueue(name: string): Queue {
       .catch(() => undefined);
   };
   const retry = (ids: readonly string[]): void =>
-    tell(
-      retryJobs(name, ids).then(
-        (count) => `${several(count, 'job')} ${count === 1 ? 'waits' : 'wait'} again.`,
-      ),
-    );
+    tell(retryJobs(name, ids).then((count) => `${several(count, 'job')} moved back to waiting.`));
   const pause = (state: 'paused' | 'resumed'): void =>
     tell(
       pauseQueue(name, state).then(() =>
-        state === 'paused' ? 'Workers begin no more jobs of this queue.' : 'The queue goes on.',
+        state === 'paused' ? 'Queue paused: workers start no new jobs.' : 'Queue resumed.',
       ),
     );
   return { counts, jobs, outcome: problem || outcome, retry, pause };
@@ -75,7 +71,7 @@ export function QueueValue({
         <p>
           {isPaused && <strong>Paused. </strong>}
           {counts?.oldestMs !== undefined &&
-            `The oldest job waits for ${durationOf(nowMs - counts.oldestMs)}.`}{' '}
+            `The oldest job has waited for ${durationOf(nowMs - counts.oldestMs)}.`}{' '}
           {!mayWrite && 'You may read this queue, not change it.'}
           {mayWrite && counts !== undefined && rules === undefined && withoutActions(counts.version)}
           {rules !== undefined &&
@@ -131,7 +127,7 @@ export function QueueValue({
             ))}
           </Group>
           <Group title="Delayed" count={counts?.delayed} columns={['', '', '']} />
-          <Group title="Done" count={counts?.done} columns={['', '', 'as many as the queue keeps']} />
+          <Group title="Done" count={counts?.done} columns={['', '', 'counts only retained jobs']} />
         </table>
       </div>
       <Outcome text={outcome} />

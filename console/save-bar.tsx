@@ -64,7 +64,7 @@ export function SaveBar({
       setFailure('');
     } catch (error) {
       const isOpen = error instanceof Absence;
-      setFailure(messageOf(error) + (isOpen ? ' It may have saved this, or may still do it.' : ''));
+      setFailure(messageOf(error) + (isOpen ? ' The write may still have been applied.' : ''));
     }
     setSaving(false);
   };

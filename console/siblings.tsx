@@ -68,7 +68,7 @@ export function Siblings({ name, about, version, mayWrite, onSaved }: EditorProp
           <i class="mark down" />
           {about.values} values.
         </strong>{' '}
-        Clients wrote at the same time without knowing of each other. Marked lines are in one of them alone.
+        Clients wrote these siblings concurrently. Highlighted lines differ between them.
         {!mayWrite && <strong>You may read this key, not change it.</strong>}
       </p>
       <div class="body">
@@ -76,15 +76,15 @@ export function Siblings({ name, about, version, mayWrite, onSaved }: EditorProp
           sides={(found?.siblings ?? []).map((sibling, at) => ({
             title: `Through ${nodeOf(sibling.etag)}`,
             about: timeOf(sibling.written_at),
-            text: texts[at] ?? 'Bytes that are no text.',
+            text: texts[at] ?? 'Binary data.',
             ...(mayWrite && { onKeep: keepOnly(sibling) }),
           }))}
         />
         {mayWrite && areTexts && (
           <>
             <h3>
-              <label for="value">All in one</label>{' '}
-              <span class="faint">Lists are joined. Of single values the latest is taken.</span>
+              <label for="value">Merged value</label>{' '}
+              <span class="faint">Arrays are combined. For other fields the latest value wins.</span>
             </h3>
             <textarea
               id="value"
@@ -101,14 +101,14 @@ export function Siblings({ name, about, version, mayWrite, onSaved }: EditorProp
           changes={areTexts ? [{ what: name, from: `${texts.length} values`, to: 'one', command: '' }] : []}
           isReady
           isTyped={draft !== undefined}
-          problem={draft !== undefined && isJson(proposed) && !isJson(draft) ? 'This is no JSON yet.' : ''}
+          problem={draft !== undefined && isJson(proposed) && !isJson(draft) ? 'This is not valid JSON.' : ''}
           outcome={problem || outcome}
           saveLabel="Save as the only value"
-          discardLabel="As proposed"
+          discardLabel="Reset to proposal"
           onSave={() => keep(...joinedSibling(draft ?? proposed, latest, found?.siblings ?? []))}
           onDiscard={() => setEdited(undefined)}
         >
-          <p class="faint">One that comes meanwhile stays.</p>
+          <p class="faint">A value written in the meantime is kept as a sibling.</p>
         </SaveBar>
       )}
     </>

@@ -87,7 +87,7 @@ function Facts({
         {worst !== undefined && (
           <strong class="trouble">
             <i class="mark down" />
-            {worst.name} is silent for {durationOf(worst.idleMs)} and holds{' '}
+            {worst.name} has been idle for {durationOf(worst.idleMs)} and holds{' '}
             {several(worst.pending, 'entry', 'entries')} of {worst.group}.{' '}
           </strong>
         )}
@@ -143,7 +143,7 @@ function Groups({
               <span key={consumer.name} class={isSilent(consumer) ? 'trouble' : ''}>
                 {at > 0 && ', '}
                 {consumer.name}
-                {isSilent(consumer) && ' silent'}
+                {isSilent(consumer) && ' idle'}
               </span>
             )),
         },
@@ -182,7 +182,7 @@ function HeldEntries({
           },
           { title: 'Held for', kind: 'n', cell: ({ idleMs }) => durationOf(idleMs) },
           {
-            title: 'Given out',
+            title: 'Delivered',
             kind: 'n wide',
             cell: ({ deliveries }) => (deliveries === 1 ? 'once' : `${deliveries} times`),
           },
@@ -257,7 +257,7 @@ function NewEntry({
       }}
     >
       <label>
-        A field on each line
+        One field per line
         <textarea
           rows={3}
           placeholder={'buyer=ada\nitem=apples'}

@@ -63,7 +63,7 @@ function Table(props: TableProps): JSX.Element {
             />
           </tbody>
         </table>
-        {sought !== '' && page?.elements.length === 0 && <p class="facts">No {kind.element} has that.</p>}
+        {sought !== '' && page?.elements.length === 0 && <p class="facts">No {kind.element} matches.</p>}
         {sought === '' && (places.length > 1 || page?.next !== undefined) && (
           <p class="pages">
             <button
@@ -95,8 +95,8 @@ function Table(props: TableProps): JSX.Element {
           {conflict !== undefined && (
             <p class="trouble">
               <i class="mark down" />
-              {conflict.id} {conflict.found === undefined ? 'is gone' : `is ${conflict.found}`} now: somebody
-              saved that meanwhile.{' '}
+              {conflict.id} {conflict.found === undefined ? 'is gone' : `is ${conflict.found}`} now: another
+              client changed it while you were editing.{' '}
               {conflict.found !== undefined && (
                 <button type="button" onClick={editing.accept}>
                   Replace that
@@ -346,13 +346,13 @@ function problemOf(kind: CollectionKind, edits: ReadonlyMap<string, Edit>): stri
     kind.title === 'Sorted set' &&
     changed.some(([score = '']) => !/^[+-]?(?:inf|\d*\.?\d+(?:e[+-]?\d+)?)$/i.test(score))
   )
-    return 'A score is a number.';
+    return 'A score must be a number.';
   const isWrongExpiry = ({ before, after }: Edit): boolean =>
     after?.[2] !== undefined && after[2] !== before?.cells[2] && msOfDuration(after[2]) === undefined;
   if ([...edits.values()].some(isWrongExpiry))
-    return 'A field expires after a time such as 10 min or 4 d, or never.';
+    return 'An expiry must be a duration such as 10 min or 4 d, or never.';
   const duplicate = duplicateName(kind.planner, [...edits.values()]);
-  return duplicate === undefined ? '' : `The ${kind.element} “${duplicate}” is there twice.`;
+  return duplicate === undefined ? '' : `The ${kind.element} “${duplicate}” appears twice.`;
 }
 
 function ElementRow({

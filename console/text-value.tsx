@@ -79,7 +79,7 @@ export function TextValue({ name, about, version, mayWrite, onSaved }: EditorPro
   };
   const isOfJson = /json/.test(stored?.type ?? about.newType ?? '');
   const text = draft?.text ?? stored?.shown ?? '';
-  const missing = mayWrite ? 'There is no such key yet. Save makes it.' : 'There is no such key.';
+  const missing = mayWrite ? 'There is no such key yet. Save creates it.' : 'There is no such key.';
   const unread = isNew ? missing : 'Reading…';
   const outcome = problem || (isSaved ? 'Saved.' : stored === undefined ? unread : '');
   const isReadOnly = !mayWrite || !(isNew || stored?.canEdit === true);
@@ -111,17 +111,17 @@ export function TextValue({ name, about, version, mayWrite, onSaved }: EditorPro
         <SaveBar
           changes={draft === undefined ? [] : changesOf(name, draft.over?.shown ?? '', text)}
           isReady={isNew || stored !== undefined}
-          problem={draft !== undefined && isOfJson && !isJson(text) ? 'This is no JSON yet.' : ''}
+          problem={draft !== undefined && isOfJson && !isJson(text) ? 'This is not valid JSON.' : ''}
           outcome={outcome}
           saveLabel={other === undefined ? 'Save' : 'Save yours'}
-          discardLabel={other === undefined ? 'Discard' : 'Take the other'}
+          discardLabel={other === undefined ? 'Discard' : 'Discard yours'}
           onSave={save}
           onDiscard={discard}
         >
           {other !== undefined && (
             <p class="trouble">
               <i class="mark down" />
-              Somebody saved another value while you were writing. Which one stays?
+              Another client saved a different value while you were editing. Choose which to keep.
             </p>
           )}
         </SaveBar>
@@ -134,7 +134,7 @@ export function TextValue({ name, about, version, mayWrite, onSaved }: EditorPro
 async function read(name: string, bytes: number): Promise<Stored> {
   if (bytes > wholeBytesMax) {
     const beginning = beginningOf(textOf(await run('GETRANGE', wordOf(name), 0, beginningBytes - 1)));
-    const about = `${sizeOf(bytes)}, of which this is the beginning. It is too long to edit here.`;
+    const about = `${sizeOf(bytes)}: too large to edit here. Only the beginning is shown.`;
     return {
       shown: beginning,
       etag: '',
@@ -159,7 +159,7 @@ async function read(name: string, bytes: number): Promise<Stored> {
   const lineEnd = text?.includes('\r\n') === true ? '\r\n' : '\n';
   const canEdit = text !== undefined && !/[\r\n]/.test(text.replaceAll(lineEnd, ''));
   const hasType = headers.get('x-stored-type') !== 'none';
-  const kind = isOfJson ? 'JSON' : text === undefined ? 'Bytes that are no text, as base64' : 'Text';
+  const kind = isOfJson ? 'JSON' : text === undefined ? 'Binary data, as base64' : 'Text';
   return {
     shown: pretty ?? text?.replaceAll(lineEnd, '\n') ?? base64Of(value),
     etag: headers.get('etag') ?? '',

@@ -41,11 +41,11 @@ const advice: readonly (readonly [codes: RegExp, title: string, text: string])[]
   [
     /OVERLOADED|^BUSY/,
     'Send fewer requests at once',
-    'The nodes have more to do than they can. More nodes or quicker disks help for good.',
+    'The nodes are overloaded. For a lasting fix, add nodes or use faster disks.',
   ],
-  [/DISK_FULL/, 'Free space on the disk', 'Reads and deletes go on.'],
-  [/DISK_|LOG_CORRUPT/, 'Look at the disk', 'Its node says in its log what the disk answered.'],
-  [/CLOCK/, 'Set the clock', 'The clock of a node differs from those of the others.'],
+  [/DISK_FULL/, 'Free space on the disk', 'Reads and deletes still work.'],
+  [/DISK_|LOG_CORRUPT/, 'Check the disk', 'The node’s log shows the disk error.'],
+  [/CLOCK/, 'Set the clock', 'One node’s clock differs from the other nodes’ clocks.'],
 ];
 
 /** Undefined while the cluster is healthy. */
@@ -74,8 +74,8 @@ export function troubleOf(seen: Seen): Trouble | undefined {
     hurt,
     todo: isOver
       ? {
-          title: 'Nothing: it is over',
-          text: 'What became of each request is listed below.',
+          title: 'No action needed',
+          text: 'The failures have stopped. The outcome of each request is listed below.',
           command: undefined,
           further: '',
         }
@@ -92,7 +92,7 @@ function troubleWithoutFigures({ ready, requests }: Seen): Trouble | undefined {
     what:
       fails === ''
         ? { title: 'Requests have failed', text: sentence(requests.failed[0]?.cause ?? '') }
-        : { title: fails, text: 'Too few nodes are up that have the keys.' },
+        : { title: fails, text: 'Too few replicas are up.' },
     hurt: hurtOf(requests, undefined),
     todo: {
       title: 'Tell an operator',
@@ -119,16 +119,16 @@ function ownAbsence({ cluster, atMs }: Seen): Trouble {
   return {
     what: {
       title: `${own} does not answer`,
-      text: atMs === 0 ? '' : `This page shows what it said last, at ${timeOf(atMs)}.`,
+      text: atMs === 0 ? '' : `This page shows its last known state, from ${timeOf(atMs)}.`,
     },
     hurt: {
-      title: 'Its clients have to ask others',
-      text: 'Those that know several nodes do so by themselves.',
+      title: 'Its clients must use other nodes',
+      text: 'Clients that know several nodes fail over automatically.',
       clients: [],
     },
     todo: {
       title: `Start ${own}`,
-      text: others.length === 0 ? '' : 'Until then ask another:',
+      text: others.length === 0 ? '' : 'Until then, use the console of another node:',
       command: member?.start ?? undefined,
       further: '',
     },
@@ -142,13 +142,13 @@ function whatIsDown({ members, quorum: { n, r, w }, read, write }: ClusterFigure
   const shortestMs = Math.min(...down.map(({ silent_ms: ms }) => ms ?? Infinity));
   const since = Number.isFinite(shortestMs) && shortestMs >= 1_000 ? `For ${durationOf(shortestMs)}. ` : '';
   const fails = failingOf({ read, write });
-  const works = `Reads and writes go on through ${joined(up)}.`;
+  const works = `Reads and writes continue through ${joined(up)}.`;
   // With more nodes than replicas, the effect of another failure depends on the key.
   const isLast = members.length <= n && up.length - 1 < Math.max(r, w) && up.length > 1;
   const next = isLast ? ' If one more node stops, they fail.' : '';
   return {
     title: `${joined(down.map(({ id }) => id))} ${down.length === 1 ? 'is' : 'are'} down`,
-    text: since + (fails === '' ? works + next : `${fails}: too few nodes are up that have the keys.`),
+    text: since + (fails === '' ? works + next : `${fails}: too few replicas are up.`),
   };
 }
 
@@ -159,18 +159,18 @@ function howToStart({ members }: ClusterFigures): Trouble['todo'] {
   const isElsewhere = host !== '' && !/^(?:127\.|localhost$|\[::1\])/.test(host);
   return {
     title: `Start ${joined(down.map(({ id }) => id))}`,
-    text: isElsewhere ? `On ${down.length === 1 ? 'its machine' : 'the machine of the first'}, ${host}:` : '',
+    text: isElsewhere ? `On ${down.length === 1 ? 'its machine' : 'the first node’s machine'}, ${host}:` : '',
     command:
       down.flatMap(({ start }, at) => (at === 0 || !isElsewhere ? (start ?? []) : [])).join(' && ') ||
       undefined,
-    further: `Does it end again? ${logOf(first)} says why.`,
+    further: `If it crashes again, check ${logOf(first)}.`,
   };
 }
 
 /** Names the log of a node, or the command that shows it. */
 function logOf({ id, start }: Partial<Member> = {}): string {
   if (start?.startsWith('npx') === true) return `“npx mini-dynamo logs ${id}”`;
-  return start?.includes('systemctl') === true ? '“journalctl -u mini-dynamo”' : 'Its log';
+  return start?.includes('systemctl') === true ? '“journalctl -u mini-dynamo”' : 'its log';
 }
 
 function hostOf(url: string | null): string {
@@ -182,7 +182,7 @@ function whatIsRemarked(remarks: readonly string[]): Trouble['what'] {
   const [title = ''] = first.split(/[:.;](?= |$)/, 1);
   const isShort = title.length < 50 && !/^\S+$/.test(title);
   return {
-    title: isShort ? title : `${/^[\w-]+(?=:)/.exec(first)?.[0] ?? 'The cluster'} needs a look`,
+    title: isShort ? title : `${/^[\w-]+(?=:)/.exec(first)?.[0] ?? 'The cluster'} needs attention`,
     text: remarks.join(' '),
   };
 }
@@ -190,9 +190,8 @@ function whatIsRemarked(remarks: readonly string[]): Trouble['what'] {
 function nextOf(remarks: readonly string[]): Trouble['todo'] {
   const next = remarks.map((remark) => /Next: (.+)$/.exec(remark)?.[1]).find((step) => step !== undefined);
   return {
-    title: next === undefined ? 'Wait, or look closer' : sentence(next).replace(/\.$/, ''),
-    text:
-      next === undefined ? 'Most of this heals by itself within a minute. If it stays, ask for more:' : '',
+    title: next === undefined ? 'Wait, or investigate' : sentence(next).replace(/\.$/, ''),
+    text: next === undefined ? 'This usually clears up within a minute. If it persists, run:' : '',
     command: next === undefined ? 'npx mini-dynamo status' : undefined,
     further: '',
   };
@@ -203,7 +202,7 @@ function hurtOf(page: RequestsPage, cluster: ClusterFigures | undefined): Troubl
   if (count === 0)
     return {
       title: 'No request failed in the last minute',
-      text: cluster?.read === true && cluster.write ? 'Clients notice nothing.' : '',
+      text: cluster?.read === true && cluster.write ? 'Clients are not affected.' : '',
       clients: [],
     };
   const nowMs = Date.now();
@@ -238,7 +237,7 @@ function hurtClient(
   return {
     client,
     seconds,
-    title: goesOn ? `${what}, and it goes on.` : `${what}. It is over.`,
+    title: goesOn ? `${what}, still failing.` : `${what}. The failures have stopped.`,
     text: (cluster && quorumAdvice(requests, cluster)) ?? outcomesOf(requests),
   };
 }
@@ -264,12 +263,12 @@ function quorumAdvice(requests: readonly NotedRequest[], { members }: ClusterFig
   const up = members.filter(({ state }) => state !== 'down').length;
   const [, letter, count] = /[?&]([rw])=(\d+)/.exec(requests[0]?.request ?? '') ?? [];
   if (count === undefined || Number(count) <= up) return undefined;
-  return `They ask for ${count} copies, and ${several(up, 'node')} ${up === 1 ? 'is' : 'are'} up. With ${letter}=${up} they go through.`;
+  return `They require ${count} replicas, but only ${several(up, 'node')} ${up === 1 ? 'is' : 'are'} up. With ${letter}=${up} they would succeed.`;
 }
 
 function outcomesOf(requests: readonly NotedRequest[]): string {
   const outcomes = [...new Set(requests.map(({ outcome }) => outcome))];
-  if (outcomes.length > 1) return 'What became of each is listed below.';
+  if (outcomes.length > 1) return 'The outcome of each request is listed below.';
   const [outcome = ''] = outcomes;
   const repeated = outcome === 'Not applied' || outcome === 'Not read' ? ' Clients can try again.' : '';
   return `${sentence(outcome)}${repeated}`;

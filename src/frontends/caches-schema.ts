@@ -10,7 +10,7 @@ import { ambiguousNumber, fractionWarning, unambiguousForm } from '../core/ambig
 import { problemWithCaches, type CacheLimit } from '../core/caches/cache-limits.ts';
 import { parseSize, sizeForm } from '../core/size-text.ts';
 
-const error = `must be an object with beginnings of keys and ${sizeForm} for each, such as {"cache:":"2 GB"}`;
+const error = `must be an object with key prefixes and ${sizeForm} for each, such as {"cache:":"2 GB"}`;
 
 const sizeSchema = z.union([z.number(), z.string()], { error }).transform((size, context): number => {
   const number = typeof size === 'string' ? ambiguousNumber(size) : undefined;
@@ -30,7 +30,7 @@ export const cachesSchema = z
   .transform((sizes, context): readonly CacheLimit[] => {
     const caches = Object.entries(sizes).map(([prefix, bytes]) => ({ prefix, bytes }));
     const problem = problemWithCaches(caches);
-    if (problem !== undefined) context.addIssue({ code: 'custom', message: `can't be these: ${problem}` });
+    if (problem !== undefined) context.addIssue({ code: 'custom', message: `are invalid: ${problem}` });
     return caches;
   });
 

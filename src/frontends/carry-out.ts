@@ -153,7 +153,7 @@ const several = heldOf({ value: new Uint8Array(0), contentType: '', expiresAtMs:
 const notTouched = {
   kind: 'refused',
   code: 'NOT_SUPPORTED',
-  message: 'each region writes this key by itself, which a long collection does not allow',
+  message: 'this key is active-active, and active-active keys cannot hold large collections',
 } as const;
 
 function readEach(

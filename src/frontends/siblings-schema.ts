@@ -11,11 +11,11 @@ import { clientLimits } from './client-limits.ts';
 
 const { siblingPrefixesMax, siblingPrefixLengthMax } = clientLimits;
 const listError =
-  `must be a list of 1 to ${siblingPrefixesMax} beginnings of keys, such as ["cart/"]; ` +
-  'without any leave out the field';
+  `must be a list of 1 to ${siblingPrefixesMax} key prefixes, such as ["cart/"]; ` +
+  'for none, omit the field';
 const entryError =
-  'must be the beginning of keys, such as "cart/", or {"prefix":"cart/","redis":"newest"}, with "refuse" or "newest"';
-const prefixError = `must be the beginning of keys, 1 to ${siblingPrefixLengthMax} characters, without a * at its end`;
+  'must be a key prefix, such as "cart/", or {"prefix":"cart/","redis":"newest"}, with "refuse" or "newest"';
+const prefixError = `must be a key prefix of 1 to ${siblingPrefixLengthMax} characters, without a * at its end`;
 
 const prefixSchema = z
   .string()
@@ -51,7 +51,7 @@ export const siblingListSchema = z
       const other = entries.findIndex((each, at) => at !== index && prefix.startsWith(each.prefix));
       // Of two equal prefixes only the later one is reported.
       if (other < 0 || (entries[other]?.prefix === prefix && other > index)) return;
-      const message = `must not begin with siblings[${other}], which has its keys already: leave one of them out`;
+      const message = `must not begin with siblings[${other}], which already covers its keys: remove one of the two`;
       context.addIssue({ code: 'custom', path: [index], message });
     });
   });

@@ -35,7 +35,7 @@ try {
   await keepFailing(12);
   await picture('console-failure', 'invoice/2026-1101', async (page) => {
     await keepFailing(3);
-    await page.locator('.hurt', { hasText: 'and it goes on' }).waitFor();
+    await page.locator('.hurt', { hasText: 'still failing' }).waitFor();
   });
 } finally {
   await browser.close();

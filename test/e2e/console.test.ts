@@ -100,7 +100,7 @@ describe('the console', { skip: withoutBrowser() }, () => {
     await page.locator('.row.more').waitFor({ state: 'detached' });
     for (const key of ['ArrowDown', 'ArrowDown', 'Enter']) await page.keyboard.press(key);
     await page.locator('.head h2', { hasText: 'cart/2' }).waitFor();
-    await page.locator('#verdict', { hasText: 'All owners hold the newest version.' }).waitFor();
+    await page.locator('#verdict', { hasText: 'All replicas hold the newest version.' }).waitFor();
     await shows('#value', 'of cart/2');
 
     await page.locator('#key').fill('*cart*');
@@ -109,7 +109,7 @@ describe('the console', { skip: withoutBrowser() }, () => {
     assert.equal(await page.locator('main b').count(), 0, 'text stays text');
     await page.locator('#key').fill('');
     await page.locator('.nodes').click();
-    await page.locator('#nodes', { hasText: /Keys under page: take .* of 1 MB/ }).waitFor();
+    await page.locator('#nodes', { hasText: /Keys under page: use .* of 1 MB/ }).waitFor();
     assert.deepEqual(await accessibilityFaults(page), []);
     await page.keyboard.press('Escape');
   });
@@ -125,7 +125,7 @@ describe('the console', { skip: withoutBrowser() }, () => {
     await shows('#value', '{\n  "apples": 1\n}');
     const typed = (text: string): Promise<void> => page.locator('#value').fill(text);
     await typed('{ "apples": 2');
-    await page.locator('.save', { hasText: 'This is no JSON yet.' }).waitFor();
+    await page.locator('.save', { hasText: 'This is not valid JSON.' }).waitFor();
     await typed('{ "apples": 2 }');
     await page.locator('#write:enabled').waitFor();
     await page.keyboard.press('Control+s');
@@ -139,7 +139,7 @@ describe('the console', { skip: withoutBrowser() }, () => {
     // The page has read the other value, and still knows which one was edited.
     await says('.facts', 'JSON, 22 bytes');
     await save();
-    await page.locator('.save', { hasText: 'Somebody saved another value' }).waitFor();
+    await page.locator('.save', { hasText: 'Another client saved a different value' }).waitFor();
     assert.deepEqual(await db.get('kept/1').then((found) => found?.value), { apples: 9, pears: 1 });
     await page.getByRole('button', { name: 'Save yours' }).click();
     await outcome('Saved.');
@@ -163,7 +163,7 @@ describe('the console', { skip: withoutBrowser() }, () => {
         .first();
     await score('grace').fill('15310');
     await page.locator('.save', { hasText: 'ZADD board:weekly 15310 grace' }).waitFor();
-    await mia.locator('.about', { hasText: 'who is changing it' }).waitFor();
+    await mia.locator('.about', { hasText: 'who has unsaved changes' }).waitFor();
     await run(['ZADD', 'board:weekly', 9100, 'ken']);
     await save();
     await outcome('Saved.');
@@ -209,7 +209,7 @@ describe('the console', { skip: withoutBrowser() }, () => {
     assert.match(await page.getByLabel('Expires of phone').inputValue(), /^in 1 d/);
     await page.getByLabel('Value of phone').fill('new');
     await page.getByLabel('Expires of desk').fill('soon');
-    await says('main', 'A field expires after a time such as');
+    await says('main', 'An expiry must be a duration such as');
     await page.getByLabel('Expires of desk').fill('2 h');
     await save();
     await outcome('Saved.');
@@ -254,7 +254,7 @@ describe('the console', { skip: withoutBrowser() }, () => {
 
     await page.getByLabel('Find member').fill('gre');
     await page.keyboard.press('Enter');
-    await says('.body', 'No member has that.');
+    await says('.body', 'No member matches.');
     await run(['SADD', 'tags', 'green']);
     await shows('.cells input', 'green');
   });
@@ -268,7 +268,7 @@ describe('the console', { skip: withoutBrowser() }, () => {
     await says('.expiry .faint', /\d/);
     await page.getByLabel('Member of place 2').fill('ada');
     await save();
-    await outcome('There is a member “ada” already.');
+    await outcome('The member “ada” already exists.');
     await page.getByRole('button', { name: 'Remove ada' }).first().click();
     await save();
     await outcome('Saved.');
@@ -332,15 +332,15 @@ describe('the console', { skip: withoutBrowser() }, () => {
     await item('mails 1 failed queue').waitFor();
     assert.deepEqual(await accessibilityFaults(page), []);
     await page.getByRole('button', { name: 'Retry job 7' }).click();
-    await outcome('1 job waits again.');
+    await outcome('1 job moved back to waiting.');
     assert.deepEqual(await run(['LRANGE', 'bull:mails:wait', 0, -1]), [['7']]);
 
     const mails = new Queue('mails', { connection: { port: Number(new URL(cluster.url('n2')).port) } });
     await page.getByRole('button', { name: 'Pause queue' }).click();
-    await outcome('Workers begin no more jobs of this queue.');
+    await outcome('Queue paused: workers start no new jobs.');
     assert.equal(await mails.isPaused(), true);
     await page.getByRole('button', { name: 'Resume queue' }).click();
-    await outcome('The queue goes on.');
+    await outcome('Queue resumed.');
     assert.equal(await mails.isPaused(), false);
     await mails.close();
   });
@@ -429,9 +429,9 @@ describe('the console', { skip: withoutBrowser() }, () => {
     });
     const phone = await open('', { viewport: { width: 390, height: 844 }, colorScheme: 'dark' });
     for (const text of [
-      /^n3 is down.*Reads and writes go on through n1 and n2\. If one more node stops, they fail\./,
+      /^n3 is down.*Reads and writes continue through n1 and n2\. If one more node stops, they fail\./,
       /\d+ requests? failed in the last minute/,
-      /billing\d+ writes? to cart\/1, and it goes on\. They ask for 3 copies.*With w=2 they go through/,
+      /billing\d+ writes? to cart\/1, still failing\. They require 3 replicas.*With w=2 they would succeed/,
       /Start n3npx mini-dynamo start n3Copy/,
     ])
       await says('.alarm', text, phone);

@@ -26,7 +26,7 @@ async function succeeds(...words: readonly string[]): Promise<string> {
   return stdout;
 }
 
-test('a scrub finds a changed byte on the disk of one node, and the other owners heal it', async () => {
+test('a scrub finds a changed byte on the disk of one node, and the other replicas will repair it', async () => {
   for (let number = 0; number < 20; number++) {
     const reply = await cluster.client('n1').put(`key ${number}`, `the value ${number}.`, '?w=3');
     assert.ok(hasStatus(reply, 204), statusText(reply));
@@ -53,7 +53,7 @@ test('why tells that the healed copy came by anti-entropy, and the others from t
   );
   assert.match(output, /^n1 +owner +.* client write coordinated here, \d+s ago$/m);
   assert.match(output, /^n2 +owner +.* client write from n1, \d+s ago$/m);
-  assert.match(output, /^All owners hold the newest version\.$/m);
+  assert.match(output, /^All replicas hold the newest version\.$/m);
   const raw: { level?: unknown } = JSON.parse(await succeeds('why', 'key 7', '--json'));
   assert.equal(raw.level, true);
   const missing = await succeeds('why', 'no such key');
@@ -76,7 +76,7 @@ test('an owner that is down is named by why, repair and status', async () => {
   assert.ok(hasStatus(reply, 204), statusText(reply));
   const why = await succeeds('why', 'while n2 is away');
   assert.match(why, /^hint: n1 keeps value for n2 /m);
-  assert.match(why, /^n2 is down \(.*\); a hint is on its way\.$/m);
+  assert.match(why, /^n2 is down \(.*\); a hint is pending\.$/m);
   const repair = await run('repair', 'n1');
   assert.equal(repair.code, 1);
   assert.match(repair.stderr, /n1: n2 is unreachable/);

@@ -137,7 +137,7 @@ describe('a cluster that gets users while it runs', () => {
     assert.equal(refused.code, 1);
     assert.match(
       refused.stderr,
-      /this needs a user.*\nGive credentials with --user <name:password>, or in MINI_DYNAMO/,
+      /authentication required.*\nGive credentials with --user <name:password>, or in MINI_DYNAMO/,
     );
     for (const login of ['ops:root', 'prometheus:figures']) {
       const status = await runCommand(['status', ...place, '--user', login]);

@@ -48,16 +48,13 @@ test('a key that is in sync shows each replica with the source of its copy, and 
     'n1    owner  value, newest  1700000000000-0-n1.abc  5 B   0000abcd  client write coordinated here, 1m 30s ago',
     'n2    owner  value, newest  1700000000000-0-n1.abc  5 B   0000abcd  client write from n1, 1m 30s ago',
     '',
-    'All owners hold the newest version.',
+    'All replicas hold the newest version.',
   ]);
 });
 
 test('every origin of a copy has its own description', () => {
   const ways: [Why['nodes'][number]['copy'], RegExp][] = [
-    [
-      { ...copy, arrived: { ...arrived, path: 'read', from: 'n2' } },
-      /read at n2 that found it behind, 1m 30s ago/,
-    ],
+    [{ ...copy, arrived: { ...arrived, path: 'read', from: 'n2' } }, /read repair by n2, 1m 30s ago/],
     [{ ...copy, arrived: { ...arrived, path: 'handoff', from: 'n2' } }, / handed over by n2, /],
     [
       { ...copy, arrived: { ...arrived, path: 'anti-entropy', from: 'n3' } },
@@ -90,11 +87,11 @@ test('an owner without the newest version shows how it will get it', () => {
   const holder = { id: 'n1', ...answered, copy };
   const hinted = why({ level: false, nodes: [holder, down], hints: [hint] });
   assert.match(whyText(hinted), /^hint: n1 keeps value for n2 \(1700000000000-0-n1\.abc\)$/m);
-  assert.equal(verdictOf(hinted), 'n2 is down (it cannot be reached); a hint is on its way.');
+  assert.equal(verdictOf(hinted), 'n2 is down (it cannot be reached); a hint is pending.');
   assert.match(verdictOf({ ...hinted, hints: [] }), /no hint is kept for it\.$/);
   const behind = { id: 'n2', ...answered, copy: { ...copy, newest: false } };
   const older = why({ level: false, nodes: [holder, behind] });
-  assert.equal(verdictOf(older), 'n2 holds an older version; read repair or anti-entropy will bring it.');
+  assert.equal(verdictOf(older), 'n2 holds an older version; read repair or anti-entropy will update it.');
   const lacks = why({ level: false, nodes: [holder, { ...behind, copy: null, witness: false }] });
   assert.match(whyText(lacks), /n2 +owner +nothing \(does not vouch\)/);
   assert.match(verdictOf(lacks), /^n2 holds nothing; /);
@@ -102,7 +99,10 @@ test('an owner without the newest version shows how it will get it', () => {
     level: false,
     nodes: [holder, { ...behind, copy: null, failure: 'RECORD_CORRUPT' }],
   });
-  assert.match(verdictOf(corrupt), /^n2 can't read its copy \(RECORD_CORRUPT\); the other owners heal it\.$/);
+  assert.match(
+    verdictOf(corrupt),
+    /^n2 can't read its copy \(RECORD_CORRUPT\); the other replicas will repair it\.$/,
+  );
 });
 
 test('no repair is announced for a key that is corrupt on every replica', () => {
@@ -118,13 +118,13 @@ test('no repair is announced for a key that is corrupt on every replica', () => 
     "n1 can't read its copy (RECORD_CORRUPT).",
     "n2 can't read its copy (RECORD_CORRUPT).",
     'n3 holds nothing.',
-    'No node has it intact: write the key again, or delete it to give it up.',
+    'No node has an intact copy: write the key again, or delete it.',
   ]);
   const down = { ...damaged, id: 'n2', failure: null, state: 'down', message: 'it cannot be reached' };
   const one = sentences({ nodes: [{ id: 'n1', ...damaged }, down] });
-  assert.equal(one.at(-1), 'Only n2 may have it intact: start it.');
+  assert.equal(one.at(-1), 'Only n2 may have an intact copy: start it.');
   const hints = [{ ...copy, holder: 'n3', target: 'n1' }];
-  assert.match(sentences({ hints })[0] ?? '', /the other owners heal it\.$/);
+  assert.match(sentences({ hints })[0] ?? '', /the other replicas will repair it\.$/);
 });
 
 test('a collection shows its kind and length', () => {
@@ -134,7 +134,7 @@ test('a collection shows its kind and length', () => {
 
 test('an expired value is shown as expired', () => {
   const newest = { ...digest, expires_at_ms: 1_700_000_001_000, expired: true };
-  assert.equal(verdictOf(why({ newest })), 'All owners hold the newest version, which has expired.');
+  assert.equal(verdictOf(why({ newest })), 'All replicas hold the newest version, which has expired.');
 });
 
 test('a key without copies is reported as such', () => {

@@ -149,7 +149,7 @@ test('a node that joined starts from a restored folder, which has the cluster re
 
 test('a node without the users of its cluster neither joins nor starts', async (t) => {
   const { folder, serve } = await stage(t, { needsNodesFile: true });
-  await assert.rejects(serve({ listen }), /this cluster has users, .* with the nodes file of the others/);
+  await assert.rejects(serve({ listen }), /this cluster has users, .* with the nodes file of the members/);
   const users = { alice: { admin: true, token: tokenHashOf(newToken()) } };
   const config = await writeNodesFile(folder, { users });
   assert.equal((await serve({ listen, config })).users?.entries[0]?.name, 'alice');
@@ -158,10 +158,7 @@ test('a node without the users of its cluster neither joins nor starts', async (
 
 test('a node that is refused leaves its data directory as it was', async (t) => {
   const { folder, serve, member } = await stage(t, { needsCertificate: true });
-  await assert.rejects(
-    serve({ listen }),
-    /speak TLS with each other: give the new one its certificate first/,
-  );
+  await assert.rejects(serve({ listen }), /use TLS with each other: give the new node its certificate first/);
   const files = { peerCa: 'ca.crt', peerCert: 'n4.crt', peerKey: 'n4.key' };
   await assert.rejects(serve({ listen, ...files }), /ca\.crt must be there before the node joins/);
   await member.stop();

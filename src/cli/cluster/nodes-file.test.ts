@@ -224,7 +224,7 @@ const refusals: readonly (readonly [name: string, content: string | object, mess
   [
     'prefixes of siblings of which one begins with the other',
     { siblings: ['cart/b', { prefix: 'cart/', redis: 'newest' }] },
-    /siblings\[0\] is "cart\/b", but must not begin with siblings\[1\], which has its keys already/,
+    /siblings\[0\] is "cart\/b", but must not begin with siblings\[1\], which already covers its keys/,
   ],
   [
     'a prefix of siblings that is there twice',
@@ -234,12 +234,12 @@ const refusals: readonly (readonly [name: string, content: string | object, mess
   [
     'an empty prefix of siblings',
     { siblings: [''] },
-    /siblings\[0\] is "", but must be the beginning of keys, 1 to 256 characters/,
+    /siblings\[0\] is "", but must be a key prefix of 1 to 256 characters/,
   ],
   [
     'a prefix of siblings with a star',
     { siblings: [{ prefix: 'cart/*' }] },
-    /siblings\[0\]\.prefix is "cart\/\*", but must be the beginning of keys, .* without a \* at its end/,
+    /siblings\[0\]\.prefix is "cart\/\*", but must be a key prefix .* without a \* at its end/,
   ],
   [
     'another answer to Redis clients',
@@ -247,7 +247,7 @@ const refusals: readonly (readonly [name: string, content: string | object, mess
     /siblings\[0\].* is .*oldest.*, but must be .*"refuse" or "newest"/,
   ],
   ['siblings without a list', { siblings: 'cart/' }, /siblings is "cart\/", but must be a list of 1/],
-  ['an empty list of siblings', { siblings: [] }, /siblings is \[\], .* leave out the field/],
+  ['an empty list of siblings', { siblings: [] }, /siblings is \[\], .* omit the field/],
   [
     'groups of which one has the keys of another',
     { groups: ['bull:', 'bull:mail'] },

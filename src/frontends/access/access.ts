@@ -124,7 +124,7 @@ export class Access {
 const reasons = {
   wrong: 'with a wrong name or password',
   blocked: 'after too many wrong passwords from this address',
-  busy: 'while too many others log in',
+  busy: 'while too many password checks are queued',
 } as const;
 
 /** Whether a user has a permission, for every one of the keys that the request names. */

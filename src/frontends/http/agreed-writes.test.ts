@@ -98,11 +98,11 @@ test('incompatible options are refused before any replica is contacted', async (
     ['PUT', '/kv/a?r=1', match, /plain writes/],
     ['DELETE', '/kv/a?mode=sloppy', match, /mode=sloppy .* plain writes/],
     ['PUT', '/kv/a', { ...match, 'X-Causal-Context': held }, /X-Causal-Context is for plain writes/],
-    ['PUT', '/kv/a', { 'If-Match': '' }, /If-Match must be \* or the ETag/],
+    ['PUT', '/kv/a', { 'If-Match': '' }, /If-Match must be \* or a list of ETags/],
     ['PUT', '/kv/a', { 'If-Match': 'undefined' }, /If-Match must/],
     ['PUT', '/kv/a', { 'If-Match': '"1-2-n1' }, /If-Match must/],
     ['DELETE', '/kv/a', { 'If-None-Match': `*, ${held}` }, /If-None-Match must/],
-    ['PUT', '/kv/a', { 'X-Retry-Of': '*' }, /X-Retry-Of must be the ETag/],
+    ['PUT', '/kv/a', { 'X-Retry-Of': '*' }, /X-Retry-Of must repeat/],
     ['POST', '/kv/a', {}, /\?add=5/],
     ['POST', '/kv/a?ttl=5', {}, /\?add=5/],
     ['POST', '/kv/a?least=0', {}, /\?add=5/],
@@ -177,7 +177,7 @@ test('an addition whose sum would be below the minimum changes nothing', async (
     }
     const { code, outcome, message } = fieldsOf(reply);
     assert.deepEqual([reply.status, code, outcome], [412, 'CONDITION_FAILED', 'not-applied'], query);
-    assert.match(String(message), /would leave -?\d+, which is below the least value -?\d+$/);
+    assert.match(String(message), /would leave -?\d+, which is below the minimum -?\d+$/);
     assert.deepEqual([read.headers['etag'], read.body], [before.headers['etag'], before.body]);
   }
 });

@@ -64,7 +64,7 @@ export function agreementOf(headers: IncomingHttpHeaders): Agreement | undefined
 export function attemptsIn({ 'x-retry-of': header }: IncomingHttpHeaders): readonly Dot[] {
   const dots = header === undefined ? [] : dotsOfEntityTags(String(header));
   if (dots === undefined)
-    throw badRequest('X-Retry-Of must be the ETags that an answer to this request had in that header');
+    throw badRequest('X-Retry-Of must repeat the X-Retry-Of header of an earlier reply to this request');
   return dots;
 }
 
@@ -75,7 +75,7 @@ export function checkAgreedOptions({ r, w, quorumMode, context, writtenAs }: Put
   const header = context === undefined ? 'X-Unless-Newer-Than' : 'X-Causal-Context';
   const what = isQuorum ? '?r=, ?w= and ?mode=sloppy are' : `${header} is`;
   throw badRequest(
-    `${what} for plain writes: a majority of the owners agrees on this one, after all that the key has held`,
+    `${what} for plain writes only: this atomic update always uses a majority and the key's latest version`,
   );
 }
 
@@ -138,7 +138,7 @@ function decisionOf(write: AgreedWrite, held: HeldValue | undefined, time: TimeB
   if (write.kind !== 'add') return { change: { kind: 'put', value, contentType, expiresAtMs }, answer };
   const sum = sumOf(held, write.by);
   if (write.least !== undefined && BigInt(sum) < BigInt(write.least)) {
-    const reason = `adding ${write.by} would leave ${sum}, which is below the least value ${write.least}`;
+    const reason = `adding ${write.by} would leave ${sum}, which is below the minimum ${write.least}`;
     return { change: { kind: 'keep' }, answer: { ...answer, isMet: false, reason } };
   }
   const kept = held ?? { contentType: numberType, expiresAtMs };
@@ -157,7 +157,7 @@ function decisionOf(write: AgreedWrite, held: HeldValue | undefined, time: TimeB
 function sumOf(held: HeldValue | undefined, by: WholeNumber): string {
   const number = held === undefined ? 0 : integerIn(held.value);
   if (number === undefined) {
-    throw new StoreError('NOT_A_NUMBER', 'the value is no whole number of 64 bits, so nothing can be added');
+    throw new StoreError('NOT_A_NUMBER', 'cannot add to the value: it is not a 64-bit integer');
   }
   const sum = BigInt(number) + BigInt(by);
   if (!fits64Bits(sum)) throw new StoreError('LIMIT_EXCEEDED', `${sum} has more than 64 bits`);
@@ -195,7 +195,6 @@ function matcherOf(name: string, header: string): (held: HeldValue | undefined) 
   if (header.trim() === '*') return (held) => held !== undefined;
   const dots = dotsOfEntityTags(header);
   // A tag that this store never issued is a mistake: a condition with it would always hold, or never.
-  if (dots === undefined)
-    throw badRequest(`${name} must be * or the ETag of an answer for this key, or several`);
+  if (dots === undefined) throw badRequest(`${name} must be * or a list of ETags returned for this key`);
   return (held) => held !== undefined && dots.some(held.isVersion);
 }

@@ -227,9 +227,9 @@ export class ClientConnection implements ReplyConnection {
     this.#running++;
     this.#writing = !isRead(reply);
     if (load.stopping) {
-      refuseUndone(reply, { code: 'STOPPING', message: 'this node is stopping; ask another one' });
+      refuseUndone(reply, { code: 'STOPPING', message: 'this node is stopping; use another node' });
     } else if (load.requests > limits.requestsMax) {
-      refuseUndone(reply, { code: 'OVERLOADED', message: 'this node has too many requests under way' });
+      refuseUndone(reply, { code: 'OVERLOADED', message: 'this node has too many requests in flight' });
     } else {
       serve(reply);
     }

@@ -94,7 +94,7 @@ test('the cluster summary lists the members in order, each with its own statisti
   ]);
 
   others.figuresOf = () => Promise.reject(new Error('it ended'));
-  assert.ok((await ask()).remarks.includes('n2 is up, but its figures cannot be read from here.'));
+  assert.ok((await ask()).remarks.includes('n2 is up, but this node cannot fetch its statistics.'));
 });
 
 test('the remark on a node that is down names the nodes that store its hints', () => {

@@ -172,7 +172,7 @@ export function absenceRemarks(
   { id, state, silentMs }: Omit<MemberView, 'figures'>,
   members: readonly Pick<MemberView, 'id' | 'figures'>[],
 ): readonly string[] {
-  if (state === 'silent') return [`${id} is up, but its figures cannot be read from here.`];
+  if (state === 'silent') return [`${id} is up, but this node cannot fetch its statistics.`];
   if (state !== 'down') return [];
   const keepers = members.flatMap((member) => {
     const count = member.figures?.hints[id] ?? 0;

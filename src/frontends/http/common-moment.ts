@@ -45,7 +45,10 @@ export class CommonMoment {
     this.#mark = mark;
     try {
       await new Promise<void>((resolve, reject) => {
-        const gone = new StoreError('REQUEST_TIMEOUT', 'nobody told when the copies of all nodes end');
+        const gone = new StoreError(
+          'REQUEST_TIMEOUT',
+          'the backup command stopped responding before it finished the copy',
+        );
         this.#silence = setTimeout(() => reject(gone), clientLimits.commonMomentMsMax).unref();
         this.#finish = resolve;
       });

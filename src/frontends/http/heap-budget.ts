@@ -46,7 +46,7 @@ export class HeapBudget {
       const [needed, all] = [bytes, this.#bytesMax].map((size) =>
         sizeText(Math.ceil(size / mebibyte) * mebibyte),
       );
-      const message = `this request needs about ${needed} of heap, and this node has ${all} for ${this.#holders}; split it`;
+      const message = `this request needs about ${needed} of heap, and this node has ${all} for ${this.#holders}; split the request`;
       throw new StoreError('VALUE_TOO_LARGE', message);
     }
     if (this.#bytes + bytes > this.#bytesMax) {

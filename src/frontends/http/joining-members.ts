@@ -54,7 +54,7 @@ export function joiningMembers(
 
 function nodeIdOf(id: string): NodeId {
   if (isNodeId(id)) return id;
-  throw badRequest(`${JSON.stringify(id)} is no node id: allowed are 1 to 64 letters, digits, "_" or "-"`);
+  throw badRequest(`${JSON.stringify(id)} is not a valid node id: use 1 to 64 letters, digits, "_" or "-"`);
 }
 
 function refuseAddress(
@@ -69,7 +69,7 @@ function refuseAddress(
   if (holder === undefined || holder.id === id || (node !== undefined && holder.node === node)) return;
   // Members that restart may get each other's addresses.
   if (isDown(holder.id) && members.some((member) => member.id === id)) return;
-  throw badRequest(`${address} is the address of ${holder.id}: give ${id} another one`);
+  throw badRequest(`${address} is the address of ${holder.id}: give ${id} another address`);
 }
 
 /**
@@ -85,12 +85,12 @@ function zoneFor(
   if (members.every(({ zone }) => zone !== '')) {
     const zones = [...new Set(members.map(({ zone }) => zone))].toSorted().join(', ');
     throw badRequest(
-      `the members of this cluster have zones (${zones}): say in which one ${node} is, with --zone`,
+      `the members of this cluster have zones (${zones}): give the zone of ${node} with --zone`,
     );
   }
   if (joining.length === 1) return '';
   throw badRequest(
-    `${node} has several workers, and the members of this cluster have no zones, which keep the copies of a key ` +
+    `${node} has several workers, but the members of this cluster have no zones, which are needed to keep the replicas of a key ` +
       'on different machines: give each member a zone first (mini-dynamo set <id> --zone <name>)',
   );
 }

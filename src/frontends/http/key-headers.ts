@@ -26,7 +26,7 @@ export function checkWriteHeaders(headers: IncomingHttpHeaders): void {
     );
   }
   if (headers['content-range'] !== undefined) {
-    throw badRequest('a value is written whole; Content-Range is not for PUT');
+    throw badRequest('PUT writes a whole value and does not accept Content-Range');
   }
 }
 

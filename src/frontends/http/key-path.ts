@@ -69,7 +69,9 @@ export function percentDecode(text: string): Uint8Array {
     if (code === 0x25) {
       code = (hexDigit(text.charCodeAt(index + 1)) << 4) | hexDigit(text.charCodeAt(index + 2));
       if (code < 0) {
-        throw badRequest(`"${text.slice(index, index + 3)}" is no percent-escape; write a literal % as %25`);
+        throw badRequest(
+          `"${text.slice(index, index + 3)}" is not a valid percent-escape; write a literal % as %25`,
+        );
       }
       index += 2;
     }

@@ -15,7 +15,7 @@ export const askBeforeReuse = ['Cache-Control', 'no-cache'] as const;
 export const defaultContentType = 'application/octet-stream';
 export const clientsNotReading: ErrorReply = {
   code: 'OVERLOADED',
-  message: 'clients of this node have not taken the replies that are queued for them',
+  message: 'this node has too many queued replies that its clients have not read',
 };
 
 const noGuards: readonly string[] = [];

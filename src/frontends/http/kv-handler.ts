@@ -228,7 +228,7 @@ export class KeyHandler {
     }
     checkWriteHeaders(headers);
     if (add === undefined || hasBody(headers))
-      throw badRequest('POST adds to a number: give it as ?add=5, without a body');
+      throw badRequest('POST increments a number: pass the amount as ?add=5, without a body');
     checkAgreedOptions(request);
     const write = { kind: 'add', request, by: add, least, ...agreementOf(headers) } as const;
     void answerWrite(reply, undefined, () => writeAgreed(this.#options, reply, write));

@@ -54,7 +54,7 @@ function partitionOf(node: NodeApi, fields: RepairFields): number | undefined {
   const { partition, ...key } = fields;
   const namesKey = key.key !== undefined || key.key_base64 !== undefined;
   if (namesKey && partition !== undefined) {
-    throw badRequest('allowed is a partition or a key, not both');
+    throw badRequest('give a partition or a key, not both');
   }
   if (namesKey) return node.placementOf(keyOfFields(key)).partition;
   const { partitions } = node.ring();

@@ -90,7 +90,7 @@ test('an operator raises the compatibility level, and a node that does not suppo
   assert.equal(older.status, 400);
   assert.match(
     older.body.message,
-    /earlier version, which speaks up to level 1, and this cluster has level \d/,
+    /earlier version, which supports up to compatibility level 1, but this cluster is at level \d/,
   );
 });
 
@@ -138,10 +138,10 @@ test('an invalid body is refused with its field, and other errors with their rea
     ['members', members({ id: 'n4' }), /^members\.0\.address: missing$/],
     ['members', members({ id: 'n4', address: 'here' }), /^members\.0\.address: must match/],
     ['members', members({ id: 'n4', address: 'here:0' }), /must have a port from 1 to 65535/],
-    ['members', members({ id: 'n 4', address: n4.address }), /"n 4" is no node id/],
+    ['members', members({ id: 'n 4', address: n4.address }), /"n 4" is not a valid node id/],
     ['members', members({ id: 'n4', address: '127.0.0.1:9002' }), /127\.0\.0\.1:9002 is the address of n2/],
     ['members', members({ ...n4, size: 3 }), /^members\.0\.size: unknown field$/],
-    ['wishes', wishes({ id: 'n1' }), /^wishes\.0: must say more than its id$/],
+    ['wishes', wishes({ id: 'n1' }), /^wishes\.0: must have a field besides id$/],
     [
       'wishes',
       wishes({ id: 'n1', go: 'away' }),
@@ -157,7 +157,7 @@ test('an invalid body is refused with its field, and other errors with their rea
     ],
     ['settings', {}, /must name a setting$/],
     ['settings', { siblings: ['cart/', 'cart/a'] }, /^siblings\.1: must not begin with siblings\[0\]/],
-    ['settings', { siblings: [''] }, /^siblings\.0: must be the beginning of keys/],
+    ['settings', { siblings: [''] }, /^siblings\.0: must be a key prefix/],
     ['settings', { n: 5 }, /n: unknown field/],
     ['apply', { version: '2' }, /^version: must be integer$/],
     ['cancel', { now: true }, /^now: unknown field$/],
@@ -235,7 +235,7 @@ test('the workers of a node join and leave with it, and are replaced by the same
     })),
   });
   const withoutZone = await ask(harness, 'POST', '/cluster/members', workers('n4', 2));
-  assert.match(withoutZone.body.message, /n4 has several workers, and the members .* have no zones/);
+  assert.match(withoutZone.body.message, /n4 has several workers, but the members .* have no zones/);
   for (const [node, count] of [
     ['n4', 2],
     ['n5', 2],
@@ -246,7 +246,7 @@ test('the workers of a node join and leave with it, and are replaced by the same
   const wish = async (...wishes: readonly unknown[]): Promise<Answer> =>
     await ask(harness, 'POST', '/cluster/wishes', { wishes });
   assert.match((await wish({ id: 'n4-2', go: 'leave' })).body.message, /a worker of n4: name n4/);
-  assert.match((await wish({ id: 'n4', replaced_by: 'n6' })).body.message, /n4 has 2 workers and n6 1/);
+  assert.match((await wish({ id: 'n4', replaced_by: 'n6' })).body.message, /n4 has 2 workers and n6 has 1/);
   assert.equal((await wish({ id: 'n4', replaced_by: 'n5' })).status, 202);
   const { body } = await ask(harness, 'GET', '/cluster/plan');
   const wished = Object.fromEntries(

@@ -82,7 +82,7 @@ const wish = z
     weight,
     zone,
   })
-  .refine((fields) => Object.keys(fields).length > 1, 'must say more than its id');
+  .refine((fields) => Object.keys(fields).length > 1, 'must have a field besides id');
 const wishesBody = z.strictObject({ wishes: z.array(wish).min(1).max(limits.membersMax) });
 type WishFields = z.infer<typeof wish>;
 
@@ -181,8 +181,8 @@ function checkLevel({ level }: ClusterRecord, reply: ClientReply): void {
   const speaks = Number(reply.requestHeaders[spokenLevelHeader] ?? firstLevel);
   if (speaks >= level) return;
   throw badRequest(
-    `the new node runs an earlier version, which speaks up to level ${speaks}, and this cluster has level ${level}: ` +
-      'install the version of the members there',
+    `the new node runs an earlier version, which supports up to compatibility level ${speaks}, but this cluster is at level ${level}: ` +
+      'install the same version as the members on the new node',
   );
 }
 
@@ -190,14 +190,14 @@ function checkLevel({ level }: ClusterRecord, reply: ClientReply): void {
 function checkTerms(terms: JoinTerms, fields: z.infer<typeof joinBody>): void {
   if (terms.needsCertificate && fields.has_certificate !== true) {
     throw badRequest(
-      'the nodes of this cluster speak TLS with each other: give the new one its certificate first ' +
+      'the nodes of this cluster use TLS with each other: give the new node its certificate first ' +
         '(--peer-ca, --peer-cert and --peer-key)',
     );
   }
   if (terms.needsNodesFile && fields.has_nodes_file !== true) {
     throw badRequest(
-      'this cluster has users, or speaks TLS with clients: start the new node with the nodes file of the ' +
-        'others (--config), so that it lets in nobody else',
+      'this cluster has users, or uses TLS with clients: start the new node with the nodes file of the ' +
+        'members (--config), so that it enforces the same access rules',
     );
   }
 }
@@ -248,7 +248,7 @@ function wishesOf(
       const successors = successor === undefined ? [] : workersOf(record, successor);
       if (successor !== undefined && successors.length !== workers.length) {
         throw badRequest(
-          `${name} has ${workers.length} workers and ${successor} ${successors.length}: a replacement needs as many`,
+          `${name} has ${workers.length} workers and ${successor} has ${successors.length}: a replacement needs the same number`,
         );
       }
       return workers.map((worker, index): [NodeId, MemberWish] => {
@@ -257,7 +257,7 @@ function wishesOf(
         const going = go ?? (replacedBy === undefined ? undefined : isAlive(worker) ? 'leave' : 'remove');
         if (going === 'leave' && !isAlive(worker) && record.members.some((member) => member.id === worker)) {
           throw badRequest(
-            `${worker} is down and can't hand over what it has: start it, or remove it if it is gone for good`,
+            `${worker} is down and can't hand over its data: start it, or remove it if it is permanently lost`,
           );
         }
         return [
@@ -273,7 +273,7 @@ function workersOf({ members, removed = [] }: ClusterRecord, name: string): read
   const named = members.find((member) => member.id === name);
   if (named?.node !== undefined && named.node !== named.id) {
     throw badRequest(
-      `${name} is a worker of ${named.node}: name ${named.node}, since its workers come and go together`,
+      `${name} is a worker of ${named.node}: name ${named.node}, since its workers join and leave together`,
     );
   }
   // A member that was already removed can still be given up permanently.

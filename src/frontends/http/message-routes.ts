@@ -50,7 +50,9 @@ export function messageRoutes(
     route('GET /messages', 'user', ({ query, reply }) => {
       const names = namesIn(query);
       if (names.channels.length + names.patterns.length === 0) {
-        throw badRequest('name what to listen to, such as ?channel=news or ?pattern=chat/*');
+        throw badRequest(
+          'name a channel or pattern to subscribe to, such as ?channel=news or ?pattern=chat/*',
+        );
       }
       streams.open(reply, names);
       return undefined;

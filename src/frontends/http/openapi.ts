@@ -65,7 +65,7 @@ export function openApiOf(routes: readonly Route[], version: string): OpenApi {
     info: {
       title: 'mini-dynamo',
       version,
-      description: 'A replicated key-value store. Any node takes any request.',
+      description: 'A replicated key-value store. Any node serves any request.',
       license: { name: 'MIT', identifier: 'MIT' },
     },
     servers: [{ url: '/' }],

@@ -452,7 +452,7 @@ test('maintenance tasks run one at a time, and report their progress and errors'
     assert.equal((await post(harness, path, {})).status, 202, path);
     const again = await harness.request('POST', path, { body: '{}', headers: json });
     assert.equal(again.status, 503, path);
-    assert.match(again.body.toString(), /"OVERLOADED".*is under way already/);
+    assert.match(again.body.toString(), /"OVERLOADED".*is already running/);
   }
   const repair = (await get(harness, '/debug/repair')) as { ok: boolean; peers: { pulled: number }[] };
   assert.equal(repair.ok, false);
@@ -499,7 +499,7 @@ test("/debug/why reports each node's copy of a key, the pending hints, and how e
     verdict:
       'n1 holds nothing.\n' +
       'n2 is down (it cannot be reached); no hint is kept for it.\n' +
-      'Only n2 may have it intact: start it.',
+      'Only n2 may have an intact copy: start it.',
     nodes: [
       { id: 'n1', role: 'owner', ...nothing },
       { id: 'n2', role: 'owner', ...down },
@@ -522,7 +522,7 @@ test("/debug/why reports each node's copy of a key, the pending hints, and how e
     key_base64: '/w==',
     ...fixed,
     newest: digest,
-    verdict: 'n2 is down (it cannot be reached); a hint is on its way.',
+    verdict: 'n2 is down (it cannot be reached); a hint is pending.',
     nodes: [
       { id: 'n1', role: 'owner', ...nothing, copy },
       { id: 'n2', role: 'owner', ...down },

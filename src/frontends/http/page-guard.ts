@@ -24,7 +24,7 @@ export function foreignPageFault(
     // `none` is an address that the user typed, or a prefetch that any page can ask for: see `mayBeForged`.
     if (site === 'same-origin' || site === 'none') return undefined;
     return refused(
-      'a page of another origin may not use this node, unless "allowedOrigins" in nodes.json names it',
+      'a page of another origin may not use this node, unless "allowedOrigins" in nodes.json lists that origin',
     );
   }
   if (origin !== undefined && !isOriginOf(origin, host)) {

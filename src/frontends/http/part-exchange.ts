@@ -120,7 +120,9 @@ export class PartExchange {
     const place = placeOf(reply.requestHeaders);
     const part = decodeCollection({ value, contentType });
     if (part === undefined || part.size !== place.end - place.start) {
-      throw badRequest('the body must have the items of Content-Range, as a GET of a part gives them');
+      throw badRequest(
+        'the body must have the items of Content-Range, in the format that a range GET returns',
+      );
     }
     const work = workOnKey(request, (held) => this.#added(held, { part, place, writtenAs }));
     const outcome = await agree(this.#store, reply, work);
@@ -129,7 +131,12 @@ export class PartExchange {
     // A client that retries after a lost reply gets 204 without an `ETag`.
     if (answer !== 'other')
       return reply.send(204, versionHeaders(answer === 'added' ? dot : undefined, outcome));
-    sendConflict(reply, dot, outcome, `the key does not hold the ${place.start} items before these`);
+    sendConflict(
+      reply,
+      dot,
+      outcome,
+      `the key does not hold the ${place.start} items that precede this range`,
+    );
   }
 
   #added(held: HeldValue | undefined, { part, place, writtenAs }: SentPart): Decision<Added> {

@@ -156,9 +156,9 @@ export class PlainLane {
     this.#bodyBytes = request.body.length;
     load.bodyBytes += this.#bodyBytes;
     if (load.stopping) {
-      refuseUndone(exchange, { code: 'STOPPING', message: 'this node is stopping; ask another one' });
+      refuseUndone(exchange, { code: 'STOPPING', message: 'this node is stopping; use another node' });
     } else if (load.requests > context.limits.requestsMax) {
-      refuseUndone(exchange, { code: 'OVERLOADED', message: 'this node has too many requests under way' });
+      refuseUndone(exchange, { code: 'OVERLOADED', message: 'this node has too many requests in flight' });
     } else if (load.bodyBytes > bodyBytesInFlightMax) {
       refuseUndone(exchange, {
         code: 'OVERLOADED',

@@ -26,7 +26,7 @@ export function reachingExchange(
   ): Promise<void> => {
     const problem = await node.reachRegion({ key }).catch(refusalOf);
     if (problem === undefined) return exchange.send(status, headers, body);
-    const message = `this region has the write, and the other may not: ${problem.message}`;
+    const message = `the write is stored in this region, but may not have reached the other region: ${problem.message}`;
     exchange.sendError(
       { code: problem.code, message, details: { outcome: 'unknown' } },
       aboutVersion(headers),

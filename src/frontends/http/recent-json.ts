@@ -100,13 +100,13 @@ export function requestRemarks(node: string, page: RequestsPage | undefined): re
     ...(count === 0 || last === undefined
       ? []
       : [
-          `${node}: ${requests(count)} failed in the last minute. The latest, of ${last.client}: ${last.request} ` +
+          `${node}: ${requests(count)} failed in the last minute. The latest, from ${last.client}: ${last.request} ` +
             `(${last.code}, ${last.cause}). ${last.outcome}.`,
         ]),
     ...(slowest === undefined
       ? []
       : [
-          `${node}: ${requests(slow.length)} took long in the last 10 minutes. The slowest, of ${slowest.client}: ` +
+          `${node}: ${requests(slow.length)} ${slow.length === 1 ? 'was' : 'were'} slow in the last 10 minutes. The slowest, from ${slowest.client}: ` +
             `${slowest.request}, ${Math.round(slowest.took_ms)} ms.`,
         ]),
   ];

@@ -112,7 +112,7 @@ test('a failed request is listed with its client, cause and outcome, for users w
   // The remark of `mini-dynamo status`.
   assert.equal(
     requestRemarks('n1', seen)[0],
-    'n1: 1 request failed in the last minute. The latest, of alice: PUT cart/1?w=2 (QUORUM_NOT_MET, n2 is down). ' +
+    'n1: 1 request failed in the last minute. The latest, from alice: PUT cart/1?w=2 (QUORUM_NOT_MET, n2 is down). ' +
       'Unknown. Stored, on 1 node instead of 2.',
   );
 });

@@ -127,7 +127,8 @@ function keyOfQuery({
 
 function isOfNode(of: Uint8Array | undefined): boolean {
   if (of === undefined) return false;
-  if (Buffer.from(of).toString() !== 'node') throw badRequest('of is node, or left out for all nodes');
+  if (Buffer.from(of).toString() !== 'node')
+    throw badRequest('query parameter "of" can only be node; omit it for all nodes');
   return true;
 }
 

@@ -134,7 +134,7 @@ function wordsOfPath(path: string, prefix: string): Words {
     .slice(prefix.length)
     .split('/')
     .map((part) => Buffer.from(percentDecode(part)));
-  if (words[0]?.length === 0) throw badRequest(`name what to do, such as ${prefix}get/cart`);
+  if (words[0]?.length === 0) throw badRequest(`name a command, such as ${prefix}get/cart`);
   return words;
 }
 

@@ -68,7 +68,7 @@ export function regionsRoutes(node: NodeApi): readonly Route[] {
         const { is_empty: isEmpty, ...meeting } = body;
         if ((node.caches?.settings.caches.length ?? 0) > 0) {
           throw badRequest(
-            `${meeting.here} has caches, whose keys would not go in the other region: set none first`,
+            `${meeting.here} has caches, whose evictions would not reach the other region: remove the cache limits first`,
           );
         }
         const { version } = await regions.meet({ ...meeting, isEmpty });

@@ -102,13 +102,13 @@ const lacks: Readonly<Record<Permission, string>> = {
   read: 'may not read this key',
   write: 'may not write this key',
   script: 'may not do this',
-  monitor: 'may not see the figures of the nodes',
-  admin: 'is no admin, as this needs',
+  monitor: 'may not see node statistics, which need the monitor permission',
+  admin: 'may not do this, which needs the admin permission',
 };
 
 const loginWanted: ErrorReply = {
   code: 'LOGIN_REQUIRED',
-  message: 'this needs a user: send its name and password (Basic), or its token (Bearer)',
+  message: 'authentication required: send a name and password (Basic), or a token (Bearer)',
 };
 
 function refusalOf(login: Exclude<Login, { readonly kind: 'known' }>): ErrorReply {
@@ -123,7 +123,7 @@ function refusalOf(login: Exclude<Login, { readonly kind: 'known' }>): ErrorRepl
           `try again in ${Math.ceil(login.waitMs / 1_000)} seconds`,
       };
     case 'busy':
-      return { code: 'OVERLOADED', message: 'too many others log in at this moment' };
+      return { code: 'OVERLOADED', message: 'too many password checks are queued; try again' };
   }
 }
 

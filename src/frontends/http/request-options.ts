@@ -134,7 +134,7 @@ export function checkedExpiry(expiresAtMs: number, nowMs: number): number {
   if (expiresAtMs > nowMs) return expiresAtMs;
   throw new StoreError(
     'CONDITION_FAILED',
-    `the value has expired: it is ${nowMs}, and "expires_at" ${expiresAtMs}`,
+    `the value has expired: "expires_at" is ${expiresAtMs}, and the time is now ${nowMs}`,
   );
 }
 

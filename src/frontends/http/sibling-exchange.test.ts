@@ -220,7 +220,7 @@ test('a backup with a single sibling can be restored to a plain key', async (con
   const headers = { 'X-Unless-Newer-Than': '"9-0-~siblings"', 'Content-Type': siblingsType };
   const several = await request('PUT', path, { headers, body: Buffer.from(stateOf('milk', 'bread')) });
   assert.equal(several.status, 400);
-  assert.match(String(several.body), /these are 2 siblings.*mini-dynamo settings/);
+  assert.match(String(several.body), /the value has 2 siblings.*mini-dynamo settings/);
   assert.equal((await request('PUT', path, { headers, body: Buffer.from(stateOf('milk')) })).status, 204);
   const read = await request('GET', path);
   assert.deepEqual([String(read.body), read.headers['content-type']], ['milk', 'text/plain']);

@@ -158,7 +158,7 @@ function contextOfWrite(headers: IncomingHttpHeaders): string | undefined {
 
 function refusalOf(name: string): StoreError {
   return badRequest(
-    `${name} needs a key with one value, and this one keeps siblings: read it, merge what it has, and PUT the result ` +
+    `${name} needs a key with one value, and this one keeps siblings: read it, merge the siblings, and PUT the result ` +
       'with the X-Causal-Context of that read',
   );
 }

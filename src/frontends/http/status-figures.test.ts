@@ -54,7 +54,7 @@ test('each replica that differs has a remark with the age of the comparison', ()
   assert.equal(equalCell(page), 'no (2)');
   assert.deepEqual(healingRemarks('n1', page, undefined), [
     'n1: differs from n2: 1 partition to fetch, compared 1m 1s ago; n2 has restarted',
-    'n1: differs from n3: it lacks something in 2 partitions, never compared',
+    'n1: differs from n3: that replica is behind in 2 partitions, never compared',
   ]);
 });
 
@@ -71,7 +71,7 @@ test('partitions whose tombstone floor is stalled for the same reason share one 
   const blocked = { partitions: floor.partitions.map((row) => ({ ...row, floor_ms: 0, reason })) };
   assert.equal(floorCell(blocked, 100_000), 'none');
   assert.deepEqual(healingRemarks('n1', well, blocked), [
-    `n1: the floor of 2 partitions stands still: ${reason}`,
+    `n1: the tombstone floor of 2 partitions is stalled: ${reason}`,
   ]);
 });
 
@@ -126,12 +126,12 @@ test('a certificate that expires within three weeks, or has expired, has a remar
   assert.deepEqual(certificateRemarks('n1', peersPage(null, false), 0), []);
   assert.deepEqual(certificateRemarks('n1', peersPage(expiring(22 * dayMs), true), 0), []);
   assert.deepEqual(certificateRemarks('n1', peersPage(expiring(5 * dayMs), true), 0), [
-    'n1: its certificate for peers, or the authority behind it, expires in 5d 0h: replace the files',
+    'n1: its certificate for peers, or its CA, expires in 5d 0h: replace the files',
   ]);
   const both = { ...peersPage(expiring(dayMs), true), client_tls: { certificate_expires_ms: 2 * dayMs } };
   assert.deepEqual(certificateRemarks('n1', both, dayMs), [
-    'n1: its certificate for peers, or the authority behind it, has expired: they refuse new connections',
-    'n1: its certificate for clients, or the authority behind it, expires in 1d 0h: replace the files',
+    'n1: its certificate for peers, or its CA, has expired: they refuse new connections',
+    'n1: its certificate for clients, or its CA, expires in 1d 0h: replace the files',
   ]);
 });
 
@@ -141,7 +141,7 @@ test('a node has a remark only while requests wait', () => {
   assert.deepEqual(loadRemarks('n1', undefined), []);
   assert.deepEqual(loadRemarks('n1', load), []);
   assert.deepEqual(loadRemarks('n1', { ...load, queued: 30, oldest_ms: 81.6 }), [
-    'n1: 30 requests wait for their turn, the oldest for 82 ms; 120 may be under way at once, ' +
+    'n1: 30 requests are queued, the oldest for 82 ms; 120 may be in flight at once, ' +
       'and 7 were refused since the start',
   ]);
 });

@@ -87,8 +87,8 @@ export function healingRemarks(
       owner.unfinished > 0
         ? `${partitionsText(owner.unfinished)} to fetch`
         : owner.ahead > 0
-          ? `it lacks something in ${partitionsText(owner.ahead)}`
-          : 'something differs';
+          ? `that replica is behind in ${partitionsText(owner.ahead)}`
+          : 'some records differ';
     const since =
       owner.last_compared_ms === null
         ? 'never compared'
@@ -115,7 +115,7 @@ export function healingRemarks(
     if (reason !== '') reasons.set(reason, (reasons.get(reason) ?? 0) + 1);
   }
   for (const [reason, count] of reasons) {
-    remarks.push(`${name}: the floor of ${partitionsText(count)} stands still: ${reason}`);
+    remarks.push(`${name}: the tombstone floor of ${partitionsText(count)} is stalled: ${reason}`);
   }
   return remarks;
 }
@@ -153,7 +153,7 @@ export function certificateRemarks(
   return certificates.flatMap(({ readers, expiresMs = Infinity }) => {
     const leftMs = expiresMs - nowMs;
     if (leftMs > renewBeforeMs) return [];
-    const certificate = `${name}: its certificate for ${readers}, or the authority behind it,`;
+    const certificate = `${name}: its certificate for ${readers}, or its CA,`;
     if (leftMs <= 0) return [`${certificate} has expired: they refuse new connections`];
     return [`${certificate} expires in ${formatDuration(leftMs)}: replace the files`];
   });
@@ -173,8 +173,8 @@ export function loadRemarks(name: string, page: LoadPage | undefined): readonly 
   if (page === undefined || page.queued === 0) return [];
   const refused = page.refused_late + page.refused_full;
   return [
-    `${name}: ${page.queued} requests wait for their turn, the oldest for ${Math.round(page.oldest_ms)} ms` +
-      `; ${page.limit} may be under way at once, and ${refused} were refused since the start`,
+    `${name}: ${page.queued} requests are queued, the oldest for ${Math.round(page.oldest_ms)} ms` +
+      `; ${page.limit} may be in flight at once, and ${refused} were refused since the start`,
   ];
 }
 

@@ -251,7 +251,7 @@ function keyOfQuery(query: string): Uint8Array | undefined {
   // Forms and most libraries encode a space as a plus, but in base64 a plus is a digit.
   const value = percentDecode(name === 'key' ? text.replaceAll('+', ' ') : text);
   if ((name !== 'key' && name !== 'key_base64') || query.includes('&')) {
-    throw badRequest('allowed is one query parameter, key or key_base64');
+    throw badRequest('give exactly one query parameter: key or key_base64');
   }
   const key = name === 'key' ? value : decodeBase64(Buffer.from(value).toString('latin1'), 'key_base64');
   if (key.length === 0) throw new StoreError('MISSING_KEY', 'missing key');

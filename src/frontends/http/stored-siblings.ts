@@ -63,7 +63,7 @@ function plainWriterOfSiblings(node: NodeApi): FormerWriter {
       const { value, contentType, expiresAtMs } = only;
       if (siblings.length === 1) return await node.put({ ...request, value, contentType, expiresAtMs });
       throw badRequest(
-        `these are ${siblings.length} siblings, and this key keeps none: let its prefix keep them ("mini-dynamo settings")`,
+        `the value has ${siblings.length} siblings, but this key keeps none: enable siblings for its prefix ("mini-dynamo settings")`,
       );
     },
     delete: (request) => node.delete(request),

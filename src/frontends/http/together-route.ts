@@ -102,7 +102,7 @@ function stepsOf(node: NodeApi, reply: Exchange, changes: readonly ChangeFields[
   checkWriteHeaders(reply.requestHeaders);
   const steps = changes.map((fields, index) => stepOf(fields, `changes.${index}.`, node.wallNow()));
   const names = new Set(steps.map(({ key }) => keyText(keyBytes(key))));
-  if (names.size < steps.length) throw badRequest('a key is there twice');
+  if (names.size < steps.length) throw badRequest('a key appears twice');
   return steps;
 }
 
@@ -145,7 +145,7 @@ function stepOf(fields: ChangeFields, within: string, nowMs: number): Step {
   const { if_match: wanted, if_absent: isNew = false } = fields;
   const dots = wanted === undefined ? undefined : dotsOfEntityTags(wanted);
   if (wanted !== undefined && dots === undefined)
-    throw badRequest(`${within}if_match must be the ETag of an answer for this key`);
+    throw badRequest(`${within}if_match must be an ETag returned for this key`);
   return {
     key: keyOfFields(fields, within),
     change: changeOf(fields, within, nowMs),
@@ -161,8 +161,9 @@ function changeOf(fields: ChangeFields, within: string, nowMs: number): Change {
   const { value, value_base64: encoded, delete: isDelete, content_type: contentType, ttl } = fields;
   const { expires_at: expiresAt } = fields;
   if ([value, encoded, isDelete].filter((field) => field !== undefined).length > 1)
-    throw badRequest(`${within}value: give it once, or delete the key`);
-  if (ttl !== undefined && expiresAt !== undefined) throw badRequest(`${within}ttl: give it or expires_at`);
+    throw badRequest(`${within}value: give only one of value, value_base64 and delete`);
+  if (ttl !== undefined && expiresAt !== undefined)
+    throw badRequest(`${within}ttl: give either ttl or expires_at`);
   if (isDelete === true) return { kind: 'delete' };
   const bytes = encoded === undefined ? value : decodeBase64(encoded, `${within}value_base64`);
   if (bytes === undefined) {

@@ -36,26 +36,26 @@ export function verdictOf(why: WhyFields): string {
   const { group } = why;
   const verdict = verdictOfCopies(why);
   if (typeof group !== 'string') return verdict;
-  return `The key is in the group ${group}, and all this is about the record that holds the group.\n${verdict}`;
+  return `The key is in the group ${group}, so this report describes the record of the whole group.\n${verdict}`;
 }
 
 function verdictOfCopies({ level, newest, nodes, hints }: WhyFields): string {
   if (newest === null && level) return 'No node holds anything under this key.';
   if (level)
-    return `All owners hold the newest version${newest?.['expired'] === true ? ', which has expired' : ''}.`;
+    return `All replicas hold the newest version${newest?.['expired'] === true ? ', which has expired' : ''}.`;
   const lacking = nodes.filter(({ role, copy }) => role === 'owner' && copy?.newest !== true);
   const isIntact = hints.length > 0 || nodes.some(({ copy }) => copy !== null);
   const silent = nodes.filter(({ state }) => state !== 'answered').map(({ id }) => id);
   const remedy =
     silent.length === 0
-      ? 'No node has it intact: write the key again, or delete it to give it up.'
-      : `Only ${silent.join(' or ')} may have it intact: start it.`;
+      ? 'No node has an intact copy: write the key again, or delete it.'
+      : `Only ${silent.join(' or ')} may have an intact copy: start it.`;
   return lacking
     .map((node) => {
       const isHinted = hints.some(
         (hint) => hint.target === node.id && (hint.newest || hint.siblings !== undefined),
       );
-      const way = isHinted ? 'a hint is on its way' : 'read repair or anti-entropy will bring it';
+      const way = isHinted ? 'a hint is pending' : 'read repair or anti-entropy will update it';
       const isKnown = node.state === 'answered';
       if (isKnown && !isIntact)
         return `${node.id} ${node.failure === null ? 'holds nothing' : `can't read its copy (${node.failure})`}.`;
@@ -64,7 +64,7 @@ function verdictOfCopies({ level, newest, nodes, hints }: WhyFields): string {
         return `${node.id} is ${node.state} (${node.message}); ${hint}.`;
       }
       if (node.failure !== null)
-        return `${node.id} can't read its copy (${node.failure}); the other owners heal it.`;
+        return `${node.id} can't read its copy (${node.failure}); the other replicas will repair it.`;
       return `${node.id} holds ${node.copy === null ? 'nothing' : 'an older version'}; ${way}.`;
     })
     .concat(isIntact ? [] : [remedy])
@@ -81,7 +81,7 @@ export function cameOf(id: string, { arrived }: Pick<CopyFields, 'arrived'>): st
     case 'write':
       return isOwn ? `client write coordinated here, ${ago}` : `client write from ${from}, ${ago}`;
     case 'read':
-      return `read at ${isOwn ? 'this node' : from} that found it behind, ${ago}`;
+      return `read repair by ${isOwn ? 'this node' : from}, ${ago}`;
     case 'handoff':
       return `handed over by ${from}, ${ago}`;
     case 'anti-entropy':

@@ -180,6 +180,6 @@ export class RecentRequests {
     if (down.length > 0) return `${down.join(' and ')} ${down.length === 1 ? 'is' : 'are'} down`;
     const slow = peers.filter(({ suspect }) => suspect).map((peer) => peer.id);
     if (slow.length > 0) return `${slow.join(' and ')} answer${slow.length === 1 ? 's' : ''} slowly`;
-    return this.#node.admission().queued > 0 ? `${id} has more requests than it can take at once` : effort;
+    return this.#node.admission().queued > 0 ? `${id} is overloaded` : effort;
   }
 }

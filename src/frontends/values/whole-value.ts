@@ -105,6 +105,6 @@ export function outOfReach(): StoreError {
 function tooLong(): StoreError {
   return new StoreError(
     'VALUE_TOO_LARGE',
-    `this collection is longer than the ${sizeText(bytesMax)} that are shown at once; read it in parts, as by HSCAN or LRANGE`,
+    `this collection is larger than the ${sizeText(bytesMax)} that one reply may have; read it in parts, such as with HSCAN or LRANGE`,
   );
 }
