@@ -50,6 +50,6 @@ export function homeAwayOf(node: NodeApi, keys: readonly Uint8Array[]): string |
   if (homes.size < 2) return region;
   throw new StoreError(
     'BAD_REQUEST',
-    "different regions decide on these keys, so they can't change in one request",
+    'these keys have different home regions, so one request cannot update them all',
   );
 }

@@ -19,7 +19,10 @@ export const plainRefusals = refusals({
 
 /** Redis and HTTP handlers that refuse a client without a valid certificate. */
 export function certificateRefusals(reason: string): readonly PlainProtocol[] {
-  return refusals({ code: 'CERTIFICATE_REFUSED', message: `this node wants a certificate: ${reason}` });
+  return refusals({
+    code: 'CERTIFICATE_REFUSED',
+    message: `this node requires a client certificate: ${reason}`,
+  });
 }
 
 function refusals(error: ErrorReply): readonly PlainProtocol[] {

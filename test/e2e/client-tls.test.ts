@@ -200,6 +200,6 @@ test('a node that asks for certificates lets in who has one, and the other nodes
     return error === undefined ? stdout : undefined;
   };
   if (curl() === undefined) return context.skip(missing('curl'));
-  assert.equal(curl(), 'this node wants a certificate: the client presented no certificate\n');
+  assert.equal(curl(), 'this node requires a client certificate: the client presented no certificate\n');
   assert.equal(curl('--cert', fixture('client.crt'), '--key', fixture('client.key')), 'b');
 });

@@ -120,6 +120,6 @@ export function longValueOf({ trees, contentType }: StoredTrees): KeyValue {
 function tooEarly(): StoreError {
   return new StoreError(
     'NOT_SUPPORTED',
-    'streams need level 2 of the cluster: its nodes get there once all of them run this release (mini-dynamo members)',
+    'streams need compatibility level 2, which the cluster reaches once all nodes run this release (mini-dynamo members)',
   );
 }

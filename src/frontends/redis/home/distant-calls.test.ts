@@ -241,7 +241,7 @@ test('keys with different homes change in no common request', async (t) => {
   Object.assign(us.node.members.regions.home, { awayOf });
   assert.deepEqual(await askAll(us, 'SET near:a 1', 'SET b 1', 'GET near:a'), ['OK', 'OK', '1']);
   assert.equal(eu.node.records.has('near:a'), false);
-  const refusal = "-ERR different regions decide on these keys, so they can't change in one request";
+  const refusal = '-ERR these keys have different home regions, so one request cannot update them all';
   const transaction = ['MULTI', 'INCR near:a', 'INCR b', 'EXEC'];
   assert.deepEqual(await askAll(us, ...transaction, 'MSET near:a 2 b 2', 'GET near:a'), [
     'OK',

@@ -26,7 +26,7 @@ test('a long stream answers as a short one', () => {
 test('no stream is written while a member could not read it', () => {
   const keys = new CommandKeys(commandsOnStreams);
   const refusal =
-    '-ERR streams need level 2 of the cluster: its nodes get there once all of them run this release (mini-dynamo members)';
+    '-ERR streams need compatibility level 2, which the cluster reaches once all nodes run this release (mini-dynamo members)';
   keys.play([
     ['XADD k * a b', refusal],
     ['XGROUP CREATE k g $ MKSTREAM', refusal],
