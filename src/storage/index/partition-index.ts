@@ -14,6 +14,7 @@
  * if a client chooses such keys, but stay correct.
  */
 
+import { giveBack } from '../../core/byte-pool.ts';
 import { assert, StoreError } from '../../core/errors.ts';
 import type { Token } from '../../core/ring/token.ts';
 import { equalSums, RunningSum, type VersionSum } from '../../core/tree/version-sum.ts';
@@ -112,7 +113,7 @@ export class PartitionIndex {
     return this.#newestMs;
   }
 
-  /** The words of all slots, `slotWords` each. An insert or a removal may replace the array. */
+  /** The words of all slots, `slotWords` each. An insert or a removal may replace the array, and empty the old one. */
   get words(): Uint32Array {
     return this.#words;
   }
@@ -434,6 +435,8 @@ export class PartitionIndex {
       this.#capacity *= 2;
       placed = this.#place(source);
     }
+    // The collector would keep the old arrays of many tables at once.
+    giveBack(this.#words);
     this.#words = placed.words;
     this.#emptyBelow = 0;
   }
