@@ -35,10 +35,10 @@ const removedPerWrite = 16;
 
 export class Hash extends NamedCollection<BinaryText> {
   readonly kind = 'hash';
-  /** Set where the record expires with the last field. */
+  /** Set if the record expires with the last field. */
   end: HashEnd | undefined;
   #expiries: SortedSet | undefined;
-  /** The fields that expire up to this time are hidden. They are the first `#hidden` of the expiries. */
+  /** Fields that expire up to this time are hidden. `#hidden` is their number; they come first in `#expiries`. */
   #hiddenUpToMs = 0;
   #hidden = 0;
   #expiriesSet = 0;
@@ -224,7 +224,7 @@ export class Hash extends NamedCollection<BinaryText> {
     for (const item of items) if (!hidden.has(nameOf(item))) yield item;
   }
 
-  /** Hidden fields would have positions, so they are removed first. */
+  /** Removes the hidden fields first, since they would occupy positions. */
   override get elements(): Positioned<Field> {
     this.#removeHidden(Infinity);
     return super.elements;

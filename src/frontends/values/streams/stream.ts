@@ -3,10 +3,11 @@
  *
  *   entries   key: id; value: alternating names and values of its fields
  *   members   metadata, by the first byte of the key:
- *             nothing        the marks of the stream, see `StreamMarks`
- *             g, name        a group (consumer-group.ts), which has a number
- *             c, group, name · n, group, number   its consumers by name, and their names by number
- *   pending   the entries that consumers got and have not acknowledged yet, see consumer-group.ts
+ *             (empty key)        the stream's own metadata, see `StreamMarks`
+ *             g, name            a consumer group (consumer-group.ts), with its group number
+ *             c, group, name     a consumer of that group, with its consumer number
+ *             n, group, number   the name of the consumer with that number
+ *   pending   the entries that were delivered and not yet acknowledged, see consumer-group.ts
  *
  * So a command on a large stream reads and writes a few pages of each tree. Numbers in keys have 4 bytes.
  */
