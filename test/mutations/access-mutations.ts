@@ -133,7 +133,7 @@ export const accessMutations: readonly Mutation[] = [
   },
   {
     name: 'access-tracked-keys-are-judged',
-    promise: 'a user who is removed hears no more of the keys that it has read',
+    promise: 'a removed user gets no more invalidations',
     file: 'src/frontends/redis/tracking/client-tracking.ts',
     find: "tracked !== undefined && this.#mayHearOf(client, Buffer.from(key, 'latin1'))",
     replace: 'tracked !== undefined',

@@ -333,7 +333,7 @@ export const redisMutations: readonly Mutation[] = [
   },
   {
     name: 'redis-refused-read-takes-nothing',
-    promise: 'XREADGROUP takes nothing from one stream if it fails for another',
+    promise: 'XREADGROUP consumes nothing from one stream if it fails on another',
     file: 'src/frontends/redis/waiting/want.ts',
     find: 'want.check?.(cell.beside(key), at);',
     replace: 'void [at, key];',

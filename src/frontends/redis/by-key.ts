@@ -1,4 +1,6 @@
-/** Runs a call on keys of no common group in parts, and joins their answers (`Command.byKey`). It ends at a failure. */
+/**
+ * Runs a multi-key command whose keys share no key group: in parts, whose replies are merged (`Command.byKey`). Stops at the first failure.
+ */
 
 import { sizeText } from '../../core/size-text.ts';
 import type { ReadOutcome } from '../../replica/requests/request-outcomes.ts';
@@ -20,10 +22,10 @@ import { distinct, forEachKey, keysAtOnce } from './several-keys.ts';
 import { runStep, type WantedStep } from './step.ts';
 
 const { clientOutputBytesMax, clientPipelineMax, redisKeysAtOnceMax } = clientLimits;
-const message = `the values have more than ${sizeText(clientOutputBytesMax)} together; ask for fewer keys at once`;
+const message = `the values exceed ${sizeText(clientOutputBytesMax)} in total; request fewer keys at once`;
 const tooLong = { kind: 'unavailable', code: 'BAD_REQUEST', message, answered: 0, required: 0 } as const;
 
-/** Runs each key in a call of its own. Throws `CommandError`. */
+/** Runs the command once for each key. Throws `CommandError`. */
 export async function runKeyByKey(
   { command, words }: Call,
   run: (call: Call) => Promise<Reply>,
@@ -36,14 +38,14 @@ export async function runKeyByKey(
   return sumOf(replies);
 }
 
-/** Runs as many keys at a time as the node takes well, by plain reads and writes. Throws `CommandError`. */
+/** Runs the command by plain reads and writes, in batches of a size that the node handles well. Throws `CommandError`. */
 export async function runPlainly(session: Session, { command, words }: Call, way: Way): Promise<Reply> {
   const { byKey, onKey, keys: { step = 1 } = {} } = command;
   const count = (words.length - 1) / step;
   if (!Number.isInteger(count)) throw wrongArguments(command.name);
   let [bytes, stored] = [0, 0];
   const counting: Pick<WantedStep, 'onRead' | 'onWritten'> = {
-    // Long values are dropped as soon as they are too many, since more may be on their way.
+    // Drop values as soon as their total size exceeds the limit, since more may be in flight.
     onRead: (read): ReadOutcome => {
       if (byKey === 'list' && read.kind === 'found') bytes += replyBytesOf(read);
       return bytes > clientOutputBytesMax ? tooLong : read;

@@ -26,7 +26,7 @@ function plain(reply: Reply): unknown {
   }
 }
 
-/** As `redis-cli` shows an argument. */
+/** Formats an argument as `redis-cli` shows it. */
 function shown({ type, token, display_text: name, flags = [], arguments: parts = [] }: Told): string {
   const once =
     parts.length === 0 ? (token ?? name ?? '') : parts.map(shown).join(type === 'oneof' ? '|' : ' ');
@@ -34,7 +34,7 @@ function shown({ type, token, display_text: name, flags = [], arguments: parts =
   return flags.includes('optional') ? `[${all}]` : all;
 }
 
-test('the arguments of a call are told as redis-cli reads them', () => {
+test('the arguments of a command are described in the format that redis-cli reads', () => {
   for (const [call, expected = call] of [
     ['key start end'],
     [

@@ -1,10 +1,9 @@
 /**
- * The arguments of a command as `COMMAND DOCS` lists them, parsed from its documented syntax. `redis-cli`
- * shows them while the user types.
+ * The arguments of a command as `COMMAND DOCS` lists them, parsed from its documented syntax. `redis-cli` shows them while the user types.
  *
- *   key         an argument              [ … ]       it may be left out
- *   NX          a word as it is          < a | b >   one of several, as in brackets
- *   x [x ...]   it may come again
+ *   key         an argument              [ … ]       optional
+ *   NX          a literal token          < a | b >   alternatives; `|` also works within [ … ]
+ *   x [x ...]   repeatable
  */
 
 import { arrayReply, mapReply, simpleReply, textReply, type Reply } from './reply.ts';
@@ -17,7 +16,7 @@ interface Argument {
   readonly parts?: readonly Argument[];
 }
 
-/** The names by which a syntax calls keys. */
+/** Argument names that denote a key in a syntax string. */
 export const keyName = /^(?:\w*key\d?|source|destination|src|dst)$/;
 
 /** An array of maps, one for each argument. */
@@ -28,7 +27,7 @@ export function argumentsOf(syntax: string): Reply {
   return arrayReply((isSequence ? (whole.parts ?? []) : [whole]).map(replyOf));
 }
 
-/** Reads up to a closing bracket, or to the last word. */
+/** Parses tokens up to a closing bracket, or to the end. */
 function choiceIn(words: Iterator<string>): Argument {
   const choices: Argument[][] = [[]];
   let isMultiple = false;

@@ -1,4 +1,4 @@
-/** The rights of users over the Redis protocol, with the replies that clients know. */
+/** Authentication and authorization over the Redis protocol, with the error replies that Redis clients expect. */
 
 import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
@@ -27,7 +27,7 @@ const rights: Readonly<Record<string, Rights>> = {
 interface Door extends RedisHarness {
   readonly access: ReturnType<typeof accessWith>['access'];
   readonly logged: readonly string[];
-  /** A connection that speaks as this user. */
+  /** Opens a connection that is authenticated as this user. */
   as(name: string): Promise<Speaker>;
 }
 type Speaker = (request: string) => Promise<string>;
@@ -54,7 +54,7 @@ function speaker(client: RawRedisClient): Speaker {
   };
 }
 
-/** A call of a command with these keys, and no more arguments than it must have. None of them waits. */
+/** A call of the command with these keys and the minimum number of arguments. The call never blocks. */
 function callOf({ name, arity, keys, syntax, checkSubcommand }: Command, named: readonly string[]): string[] {
   const [key = 'a', other = key] = named;
   const words = Array.from({ length: Math.max(Math.abs(arity), 2) }, () => '1').with(0, name);
@@ -76,10 +76,10 @@ function callOf({ name, arity, keys, syntax, checkSubcommand }: Command, named: 
 const prefixes = fc.subarray(['', 'a', 'b', 'ab/']);
 const keysNamed = fc.array(fc.constantFrom('a', 'b', 'ab/1', 'c'), { minLength: 1, maxLength: 2 });
 
-test('no command answers without the permission of its row', async (context) => {
+test('no command runs without the permission that its definition requires', async (context) => {
   const { access, connect, node } = await openDoor(context);
   const client = await connect();
-  // These change how a connection answers, and need no permission. Channels have rights of their own.
+  // The first four change how a connection replies, and need no permission. Pub/sub has separate channel permissions.
   const tried = commands.filter(
     ({ name, group }) => !['quit', 'multi', 'reset', 'monitor'].includes(name) && group !== 'pubsub',
   );
@@ -118,7 +118,7 @@ test('no command answers without the permission of its row', async (context) => 
         monitor: who === 'monitor',
         admin: false,
       };
-      // Where there is no such key, it is enough to look at the one of the other database.
+      // If the source key is missing, read access to the key in the target database is enough.
       const target = `@db1/${words[1]}`;
       const [mayLook, mayMove] = [[...read, ...write], write].map((prefixes) =>
         prefixes.some((prefix) => target.startsWith(prefix)),
@@ -135,7 +135,7 @@ test('no command answers without the permission of its row', async (context) => 
   await fc.assert(property, { numRuns: 1_000 });
 });
 
-test('every command has a permission, and each subcommand that has its own is in the line', () => {
+test('every command has a permission, and each subcommand with its own permission is in the syntax', () => {
   assert.deepEqual(
     commands.filter((command) => permissionOf(command) === undefined),
     [],
@@ -148,7 +148,7 @@ test('every command has a permission, and each subcommand that has its own is in
   }
 });
 
-test('a reader cannot hold up the node with scripts, nor take those of others away', async (context) => {
+test('a read-only user can neither block the node with scripts nor remove the scripts of other users', async (context) => {
   const { as, connect } = await openDoor(context, {
     default: { read: ['public/'] },
     reader: { read: [''] },
@@ -175,15 +175,15 @@ test('a reader cannot hold up the node with scripts, nor take those of others aw
   assert.equal(await (await as('ops'))('SCRIPT FLUSH'), '+OK\r\n');
 });
 
-test('scripts of other nodes run with the rights of whoever names them, and only an admin touches their key', async (context) => {
+test('a stored script runs with the permissions of its caller, and only an admin can access the key that stores scripts', async (context) => {
   const { as } = await openDoor(context, { ...rights, eve: { read: ['@db0/'], write: ['@db0/'] } });
   const script = 'return(redis.call("INCR",KEYS[1]))';
   const sha = createHash('sha1').update(script).digest('hex');
   const [ops, alice, eve] = [await as('ops'), await as('alice'), await as('eve')];
-  // Another text under its name, which no node takes for the script.
+  // Store a different text under the script's SHA-1. No node accepts that text as the script.
   assert.equal(await eve(`HSET @db0/scripts ${sha} return(0)`), ':1\r\n');
   assert.match(await alice(`EVALSHA ${sha} 1 cart/visits`), /^-NOSCRIPT /);
-  // As another node stores it.
+  // Store the script as another node would.
   assert.equal(await ops(`HSET @db0/scripts ${sha} ${script}`), ':0\r\n');
   assert.equal(await alice(`EVALSHA ${sha} 1 other`), '-NOPERM No permissions to access a key\r\n');
   assert.equal(await alice(`EVALSHA ${sha} 1 cart/visits`), ':1\r\n');
@@ -193,7 +193,7 @@ test('scripts of other nodes run with the rights of whoever names them, and only
   assert.equal(await ops(`HEXISTS @db0/scripts ${loaded}`), ':1\r\n', 'it is stored for all nodes');
 });
 
-test('a command that names no permission is refused even to an admin', () => {
+test('a command that declares no permission is refused even to an admin', () => {
   const { access } = accessWith(rights);
   const { users } = access;
   const known = commands.find(({ name }) => name === 'ping');
@@ -207,7 +207,7 @@ test('a command that names no permission is refused even to an admin', () => {
   assert.match(JSON.stringify(refusal), /NOPERM/);
 });
 
-test('a client is told what those of Redis are told', async (context) => {
+test('authentication and permission errors match those of Redis', async (context) => {
   const { connect, as, logged } = await openDoor(context);
   const say = speaker(await connect());
   assert.equal(await say('PING'), '-NOAUTH Authentication required.\r\n');
@@ -224,7 +224,7 @@ test('a client is told what those of Redis are told', async (context) => {
   assert.equal(await say('GET shared/1'), '_\r\n');
   assert.match(await say('FLUSHALL'), /^-NOPERM User alice has no permissions to run the 'flushall' command/);
   assert.match(await say('CLIENT LIST'), /^-NOPERM /);
-  // A wrong password leaves the user as it was, and RESET makes a stranger.
+  // A wrong password keeps the current user, and RESET drops the authentication.
   assert.equal(await say('AUTH ops nonsense'), wrong);
   assert.equal(await say('GET cart/1'), '$6\r\napples\r\n');
   assert.equal(await say('RESET'), '+RESET\r\n');
@@ -247,7 +247,7 @@ test('INFO has the same fields for every user, since clients read them', async (
   for (const name of ['alice', 'guest', 'watcher']) assert.deepEqual(await fieldsFor(name), all, name);
 });
 
-test('a user who may write nothing stores no script for others', async (context) => {
+test('a user without write access cannot store a script for other clients', async (context) => {
   const { as } = await openDoor(context);
   const [guest, alice] = [await as('guest'), await as('alice')];
   assert.match(await guest('SCRIPT LOAD return(1)'), /^\$40/);
@@ -267,7 +267,7 @@ test('the connections of a removed user can be closed', async (context) => {
   assert.equal(await ops('CLIENT KILL USER alice'), "-ERR No such user 'alice'\r\n");
 });
 
-test('several keys, transactions and scripts are refused for one key that is not allowed', async (context) => {
+test('multi-key commands, transactions and scripts are refused if one key is not allowed', async (context) => {
   const { as, connect, node } = await openDoor(context);
   const say = await as('alice');
   for (const request of [
@@ -287,13 +287,13 @@ test('several keys, transactions and scripts are refused for one key that is not
   assert.match(await say('EXEC'), /^-EXECABORT /);
   assert.deepEqual([...node.records.keys()], ['cart/1']);
 
-  // Requests that come in one packet with the login wait for it.
+  // Requests that arrive in the same packet as AUTH wait for it.
   const client = await connect();
   client.send(Buffer.concat([multibulk('AUTH', 'alice', 'alice-token'), multibulk('GET', 'cart/1')]));
   assert.deepEqual(await client.replies(2), ['+OK\r\n', '$5\r\nother\r\n']);
 });
 
-test('a script reads and lists only keys for its user, also those that its call does not name', async (context) => {
+test('a script reads and lists only keys that its user may read, including undeclared keys', async (context) => {
   const { access } = accessWith({ alice: { write: ['cart/'] }, ops: { isAdmin: true } });
   const harness = await startRedisHarness(context, { access, groups: ['{}'] });
   const [ops, alice] = [speaker(await harness.connect()), speaker(await harness.connect())];
@@ -332,7 +332,7 @@ test('lists and counts of keys leave out those that the user may not read', asyn
   assert.equal(await (await as('guest'))('DBSIZE'), ':0\r\n');
 });
 
-test('without a login somebody is "default", if that needs no password', async (context) => {
+test('an unauthenticated client is the user "default", if that user needs no password', async (context) => {
   const { connect, as } = await openDoor(context, { ...rights, default: { read: ['public/'] } });
   const say = speaker(await connect());
   assert.equal(await say('GET public/1'), '$-1\r\n');
@@ -342,7 +342,7 @@ test('without a login somebody is "default", if that needs no password', async (
   assert.equal(await (await as('ops'))('AUTH default anything'), '+OK\r\n');
 });
 
-test('a stranger cannot fill the memory, and a long request may come with its login', async (context) => {
+test('an unauthenticated client cannot fill the memory, but a large request may directly follow AUTH', async (context) => {
   const { connect } = await openDoor(context);
   const long = multibulk('SET', 'cart/1', 'x'.repeat(500_000));
   const stranger = await connect();
@@ -353,7 +353,7 @@ test('a stranger cannot fill the memory, and a long request may come with its lo
   assert.deepEqual(await client.replies(2), ['+OK\r\n', '+OK\r\n']);
 });
 
-test('a user who is removed or gets another secret is out at once, also of its transaction', async (context) => {
+test('a user who is removed or gets a new secret loses access at once, even within a transaction', async (context) => {
   const { as, access, connect } = await openDoor(context);
   const alice = await as('alice');
   const other = await as('alice');

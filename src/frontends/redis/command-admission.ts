@@ -1,4 +1,4 @@
-/** Tells whether a connection may send a command, where there are users. The answers are those of Redis. */
+/** Checks authentication and permissions for a command, if users are configured. The error replies are those of Redis. */
 
 import { isAllowed } from '../access/access.ts';
 import { keysOf, permissionOf, type Call } from './command.ts';
@@ -8,7 +8,7 @@ import type { Session } from './session.ts';
 
 const loginWanted = errorReply('NOAUTH Authentication required.');
 
-/** The refusal of a call; undefined if the user of the connection may make it. */
+/** The error that refuses a call; undefined if the connection's user may make the call. */
 export function refusalOfCall(session: Session, { command, words }: Call): ErrorReply | undefined {
   const { access } = session.server;
   const { users } = access;
@@ -22,7 +22,7 @@ export function refusalOfCall(session: Session, { command, words }: Call): Error
       return undefined;
     const reason = `${name.toUpperCase()} without a login`;
     access.refused({ user: session.user?.name, address: session.host, reason });
-    // A client whose user is gone has to log in anew, as in Redis.
+    // As in Redis, a client whose user was removed must reconnect and authenticate again.
     if (session.user !== undefined) session.closing = true;
     return loginWanted;
   }

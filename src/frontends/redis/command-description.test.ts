@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { ask, startRedisHarness } from '../../../test/support/redis/test-harness.ts';
 
-/** Flags, positions of keys, categories and tips, as redis-server 7.0 tells them. */
+/** Flags, key positions, categories and tips, as redis-server 7.0 reports them. */
 const described: Readonly<Record<string, string>> = {
   publish: 'pubsub loading stale fast; 0 0 0; @pubsub @fast; ',
   spublish: 'pubsub loading stale fast; 1 1 1; @pubsub @fast; ',
@@ -14,7 +14,7 @@ const described: Readonly<Record<string, string>> = {
   geopos: 'readonly; 1 1 1; @read @geo @slow; ',
 };
 
-test('COMMAND tells clients in cluster mode what Redis does', async (context) => {
+test('COMMAND gives cluster-mode clients the same information as Redis', async (context) => {
   const client = await (await startRedisHarness(context)).connect();
   const names = Object.keys(described);
   const entries = (await ask(client, `COMMAND INFO ${names.join(' ')}`)) as unknown[][];

@@ -1,21 +1,21 @@
 /**
- * Describes commands as Redis 7.0 does, in `COMMAND` and `ACL CAT`. The description tells clients in cluster
- * mode to which nodes to send a command, and how to join the answers.
+ * Describes commands as Redis 7.0 does, in `COMMAND` and `ACL CAT`. Cluster-mode clients learn from the description to which nodes to send
+ * a command, and how to merge the replies.
  *
- * All of it follows from the command's own line (`define-command.ts`). A remark there is a flag, a tip, or a
- * `@category`, which replaces that of the group unless it only warns.
+ * Everything is derived from the command's definition (`define-command.ts`). A remark in a definition is a flag, a tip or a `@category`. A
+ * category other than `@dangerous` and `@admin` replaces the default category of the command's group.
  */
 
 import { argumentsOf } from './call-arguments.ts';
 import type { Command, CommandGroup, CommandKeys } from './command.ts';
 import { arrayReply, integerReply, mapReply, simpleReply, textReply, type Reply } from './reply.ts';
 
-/** The flags that only `COMMAND` reports, in its order. */
+/** The flags that serve only the output of `COMMAND`, in output order. */
 const reportedFlags =
   'denyoom blocking pubsub noscript no_auth allow_busy skip_slowlog skip_monitor no_mandatory_keys stale'.split(
     ' ',
   );
-/** Tips tell clients in cluster mode how to send a command, and how to join the answers. */
+/** Tips tell cluster-mode clients how to route a command, and how to merge the replies. */
 const tip = /^(?:(?:request|response)_policy:\w+|nondeterministic_output(?:_order)?)$/;
 
 const categoryOfGroup: Partial<Readonly<Record<CommandGroup, string>>> = {
@@ -26,13 +26,13 @@ const categoryOfGroup: Partial<Readonly<Record<CommandGroup, string>>> = {
   server: '',
 };
 
-/** The categories of Redis' access control, by which clients group commands. */
+/** The ACL categories of Redis, by which clients classify commands. */
 export const categories = (
   'keyspace read write set sortedset list hash string bitmap hyperloglog geo stream pubsub admin fast slow blocking ' +
   'dangerous connection transaction scripting'
 ).split(' ');
 
-/** Whether a word means something as a remark. */
+/** Whether a word is a valid remark in a command definition. */
 export function isRemark(word: string): boolean {
   return (
     [...reportedFlags, 'secret', 'while_listening'].includes(word) ||
@@ -69,7 +69,7 @@ function flagsOf(command: Command): readonly string[] {
   return [...new Set([...command.flags, ...reportedFlags.filter((flag) => found.includes(flag))])];
 }
 
-/** The entry of a command in the answer of `COMMAND`. */
+/** A command's entry in the reply to `COMMAND`. */
 export function infoOf(command: Command): Reply {
   const { keys } = command;
   const isMovable =
@@ -115,7 +115,7 @@ function setOf(words: readonly string[]): Reply {
   return { kind: 'set', items: words.map(simpleReply) };
 }
 
-/** The entry of a command in the answer of `COMMAND DOCS`. */
+/** A command's entry in the reply to `COMMAND DOCS`. */
 export function docsOf(command: Command): Reply {
   return mapReply({
     summary: textReply(command.summary),

@@ -1,9 +1,9 @@
 /**
- * Spans of Redis commands, named and described as OpenTelemetry does it for databases. Keys, values and the
- * texts of errors may be secret, so spans leave them out.
+ * Tracing spans for Redis commands, following OpenTelemetry's conventions for databases. Keys, values and error messages may be secret, so
+ * spans omit them.
  *
- * A command asks the node for keys in many places, and often after an answer to something else. So its span
- * is not handed from function to function: it is the context of all work that the command starts.
+ * A command accesses the store in many places, often after an `await`. So its span is not passed as an argument: it is the async context of
+ * all work that the command starts.
  */
 
 import { AsyncLocalStorage } from 'node:async_hooks';
@@ -12,12 +12,12 @@ import type { Reply } from './reply.ts';
 
 const running = new AsyncLocalStorage<Span | undefined>();
 
-/** The span of the command that the caller works for; undefined if that is not traced. */
+/** The span of the running command; undefined if the command is not traced. */
 export function currentSpan(): Span | undefined {
   return running.getStore();
 }
 
-/** Runs `work` as a part of the command that has this span. */
+/** Runs `work` with `span` as the current span. */
 export function withinSpan<Result>(span: Span | undefined, work: () => Result): Result {
   return span === currentSpan() ? work() : running.run(span, work);
 }
@@ -29,7 +29,7 @@ export function beginSpan(tracing: Tracing, command: string, database: number): 
   return tracing.answer(name, { of: undefined, fields });
 }
 
-/** Ends a span with the command's reply. Of an error it keeps only the code. */
+/** Ends a span with the command's reply. For an error, only the code is recorded. */
 export function endSpan(span: Span, reply: Reply): void {
   if (reply.kind !== 'error') return span.end();
   const [code = 'ERR'] = /^[A-Z][A-Z_]*(?= )/.exec(reply.text) ?? [];

@@ -85,7 +85,7 @@ const describing: Command = defineCommand(
 
 const scripts = new ScriptRunner((words) => commandOf(words));
 
-/** Loads Lua ahead of the first script, which would otherwise wait some tenths of a second. */
+/** Preloads Lua. Otherwise the first script would wait a few hundred milliseconds. */
 export function prepareScripts(): void {
   scripts.prepare();
 }
@@ -133,14 +133,14 @@ export const commands: readonly Command[] = [
 ];
 
 const byName: ReadonlyMap<string, Command> = new Map(
-  // Programs write names in upper case, people in lower case: both are found without converting them.
+  // Programs send names in upper case, people in lower case: both are found without a conversion.
   commands.flatMap((command) => [
     [command.name, command],
     [command.name.toUpperCase(), command],
   ]),
 );
 
-/** Whether the command accepts a call with this many words. */
+/** Whether the command's arity allows this many words, including the name. */
 export function takesWords(command: Command, count: number): boolean {
   return command.arity >= 0 ? count === command.arity : count >= -command.arity;
 }
@@ -161,12 +161,12 @@ export function commandOf(words: readonly Buffer[]): Command {
   return command.otherFor?.(words) ?? command;
 }
 
-/** Whether a word, in any case, is the name of a Redis command, even of a refused one. */
+/** Whether a name, in any case, is a Redis command, even one that this store refuses. */
 export function isCommandName(name: string): boolean {
   return byName.has(name.toLowerCase()) || whyRefused(name.toLowerCase()) !== undefined;
 }
 
-/** The message of Redis, which repeats up to 128 bytes of the name and about as many of the arguments. */
+/** The error of Redis, which quotes up to 128 bytes of the name and about 128 bytes of the arguments. */
 function unknownCommand(words: readonly Buffer[]): CommandError {
   let beginning = '';
   for (const word of words.slice(1)) {
@@ -177,7 +177,7 @@ function unknownCommand(words: readonly Buffer[]): CommandError {
   return new CommandError(text, 'latin1');
 }
 
-/** The commands that a call names behind its subcommand; all if it names none. */
+/** The commands named after the subcommand; all commands if there are no names. */
 function named(words: readonly Buffer[]): readonly (Command | undefined)[] {
   return words.length === 2 ? commands : words.slice(2).map((name) => byName.get(optionOf(name)));
 }

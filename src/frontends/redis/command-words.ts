@@ -1,4 +1,4 @@
-/** Reads the words of a command as options and times, with the errors of Redis. */
+/** Parses command arguments as options and expiry times, with the error messages of Redis. */
 
 import { wallMsMax } from '../../core/hybrid-logical-clock.ts';
 import { ttlStartMs, type TimeBounds } from '../../core/time-bounds.ts';
@@ -6,13 +6,10 @@ import { integerOf, wholeNumberOf } from './numbers.ts';
 import { CommandError } from './reply.ts';
 import { fits64Bits } from '../values/whole-number.ts';
 
-/** The words of a command, its name first. */
+/** The words of a request: the command name, then its arguments. */
 export type Words = readonly Buffer[];
 
-/**
- * A client's bytes as an error repeats them: one character a byte, up to the
- * first zero, as Redis prints them.
- */
+/** Client input for an error message: one character per byte, up to the first zero byte, as Redis prints it. */
 export function quotedOf(word: Buffer | undefined, bytesMax: number): string {
   return word?.toString('latin1', 0, bytesMax).replace(/\0[^]*/, '') ?? '';
 }
@@ -21,7 +18,7 @@ export function wrongArguments(name: string): CommandError {
   return new CommandError(`ERR wrong number of arguments for '${name}' command`);
 }
 
-/** An option or name in lower case; one too long to be valid is cut. */
+/** An option or name in lower case, truncated if it is too long to be valid. */
 export function optionOf(word: Buffer | undefined): string {
   return word === undefined ? '' : word.toString('latin1', 0, 64).toLowerCase();
 }
@@ -30,7 +27,7 @@ export function syntaxError(): CommandError {
   return new CommandError('ERR syntax error');
 }
 
-/** The units and reference points of the options that set an expiry. */
+/** The options that set an expiry: relative or absolute, in seconds or milliseconds. */
 export type ExpiryOption = 'ex' | 'px' | 'exat' | 'pxat';
 
 export function isExpiryOption(option: string): option is ExpiryOption {
@@ -38,9 +35,8 @@ export function isExpiryOption(option: string): option is ExpiryOption {
 }
 
 /**
- * The instant that an expiry option names, in wall milliseconds; it may be in the past. Throws
- * `CommandError` where Redis does: when the milliseconds exceed 64 bits. Instants beyond the store's
- * latest, in the year 10889, are set to that one.
+ * The time that an expiry option specifies, in wall-clock milliseconds; it may be in the past. Like Redis, throws `CommandError` if the
+ * milliseconds exceed 64 bits. Times are capped at the store's maximum, in the year 10889.
  */
 export function instantOf(
   option: ExpiryOption,
@@ -49,7 +45,7 @@ export function instantOf(
 ): number {
   const amount = BigInt(wholeNumberOf(word));
   const milliseconds = option === 'ex' || option === 'exat' ? amount * 1_000n : amount;
-  // A TTL that is not positive has passed on every clock.
+  // A zero or negative TTL has expired on every clock.
   const isTtl = (option === 'ex' || option === 'px') && amount > 0n;
   const instantMs = isTtl ? BigInt(ttlStartMs(about.time)) + milliseconds : milliseconds;
   if (![milliseconds, instantMs].every(fits64Bits)) throw invalidExpiry(about.command);

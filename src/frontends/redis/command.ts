@@ -1,9 +1,7 @@
 /**
- * The description of a command: its name, the number of its arguments, the
- * positions of its keys, and its handler.
+ * The description of a command: its name, its arity, the positions of its keys, and its handler.
  *
- * `COMMAND`, the arity check, the order of pipelined commands and the page docs/redis-reference.md all
- * follow from this one description.
+ * `COMMAND`, the arity check, the ordering of pipelined commands and docs/redis-reference.md are all derived from this description.
  */
 
 import type { Parts } from '../../core/parts.ts';
@@ -18,8 +16,8 @@ import type { Want } from './waiting/want.ts';
 export type CommandHandler = (session: Session, words: readonly Buffer[]) => Reply | Promise<Reply>;
 
 /**
- * Runs a command on the value of its first key, and must depend on its arguments alone. Throws `CommandError` for a
- * refusal, before it has changed the cell.
+ * Runs a command on the value of its first key. The result must depend only on the arguments. To refuse the call, it throws `CommandError`
+ * before it changes the cell.
  */
 export type KeyHandler = (cell: KeyCell, words: readonly Buffer[]) => Reply;
 
@@ -40,11 +38,11 @@ export type CommandGroup =
   | 'transactions';
 
 export interface ElementWords {
-  /** Words of each element. */
+  /** Number of words per element. */
   readonly each: number;
-  /** Where the first element begins; by default behind the key. */
+  /** Position of the first element; by default the word after the key. */
   readonly from?: (words: readonly Buffer[]) => number;
-  /** Throws `CommandError` for an element, by its first word, that the command would refuse. */
+  /** Validates an element by its first word. Throws `CommandError` if the command would refuse the element. */
   readonly check?: (word: Buffer | undefined) => unknown;
 }
 
@@ -56,33 +54,33 @@ export interface CommandKeys {
   readonly step: number;
   /** Position of the number of keys, for commands that take one. */
   readonly countedAt?: number;
-  /** Finds the keys where only the other words tell their places; the positions are 0 then. */
+  /** Finds the keys if their positions depend on other arguments. The fixed positions are 0 in that case. */
   readonly among?: (words: readonly Buffer[]) => readonly Buffer[];
 }
 
-/** The surroundings of a command without keys: any cell of a transaction or script, or a client that sends it alone. */
+/** The context of a keyless command: any cell of a transaction or script, or the client that sent the command on its own. */
 export interface Scene {
-  /** Wall milliseconds. */
+  /** Wall-clock milliseconds. */
   readonly nowMs: number;
-  /** The number of its database. */
+  /** The index of the selected database. */
   readonly database: number;
-  /** Takes the messages that the command sends. */
+  /** Collects the pub/sub messages that the command publishes. */
   readonly outbox: Outbox;
   /** Absent in a transaction or script. */
   readonly client?: Session;
 }
 
-/** The kinds of bodies. Each command is defined with one, which runs on whichever way `plan.ts` chooses. */
+/** The kinds of handler. A command has exactly one handler, which runs on the access path that `plan.ts` chooses. */
 export interface Bodies {
-  /** Works on the value of its key. A command on several keys gets the others from the first (`KeyCell.beside`). */
+  /** Works on the value of the command's key. A multi-key command reaches its other keys through the first cell (`KeyCell.beside`). */
   readonly onKey: KeyHandler;
-  /** Takes from keys that have something, and may wait for that. Throws `CommandError` for wrong words. */
+  /** Describes a pop or read from whichever key has data, for commands that may block. Throws `CommandError` for invalid arguments. */
   readonly wants: (words: readonly Buffer[], keys: readonly Buffer[]) => Want;
-  /** Runs a script on any cell of its step. */
+  /** Runs a script, given any cell of its operation. */
   readonly script: (cell: KeyCell, words: readonly Buffer[]) => Parts<Reply>;
-  /** Needs no key and never waits, so it runs in scripts too. */
+  /** Needs no key and never blocks, so it can also run in scripts. */
   readonly anywhere: (scene: Scene, words: readonly Buffer[]) => Reply;
-  /** Is about the connection, the node, or all keys. */
+  /** Acts on the connection, the node, or the whole keyspace. */
   readonly run: CommandHandler;
 }
 
@@ -92,7 +90,7 @@ export interface Call {
   readonly words: readonly Buffer[];
 }
 
-/** The facts that follow from the line of a command (`define-command.ts`). */
+/** The properties that are parsed from a command's definition (`define-command.ts`). */
 export interface CommandLine {
   /** Lower case. */
   readonly name: string;
@@ -106,88 +104,78 @@ export interface CommandLine {
   /** Version of Redis that this command follows. */
   readonly since: string;
   /**
-   * Flags, `@categories` and tips that `COMMAND` reports (`command-description.ts`). Also `secret` if the words may have a
-   * password, and `while_listening` if a subscriber in RESP2 may send it.
+   * Flags, `@categories` and tips that `COMMAND` reports (`command-description.ts`). Also `secret` if the arguments may contain a password,
+   * and `while_listening` if a RESP2 subscriber may send the command.
    */
   readonly remarks: readonly string[];
-  /** The permissions that its line names: by subcommand, and under the empty name for all other calls. */
+  /** The required permissions by subcommand. The empty name covers all other calls. */
   readonly permissions: ReadonlyMap<string, Permission>;
   /** Undefined for a command without keys. */
   readonly keys: CommandKeys | undefined;
-  /** Waits for its keys, unless it is in a transaction or script. */
+  /** Blocks until one of its keys has data, except in a transaction or script. */
   readonly isBlocking: boolean;
 }
 
 export interface Command extends CommandLine, Partial<Bodies> {
-  /** The place of the key, where each call has one. */
+  /** The position of the key, if every call has exactly one key. */
   readonly keyAt?: number;
-  /** The keyspace event that `onKey` raises; empty for none. For a write it is the command's name, unless given. */
+  /** The keyspace event that `onKey` raises; empty for none. For a write, the default is the command's name. */
   readonly event: string;
-  /** Given where the last words are elements, of which there may be thousands. */
+  /** Set if the trailing arguments are elements, of which there may be thousands. */
   readonly elements?: ElementWords;
-  /**
-   * Fetches the data that the command needs besides its keys, before it runs in any way. Returns undefined if
-   * the data is at hand.
-   */
+  /** Fetches data that the command needs besides its keys, before the command runs. Returns undefined if the data is already loaded. */
   readonly prepare?: (session: Session, words: readonly Buffer[]) => Promise<void> | undefined;
-  /** Throws `CommandError` for an unknown subcommand, or one with a wrong number of arguments (`subcommands.ts`). */
+  /** Throws `CommandError` for an unknown subcommand, or a wrong number of arguments for the subcommand (`subcommands.ts`). */
   readonly checkSubcommand?: (words: readonly Buffer[]) => void;
-  /** Another command that scripts get under this name. */
+  /** The variant of this command that scripts call. */
   readonly inScripts?: Command;
-  /** Whether this call writes without a look at its keys, so that plain writes do. */
+  /** Whether this call is a blind write: it does not read its keys, so plain writes are enough. */
   readonly isBlind?: (words: readonly Buffer[]) => boolean;
-  /** Deletes its keys. `plainly` needs no agreement, so its count may be off where others write at the same time. */
+  /** Set if the command deletes its keys. `plainly` needs no consensus, so the returned count may be wrong under concurrent writes. */
   readonly deletes?: 'exactly' | 'plainly';
   /**
-   * A call on keys of no common group is a call for each key. Its answer is the sum of theirs, their lists in one, or
-   * that all have succeeded.
+   * If the keys share no key group, the call is split by key. The replies are then summed (`sum`), concatenated (`list`), or reduced to one
+   * `OK` (`all`).
    */
   readonly byKey?: 'sum' | 'list' | 'all';
-  /**
-   * A call with this many words is a plain read or write of `words[1]`, which goes from the connection straight to the
-   * store.
-   */
+  /** A call with this many words is a plain read or write of `words[1]`, which the connection passes straight to the store. */
   readonly plainWords?: number;
-  /**
-   * Calls on one key may start while earlier ones of their connection are under way: the calls that wait then
-   * follow together, in their order.
-   */
+  /** Pipelined calls on one key may start while earlier calls are in flight. The queued calls then run as one batch, in order. */
   readonly followsTogether?: boolean;
   /**
-   * `followsTogether` for calls that may touch any key of a group: whether calls on one group follow
-   * together. Nothing else runs beside them on their connection.
+   * Like `followsTogether`, for calls that may touch any key of a key group: whether calls on one group can be batched. No other command of
+   * their connection runs concurrently with them.
    */
   readonly followsInGroup?: (words: readonly Buffer[]) => boolean;
   /**
-   * Another command that handles this call, for example because the call writes although its command only
-   * reads. Undefined for an ordinary call.
+   * A variant of the command that handles this call, for example because an option makes a read-only command write. Undefined for an
+   * ordinary call.
    */
   readonly otherFor?: (words: readonly Buffer[]) => Command | undefined;
-  /** Whether this call must run alone on its connection, although it has only one key. By default so for most commands that take several. */
+  /** Whether this call must run alone on its connection, even if it has only one key. True by default for most multi-key commands. */
   readonly isAlone?: (words: readonly Buffer[]) => boolean;
-  /** Whether this call writes the same whatever its keys hold, so that it may as well run twice. */
+  /** Whether this call writes the same result whatever its keys hold, so that running it twice is harmless. */
   readonly isRepeatable?: (words: readonly Buffer[]) => boolean;
-  /** Whether this call changes nothing, although its command may. */
+  /** Whether this call is read-only, although the command can write. */
   readonly isReading?: (words: readonly Buffer[]) => boolean;
-  /** Changes no more than the expiry of its key. */
+  /** Changes only the expiry of its key. */
   readonly keepsValue?: boolean;
   /**
-   * Whether this call can wake a blocked client, which may then read anything that was written before it. Such a call
-   * waits for the earlier writes of its connection. By default so for scripts, and for commands that add to a list, a
-   * sorted set or a stream.
+   * Whether this call can wake a blocked client, which may then read anything that was written before the call. Such a call waits for the
+   * earlier writes of its connection. True by default for scripts, and for commands that add to a list, a sorted set or a stream.
    */
   readonly mayWake?: boolean | ((words: readonly Buffer[]) => boolean);
-  /** Waits for earlier requests of its connection, but later ones don't wait for its answer. */
+  /** The call waits for earlier requests of its connection, but later requests don't wait for its reply. */
   readonly isSentAhead?: boolean;
-  /** Whether this call changes what all nodes share, although it names no key. */
+  /** Whether this call changes cluster-wide state, although it names no key. */
   readonly changesShared?: (words: readonly Buffer[]) => boolean;
-  /** The command, or these subcommands, are about the client's connection, so they can't come by HTTP. */
+  /** The command, or the listed subcommands, act on the client's connection, so they are not available over HTTP. */
   readonly needsConnection?: true | readonly string[];
-  /** Tells an operator why a call may be slow, and what is quicker. */
+  /** Advice for an operator: why a call may be slow, and what is faster. */
   readonly effort?: string;
   /** Changes the subscriptions of its connection. */
   readonly isSubscribing?: boolean;
-  /** Whether the command runs between `MULTI` and `EXEC`, where all others are refused. */
+  /** Whether the command runs immediately between `MULTI` and `EXEC`, instead of being queued. */
   readonly runsInTransaction?: boolean;
 }
 
@@ -204,7 +192,7 @@ export function keysOf({ keys }: Pick<Command, 'keys'>, words: readonly Buffer[]
   return keys.step === 1 ? all : all.filter((_, index) => index % keys.step === 0);
 }
 
-/** The permission for a call, by its first argument if that matters. Undefined if its command names neither one nor a key. */
+/** The permission that a call needs. `argument` selects the subcommand. Undefined if the command declares no permission and has no key. */
 export function permissionOf(
   { permissions, keys, flags }: Command,
   argument?: Buffer,

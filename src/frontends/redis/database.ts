@@ -1,12 +1,11 @@
 /**
- * The databases of `SELECT`. All but the first are prefixes: key `cart` of database 1 is `@db1/cart` for the
- * store, and so for HTTP, the rights of users, exports and everything else. Database 0 has all other keys but
- * those that this frontend keeps for itself.
+ * The databases of `SELECT`, implemented as key prefixes. Key `cart` of database 1 is stored as `@db1/cart`, and has that name in HTTP,
+ * user permissions, exports and everywhere else. Database 0 has no prefix: it holds all other keys, except this frontend's internal keys.
  */
 
 export interface Database {
   readonly index: number;
-  /** Empty for the first. */
+  /** Empty for database 0. */
   readonly prefix: Buffer;
 }
 
@@ -17,11 +16,11 @@ export const databases: readonly Database[] = Array.from({ length: databaseCount
   prefix: Buffer.from(index === 0 ? '' : `@db${index}/`),
 }));
 export const firstDatabase: Database = { index: 0, prefix: Buffer.alloc(0) };
-/** Keys behind this prefix are in no database. */
+/** The prefix of internal keys, which belong to no database. */
 export const keptPrefix = Buffer.from('@db0/');
 const otherPrefixes = [keptPrefix, ...databases.slice(1).map(({ prefix }) => prefix)];
 
-/** The key of the store for a name in a database. */
+/** The stored key for a key name in a database. */
 export function storedKeyOf({ prefix }: Database, name: Uint8Array): Buffer {
   return prefix.length === 0 && Buffer.isBuffer(name) ? name : Buffer.concat([prefix, name]);
 }
@@ -35,7 +34,7 @@ export function nameIn({ index, prefix }: Database, stored: Uint8Array): Uint8Ar
   return startsWith(stored, prefix) ? stored.subarray(prefix.length) : undefined;
 }
 
-/** The database of a key of the store; undefined for a key that this frontend keeps for itself. */
+/** The database of a stored key; undefined for an internal key of this frontend. */
 export function databaseOf(stored: Uint8Array): Database | undefined {
   return databases.find((database) => nameIn(database, stored) !== undefined);
 }

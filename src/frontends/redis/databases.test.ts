@@ -4,7 +4,7 @@ import { accessWith } from '../../../test/support/access/known-users.ts';
 import { valueOfReply } from '../../../test/support/redis/command-keys.ts';
 import { ask, multibulk, startRedisHarness } from '../../../test/support/redis/test-harness.ts';
 
-test('a user has the keys of a database whose names in the store begin as its rights say', async (context) => {
+test('the permissions of a user apply to stored key names, which include the database prefix', async (context) => {
   const { access } = accessWith({
     cache: { write: ['@db1/'] },
     shop: { write: ['cart/'], read: ['@db1/open/'] },
@@ -30,7 +30,7 @@ test('a user has the keys of a database whose names in the store begin as its ri
   assert.deepEqual(await ask(shop, 'SCAN 0 COUNT 100'), ['0', ['open/b']]);
 });
 
-test('a script or transaction stays in its database, and says so if it wants another', async (context) => {
+test('a script or transaction stays in its database, and gets an error if it selects another', async (context) => {
   const { connect } = await startRedisHarness(context);
   const client = await connect();
   await ask(client, 'SELECT 1');
@@ -73,7 +73,7 @@ test('FLUSHDB deletes the keys of one database, and FLUSHALL those of all', asyn
   assert.ok([...node.records.values()].every(({ version }) => version.tombstone));
 });
 
-test('a transaction may delete all keys, between what comes before and what follows', async (context) => {
+test('a transaction may flush all keys, in order with the commands before and after the flush', async (context) => {
   const { connect } = await startRedisHarness(context, { mayFlush: true });
   const [client, other] = [await connect(), await connect()];
   const together = async (...requests: readonly string[]): Promise<unknown> => {
@@ -111,7 +111,7 @@ test('INFO counts the keys of each database', async (context) => {
   assert.deepEqual(await keyspaceFor('shop'), ['db2:keys=1,expires=1']);
 });
 
-test('whoever waits for a key hears of that in its own database', async (context) => {
+test('a blocked client is woken only by a write in its own database', async (context) => {
   const { connect, node } = await startRedisHarness(context);
   const [waiting, other] = [await connect(), await connect()];
   await ask(waiting, 'SELECT 3');

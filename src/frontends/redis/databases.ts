@@ -1,6 +1,6 @@
 /**
- * The frontend as the commands in each database see it (`database.ts`). They see the names of keys without the prefix, since
- * they reach them only through the view of their database.
+ * One view of the frontend per database (`database.ts`). Commands reach keys only through the view of their database, so they see key names
+ * without the prefix.
  */
 
 import { databases } from './database.ts';
@@ -14,7 +14,7 @@ export class DatabaseViews {
     this.#views = [first];
   }
 
-  /** Undefined for a number without a database. */
+  /** Undefined if the index is out of range. */
   at(index: number): ServerView | undefined {
     const database = databases[index];
     const [first] = this.#views;
@@ -26,7 +26,7 @@ export class DatabaseViews {
   }
 }
 
-/** The server as a client of database 0 sees it: scripts and libraries are kept there for all databases. */
+/** The view of database 0, which stores the scripts and function libraries of all databases. */
 export function inFirstDatabase(server: ServerView): ServerView {
   return server.databases.at(0) ?? server;
 }

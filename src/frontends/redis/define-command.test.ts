@@ -13,7 +13,7 @@ const countedFrom = (at: number): object => ({ first: at + 1, last: at + 1, step
 const defined = (call: string): ReturnType<typeof defineCommand> =>
   defineCommand(call, 'generic readonly fast 7.0.0', 'What it does.', { run: () => okReply });
 
-test('the line of a command tells its parts, how many words it takes, and where its keys are', () => {
+test('the definition of a command determines its properties, its arity and the positions of its keys', () => {
   const { run: _, ...described } = defined('lpos key element [RANK rank]');
   assert.deepEqual(described, {
     name: 'lpos',
@@ -50,7 +50,7 @@ test('the line of a command tells its parts, how many words it takes, and where 
   }
 });
 
-test('remarks follow the version, and COMMAND knows every one in use', () => {
+test('remarks follow the version, and COMMAND knows every remark in use', () => {
   const { flags, since, remarks } = defineCommand('a key', 'set write 1.0.0 denyoom @geo', '', () => okReply);
   assert.deepEqual([flags, since, remarks], [['write'], '1.0.0', ['denyoom', '@geo']]);
   assert.deepEqual(['denyom', '@maps', 'geo'].filter(isRemark), []);
@@ -58,7 +58,7 @@ test('remarks follow the version, and COMMAND knows every one in use', () => {
   assert.deepEqual(unknown, []);
 });
 
-test('the line names the permission of a command, and of single subcommands', () => {
+test('the definition declares the permission of a command, and of single subcommands', () => {
   const traits = 'server 7.0.0 needs:user needs:admin=kill,pause';
   const command = defineCommand('a ID | KILL | PAUSE', traits, '', { run: () => okReply });
   const needed = ['id', 'KILL', 'pause', ''].map((word) => permissionOf(command, Buffer.from(word)));
@@ -66,7 +66,7 @@ test('the line names the permission of a command, and of single subcommands', ()
   assert.equal(permissionOf(defined('time')), undefined);
 });
 
-test('a wrong group, flag or version, or a second body, is an error of types', () => {
+test('a wrong group, flag or version, or a second handler, is a type error', () => {
   const behaviour = { run: () => okReply };
   // @ts-expect-error A command has one body.
   defineCommand('a key', 'string fast 7.0.0', '', { ...behaviour, onKey: () => okReply });

@@ -1,14 +1,13 @@
 /**
- * Describes a command in one line, from which the rest follows:
+ * Defines a command from a compact description:
  *
- *   defineCommand('hlen key', 'hash readonly fast 2.0.0', 'How many fields there are.', (cell) => …)
+ *   defineCommand('hlen key', 'hash fast 2.0.0', 'Returns the number of fields.', (cell) => …)
  *
- * First comes the call as documentation shows it, then the group, the flags and the version of Redis that the command
- * follows. The call tells the number of words and where the keys are. Remarks may follow the version:
- * `'hash write fast 2.0.0 denyoom'`.
+ * The first argument is the syntax as documented, from which the arity and the key positions are derived. The second has the command group,
+ * the flags, and the version of Redis that the command follows. Remarks may follow the version: `'hash write fast 2.0.0 denyoom'`.
  *
- * A command on keys needs the right to read or write them. Any other names its permission, or is refused to every user:
- * `needs:user`, and for single subcommands `needs:admin=kill,pause`.
+ * A command on keys needs read or write access to them. Any other command must declare its permission, or it is refused to every user:
+ * `needs:user`, or for single subcommands `needs:admin=kill,pause`.
  */
 
 import type { Permission } from '../access/permission.ts';
@@ -35,14 +34,14 @@ type Flags =
 /** The group, flags, version and remarks of a command. */
 export type Traits = `${CommandGroup} ${Flags}${Version}${'' | ` ${string}`}`;
 
-/** Facts that the line can't tell. `arity` and `keys` are for calls whose syntax line would mislead. */
+/** Properties that can't be derived from the definition. `arity` and `keys` override values that the syntax would give wrongly. */
 type Facts = Partial<Omit<Command, keyof Bodies | Exclude<keyof CommandLine, 'arity' | 'keys'>>>;
-/** One body, and none of another kind. */
+/** Exactly one kind of handler. */
 type Body = {
   [Kind in keyof Bodies]: Pick<Bodies, Kind> & { [Other in Exclude<keyof Bodies, Kind>]?: never };
 }[keyof Bodies];
 
-/** The command of a line. A function given as `behaviour` is taken as `onKey`. */
+/** Builds a command from its definition. A function given as `behaviour` is the `onKey` handler. */
 export function defineCommand(
   call: string,
   traits: Traits,
@@ -60,9 +59,9 @@ export function defineCommand(
   if (command.onKey === undefined) return command;
   const isWrite = flags.includes('write');
   const onKeys = { ...command, event: given.event ?? (isWrite ? name : '') };
-  // Commands on several keys may have long answers, or look at further keys, unless they only count them.
+  // Multi-key commands run alone: they may have large replies, or read further keys. Commands that only return a count are exempt.
   if (keys === undefined || !isOneKey(keys)) return byKey === 'sum' ? onKeys : { isAlone: always, ...onKeys };
-  // Only changes follow together: the long answers of reads would fill the memory.
+  // Only updates are batched: the large replies of batched reads would fill the memory.
   return { ...onKeys, keyAt: keys.first, followsTogether: isWrite && (isAlone ?? isBlind) === undefined };
 }
 
@@ -87,7 +86,7 @@ function lineOf(call: string, traits: Traits, summary: string): CommandLine {
 
 function mayWake({ name, group, flags, remarks }: CommandLine): boolean {
   if (!flags.includes('write')) return false;
-  // Redis marks the commands that add something with `denyoom`. `XGROUP SETID` makes old entries new.
+  // Redis marks commands that add data with `denyoom`. `XGROUP SETID` can make old entries deliverable again.
   const adds = ['list', 'sorted-set', 'stream'].includes(group) && remarks.includes('denyoom');
   return adds || group === 'scripting' || name === 'xgroup';
 }
@@ -103,7 +102,7 @@ function permissionsIn(remark: string): readonly (readonly [subcommand: string, 
     : subcommands.split(',').map((name) => [name, permission as Permission]);
 }
 
-/** The number of words of a call; negative if further ones may follow. A subcommand knows how many it takes. */
+/** The arity of a syntax string; negative if more words may follow. Subcommands check their own arity. */
 export function arityOfCall(call: string): number {
   if (/^\S+ [A-Z]/.test(call)) return -2;
   let needed = call;
@@ -115,7 +114,7 @@ export function arityOfCall(call: string): number {
   return call.includes('[') ? -words : words;
 }
 
-/** Undefined for a call without keys, and where subcommands or options stand before them. */
+/** The key positions of a syntax string. Undefined if it has no keys, or if subcommands or options precede the keys. */
 function keysOfCall(call: string): CommandKeys | undefined {
   const words = call.replaceAll(/<[^<>]*>/g, 'choice').split(' ');
   const countedAt = words.indexOf('numkeys');
@@ -127,7 +126,7 @@ function keysOfCall(call: string): CommandKeys | undefined {
   return { first, last: keyName.test(words[first + 1] ?? '') ? first + 1 : first, step: 1 };
 }
 
-/** Whether each call has one key, at the same place. */
+/** Whether every call has exactly one key, at a fixed position. */
 function isOneKey({ first, last, countedAt, among }: CommandKeys): boolean {
   return first === last && countedAt === undefined && among === undefined;
 }

@@ -14,7 +14,7 @@ const many = 4_500;
 const names = Array.from({ length: many }, (_, index) => `m${index % 4_200}`);
 const pairs = names.map((name, index) => `${index} ${name}`);
 
-test('a command with thousands of elements does the same as several with fewer', async (context) => {
+test('a command with thousands of elements has the same effect as several smaller commands', async (context) => {
   const harness = await startRedisHarness(context);
   const client = await harness.connect();
   const thirds = (elements: readonly string[]): readonly string[] =>
@@ -47,14 +47,14 @@ test('a command with thousands of elements does the same as several with fewer',
   assert.deepEqual(await ask(client, 'LRANGE L1 0 -1'), await ask(client, 'LRANGE L2 0 -1'));
 });
 
-test('a command with thousands of elements leaves nothing behind if it fails at the last one', async (context) => {
+test('a command with thousands of elements changes nothing if its last element is invalid', async (context) => {
   const harness = await startRedisHarness(context);
   const client = await harness.connect();
   assert.equal(await ask(client, `ZADD z ${pairs.join(' ')} high last`), '-ERR value is not a valid float');
   assert.equal(await ask(client, 'EXISTS z'), 0);
 });
 
-test('many elements are added in parts, which tell of one event', () => {
+test('many elements are added in parts, which together raise one event', () => {
   const partsOf = (
     name: string,
     text: string,

@@ -1,6 +1,6 @@
 /**
- * Commands that name thousands of elements, as sent by programs that copy a whole collection. They run in
- * parts, so that the node can do something else in between, and take effect in one step.
+ * Commands with thousands of elements, as sent by programs that copy a whole collection. They run in parts, so that the node can serve
+ * other clients in between, and still take effect atomically.
  */
 
 import type { MaybeParts, Parts } from '../../core/parts.ts';
@@ -9,10 +9,10 @@ import type { Call, KeyHandler } from './command.ts';
 import type { KeyCell } from './key-cell.ts';
 import { CommandError, integerReply, StoppedStep, type Reply } from './reply.ts';
 
-/** This many elements of a long collection, in any order, take a tenth of a second. */
+/** This many elements of a large collection, in any order, take about 100 ms. */
 const elementsAtOnce = 4_000;
 
-/** Runs a command on the value of its key, in parts where it names many elements. */
+/** Runs a command on the value of its key, in parts if the call has many elements. */
 export function inElementParts(
   cell: KeyCell,
   { command, words }: Call,
@@ -24,7 +24,7 @@ export function inElementParts(
   const count = (words.length - from) / each;
   // With an incomplete element, the command itself reports the error.
   if (count <= elementsAtOnce || !Number.isInteger(count)) return cell.during(event, onKey, words);
-  // An invalid element in a later part would abort the whole transaction of the command.
+  // Validate first: an invalid element in a later part would abort the whole transaction that contains the command.
   if (check !== undefined) for (let at = from; at < words.length; at += each) check(words[at]);
   const head = words.slice(0, from);
   const parts = Array.from({ length: Math.ceil(count / elementsAtOnce) }, (_, part) => {
@@ -35,7 +35,7 @@ export function inElementParts(
   return partByPart(cell, parts, run, command.group === 'list' ? 'last' : 'sum');
 }
 
-/** Counts of elements are added up; for a list, the last length is the answer. */
+/** Runs the parts in order. The reply is the sum of their counts, or for a list the final length. */
 function* partByPart(
   cell: KeyCell,
   parts: readonly Words[],

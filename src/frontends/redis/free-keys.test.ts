@@ -1,4 +1,4 @@
-/** The commands that session stores send to Redis, on keys that two regions write by themselves. */
+/** The commands that session stores send to Redis, on active-active keys, which both regions write independently. */
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -7,7 +7,7 @@ import { SimulatedRedis } from '../../../test/support/redis/simulated-redis.ts';
 import { areLevel, first, playInRegions, second } from '../../../test/support/sim/two-regions.ts';
 import type { SimCluster } from '../../sim/sim-cluster.ts';
 
-test('sessions are stored, touched and ended in both regions, and nobody can count or lock there', () =>
+test('sessions are stored, touched and deleted in both regions, but counters and locks are refused on their keys', () =>
   playInRegions({}, async (regions) => {
     const { eu, us, until, world } = regions;
     await regions.join();
@@ -25,7 +25,7 @@ test('sessions are stored, touched and ended in both regions, and nobody can cou
     assert.equal(await ask(eu, 'GETEX sess:7 EX 900'), 'cart');
     await until(() => areLevel(regions));
     assert.equal(await ask(us, 'TTL sess:7'), 900);
-    // A touch replaces nothing that comes at the same time.
+    // An update of the expiry does not overwrite a concurrent write.
     await Promise.all([ask(us, 'EXPIRE sess:7 60'), ask(eu, 'SETEX sess:7 60 order')]);
     await until(() => areLevel(regions));
     assert.equal(await ask(us, 'GET sess:7'), 'order');

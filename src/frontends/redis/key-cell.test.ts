@@ -7,7 +7,7 @@ import { exactTime } from '../../core/time-bounds.ts';
 import { heldOf, type HeldValue } from '../../replica/requests/change-request.ts';
 import { KeyCell } from './key-cell.ts';
 
-/** A key whose value has rotted on too many disks: every read of it fails. */
+/** A value that is corrupt on too many disks: every read of it fails. */
 const unreadable = new Proxy({} as HeldValue, {
   get: () => {
     throw new StoreError('RECORD_CORRUPT', 'nobody can read it');
@@ -19,7 +19,7 @@ function cellOf(held: HeldValue | undefined): KeyCell {
   return new KeyCell(held, { time: exactTime(1_000), valueBytesMax: 100, random: () => 0, outbox });
 }
 
-test('a key can be deleted although nobody can read its value, and nothing else can be done with it', () => {
+test('a key with an unreadable value can be deleted, and every other access fails', () => {
   const cell = cellOf(unreadable);
   assert.equal(cell.isThere, true);
   for (const look of [
@@ -37,7 +37,7 @@ test('a key can be deleted although nobody can read its value, and nothing else 
   assert.deepEqual(cell.change, { kind: 'delete' });
 });
 
-test('a cell without a value has no key until something is put there', () => {
+test('the key of an empty cell does not exist until a value is put', () => {
   const cell = cellOf(undefined);
   assert.deepEqual([cell.isThere, cell.value, cell.expiresAtMs], [false, undefined, 0]);
   cell.put({ kind: 'string', bytes: Buffer.from('a'), contentType: '' });
@@ -45,7 +45,7 @@ test('a cell without a value has no key until something is put there', () => {
   assert.equal(cell.change.kind, 'put');
 });
 
-test('a change tells whether it only updates the expiry, even if it sets the same value', () => {
+test('a change reports whether it only updates the expiry, even if it sets the same value', () => {
   const value = new Uint8Array([1]);
   const cell = cellOf(heldOf({ value, contentType: '', expiresAtMs: 0, dot: noDot }));
   const change = { kind: 'put', value, contentType: '', expiresAtMs: 5_000 };

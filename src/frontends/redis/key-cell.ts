@@ -1,8 +1,8 @@
 /**
- * The value of one key while commands run on it.
+ * A cell: the in-memory working copy of one key while commands run on it.
  *
- * A single command, all commands of a transaction and all calls of a script change the cell one after the other; then
- * the store writes it once. A cell is filled from what the store holds, and thrown away.
+ * A single command, the commands of a transaction, or the calls of a script modify the cell in order; then the store writes the result
+ * once. A cell is loaded from the stored value, and discarded after one run.
  */
 
 import type { MaybeParts } from '../../core/parts.ts';
@@ -24,44 +24,44 @@ import type { LastRead } from './last-read.ts';
 import type { Outbox } from './messages/outbox.ts';
 import { wrongType, type Reply } from './reply.ts';
 
-/** The step of a cell, as all cells of it see it. */
+/** The context that all cells of one operation (`step.ts`) share. */
 export interface StepOfCells {
-  /** The time by which values expire. */
+  /** The time against which expiries are checked. */
   readonly time: TimeBounds;
-  /** The longest value that the store takes: what would make a longer one is refused before it takes memory. */
+  /** The maximum value size of the store. A command that would exceed it is refused before it allocates memory. */
   readonly valueBytesMax: number;
-  /** A collection of more bytes becomes trees. None does by default. */
+  /** A collection above this size is stored as B+trees. By default none is. */
   readonly treesFromBytes?: number;
-  /** Whether fields of hashes may get expiries. They may not by default. */
+  /** Whether hash fields may have expiries. False by default. */
   readonly storesFieldExpiries?: boolean;
-  /** Numbers in [0, 1): others for each request, and the same ones each time that its steps run. */
+  /** Random numbers in [0, 1). They differ between requests, and repeat when an operation runs again. */
   readonly random: () => number;
-  /** A seed for `math.random`: another one for each script of the step, and the same ones each time that it runs. */
+  /** A seed for `math.random`. It differs between the scripts of an operation, and repeats when the operation runs again. */
   nextSeed?(): number;
-  /** Takes the messages of the step. */
+  /** Collects the operation's pub/sub messages. */
   readonly outbox: Outbox;
-  /** Whether anybody sees the commands of scripts, by `MONITOR`. */
+  /** Whether a `MONITOR` client watches the commands of scripts. */
   readonly isWatched?: boolean;
-  /** Absent where there is one key alone. */
+  /** Absent in a single-key operation. */
   readonly group?: GroupInStep | undefined;
-  /** Whether its changes are dropped: the step only finds out whether there would be any. */
+  /** Whether this is a dry run, which only finds out whether the operation would change anything. */
   readonly isTrial?: boolean;
-  /** Set where commands only read, and so may share a decoded value. */
+  /** Set for read-only commands, which may share a decoded value. */
   readonly lastRead?: LastRead | undefined;
-  /** Lists keys of the whole database, with the changes of the step so far. Absent where there is one key alone. */
+  /** Lists keys of the whole database, including the operation's changes so far. Absent in a single-key operation. */
   listKeys?(query: KeyQuery): KeyListing;
-  /** Finds the cell of another key. Absent where there is one alone, which then stands for all. */
+  /** Finds the cell of another key. Absent in a single-key operation, whose only cell is returned for every key. */
   beside?(key: Buffer, database: number): KeyCell;
 }
 
-/** Asks for about `count` keys that match a pattern, from a cursor of `SCAN` on. */
+/** A query for about `count` keys that match a pattern, starting at a `SCAN` cursor. */
 export interface KeyQuery {
   readonly cursor: string;
   readonly pattern: Buffer | undefined;
   readonly count: number;
 }
 
-/** Keys by their names in a database, and the cursor for the next ones. */
+/** A page of key names in a database, and the cursor of the next page. */
 export interface KeyListing {
   readonly keys: readonly Uint8Array[];
   readonly cursor: string;
@@ -73,12 +73,12 @@ export interface CellPlace {
   readonly database: number;
 }
 
-/** The other keys that a step may look at. */
+/** The key group of an operation, whose keys the operation may list. */
 export interface GroupInStep {
   readonly server: { readonly database: Database; readonly scanPlaces: ScanPlaces };
-  /** The key of its record. */
+  /** The key of the record that stores the group. */
   readonly name: Uint8Array;
-  /** Some keys of the group in their order, by their names in the store, and whether more follow. */
+  /** A sorted page of the group's stored key names. `last` is set if more keys may follow. */
   readonly keysAfter: (
     after: Uint8Array | undefined,
     limit: number,
@@ -86,9 +86,8 @@ export interface GroupInStep {
 }
 
 /**
- * Work on the cells of a step, which gives an answer. It may run many times, each time on fresh cells, and only the last run counts:
- * so it depends on its cell alone, and changes nothing but cells. A run that lacks pages of a value throws `MissingPages`, and one
- * that lacks a key means nothing.
+ * The work of an operation on its cells. It may run many times, each time on fresh cells, and only the last run counts. So it must depend
+ * only on its cells, and change nothing else. A run that lacks pages of a value throws `MissingPages`. A run that lacks a key is discarded.
  */
 export type Repeated<Answer = Reply> = (cell: KeyCell) => MaybeParts<Answer>;
 
@@ -99,17 +98,17 @@ const nowhere: CellPlace = { name: Buffer.alloc(0), database: 0 };
 export class KeyCell {
   readonly step: StepOfCells;
   readonly name: Buffer;
-  /** The number of the database that has the key. */
+  /** The index of the key's database. */
   readonly database: number;
-  /** The events of the key so far, by the names that Redis has for them. */
+  /** The keyspace events of the key so far, by their Redis names. */
   readonly events: string[] = [];
   readonly #held: HeldValue | undefined;
-  /** Whether the held value has been looked at, or replaced. A delete needs none that can be read. */
+  /** Whether the stored value has been decoded or replaced. A delete skips decoding, so it also works on a corrupt value. */
   #isRead = false;
   #value: KeyValue | undefined;
   #expiresAtMs = 0;
   #changes = 0;
-  /** Those among the changes that only set the expiry. */
+  /** How many of the changes only set the expiry. */
   #expiryChanges = 0;
 
   constructor(held: HeldValue | undefined, step: StepOfCells, { name, database }: CellPlace = nowhere) {
@@ -144,15 +143,15 @@ export class KeyCell {
   }
 
   /**
-   * The cell of another key that changes in the same step, or this one for its own name. `database` has it, that of this key
-   * by default. Throws `CommandError` for a key that can't be in the step.
+   * The cell of another key in the same operation, or this cell for its own name. `database` defaults to this key's database. Throws
+   * `CommandError` for a key that can't join the operation.
    */
   beside(key: Buffer, database = this.database): KeyCell {
     if (database === this.database && key.length > 0 && key.equals(this.name)) return this;
     return this.step.beside?.(key, database) ?? this;
   }
 
-  /** The cell of the first of several keys, or this one. Throws `CommandError` if one of them can't be in the step. */
+  /** The cell of the first of `keys`; this cell if there are none. Throws `CommandError` if a key can't join the operation. */
   firstOf(keys: readonly Buffer[]): KeyCell {
     const [first = this] = keys.map((key) => this.beside(key));
     return first;
@@ -178,19 +177,19 @@ export class KeyCell {
     this.#isRead = true;
   }
 
-  /** Fields expire by the same clocks as keys. Throws `NOT_READY` if those can't tell whether a field has expired. */
+  /** Fields expire by the same clocks as keys. Throws `NOT_READY` if the clocks leave it uncertain whether a field has expired. */
   #hideExpiredFields(value: KeyValue): void {
     if (value.kind !== 'hash' || !value.hasExpiries) return;
     const { nextExpiryMs } = value.hideExpired(this.time.earliestMs);
     if (nextExpiryMs !== 0) hasPassed(nextExpiryMs, this.time);
   }
 
-  /** Throws `NOT_SUPPORTED` if no field may get an expiry yet. */
+  /** Throws `NOT_SUPPORTED` if the cluster does not support field expiries yet. */
   checkFieldExpiry(): void {
     checkFieldExpiry({ storesFieldExpiries: this.step.storesFieldExpiries === true });
   }
 
-  /** The version that the step found; undefined for a missing key. */
+  /** The version that the operation read; undefined for a missing key. */
   get dot(): Dot | undefined {
     return this.#held?.dot;
   }
@@ -199,19 +198,19 @@ export class KeyCell {
     return this.#isRead ? this.#value !== undefined : this.#held !== undefined;
   }
 
-  /** Undefined where there is no such key. */
+  /** Undefined if the key does not exist. */
   get value(): KeyValue | undefined {
     this.#read();
     return this.#value;
   }
 
-  /** Wall milliseconds; 0 means never. */
+  /** Wall-clock milliseconds; 0 means never. */
   get expiresAtMs(): number {
     this.#read();
     return this.#expiresAtMs;
   }
 
-  /** The value if the key has one. Throws `WRONGTYPE` if it is of another kind. */
+  /** The value, if the key exists. Throws `WRONGTYPE` if the value has another type. */
   as<Kind extends ValueKind>(kind: Kind): ValueOf<Kind> | undefined {
     const { value } = this;
     if (value === undefined) return undefined;
@@ -219,10 +218,7 @@ export class KeyCell {
     return value as ValueOf<Kind>;
   }
 
-  /**
-   * Sets the value, also after it was changed in place. The expiry stays as it is; a collection without
-   * elements deletes the key.
-   */
+  /** Sets the value; also call it after modifying the value in place. Keeps the expiry. An empty collection deletes the key. */
   put(value: KeyValue): void {
     if (value !== this.#value) this.#hideExpiredFields(value);
     if (value.kind !== 'string' && isEmptyValue(value)) {
@@ -234,12 +230,12 @@ export class KeyCell {
     this.#changes++;
   }
 
-  /** Changes the bytes of a string; their type and expiry stay as they are. */
+  /** Replaces the bytes of a string, and keeps its content type and expiry. */
   putBytes(bytes: Uint8Array): void {
     this.put({ kind: 'string', bytes, contentType: this.as('string')?.contentType ?? '' });
   }
 
-  /** Makes the edits of a long collection that wait until the end, where there would be too many. */
+  /** Applies the buffered edits of a large collection now, so that too many do not pile up until the operation finishes. */
   makeEdits(): void {
     if (this.#value?.kind === 'hash') this.#value.removeSomeExpired();
     const stored = this.#value && storedOf(this.#value, this.treesFromBytes);
@@ -248,7 +244,7 @@ export class KeyCell {
     this.#hideExpiredFields(this.#value);
   }
 
-  /** Sets the expiry of a key that has a value; 0 for never. A time that has passed deletes the key. */
+  /** Sets the expiry of an existing key; 0 means never. A time in the past deletes the key. */
   expireAt(expiresAtMs: number): void {
     if (this.value === undefined) return;
     if (expiresAtMs !== 0 && hasPassed(expiresAtMs, this.time)) {
@@ -261,7 +257,7 @@ export class KeyCell {
     this.#expiresAtMs = expiresAtMs;
   }
 
-  /** Deletes the key, even one that seems absent: a write whose outcome is unknown may still arrive. */
+  /** Deletes the key, even if it seems absent: a write whose outcome is unknown may still arrive. */
   delete(): void {
     this.#changes++;
     this.#isRead = true;
@@ -269,7 +265,7 @@ export class KeyCell {
     this.#expiresAtMs = 0;
   }
 
-  /** Runs a part of a step. If that changes the key and names no event itself, it was this one; empty for none. */
+  /** Runs one command on this cell. If the command changes the key and raises no event itself, `event` is raised, unless it is empty. */
   during<Result>(
     event: string,
     run: (cell: KeyCell, words: readonly Buffer[]) => Result,
@@ -286,14 +282,14 @@ export class KeyCell {
       if (event === 'set' && this.#expiresAtMs !== 0 && this.#expiresAtMs !== expiresAtMs)
         events.push('expire');
     } else if (isThere) {
-      // A command that stores nothing in the place of a value has only deleted that.
+      // A `…STORE` command with an empty result has only deleted its destination.
       if (!/^(?:del|expire|\w*store)$/.test(event)) events.push(event);
       events.push('del');
     }
     return result;
   }
 
-  /** The change after which the store has the key as the commands left it. */
+  /** The change that the store must apply to match this cell. */
   get change(): Change {
     if (this.#changes === 0) return { kind: 'keep' };
     if (this.#value === undefined) return { kind: 'delete' };

@@ -11,7 +11,7 @@ function versionOf(counter: number, score: number) {
   return { ...stored, expiresAtMs: 0, dot: { wallMs: 1, counter, actor: 'n1.test' } };
 }
 
-test('reads of one version decode it once, and another version, key or database is decoded anew', () => {
+test('reads of one version decode it once, and another version, key or database is decoded again', () => {
   const lastRead = new LastRead();
   const first = lastRead.valueOf(board, versionOf(0, 5));
   assert.equal(lastRead.valueOf(board, versionOf(0, 5)), first);

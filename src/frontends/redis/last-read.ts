@@ -1,9 +1,8 @@
 /**
- * The hash, set, sorted set or list that a node read last, decoded.
+ * A one-entry cache of the hash, set, sorted set or list that this node decoded last.
  *
- * Each read decodes the whole value. A burst of reads on one key, such as the ranks of all players on a page,
- * would decode the same value each time and keep the node from everything else. One value is kept, so it
- * takes little memory.
+ * Each read decodes the whole value. Without the cache, a burst of reads on one key, such as the ranks of all players on a page, would
+ * decode the same value each time and block the node. Keeping only one value bounds the memory.
  */
 
 import { compareDots, type Dot } from '../../core/record/dot.ts';
@@ -28,7 +27,7 @@ export class LastRead {
     if (last?.database === database && compareDots(last.dot, dot) === 0 && last.name.equals(name))
       return last.value;
     const value = valueIn(held);
-    // Of a long collection only some pages are read, and a hash with expiries differs by the time of its reader.
+    // Not cached: a large collection, of which only some pages are read, and a hash with field expiries, which depends on the read time.
     if (value.kind !== 'string' && held.trees === undefined && !(value.kind === 'hash' && value.hasExpiries))
       this.#last = { name: Buffer.from(name), database, dot, value };
     return value;

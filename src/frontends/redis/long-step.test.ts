@@ -7,13 +7,13 @@ import { LongStep } from './long-step.ts';
 
 const at = (counter: number) => (): string => `version ${counter}`;
 
-/** Returns its name after some parts. */
+/** Returns `name` after `count` parts. */
 function* inParts(name: string, count = 3): Parts<string> {
   for (let part = 1; part < count; part++) yield;
   return name;
 }
 
-test('a step goes on where it was while its keys have the same version, and its result stays', () => {
+test('an operation resumes while its keys have the same version, and keeps its result', () => {
   const step = new LongStep<string>();
   assert.equal(
     step.goOn(at(1), () => inParts('first')),
@@ -38,7 +38,7 @@ test('a step goes on where it was while its keys have the same version, and its 
   );
 });
 
-test('a step on keys without a common version is done at once, and anew each time', () => {
+test('an operation on keys without a common version runs without pausing, from the start each time', () => {
   const step = new LongStep<string>();
   for (const name of ['first', 'second']) {
     assert.equal(
@@ -48,7 +48,7 @@ test('a step on keys without a common version is done at once, and anew each tim
   }
 });
 
-test('a step that takes too long ends, and gives back what it has borrowed', (context) => {
+test('an operation that takes too long is stopped, and releases its resources', (context) => {
   hurryProcessorTime(context);
   for (const versionOf of [at(1), undefined]) {
     let isOver = false;

@@ -1,8 +1,9 @@
 /**
- * A step that may take seconds, such as a script that tidies up a queue, or a transaction with thousands of commands.
+ * Time slicing for an operation that may take seconds, such as a script that cleans up a queue, or a transaction with thousands of
+ * commands.
  *
- * Its node does something else every few milliseconds. Whoever wants its result calls `goOn` until that is there. A step
- * rests on one version of its keys: with another one it begins anew, and with the same one the result stays as it is.
+ * The operation pauses every few milliseconds, so that the node can do other work. The caller repeats `goOn` until it returns a result. A
+ * run is based on one version of the keys: if the version changes, the run restarts; otherwise the result is reused.
  */
 
 import { isInParts, type MaybeParts, type Parts } from '../../core/parts.ts';
@@ -11,13 +12,13 @@ import { clientLimits } from '../client-limits.ts';
 import { CommandError, StoppedStep } from './reply.ts';
 
 /**
- * The clocks that decide when a script or transaction pauses, and when it is stopped. They measure work inside one turn of
- * the event loop, which takes no virtual time, so the simulator stops them (sim/kernel/alarm.ts).
+ * The clocks that decide when a script or transaction pauses, and when it is stopped. They measure work within one event-loop tick, which
+ * takes no virtual time, so the simulator freezes them (sim/kernel/alarm.ts).
  */
 export const stepClock = {
-  /** Milliseconds on a clock that never jumps. */
+  /** Milliseconds on the monotonic clock. */
   monotonicMs: (): number => performance.now(),
-  /** CPU time of this thread, so that what other processes take from it does not count; on Node 20 and 22 that of all. */
+  /** CPU time of this thread, so that load from other processes does not count. On Node 20 and 22, CPU time of all threads. */
   processorMs: (): number => {
     const { user, system } = Object.hasOwn(process, 'threadCpuUsage')
       ? process.threadCpuUsage()
@@ -30,16 +31,16 @@ export const stepClock = {
 type VersionOf = () => string | undefined;
 
 export class LongStep<Result> {
-  /** Set once a part is done. */
+  /** Set once the first part has run. */
   #versionOf: VersionOf | undefined;
   #parts: Parts<Result> | undefined;
   #done: { readonly result: Result } | undefined;
-  /** Processor time behind the first part, also of what was in vain. */
+  /** CPU time used after the first part, including runs that were discarded. */
   #usedMs = 0;
 
   /**
-   * Returns the result, if the step comes to its end by now. Otherwise returns `unfinished` after some milliseconds, and
-   * throws `StoppedStep` once it has taken too long. Without a version, all is done at once.
+   * Runs the next time slice. Returns the result if the operation has finished, and `unfinished` otherwise. Throws `StoppedStep` once the
+   * operation exceeds its CPU limit. Without `versionOf`, runs all parts without pausing.
    */
   goOn(versionOf: VersionOf | undefined, begin: () => MaybeParts<Result>): Result | 'unfinished' {
     if (versionOf === undefined) {
@@ -60,7 +61,7 @@ export class LongStep<Result> {
       return this.#nextPart();
     } catch (error) {
       this.end();
-      // It has found out with the pages of an earlier look what those of this one lack.
+      // The paused run used the pages loaded for an earlier call. Restart, to find out which pages the current call lacks.
       if (error instanceof MissingPages) return this.goOn(versionOf, begin);
       throw error;
     }
@@ -75,15 +76,15 @@ export class LongStep<Result> {
     return 'unfinished';
   }
 
-  /** Has the next call begin anew. */
+  /** Discards the current run, so that the next call starts from the beginning. */
   end(): void {
-    // The step gives back what it has borrowed.
+    // Closing the generator releases the operation's resources.
     this.#parts?.return(undefined as Result);
     this.#versionOf = this.#parts = this.#done = undefined;
   }
 }
 
-/** Does all parts without a pause. Throws `StoppedStep` if they take too long. */
+/** Runs all parts without pausing. Throws `StoppedStep` if they take too long. */
 function atOnce<Result>(work: MaybeParts<Result>): Result {
   if (!isInParts(work)) return work;
   const untilMs = stepClock.processorMs() + clientLimits.unpausedMsMax;
@@ -105,8 +106,8 @@ function tookTooLong(limitMs: number): StoppedStep {
   const seconds = limitMs / 1_000;
   return new StoppedStep(
     new CommandError(
-      `ERR a script or transaction may take ${seconds} s of processor time. This one was stopped, and has changed ` +
-        'nothing: let it do less at once',
+      `ERR a script or transaction may take ${seconds} s of CPU time. This one was stopped, and has changed ` +
+        'nothing: split the work into smaller calls',
     ),
   );
 }

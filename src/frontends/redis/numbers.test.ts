@@ -28,7 +28,7 @@ test('a floating-point number is written as `%.17g` writes it in C', () => {
   }
 });
 
-test('a word is a floating-point number where it is one for Redis', () => {
+test('an argument parses as a float exactly when it does in Redis', () => {
   for (const [text, value] of [
     ['1', 1],
     ['+5.', 5],
@@ -75,7 +75,7 @@ test('a word is a floating-point number where it is one for Redis', () => {
 
 const longest = 9_223_372_036_854_775_807n;
 
-test('whole numbers have 64 bits and one notation, and are exact', () => {
+test('integers have 64 bits and one notation, and are exact', () => {
   const read: readonly (readonly [string, number | bigint | undefined])[] = [
     ['0', 0],
     ['-12', -12],
@@ -106,7 +106,7 @@ test('whole numbers have 64 bits and one notation, and are exact', () => {
   );
 });
 
-test('sums of whole numbers are exact up to 64 bits, and refused beyond', () => {
+test('sums of integers are exact up to 64 bits, and refused beyond', () => {
   assert.equal(addIntegers(2, -5), -3);
   assert.equal(addIntegers(9_007_199_254_740_991, 2), 9_007_199_254_740_993n);
   assert.equal(addIntegers(9_007_199_254_740_993n, -2), 9_007_199_254_740_991);
@@ -116,7 +116,7 @@ test('sums of whole numbers are exact up to 64 bits, and refused beyond', () => 
   }
 });
 
-test('sums of floats are those of decimals, with up to 17 digits behind the point', () => {
+test('floats are added as decimals, with up to 17 digits after the point', () => {
   const sums: readonly (readonly [string, string, string])[] = [
     ['10.50', '0.1', '10.6'],
     ['0.1', '0.2', '0.3'],

@@ -1,21 +1,20 @@
 /**
- * Numbers in commands, values and replies, as Redis reads and writes them.
+ * Numbers in commands, values and replies, parsed and formatted as in Redis.
  *
- * Whole numbers have 64 bits (`values/whole-number.ts`). Floats that are added to a value (`INCRBYFLOAT`) are added as
- * decimals, so that 0.1 and 0.2 make 0.3.
+ * Integers have 64 bits (`values/whole-number.ts`). `INCRBYFLOAT` adds in decimal arithmetic, so that 0.1 + 0.2 is 0.3.
  */
 
 import { CommandError } from './reply.ts';
 import { integerIn, fits64Bits, type WholeNumber } from '../values/whole-number.ts';
 
-/** The longest text that is read as a float, as in Redis. */
+/** The maximum length of a float's text, as in Redis. */
 const floatBytesMax = 5 * 1024;
-/** The digits behind the point that a sum has at most, as in Redis. */
+/** The maximum number of decimal places of a sum, as in Redis. */
 const fractionDigitsMax = 17;
 const decimalPattern = /^([+-]?)(?:(\d+)\.?(\d*)|\.(\d+))(?:e([+-]?\d+))?$/i;
 const hexadecimalPattern = /^([+-]?)0x(?=\.?[\da-f])([\da-f]*)\.?([\da-f]*)(?:p([+-]?\d+))?$/i;
 
-/** A whole number. Throws `CommandError` for other bytes, and calls them `what`. */
+/** Parses an integer. For invalid input, throws a `CommandError` whose message refers to the input as `what`. */
 export function wholeNumberOf(bytes: Uint8Array | undefined, what = 'value'): WholeNumber {
   const value = integerIn(bytes);
   if (value === undefined) throw new CommandError(`ERR ${what} is not an integer or out of range`);
@@ -27,7 +26,7 @@ export function integerOf(bytes: Uint8Array | undefined, what?: string): number 
   return Number(wholeNumberOf(bytes, what));
 }
 
-/** Throws `CommandError` where the sum exceeds 64 bits. */
+/** Throws `CommandError` if the sum exceeds 64 bits. */
 export function addIntegers(left: WholeNumber, right: WholeNumber): WholeNumber {
   if (typeof left === 'number' && typeof right === 'number' && Number.isSafeInteger(left + right)) {
     return left + right;
@@ -37,16 +36,14 @@ export function addIntegers(left: WholeNumber, right: WholeNumber): WholeNumber 
   return Number.isSafeInteger(Number(sum)) ? Number(sum) : sum;
 }
 
-/** Throws `CommandError` for -2^63, whose opposite exceeds 64 bits. */
+/** Negates a number. Throws `CommandError` for -2^63, whose negation exceeds 64 bits. */
 export function minusOf(value: WholeNumber): WholeNumber {
   if (typeof value === 'bigint' && !fits64Bits(-value))
     throw new CommandError('ERR decrement would overflow');
   return -value;
 }
 
-/**
- * The number that C's `strtod` finds in a text. Undefined if other text follows the number, and for `nan`.
- */
+/** Parses a number as C's `strtod` does. Undefined if other text follows the number, and for `nan`. */
 export function doubleIn(text: string): number | undefined {
   const infinity = /^\s*([+-]?)inf(?:inity)?$/i.exec(text);
   if (infinity !== null) return infinity[1] === '-' ? -Infinity : Infinity;
@@ -58,7 +55,7 @@ export function doubleIn(text: string): number | undefined {
   return /^\s*[+-]?(?:\d+\.?\d*|\.\d+)(?:e[+-]?\d+)?$/i.test(text) ? Number(text) : undefined;
 }
 
-/** A word as a floating-point number. Throws `CommandError`, also for one that is too great or too small. */
+/** Parses an argument as a float. Throws `CommandError` for invalid text, overflow and underflow. */
 export function doubleOf(word: Buffer | undefined, message = 'value is not a valid float'): number {
   const text = word?.toString('latin1') ?? '';
   const value = doubleIn(text);
@@ -69,7 +66,7 @@ export function doubleOf(word: Buffer | undefined, message = 'value is not a val
   return value;
 }
 
-/** A floating-point number as C's `%.17g` writes it: 17 digits, without zeros at the end. */
+/** Formats a float as C's `%.17g` does: 17 digits, without trailing zeros. */
 export function doubleText(value: number): string {
   if (Number.isNaN(value)) return 'nan';
   if (!Number.isFinite(value)) return value > 0 ? 'inf' : '-inf';
@@ -88,10 +85,7 @@ export function doubleText(value: number): string {
   return trimmed(`${sign}${all.slice(0, exponent + 1)}.${all.slice(exponent + 1)}`);
 }
 
-/**
- * The text of the sum of two floats, for `INCRBYFLOAT` and `HINCRBYFLOAT`. Throws `CommandError`; its `message` is
- * about `held`.
- */
+/** The sum of two floats as text, for `INCRBYFLOAT` and `HINCRBYFLOAT`. Throws `CommandError`, with `message` if `held` is invalid. */
 export function addFloats(held: Uint8Array, increment: Uint8Array, message?: string): string {
   const [left, right] = [floatWordOf(held), floatWordOf(increment)];
   const isFinite = Number.isFinite(doubleOf(left, message)) && Number.isFinite(doubleOf(right));
@@ -100,7 +94,7 @@ export function addFloats(held: Uint8Array, increment: Uint8Array, message?: str
   return sum;
 }
 
-/** A float in hexadecimal digits, such as `0x1F` or `0x1.8p3`; undefined for any other text. */
+/** Parses a hexadecimal float, such as `0x1F` or `0x1.8p3`; undefined for any other text. */
 function binaryIn(
   text: string,
 ): { readonly isNegative: boolean; readonly digits: bigint; readonly exponent: number } | undefined {
@@ -113,7 +107,7 @@ function binaryIn(
   };
 }
 
-/** A float in units of its last possible digit. */
+/** A float as a fixed-point number with `fractionDigitsMax` decimal places. */
 function decimalOf(word: Buffer): bigint {
   const text = word.toString('latin1');
   const binary = binaryIn(text);
@@ -144,7 +138,7 @@ function decimalText(value: bigint): string {
   return `${value < 0n ? '-' : ''}${whole}${fraction === '' ? '' : '.'}${fraction}`;
 }
 
-/** The bytes as a word; empty if they are too long to be a float. */
+/** The bytes as a `Buffer`; empty if they are too long to be a float. */
 function floatWordOf(bytes: Uint8Array): Buffer {
   return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length < floatBytesMax ? bytes.length : 0);
 }
@@ -153,7 +147,7 @@ function floatWordOf(bytes: Uint8Array): Buffer {
 function rounded(value: number): string {
   const text = value.toExponential(16);
   const end = text.indexOf('e');
-  // A number with so many binary places has as many decimal ones: 18 digits, of which the last is a 5.
+  // A tie: a number with exactly `places` binary places also has that many decimal places, so it has 18 digits and ends in 5.
   const places = 17 - Number(text.slice(end + 1));
   const isTie = Number.isInteger(value * 2 ** places) && !Number.isInteger(value * 2 ** (places - 1));
   const last = Number(text[end - 1]);

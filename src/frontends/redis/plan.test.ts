@@ -1,6 +1,6 @@
 /**
- * How each command runs, as a table (plans.txt). `node src/frontends/redis/plan.test.ts --update` records it again; review the
- * difference like code.
+ * Checks the execution plan of each command against a golden table (plans.txt). `node src/frontends/redis/plan.test.ts --update` rewrites
+ * the table; review the difference like code.
  */
 
 import assert from 'node:assert/strict';
@@ -18,7 +18,7 @@ interface Place {
   readonly isAway?: boolean;
 }
 
-/** A client whose keys lie like that. */
+/** A session whose keys are placed as specified. */
 function clientAt({ areGrouped = false, areTogether = true, isAway = false }: Place): Session {
   const home = { isAway, usual: 'far', awayOf: () => 'far' };
   const node = {
@@ -37,7 +37,7 @@ function clientAt({ areGrouped = false, areTogether = true, isAway = false }: Pl
   } as unknown as Session;
 }
 
-/** The shortest call of a command that names a key, if any does. */
+/** The shortest call of a command, with a key if the command can take one. */
 function shortestCall(command: Command): Call {
   const [choice = ''] = command.syntax.split(/ \| (?![^<[]*[>\]])/, 1);
   let text = choice.replace('[key [arg ...]]', 'key');
@@ -47,7 +47,7 @@ function shortestCall(command: Command): Call {
   return { command, words };
 }
 
-/** A call with two keys, of a command that takes any number. */
+/** A call with two keys, if the command takes any number of keys. */
 function withTwoKeys({ command, words }: Call): Call | undefined {
   const isOpen = /^key (?:\[key|value \[key value) \.\.\.\]$/.test(command.syntax);
   return isOpen ? { command, words: [...words, ...words.slice(1)] } : undefined;

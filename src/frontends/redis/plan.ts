@@ -1,6 +1,6 @@
 /**
- * Decides how calls run, before the store is asked for anything: the one place that tells reads, plain writes, agreed steps, waits
- * and requests for another region apart. `run-call.ts` does what it says.
+ * Plans how a call runs, before any access to the store: as a read, a plain write, an atomic update under consensus, a blocking wait, or a
+ * request to another region. This is the only place that makes the choice. `run-call.ts` executes the plan.
  */
 
 import type { Way } from '../carry-out.ts';
@@ -12,25 +12,25 @@ import type { Session, WatchedKey } from './session.ts';
 import { notTogether } from './step-cells.ts';
 
 export type Plan =
-  /** The region that decides on the keys carries the call out. */
+  /** The home region of the keys runs the call. */
   | { readonly kind: 'home'; readonly region: string; readonly mayWait: boolean }
-  /** The command has no key: it is about the connection, the node, or all there is. */
+  /** The command has no key: it acts on the connection, the node, or the whole keyspace. */
   | { readonly kind: 'run' }
-  /** Takes from the keys one by one: as soon as one has something, or only what they have now. */
+  /** Tries the keys one by one: `wait` blocks until a key has data, `take` does not block. */
   | { readonly kind: 'wait' | 'take'; readonly wants: Bodies['wants']; readonly keys: readonly Buffer[] }
-  /** Each key by itself: many at a time on a plain way, or else in a call with a plan of its own. */
+  /** Split by key: in batches of plain reads or writes if `way` is set, and otherwise as one separately planned call per key. */
   | { readonly kind: 'by key'; readonly way: Way | undefined }
   | StepPlan;
 
-/** One step, on one of the ways to the store. */
+/** One operation, on one of the store's access paths (`Way`). */
 export interface StepPlan {
   readonly kind: Way;
   readonly keys: readonly Buffer[];
-  /** Changes of one line that wait for each other are one step, and a read waits for them. */
+  /** The name of a queue (`step-lines.ts`). Updates that wait in one queue run as one batch, and a read waits for them. */
   readonly line?: string | undefined;
 }
 
-/** How a lone call runs. `at once` has it answer without waiting. Throws `CommandError` for words that tell nothing. */
+/** Plans a call outside a transaction. With `at once`, the call never blocks. Throws `CommandError` for arguments that can't be parsed. */
 export function planOf(session: Session, call: Call, when: 'at once' | 'in time' = 'in time'): Plan {
   const { command, words } = call;
   const { keyAt, wants, byKey } = command;
@@ -55,37 +55,37 @@ export function planOf(session: Session, call: Call, when: 'at once' | 'in time'
   return { ...stepOn(session, keys, isReading ? 'read' : 'change'), line };
 }
 
-/** The scripts and transactions of one user on a group share a batch. Other users may have other rights. */
+/** The queue in which one user's scripts and transactions on a key group are batched. Other users may have other permissions. */
 function lineOfGroup({ user }: Session, group: Uint8Array): string {
   return `group ${JSON.stringify(user?.name ?? null)} ${textOf(group)}`;
 }
 
-/** The way of a call that needs no agreement, whatever its keys are. */
+/** The access path of a call that never needs consensus, whatever its keys are; undefined for other calls. */
 function plainWayOf({ command: { flags, keyAt, byKey, isBlind, deletes }, words }: Call): Way | undefined {
-  // Other commands that only read may want further keys.
+  // Other read-only commands may need further keys.
   if (flags.includes('readonly')) return (keyAt ?? byKey) === undefined ? undefined : 'plain read';
   if (deletes === 'plainly') return 'plain delete';
   return isBlind?.(words) === true ? 'plain write' : undefined;
 }
 
-/** The way of a call on this one key, if it needs no agreement. */
+/** The access path of a call on this single key; undefined if the call needs consensus. */
 function wayOfKey(session: Session, call: Call, key: Buffer): Way | undefined {
   const { keepsValue, deletes } = call.command;
   if (keepsValue === true) return session.isFree(key) ? 'touch' : undefined;
   if (deletes !== undefined && session.areGrouped([key])) return undefined;
   const isUnagreed = deletes !== undefined && (session.keepsSiblings(key) || session.isFree(key));
   if (isUnagreed) return 'plain delete';
-  // Such a key is deleted by a round in any case, so a read before it would only cost a round trip.
+  // A key under consensus is deleted by a Paxos round anyway, so reading it first would only add a round trip.
   if (deletes === 'plainly' && session.node.isUnderConsensus(session.storedKeyOf(key))) return undefined;
   return plainWayOf(call);
 }
 
-/** The step for work that may want further keys. One key outside of groups is read plainly until then. */
+/** Plans work that may turn out to need further keys. A read of one key outside any key group starts as a plain read. */
 export function stepOn(session: Session, keys: readonly Buffer[], way: 'read' | 'change'): StepPlan {
   return { kind: way === 'read' && keys.length <= 1 && !session.areGrouped(keys) ? 'plain read' : way, keys };
 }
 
-/** The calls of a transaction that wants these keys. */
+/** The calls of a transaction, and the keys that they use. */
 export interface CallsOfTransaction {
   readonly calls: readonly Call[];
   readonly keys: readonly Buffer[];
@@ -93,8 +93,8 @@ export interface CallsOfTransaction {
 }
 
 /**
- * Whether the calls of a transaction are one step, or run one by one. Throws `CommandError` for those that need a step and can't
- * have one.
+ * Decides whether the calls of a transaction run atomically or one by one. Throws `CommandError` if the calls need atomicity and can't get
+ * it.
  */
 export function planOfTransaction(
   session: Session,
@@ -102,21 +102,21 @@ export function planOfTransaction(
 ): StepPlan | { readonly kind: 'by call' } {
   const onKeys = calls.filter(({ command }) => command.keys !== undefined);
   const { transactions } = session.server;
-  // A step on keys of no common group takes longer than its commands by themselves.
+  // A transaction on keys of no common key group is slower than its commands run separately.
   const areCostly = transactions !== 'all' && keys.length > 1 && !session.areGrouped(keys);
   if (areCostly && transactions === 'one-key' && (isWatching || onKeys.length > 1)) {
     throw crossSlot('"redisTransactions" in nodes.json allows transactions on one key only');
   }
   const isPlain = !isWatching && onKeys.every(mayRunTwice);
-  // A message leaves only if the change takes effect that it is about.
+  // A pub/sub message must be sent only if the writes of its transaction take effect.
   const isTelling = calls.some(({ command }) => command.isSentAhead === true);
   const isStep = isWatching || isTelling || onKeys.length > 1 || keys.length > 1;
-  // Scripts may want keys that they have not named.
+  // Scripts may access keys that they have not declared.
   const areTogether =
     keys.length === 0 ? onKeys.length > 1 && session.node.takesSteps : session.areTogether(keys);
   const isReading = !isWatching && calls.every(({ command }) => command.flags.includes('readonly'));
   if (isStep && !(areCostly && isPlain) && areTogether) {
-    // `WATCH` compares the versions from before a batch, so it would miss the changes of others in it.
+    // `WATCH` compares the versions from before a batch, so it would miss changes by other clients in the same batch.
     const [key] = !isWatching && !isReading && session.areGrouped(keys) ? keys : [];
     const group = key && session.node.groupOf(session.storedKeyOf(key));
     return {
@@ -129,8 +129,8 @@ export function planOfTransaction(
     onKeys.length > 1 && keys.length > 1 ? onKeys.find((call) => !mayRunTwice(call)) : undefined;
   if (decisive === undefined) return { kind: 'by call' };
   throw crossSlot(
-    `${decisive.command.name.toUpperCase()} depends on what its key holds, and these keys are in no common group. ` +
-      'Send it without MULTI, or give keys that belong together one {tag}',
+    `${decisive.command.name.toUpperCase()} depends on the value of its key, and these keys share no key group. ` +
+      'Send it without MULTI, or give the keys the same {tag}',
   );
 }
 
@@ -145,8 +145,8 @@ function mayRunTwice({ command, words }: Call): boolean {
 }
 
 /**
- * The region to which calls go that belong together; undefined if they run here. Throws `BAD_REQUEST` for keys with different
- * homes.
+ * The region to which these calls are forwarded together; undefined if they run here. Throws `BAD_REQUEST` for keys with different home
+ * regions.
  */
 export function homeOf(
   session: Session,

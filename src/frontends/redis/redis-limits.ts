@@ -1,20 +1,20 @@
-/** Limits on a Redis client's use of the node: for one request, for one connection, and for all together. */
+/** Resource limits for Redis clients: per request, per connection, and for all connections together. */
 
 import { clientLimits } from '../client-limits.ts';
 
 export interface RequestLimits {
-  /** Longest line: an inline command, or the number that announces arguments or bytes. */
+  /** Maximum length of a line: an inline command, or the header of an array or bulk string. */
   readonly lineBytesMax: number;
   readonly argumentsMax: number;
   readonly argumentBytesMax: number;
-  /** All arguments of one request together, each with `argumentOverheadBytes`. */
+  /** Total size of a request's arguments, including `argumentOverheadBytes` for each. */
   readonly requestBytesMax: number;
 }
 
 export interface RedisLimits extends RequestLimits {
-  /** Requests of one connection that are running, or whose replies the socket does not have yet. */
+  /** Requests of one connection that are running, or whose replies are not yet written to the socket. */
   readonly pipelineMax: number;
-  /** Bytes of replies that wait to be sent, for one connection and for all. */
+  /** Bytes of unsent replies, per connection and in total. */
   readonly outputBytesMax: number;
   readonly outputBytesTotalMax: number;
   /** Bytes of received but unanswered requests of all connections. */
@@ -26,17 +26,15 @@ export interface RedisLimits extends RequestLimits {
 }
 
 /**
- * How long the changes that wait for one key may take in one step. The node does nothing else meanwhile, and the owners
- * have two seconds to agree.
+ * The time slice for one batch of queued updates. The node does nothing else meanwhile, and the replicas have two seconds to reach
+ * consensus.
  */
 export const turnMsMax = 50;
 
-/**
- * A change that has waited this long takes no further clients: its first client's deadline ends it for all.
- */
+/** A batch that has waited this long accepts no more clients, because the deadline of its first client applies to all. */
 export const joinMsMax = 500;
 
-/** Pages of keys that one script may list outside a group. It runs again for each. */
+/** Pages of keys that one script may list outside a key group. The script runs again for each page. */
 export const listingsMax = 100;
 
 /** Memory of an argument in addition to its bytes. */

@@ -6,11 +6,11 @@ function claim(text: string): boolean | undefined {
   return startsRedis(Buffer.from(text, 'latin1'));
 }
 
-test('a multibulk request is told by its first byte', () => {
+test('a multibulk request is recognized by its first byte', () => {
   assert.equal(claim('*'), true);
 });
 
-test('an inline command is told by its name, in any case', () => {
+test('an inline command is recognized by its name, in any case', () => {
   for (const text of [
     'PING\r\n',
     'ping\n',
@@ -29,7 +29,7 @@ test('an inline command is told by its name, in any case', () => {
   }
 });
 
-test('text that is no request of HTTP is an unknown command, and Redis says so', () => {
+test('text that is not an HTTP request goes to Redis, as an unknown command', () => {
   for (const text of [
     ...['hello\r\n', 'PINGPONG a', 'DELETE a\r\n', 'ping2\n', '{"a":1}', '$4\r\n', '"PING"', '\xff\xfe'],
     'A'.repeat(64),
@@ -38,7 +38,7 @@ test('text that is no request of HTTP is an unknown command, and Redis says so',
   }
 });
 
-test('HTTP is left to HTTP, GET too', () => {
+test('HTTP requests, including GET, are left to HTTP', () => {
   for (const text of [
     'GET /',
     'GET /kv/a HTTP/1.1\r\n',
@@ -62,7 +62,7 @@ test('HTTP is left to HTTP, GET too', () => {
   }
 });
 
-test('a beginning that may become either waits for more, but not for ever', () => {
+test('an ambiguous prefix waits for more bytes, up to a limit', () => {
   for (const text of ['', '\r\n', 'P', 'PUT ', 'GE', 'GET', 'GET ', 'GET h', 'GET http:/'])
     assert.equal(claim(text), undefined, text);
   for (const text of ['GET hx', 'GET https:x']) assert.equal(claim(text), true, text);

@@ -1,10 +1,10 @@
 /**
- * Golden stories of the Redis protocol: each request must get the recorded reply. `node
- * src/frontends/redis/redis-stories.test.ts --update` records them again; review the difference like code.
+ * Golden stories of the Redis protocol: each request must get the recorded reply. `node src/frontends/redis/redis-stories.test.ts --update`
+ * records them again; review the difference like code.
  *
  *   SET a b               a request, its words split like those of an inline command
  *   > PING | GET a        several requests in one write
- *   raw "*1\r\n..."        exact bytes on a new connection, and the whole answer until the server closes it
+ *   raw "*1\r\n..."        exact bytes on a new connection, and all replies until the server closes it
  *   clock +5s             moves the wall clock
  *
  * Keys under `cart/` and `profile/` keep siblings; Redis clients get the newest of `profile/`.
@@ -63,13 +63,13 @@ for (const name of stories) {
   });
 }
 
-test('there are stories, and one with other output than what happens does not pass', async (context) => {
+test('stories exist, and a story whose recorded output is wrong fails', async (context) => {
   assert.ok(stories.length >= 8);
   const played = await playRedisStory(context, '# a\nPING\n    +PANG\n');
   assert.equal(played, '# a\nPING\n    +PONG\n');
 });
 
-/** The story with today's replies. */
+/** Plays a story, and returns its text with the actual replies. */
 async function playRedisStory(test: TestContext, text: string): Promise<string> {
   const harness = await startRedisHarness(test, {
     siblings: [
@@ -135,7 +135,7 @@ async function playNext(harness: RedisHarness, client: RawRedisClient, line: str
   return await play(harness, client, line.replace('@next', cursor));
 }
 
-/** Uses a new connection, because most of these requests end it. */
+/** Uses a new connection, because the server closes it after most of these requests. */
 async function playRaw(harness: RedisHarness, quoted: string): Promise<string[]> {
   const client = await harness.connect();
   const [bytes = Buffer.alloc(0)] = wordsOf(quoted);

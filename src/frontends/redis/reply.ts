@@ -1,8 +1,7 @@
 /**
  * Replies to commands, before they are encoded.
  *
- * Handlers return these values and need not know RESP2 or RESP3; `reply-encoder.ts` writes either.
- * Constant replies exist only once.
+ * Handlers return these values and need not know RESP2 or RESP3; `reply-encoder.ts` writes either. Constant replies are shared objects.
  */
 
 import { valueBytesOf } from '../../core/record/record-value.ts';
@@ -14,17 +13,16 @@ export type Reply =
   /** A status such as `OK`; one line. */
   | { readonly kind: 'simple'; readonly text: string }
   /**
-   * An error in one line; programs decide by its first word. With `latin1` each character is a byte,
-   * for errors that repeat a client's input.
+   * A one-line error, whose first word is the error code. With `latin1` each character is a byte, for errors that quote a client's input.
    */
   | { readonly kind: 'error'; readonly text: string; readonly encoding?: 'latin1' }
   /** `bigint` beyond 2^53. */
   | { readonly kind: 'integer'; readonly value: number | bigint }
-  /** A bulk string in RESP2. `text` has more digits than `%.17g` writes. */
+  /** A bulk string in RESP2. `text`, if set, has more digits than `%.17g` writes. */
   | { readonly kind: 'double'; readonly value: number; readonly text?: string }
   /** 1 or 0 in RESP2. */
   | { readonly kind: 'boolean'; readonly value: boolean }
-  /** A whole number of any length; a bulk string in RESP2. */
+  /** An integer of any length; a bulk string in RESP2. */
   | { readonly kind: 'big-number'; readonly text: string }
   /** Bytes, which must not change after the reply is made. */
   | { readonly kind: 'bulk'; readonly value: Uint8Array }
@@ -36,24 +34,24 @@ export type Reply =
    */
   | { readonly kind: 'text'; readonly text: string; readonly encoding?: 'latin1' }
   | { readonly kind: 'null' }
-  /** Null in the place of an array, which RESP2 tells from other nulls. */
+  /** A null array, which RESP2 distinguishes from a null string. */
   | { readonly kind: 'null-array' }
   | { readonly kind: 'array'; readonly items: readonly Reply[] }
   /** An array in RESP2. */
   | { readonly kind: 'set'; readonly items: readonly Reply[] }
-  /** An array of arrays of two; one flat array in RESP2. */
+  /** An array of pairs; one flat array in RESP2. */
   | { readonly kind: 'pairs'; readonly entries: readonly (readonly [Reply, Reply])[] }
   /** A flat array of names and values in RESP2. */
   | { readonly kind: 'map'; readonly entries: readonly (readonly [Reply, Reply])[] }
-  /** An array of arrays of two in RESP2. */
+  /** A map; an array of pairs in RESP2. */
   | { readonly kind: 'nested-map'; readonly entries: readonly (readonly [Reply, Reply])[] }
-  /** A push without a request, such as a message; an array in RESP2. */
+  /** An out-of-band push, such as a pub/sub message; an array in RESP2. */
   | { readonly kind: 'push'; readonly items: readonly Reply[] }
-  /** Several replies, one after the other. */
+  /** Several consecutive replies. */
   | { readonly kind: 'several'; readonly replies: readonly Reply[] }
   /** A reply that another region has encoded for the client. */
   | { readonly kind: 'encoded'; readonly value: Uint8Array }
-  /** Text for a person; a bulk string in RESP2. */
+  /** Human-readable text; a bulk string in RESP2. */
   | { readonly kind: 'verbatim'; readonly text: string };
 
 export type ErrorReply = Extract<Reply, { readonly kind: 'error' }>;
@@ -68,7 +66,7 @@ export const nullReply: Reply = { kind: 'null' };
 export class CommandError extends Error {
   readonly reply: ErrorReply;
 
-  /** `text` starts with the word by which programs decide, such as `ERR`. */
+  /** `text` starts with the error code, such as `ERR`. */
   constructor(text: string, encoding?: 'latin1') {
     super(text);
     this.name = 'CommandError';
@@ -76,10 +74,7 @@ export class CommandError extends Error {
   }
 }
 
-/**
- * Ends a step in the middle, such as a script that takes too long. The whole change that the step belongs to
- * is dropped.
- */
+/** Aborts a running operation, such as a script that takes too long. All changes of the operation are discarded. */
 export class StoppedStep extends CommandError {
   constructor({ message, reply }: CommandError) {
     super(message, reply.encoding);
@@ -91,7 +86,7 @@ export function wrongType(): CommandError {
   return new CommandError('WRONGTYPE Operation against a key holding the wrong kind of value');
 }
 
-/** Refuses a step on keys of several groups, with the first words of a Redis Cluster. */
+/** Refuses an operation on keys of several key groups. The message starts like the error of Redis Cluster. */
 export function crossSlot(reason: string): CommandError {
   return new CommandError(`CROSSSLOT Keys in request don't hash to the same slot: ${reason}`);
 }
@@ -121,7 +116,7 @@ export function mapReply(fields: Readonly<Record<string, Reply>>): Reply {
   return { kind: 'map', entries: Object.entries(fields).map(([name, value]) => [textReply(name), value]) };
 }
 
-/** The approximate memory that a reply uses until it has left. */
+/** The approximate memory that a reply uses until it is sent. */
 export function replyBytesOf(reply: Reply): number {
   switch (reply.kind) {
     case 'bulk':

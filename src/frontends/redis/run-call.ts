@@ -1,4 +1,4 @@
-/** Runs a call as its plan says (`plan.ts`): here or in another region, in one step, or in one for each key. */
+/** Executes the plan of a call (`plan.ts`): locally or in another region, as one operation or as one operation per key. */
 
 import type { MaybeParts } from '../../core/parts.ts';
 import { runKeyByKey, runPlainly } from './by-key.ts';
@@ -16,17 +16,17 @@ import { runStep } from './step.ts';
 import { replyOfThrown } from './store-replies.ts';
 import { takeAtOnce, takeOrWait } from './waiting/take-by-key.ts';
 
-/** `at once` has a blocking command answer without waiting. Throws `CommandError` and `StoreError`. */
+/** With `at once`, a blocking command replies without blocking. Throws `CommandError` and `StoreError`. */
 export function runCall(session: Session, call: Call, when?: 'at once'): Reply | Promise<Reply> {
   const plan = planOf(session, call, when);
   const preparing = plan.kind === 'home' ? undefined : call.command.prepare?.(session, call.words);
-  // A script that was fetched may turn out to only read.
+  // Plan again after `prepare`: a fetched script may turn out to be read-only.
   return (
     preparing?.then(() => follow(session, call, planOf(session, call, when))) ?? follow(session, call, plan)
   );
 }
 
-/** `runCall` for a call among others, whose error is its own reply. */
+/** `runCall` for one of several calls: it never blocks, and returns an error as its reply instead of throwing. */
 export async function runAmongOthers(session: Session, call: Call): Promise<Reply> {
   try {
     return await runCall(session, call, 'at once');
@@ -57,7 +57,7 @@ function follow(session: Session, call: Call, plan: Plan): Reply | Promise<Reply
   }
 }
 
-/** Runs the work of a call or a transaction in one step. Work that wants a key which it has not named begins again. */
+/** Runs a call or a transaction as one operation. If the work accesses an undeclared key, it restarts with that key added. */
 export function runPlanned(session: Session, plan: StepPlan, work: Repeated): Promise<Reply> {
   const { kind: way, keys, line } = plan;
   const { server } = session;
@@ -78,11 +78,11 @@ export function runOn(cell: KeyCell, call: Call): MaybeParts<Reply> {
   if (onKey !== undefined)
     return elements ? inElementParts(cell, call, onKey) : cell.during(event, onKey, words);
   const work = script ?? anywhere;
-  if (work === undefined) throw new CommandError(`ERR ${name} works only alone`);
+  if (work === undefined) throw new CommandError(`ERR ${name} is not allowed in a transaction or script`);
   return work(cell, words);
 }
 
-/** Runs a command that could be in a step, without one. Its message leaves at once, so all nodes can count its receivers. */
+/** Runs a keyless command outside any operation. A pub/sub message is sent at once, so the reply can count receivers on all nodes. */
 function runAlone(client: Session, { command, words }: Call): Reply | Promise<Reply> {
   const { wallNow, database } = client.server;
   const outbox = new Outbox(client);

@@ -1,7 +1,7 @@
-/** Numbers below this are seeds. */
+/** The exclusive upper bound of seeds. */
 export const seedsMax = 2 ** 32;
 
-/** Random numbers in [0, 1), the same ones for the same seed: the 32-bit generator mulberry32. */
+/** A deterministic generator of numbers in [0, 1): the 32-bit generator mulberry32. */
 export function seededRandom(seed: number): () => number {
   let state = seed | 0;
   return () => {

@@ -1,5 +1,5 @@
 /**
- * The state of a connection that its commands see: the node, and the client's settings.
+ * A session: the state of a connection that its commands see, such as the node and the client's settings.
  *
  * Besides the store, commands change only their session.
  */
@@ -37,10 +37,10 @@ import type { RecentRates } from './server/recent-rates.ts';
 import type { RequestMemory } from '../recent/request-memory.ts';
 import type { Want } from './waiting/want.ts';
 
-/** The frontend as its commands see it. For its plain reads and writes, each key has one value. */
+/** The frontend as commands see it. Its plain reads and writes present one value per key, even for keys with siblings. */
 export interface ServerView extends Store, KeyFollowers {
   readonly database: Database;
-  /** The frontend as other databases show it. */
+  /** The views of all databases. */
   readonly databases: { at(index: number): ServerView | undefined };
   /** Version of this package. */
   readonly version: string;
@@ -50,17 +50,15 @@ export interface ServerView extends Store, KeyFollowers {
   /** Whether `FLUSHALL` is allowed. */
   readonly mayFlush: boolean;
   /**
-   * How a transaction of reads and plain writes runs if its keys are of several groups, or of none: as one
-   * step, as a batch, or not at all.
+   * How a transaction of reads and plain writes runs if its keys share no key group: atomically (`all`), as separate commands (`batch`), or
+   * not at all (`one-key`).
    */
   readonly transactions: 'all' | 'batch' | 'one-key';
   /** All nodes of the cluster, for clients in cluster mode. */
   readonly members: readonly ClusterMember[];
   readonly clusterClients: ClusterClients;
   readonly sentinel: Sentinel;
-  /**
-   * The address under which this container sees clients on its own machine; undefined outside a container.
-   */
+  /** The address from which clients on this container's host appear to connect; undefined outside a container. */
   readonly machineHost: string | undefined;
   /** Whether commands may have spans. */
   readonly isTraced: boolean;
@@ -73,7 +71,7 @@ export interface ServerView extends Store, KeyFollowers {
   readonly scanPlaces: ScanPlaces;
   readonly keySample: KeySample;
   readonly waitingClients: {
-    /** Resolves once one of the keys had something for the client, or its time is over. */
+    /** Resolves once one of the keys has had data for the client, or the client's timeout has expired. */
     take(session: Session, want: Want): Promise<Reply>;
   };
   readonly memory: RequestMemory;
@@ -89,7 +87,7 @@ export interface OpenTransaction {
   readonly bytes: number;
   /** A command was refused, so none will run. */
   isBroken: boolean;
-  /** Keeps a command for `EXEC`. All commands together may have as many bytes as one request. */
+  /** Queues a command for `EXEC`. The total size of the queued commands is limited like a single request. */
   add(
     call: { readonly words: readonly Buffer[] },
     size: { readonly bytes: number; readonly bytesMax: number },
@@ -106,17 +104,17 @@ export interface WatchedKey {
   readonly dot: Dot | undefined;
 }
 
-/** The wait of a client for a key (`waiting/waiting-clients.ts`). */
+/** A client's blocking wait for a key (`waiting/waiting-clients.ts`). */
 export interface SessionWaiter {
-  /** Ends the wait with this answer, unless something is being taken for the client now. */
+  /** Unblocks the client with this reply, unless a pop for the client is in flight. */
   end(reply: Reply): void;
-  /** The client has gone. */
+  /** Called when the client has disconnected. */
   leave(): void;
-  /** Ends the wait by closing the connection: its client then asks another node. */
+  /** Unblocks the client by closing its connection, so that the client retries at another node. */
   hangUp(): void;
 }
 
-/** Figures for `INFO`. */
+/** Statistics for `INFO`. */
 export interface ServerFigures {
   connectionsReceived: number;
   commandsProcessed: number;
@@ -126,9 +124,9 @@ export interface ServerFigures {
   /** Keys that reads found or missed. */
   hits: number;
   misses: number;
-  /** Bytes of received requests without an answer. */
+  /** Bytes of received requests that have no reply yet. */
   requestBytes: number;
-  /** Bytes of replies that clients have not taken yet. */
+  /** Bytes of replies that clients have not read yet. */
   replyBytes: number;
   readonly commands: CommandFigures;
   readonly rates: RecentRates;
@@ -137,10 +135,10 @@ export interface ServerFigures {
 export interface SessionOptions {
   readonly id: number;
   readonly server: ServerView;
-  /** `host:port` of the client and of this end. */
+  /** `host:port` of the client, and of the local end. */
   readonly address: string;
   readonly localAddress: string;
-  /** The client is in another region: its requests are never passed on to a third region. */
+  /** The client is in another region: its requests are never forwarded again. */
   readonly isFarAway?: boolean;
 }
 
@@ -153,44 +151,38 @@ export class Session implements WaitingClient {
   readonly localAddress: string;
   readonly connectedAtMs: number;
   protocol: ProtocolVersion = 2;
-  /** The user as whom the client has logged in; see `userOf`. */
+  /** The authenticated user; see `userOf`. */
   user: User | undefined = undefined;
   name = '';
   libraryName = '';
   libraryVersion = '';
   /** The commands since `MULTI`; undefined outside a transaction. */
   transaction: OpenTransaction | undefined = undefined;
-  /** The keys that `WATCH` named, or why that was refused: the next `EXEC` is refused, too. */
+  /** The keys that `WATCH` named, or the error that refused `WATCH`. After an error, the next `EXEC` is refused too. */
   watched: readonly WatchedKey[] | CommandError | undefined = undefined;
-  /** Set by `CLIENT REPLY`: which commands get no answer. `for-this` is about the command that began last. */
+  /** Set by `CLIENT REPLY`: which commands get no reply. `for-this` refers to the command that started last. */
   silence: 'for-all' | 'for-next' | 'for-this' | undefined = undefined;
   readonly subscriptions: SessionSubscriptions;
-  /** Set while the client waits for a key. */
+  /** Set while the client is blocked on a key. */
   waiter: SessionWaiter | undefined = undefined;
-  /** Sends a reply without a request, after the replies to all requests so far. Set by the connection. */
+  /** Sends a push, after the replies to all requests so far. Set by the connection. */
   push: (reply: Reply) => void = () => {};
-  /** Ends the connection at once. Set by the connection. */
+  /** Closes the connection at once. Set by the connection. */
   hangUp: (reason: string) => void = () => {};
   /** The connection closes once all commands up to this one are answered. */
   closing = false;
-  /** The client has closed its side: waiting requests need not start. */
+  /** The client has closed its side: queued requests need not start. */
   isGone = false;
-  /** Set by the connection at each input. */
+  /** The number of stalls known to have ended before the client sent its latest input. Set by the connection. */
   sentAfterStalls: number | undefined = undefined;
   readonly isFarAway: boolean;
-  /**
-   * The versions that a client of another region has written, by the names of their keys in the store;
-   * undefined for a local client.
-   */
+  /** The versions that a client of another region has written, by stored key; undefined for a local client. */
   readonly changed: Map<string, Dot> | undefined;
-  /** Set by `READWRITE`: reads go to the home of their keys too. */
+  /** Set by `READWRITE`: reads also go to the home region of their keys. */
   readsHome = false;
   lastCommand = '';
   lastCommandAtMs: number;
-  /**
-   * The lowest number of durable copies that a write of this connection had at
-   * its answer, since the last `WAIT`.
-   */
+  /** The fewest durable copies that any write of this connection had when it was acknowledged, since the last `WAIT`. */
   #fewestHolders: number | undefined;
   #lastAnswered: number | undefined;
 
@@ -212,23 +204,23 @@ export class Session implements WaitingClient {
     return this.address.replace(/:\d+$/, '');
   }
 
-  /** The name by which people know the client: its own name, its user or its library. */
+  /** A label for people: the client's name, user, library or address. */
   get label(): string {
     const user = this.user?.isForStrangers === false ? this.user.name : '';
     return this.name || user || this.libraryName || this.address;
   }
 
-  /** By this name nodes tell clients apart: its machine and its library. */
+  /** The name by which nodes identify a client across connections: its host and its library. */
   get clientName(): string {
     return `${this.host} ${this.libraryName} ${this.libraryVersion}`;
   }
 
-  /** Whether the client subscribes or monitors, and so is silent until there is news. */
+  /** Whether the client subscribes or monitors, and so is expected to send nothing. */
   get isListening(): boolean {
     return this.subscriptions.total > 0 || this.server.monitors.has(this);
   }
 
-  /** Only commands about subscriptions are taken: in RESP2 a client could not tell other replies from messages. */
+  /** Whether only subscription commands are accepted: a RESP2 subscriber could not distinguish other replies from pub/sub messages. */
   get isListeningOnly(): boolean {
     return this.protocol === 2 && this.subscriptions.total > 0;
   }
@@ -238,51 +230,51 @@ export class Session implements WaitingClient {
     return currentSpan();
   }
 
-  /** The present entry of this connection's user in `users`; undefined if the user is unknown. */
+  /** The current entry of this connection's user in `users`; undefined if the user is unknown. */
   userOf(users: Users): User | undefined {
     return this.user === undefined ? users.anonymous : users.presentOf(this.user);
   }
 
-  /** Whether the present user of the connection has a right. Without users, every client has all. */
+  /** Whether the connection's current user passes a permission check. Always true if no users are configured. */
   has(right: (user: User) => boolean): boolean {
     const { users } = this.server.access;
     const user = users && this.userOf(users);
     return users === undefined || (user !== undefined && right(user));
   }
 
-  /** Whether the client has a permission that is about no key. */
+  /** Whether the client has a permission that involves no key. */
   may(permission: Permission): boolean {
     return this.has((user) => isAllowed(user, permission, []));
   }
 
-  /** Whether the client may learn of a key that it has not named itself. */
+  /** Whether the client may read a key, and so may see it in a listing. */
   mayRead(key: Uint8Array): boolean {
     return this.has((user) => user.mayRead(this.storedKeyOf(key)));
   }
 
-  /** Whether the client may publish to a channel, and listen to it. */
+  /** Whether the client may publish and subscribe to a channel. */
   mayUseChannel(channel: Uint8Array): boolean {
     return this.has((user) => user.mayUseChannel(channel));
   }
 
-  /** Whether the client may read all keys there are. */
+  /** Whether the client may read every key. */
   get mayReadAll(): boolean {
     return this.has((user) => user.mayReadAll);
   }
 
-  /** Whether a key may have several values, so that no command can decide on one. */
+  /** Whether a key may have siblings, which rules out commands that depend on its value. */
   keepsSiblings(key: Uint8Array): boolean {
     return this.node.siblings.keys.has(keyBytes(this.storedKeyOf(key)));
   }
 
-  /** Whether commands on these keys can be one step: each of them has one value. */
+  /** Whether commands on these keys can run as one atomic operation. Keys that keep siblings can't. */
   areTogether(keys: readonly Buffer[]): boolean {
     const [first, ...others] = keys.map((key) => this.storedKeyOf(key));
     if (first === undefined || keys.some((key) => this.keepsSiblings(key))) return false;
     return others.every((key) => areTogether(this.node, first, key));
   }
 
-  /** Whether these keys are of one group. */
+  /** Whether these keys belong to one key group. */
   areGrouped(keys: readonly Buffer[]): boolean {
     const group = keys[0] && this.node.groupOf(this.storedKeyOf(keys[0]));
     return (
@@ -290,20 +282,18 @@ export class Session implements WaitingClient {
     );
   }
 
-  /** Whether each region writes a key by itself. */
+  /** Whether a key is active-active: each region writes it independently. */
   isFree(key: Buffer): boolean {
     return this.node.isFree(this.storedKeyOf(key));
   }
 
-  /** The name that a key of the client's database has for the store, and so for the rights of users. */
+  /** The stored name of a key in the client's database. User permissions apply to this name. */
   storedKeyOf(key: Uint8Array): Uint8Array {
     const { database } = this.server;
     return database.index === 0 ? key : storedKeyOf(database, key);
   }
 
-  /**
-   * The durable copies that every write answered since the last call has; undefined before the first write.
-   */
+  /** The fewest durable copies of any write acknowledged since the last call; undefined before the first write. */
   takeFewestHolders(): number | undefined {
     this.#lastAnswered = this.#fewestHolders ?? this.#lastAnswered;
     this.#fewestHolders = undefined;
@@ -322,7 +312,7 @@ export class Session implements WaitingClient {
     else if (kind === 'missing') this.server.figures.misses++;
   }
 
-  /** Whether the command that begins now gets no answer. */
+  /** Whether the reply to the command that starts now is suppressed. */
   beginSilently(): boolean {
     const { silence } = this;
     if (silence === 'for-next') this.silence = 'for-this';
@@ -345,13 +335,13 @@ export class Session implements WaitingClient {
     this.server.tracking.end(this);
   }
 
-  /** Takes the durable copies of a write into account for the next `WAIT`. */
+  /** Records the number of durable copies of a write, for the next `WAIT`. */
   countHolders(acknowledged: number): void {
     this.#fewestHolders = Math.min(this.#fewestHolders ?? Infinity, acknowledged);
   }
 }
 
-/** Whether two keys, by their names in the store, can be changed in one step. */
+/** Whether two stored keys can be updated atomically together. */
 export function areTogether(node: NodeApi, key: Uint8Array, other: Uint8Array): boolean {
   return node.takesSteps || equalBytes(key, other) || isOfGroup(node, node.groupOf(key), other);
 }

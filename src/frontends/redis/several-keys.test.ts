@@ -5,7 +5,7 @@ import { limits } from '../../core/limits.ts';
 import { distinct, forEachKey } from './several-keys.ts';
 import { multibulk, startRedisHarness } from '../../../test/support/redis/test-harness.ts';
 
-test('results keep the order of the keys, and only so many are asked for at once', async () => {
+test('results keep the order of the keys, and the number of concurrent requests is limited', async () => {
   const items = Array.from({ length: 500 }, (_, index) => index);
   let running = 0;
   let most = 0;
@@ -22,7 +22,7 @@ test('results keep the order of the keys, and only so many are asked for at once
   assert.equal(most, clientLimits.redisKeysAtOnceMax);
 });
 
-test('after a failure no further key is asked for, and what is under way is waited for', async () => {
+test('after a failure no further key is requested, and requests in flight are awaited', async () => {
   const started: number[] = [];
   const ended: number[] = [];
   await assert.rejects(
@@ -42,12 +42,12 @@ test('after a failure no further key is asked for, and what is under way is wait
   assert.equal(ended.length, started.length - 1);
 });
 
-test('a word that is given twice counts once', () => {
+test('an argument that is given twice counts once', () => {
   const words = ['a', 'b', 'a'].map((text) => Buffer.from(text));
   assert.deepEqual(distinct(words).map(String), ['a', 'b']);
 });
 
-test('of a key that MSET names twice only the last value is written', async (context) => {
+test('if MSET names a key twice, only the last value is written', async (context) => {
   const harness = await startRedisHarness(context);
   const client = await harness.connect();
   client.send(multibulk('MSET', 'a', '1', 'b', '2', 'a', '3', 'b', '4'));
@@ -56,7 +56,7 @@ test('of a key that MSET names twice only the last value is written', async (con
   assert.deepEqual(written, ['a=3', 'b=4']);
 });
 
-test('MSET sets thousands of keys, as many at a time as a pipeline has, and ends at a failure', async (context) => {
+test('MSET sets thousands of keys, in batches of the pipeline limit, and stops at a failure', async (context) => {
   const { ask, node } = await startRedisHarness(context);
   const pairs = Array.from({ length: 5_000 }, (_, index) => [`key-${index}`, 'value']).flat();
   assert.equal(await ask('MSET', ...pairs), '+OK\r\n');
@@ -75,13 +75,13 @@ test('MSET sets thousands of keys, as many at a time as a pipeline has, and ends
   );
 });
 
-test("MGET keeps at most one reply's worth of values, wherever the long ones are", async (context) => {
+test("MGET holds at most one reply's worth of values, wherever the large values are", async (context) => {
   const harness = await startRedisHarness(context);
   const { node } = harness;
   const long = new Uint8Array(1 << 20);
   await node.put({ key: Buffer.from('long'), value: long });
   await node.put({ key: Buffer.from('short'), value: new Uint8Array(9) });
-  const refusal = /^-ERR the values have more than 32 MiB together; ask for fewer keys at once/;
+  const refusal = /^-ERR the values exceed 32 MiB in total; request fewer keys at once/;
   for (const shortOnes of [0, 100]) {
     node.gets.length = 0;
     const names = Array.from({ length: 5_000 }, (_, index) => (index < shortOnes ? 'short' : 'long'));

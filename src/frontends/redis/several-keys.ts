@@ -1,4 +1,4 @@
-/** Runs something for each of several keys or calls, a limited number of them at once. */
+/** Runs an operation for each of several keys or calls, with limited concurrency. */
 
 import { clientLimits } from '../client-limits.ts';
 import { limits } from '../../core/limits.ts';
@@ -6,8 +6,8 @@ import { limits } from '../../core/limits.ts';
 const { redisKeysAtOnceMax } = clientLimits;
 
 /**
- * How many keys are asked for at once after the first `done` with replies of `bytes` together. Long values
- * are all in memory at once, so fewer of them are asked for.
+ * The size of the next batch of keys, after `done` keys have returned `bytes` in total. All values of a batch are in memory at once, so
+ * batches are smaller if values are large.
  */
 export function keysAtOnce(done: number, bytes: number): number {
   const areShort = done > 0 && bytes <= done * limits.sampledReplyBytesMax;
@@ -15,8 +15,8 @@ export function keysAtOnce(done: number, bytes: number): number {
 }
 
 /**
- * Runs the operation for each item; resolves to the results in order, or rejects with the first failure. `countOf` tells how
- * many go together once some are done, and ends the work by 0.
+ * Runs the operation for each item; resolves to the results in order, or rejects with the first failure. `countOf` returns the size of the
+ * next batch, given the number of finished items; 0 stops the work.
  */
 export async function forEachKey<Item, Result>(
   items: readonly Item[],
@@ -27,7 +27,7 @@ export async function forEachKey<Item, Result>(
   for (;;) {
     const next = items.slice(results.length, results.length + countOf(results.length));
     if (next.length === 0) return results;
-    // Waits for all, so that no part of a refused command is still running after its reply.
+    // Wait for the whole batch, so that no part of a failed command is still running after its reply.
     for (const ended of await Promise.allSettled(next.map(operation))) {
       if (ended.status === 'rejected') throw ended.reason;
       results.push(ended.value);
@@ -35,7 +35,7 @@ export async function forEachKey<Item, Result>(
   }
 }
 
-/** The words without repetitions. */
+/** The words without duplicates. */
 export function distinct(words: readonly Buffer[]): Buffer[] {
   return [...new Map(words.map((word) => [word.toString('latin1'), word])).values()];
 }

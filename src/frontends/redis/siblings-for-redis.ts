@@ -1,9 +1,9 @@
 /**
- * Keys that keep siblings, as Redis' commands see them: a command expects one value.
+ * Adapts keys that keep siblings to Redis commands, which expect one value per key.
  *
- * Where there are several, a read is refused, or gets the newest, as the key's prefix says in the nodes file.
- * Under `refuse` a write never replaces values that its client has not merged, so it becomes a sibling. Under
- * `newest` it replaces the values that this node reads. All other keys go straight to the node.
+ * The nodes file sets a policy for each key prefix. Under `refuse`, a read of several siblings fails, and a write becomes a new sibling,
+ * since its client has not merged the existing values. Under `newest`, a read returns the newest sibling, and a write replaces the siblings
+ * that this node reads. Requests for all other keys go straight to the node.
  */
 
 import { errorMessageOf } from '../../core/errors.ts';
@@ -24,7 +24,7 @@ import type { SiblingsApi } from '../../replica/siblings/siblings-api.ts';
 export class SingleValues implements ClientRequests {
   readonly #node: NodeApi;
   readonly #siblings: SiblingsApi;
-  /** For each key under `newest`, the last write that is under way. */
+  /** For each key under `newest`, the last write in flight. */
   readonly #lines = new Map<string, Promise<unknown>>();
 
   constructor(node: NodeApi) {
@@ -52,7 +52,7 @@ export class SingleValues implements ClientRequests {
     this.#node.requests.flushAfter(work);
   }
 
-  /** Returns the requests for keys that keep no siblings, and gives the others to `take`. */
+  /** Returns the requests for keys without siblings, and passes the remaining requests to `take`. */
   #plainOf<Request extends KeyBytes>(
     requests: readonly Request[],
     take: (request: Request, prefix: SiblingPrefix) => void,
@@ -70,7 +70,7 @@ export class SingleValues implements ClientRequests {
     const outcome = await this.#siblings.read(request);
     if (outcome.kind === 'missing') return { ...outcome, digest: undefined };
     if (outcome.kind === 'unavailable') return outcome;
-    // A long collection, written before the key kept siblings, is the only value.
+    // A large collection, written before the key kept siblings, is the only value.
     if (outcome.isLong) return await this.#node.get(request);
     const { siblings, answered, required } = outcome;
     const newest = siblings.at(-1);
@@ -91,7 +91,7 @@ export class SingleValues implements ClientRequests {
     return redis === 'refuse' ? this.#siblings.write(request) : this.#replace(request);
   }
 
-  /** Writes one after the other, so that the writes of a pipeline replace each other in their order. */
+  /** Serializes the writes of a key, so that pipelined writes replace each other in order. */
   async #replace(write: Parameters<SiblingsApi['write']>[0]): Promise<WriteOutcome> {
     const name = keyText(keyBytes(write.key));
     const replace = async (): Promise<WriteOutcome> => {
@@ -110,7 +110,7 @@ export class SingleValues implements ClientRequests {
   }
 }
 
-/** A version's dot says nothing about its siblings. */
+/** A request without its dots: the dot of one version says nothing about that version's siblings. */
 type WithoutDots = Omit<KeyRequest, 'context' | 'writtenAs' | 'onStamped'>;
 
 function requestOf(request: ReadRequest | WriteRequest): WithoutDots {

@@ -1,6 +1,4 @@
-/**
- * One run of a step: the cells of all keys that its commands look at. What is done to them takes effect together.
- */
+/** One run of an operation (`step.ts`): the cells of all keys that its commands access. Changes to the cells take effect together. */
 
 import { compareBytes, equalBytes } from '../../core/bytes.ts';
 import { matchesGlob } from '../../core/glob.ts';
@@ -18,49 +16,49 @@ import { CommandError, crossSlot } from './reply.ts';
 import { seededRandom } from './seeded-random.ts';
 import { areTogether, type ServerView, type Session } from './session.ts';
 
-/** A `look` is a plain read on which commands are tried: their changes are dropped, and other keys seem empty. */
+/** An access path. `look` is a dry run on a plain read: changes are discarded, and other keys appear to be missing. */
 export type StepWay = Way | 'look';
 
-/** Ends a run that wants a key which its way has not read. The step may begin again with this key. */
+/** Aborts a run that accesses a key which its access path has not read. The operation may restart with this key. */
 export class KeyWanted extends Error {
   readonly key: Buffer;
 
   constructor(key: Buffer) {
-    super('the step wants another key');
+    super('the operation needs an undeclared key');
     this.key = Buffer.from(key);
   }
 }
 
-/** Ends a run that wants a list of keys. The step begins again once that has been read. */
+/** Aborts a run that needs a key listing. The operation restarts once the listing has been read. */
 export class ListingWanted extends Error {
   readonly query: KeyQuery;
 
   constructor({ pattern, ...query }: KeyQuery) {
-    super('the step wants a list of keys');
+    super('the operation needs a key listing');
     this.query = { ...query, pattern: pattern && Buffer.from(pattern) };
   }
 }
 
-/** The name of a query among `StepOfClients.listings`. */
+/** The key of a query in `StepOfClients.listings`. */
 export function nameOfQuery({ cursor, pattern, count }: KeyQuery): string {
   return `${cursor} ${count} ${pattern?.toString('latin1') ?? '*'}`;
 }
 
-/** A step, as all of its runs see it. */
+/** The state that all runs of an operation share. */
 export interface StepOfClients {
   readonly way: StepWay;
-  /** The keys that the work has named. */
+  /** The declared keys. */
   readonly keys: readonly Buffer[];
-  /** As the database of the step shows it. */
+  /** The view of the operation's database. */
   readonly server: ServerView;
-  /** The first key, by its names in that database and in the store. */
+  /** The first key: its name in the database, and its stored name. */
   readonly key: Buffer;
   readonly stored: Uint8Array;
-  /** Each of them needs a right to every key. */
+  /** Every session needs permission for every key. */
   readonly sessions: readonly Session[];
-  /** Each run gets the same random numbers, since its client is told what they led to. */
+  /** Every run gets the same random numbers, so that the reply matches the stored result. */
   readonly seed: number;
-  /** The lists of keys that earlier runs have wanted. */
+  /** The key listings that earlier runs requested. */
   readonly listings: ReadonlyMap<string, KeyListing> | undefined;
 }
 
@@ -69,7 +67,7 @@ export interface CellChange extends KeyChange {
 }
 
 interface StepCell {
-  /** The name of its key for the store. */
+  /** The stored name of the cell's key. */
   readonly stored: Uint8Array;
   readonly cell: KeyCell;
 }
@@ -89,16 +87,16 @@ export class StepCells implements StepOfCells {
   /** Set once a command has used `outbox`. */
   messages: Outbox | undefined;
   readonly #step: StepOfClients;
-  /** Whether the step can have several keys. */
+  /** Whether the access path can handle several keys atomically. */
   readonly #isTogether: boolean;
   readonly #held: HeldKeys;
   readonly #first: StepCell;
-  /** By the text of their keys. A step on one key needs none. */
+  /** The other cells, by stored key as text. Not allocated for a single-key operation. */
   #others: Map<string, StepCell> | undefined;
   #random: (() => number) | undefined;
   #seeds = 0;
 
-  /** Throws `CommandError` for a key that can't be of a step. */
+  /** Throws `CommandError` for a key that can't take part in an operation. */
   constructor(step: StepOfClients, held: HeldKeys, time: TimeBounds) {
     const { server, way } = step;
     this.#step = step;
@@ -120,11 +118,11 @@ export class StepCells implements StepOfCells {
   }
 
   nextSeed(): number {
-    // Steps of the golden ratio keep the seeds far apart.
+    // Increments of the golden ratio keep the seeds far apart.
     return (this.#step.seed + Math.imul(this.#seeds++, 0x9e37_79b9)) | 0;
   }
 
-  /** Takes messages that all clients of the step may send. */
+  /** Collects pub/sub messages. Every client of the operation needs permission for the channel. */
   get outbox(): Outbox {
     const { server, sessions } = this.#step;
     return (this.messages ??= new Outbox({
@@ -140,16 +138,16 @@ export class StepCells implements StepOfCells {
     return name && { server, name, keysAfter: (after, limit) => this.#keysAfter(after, limit) };
   }
 
-  /** The cell of a key, by its name in a database. Throws `CommandError` for a key that can't be of this step. */
+  /** The cell of a key, by its name in a database. Throws `CommandError` for a key that can't join this operation. */
   beside(name: Buffer, database: number): KeyCell {
     const { server, way, keys } = this.#step;
     if (way === 'look') return new KeyCell(undefined, this, { name, database });
-    // Work that has several keys on a plain way names them all.
+    // On a plain access path, multi-key work declares all its keys, so a single-key run has hit an undeclared key.
     if (!this.#isTogether && keys.length < 2) throw new KeyWanted(name);
     const view = database === server.database.index ? server : server.databases.at(database);
     if (view === undefined) throw new CommandError('ERR DB index is out of range');
     const stored = storedKeyOf(view.database, name);
-    // Cells that are only read need not be found again.
+    // Read-only cells need not be cached.
     if (way === 'plain read') return this.#cellOf(stored, name, database).cell;
     if (equalBytes(stored, this.#first.stored)) return this.first;
     const text = textOf(stored);
@@ -168,7 +166,7 @@ export class StepCells implements StepOfCells {
     const listing = listings?.get(nameOfQuery(query));
     if (listing === undefined) throw new ListingWanted(query);
     const { cursor, pattern } = query;
-    // The first page has the keys that the step itself has made.
+    // The first page includes the keys that the operation itself has created.
     const own = (cursor === '0' && way !== 'no key' ? this.#cells : []).filter(
       ({ stored, cell: { name, database } }) =>
         database === server.database.index &&
@@ -192,7 +190,7 @@ export class StepCells implements StepOfCells {
     const { server, way } = this.#step;
     if (this.#isTogether && server.node.siblings.keys.has(keyBytes(stored)))
       throw new CommandError(
-        `ERR "${quotedOf(Buffer.from(stored), 128)}" keeps siblings, so it has no one value`,
+        `ERR "${quotedOf(Buffer.from(stored), 128)}" keeps siblings, so it cannot be updated or read atomically`,
       );
     if (!server.access.isOpen && way !== 'no key')
       this.#check(stored, (user) => user.mayRead(stored) || (!readingWays.has(way) && user.mayWrite(stored)));
@@ -203,7 +201,7 @@ export class StepCells implements StepOfCells {
     return this.#others === undefined ? [this.#first] : [this.#first, ...this.#others.values()];
   }
 
-  /** The changes that the store has to make. Throws `CommandError` if a client may not write one of the keys. */
+  /** The changes that the store must apply. Throws `CommandError` if a client may not write one of the keys. */
   get changes(): readonly CellChange[] {
     const changes: CellChange[] = [];
     if (readingWays.has(this.#step.way)) return changes;
@@ -217,7 +215,7 @@ export class StepCells implements StepOfCells {
     return changes;
   }
 
-  /** The keys that the step finds, with what it has done to them so far. */
+  /** A page of the key group's keys, including the operation's changes so far. */
   #keysAfter(after: Uint8Array | undefined, limit: number): ReturnType<GroupInStep['keysAfter']> {
     const held = this.#held;
     const listed = held.keysAfter?.(after, limit) ?? [];
@@ -235,12 +233,12 @@ export class StepCells implements StepOfCells {
     };
   }
 
-  /** Whether all clients may learn of a key that none of them has named. */
+  /** Whether every client of the operation may see this key in a listing. */
   #isKnownToAll(key: Uint8Array): boolean {
     return this.#step.sessions.every((session) => session.has((user) => user.mayRead(key)));
   }
 
-  /** Throws `CommandError` if a client has no such right to a key. */
+  /** Throws `CommandError` if a client lacks this permission for the key. */
   #check(key: Uint8Array, isAllowed: (user: User) => boolean): void {
     const refused = this.#step.sessions.find((session) => !session.has(isAllowed));
     if (refused === undefined) return;
@@ -255,11 +253,11 @@ function textOf(key: Uint8Array): string {
   return bytes.toString('latin1');
 }
 
-/** The refusal of keys that can't be changed in one step. */
+/** The error for keys that can't be updated atomically together. */
 export function notTogether(keys: readonly Uint8Array[]): CommandError {
   const [first, second] = [keys[0], keys.at(-1)].map((key) => quotedOf(Buffer.from(key ?? []), 128));
   return crossSlot(
-    `"${first}" and "${second}" are in no common group. Keys with one {tag} in their names are, where "groups" in ` +
+    `"${first}" and "${second}" share no key group. Keys with the same {tag} share one if "groups" in ` +
       'nodes.json has "{}"',
   );
 }

@@ -6,7 +6,7 @@ import { ask, multibulk, startRedisHarness } from '../../../test/support/redis/t
 import { openPromise } from '../../core/open-promise.ts';
 import { joinMsMax, turnMsMax } from './redis-limits.ts';
 
-test('a command that changes a key asks its owners to agree, and a plain write or a read does not', async (context) => {
+test('an atomic update uses consensus, and a plain write or a read does not', async (context) => {
   const harness = await startRedisHarness(context);
   const { node } = harness;
   node.changing = () => Promise.resolve({ kind: 'refused', code: 'NOT_READY', message: 'no change is made' });
@@ -41,7 +41,7 @@ test('a command that changes a key asks its owners to agree, and a plain write o
   assert.equal(await harness.ask('GET', 'a'), '$1\r\n1\r\n');
 });
 
-test('a change of a part, a number or the expiry keeps the content type, and a new value has none', async (context) => {
+test('updating a range, a number or the expiry keeps the content type, and a new value has none', async (context) => {
   const harness = await startRedisHarness(context);
   const { node } = harness;
   await node.put({ key: Buffer.from('key'), value: Buffer.from('1'), contentType: 'text/plain' });
@@ -62,7 +62,7 @@ test('a change of a part, a number or the expiry keeps the content type, and a n
   assert.equal(typeOf(), '');
 });
 
-test('DEL of a key that seems absent writes a tombstone, which a late write meets', async (context) => {
+test('DEL of a key that seems absent writes a tombstone, against a late write', async (context) => {
   const harness = await startRedisHarness(context);
   assert.equal(await harness.ask('DEL', 'key'), ':0\r\n');
   assert.equal(harness.node.records.get('key')?.version.tombstone, true);
@@ -83,7 +83,7 @@ test('UNLINK deletes with the version that it read as causal context', async (co
   assert.deepEqual(contexts, [dot]);
 });
 
-test('a value that is no string is WRONGTYPE, for a plain read too', async (context) => {
+test('a value that is not a string gives WRONGTYPE, on a plain read too', async (context) => {
   const harness = await startRedisHarness(context);
   const contentType = 'application/vnd.mini-dynamo.list';
   await harness.node.put({ key: Buffer.from('list'), value: Buffer.from('\x01\x01\x01a'), contentType });
@@ -109,7 +109,7 @@ test('a value that is no string is WRONGTYPE, for a plain read too', async (cont
   assert.equal(await harness.ask('GET', 'list'), '$1\r\na\r\n');
 });
 
-test('pipelined changes of one key follow together, in their order, with an answer each', async (context) => {
+test('pipelined updates of one key are batched in order, and each gets its own reply', async (context) => {
   const harness = await startRedisHarness(context);
   const { node } = harness;
   let changes = 0;
@@ -148,7 +148,7 @@ test('pipelined changes of one key follow together, in their order, with an answ
   assert.deepEqual((await client.replies(10)).join('').replaceAll('\r\n', ''), ':1+OK:2+OK:0:0:2:1:1:2');
   assert.equal(changes, 2);
 
-  // The second fits, although not together with the third.
+  // The second field fits into the value, but the third does not.
   const long = Buffer.alloc(400 * 1024);
   client.send(Buffer.concat(['a', 'b', 'c'].map((field) => multibulk('HSET', 'hash', field, long))));
   const [first, second, third] = await client.replies(3);
@@ -156,7 +156,7 @@ test('pipelined changes of one key follow together, in their order, with an answ
   assert.match(third ?? '', /^-VALUE_TOO_LARGE/);
 });
 
-test('pipelined changes that take long are several steps, and keep their order and their answers', async (context) => {
+test('slow pipelined updates are split into several batches, and keep their order and their replies', async (context) => {
   const harness = await startRedisHarness(context);
   const { node } = harness;
   let nowMs = node.wallMs;
@@ -178,7 +178,7 @@ test('pipelined changes that take long are several steps, and keep their order a
   assert.ok(changes > 5 && changes < 20, `${changes} changes`);
 });
 
-test('changes of one key by many clients are one change until it is decided, and one that has gone holds up no other', async (context) => {
+test('updates of one key by many clients share a batch until it is evaluated, and a disconnected client delays nobody', async (context) => {
   const harness = await startRedisHarness(context);
   const { node } = harness;
   const change = node.changeRecords.bind(node);
@@ -199,7 +199,7 @@ test('changes of one key by many clients are one change until it is decided, and
   for (const client of clients.slice(1, 10)) client.send(multibulk('INCR', 'n'));
   while (harness.frontend.figures.commandsProcessed < 10) await nextTurn();
   second?.close();
-  // Clients that come later share a change with more time.
+  // Clients that arrive later share the next batch, which has a later deadline.
   node.wallMs += joinMsMax + 1;
   for (const client of clients.slice(10)) client.send(multibulk('INCR', 'n'));
   while (harness.frontend.figures.commandsProcessed < clients.length) await nextTurn();
@@ -214,7 +214,7 @@ test('changes of one key by many clients are one change until it is decided, and
   assert.deepEqual(gone, [false, false]);
 });
 
-test('commands on a key and scripts of a connection never share a change', async (context) => {
+test('the single-key commands and the scripts of a connection never share a batch', async (context) => {
   const harness = await startRedisHarness(context, { groups: ['{}'] });
   const client = await harness.connect();
   client.send(multibulk('CLIENT', 'ID'));
@@ -238,7 +238,7 @@ test('commands on a key and scripts of a connection never share a change', async
   for (const key of odd) assert.equal(await harness.ask('GET', key), '$1\r\nb\r\n');
 });
 
-test('a user who has just lost a right is refused alone', async (context) => {
+test('a user who has just lost a permission is refused, and the rest of the batch succeeds', async (context) => {
   const rights = { ada: { write: ['n'] }, bob: { write: ['n'] } };
   const { access } = accessWith(rights);
   const harness = await startRedisHarness(context, { access });

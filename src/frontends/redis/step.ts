@@ -1,6 +1,7 @@
 /**
- * A step: work on the cells of keys, for one client, for several, or for none. It takes effect as a whole, and then its
- * clients, its events and its messages are told.
+ * An operation: a unit of work on the cells of some keys, such as a command, a script, a transaction or a batch of these. It runs for any
+ * number of clients, including none. Once it has taken effect, it reports to its clients, raises its keyspace events and sends its pub/sub
+ * messages.
  *
  * The work may run several times, each time on fresh cells (`step-cells.ts`), and only the last run counts.
  */
@@ -40,22 +41,22 @@ export interface WantedStep<Answer = Reply> extends Pick<
   'patienceMs' | 'options' | 'onRead' | 'onWritten'
 > {
   readonly way: StepWay;
-  /** The keys that the work is known to want. It gets the cell of the first. */
+  /** The declared keys. `work` receives the cell of the first key. */
   readonly keys: readonly Buffer[];
   readonly work: Repeated<Answer>;
-  /** Called before each run: adds clients that take part by now. */
+  /** Called before each run, to add the clients that have joined in the meantime. */
   readonly join?: (() => void) | undefined;
-  /** The lists of keys that the work has wanted so far. */
+  /** The key listings that the work has requested so far. */
   readonly listings?: ReadonlyMap<string, KeyListing>;
-  /** By default that of the running command. */
+  /** By default the span of the running command. */
   readonly span?: Span | undefined;
 }
 
 const noKey = Buffer.alloc(0);
 
 /**
- * Carries a step out. Nothing is done if all clients have gone; with none it is done in any case. Rejects with `KeyWanted`
- * if the work wants a key that its way can't have.
+ * Runs an operation. It is skipped if it has clients and all of them have disconnected. Rejects with `KeyWanted` if the work accesses a key
+ * that its access path can't provide.
  */
 export async function runStep<Answer>(
   server: ServerView,
@@ -82,7 +83,7 @@ export async function runStep<Answer>(
   return answer;
 }
 
-/** Reads a list of keys, and runs a step again that has changed nothing for lack of it. */
+/** Reads the key listing that an aborted run requested, and runs the operation again. */
 async function runWithListing<Answer>(
   server: ServerView,
   sessions: readonly Session[],
@@ -90,7 +91,7 @@ async function runWithListing<Answer>(
   { query }: ListingWanted,
 ): Promise<Answer | ErrorReply> {
   const listings = new Map(wanted.listings);
-  // The clients of a batch have one user. None may join any more, since the list would be older than its request.
+  // All clients of a batch have the same user. No client may join from here on, since the listing would be older than its request.
   const session = sessions.find(({ isGone }) => !isGone) ?? sessions[0];
   if (session === undefined || listings.size >= listingsMax) return tooManyListings;
   const listing = await listKeys(session, query).catch(replyOfThrown);
@@ -100,7 +101,7 @@ async function runWithListing<Answer>(
 }
 
 const tooManyListings = errorReply(
-  `ERR a script may list ${listingsMax} pages of keys. This one has changed nothing: let it return the cursor, and call it again`,
+  `ERR a script may list ${listingsMax} pages of keys. Nothing was changed: return the cursor from the script, and call it again`,
 );
 
 type StepDecision<Answer> = DecisionOnKeys<Answer | ErrorReply | ListingWanted>;
@@ -117,7 +118,7 @@ class Step<Answer> implements StepOfClients, WaitingClient {
   readonly span: Span | undefined;
   readonly #wanted: WantedStep<Answer>;
   readonly #work = new LongStep<StepDecision<Answer>>();
-  /** The cells and changes of the last run; none if it has failed. */
+  /** The cells and changes of the last run; empty if the run failed. */
   #cells: StepCells | undefined;
   #changes: readonly CellChange[] = [];
 
@@ -135,7 +136,7 @@ class Step<Answer> implements StepOfClients, WaitingClient {
     this.#wanted = wanted;
   }
 
-  /** The clients have gone when all of them have. */
+  /** Whether all clients have disconnected. */
   get isGone(): boolean {
     return this.sessions.length > 0 && this.sessions.every((session) => session.isGone);
   }
@@ -177,19 +178,19 @@ class Step<Answer> implements StepOfClients, WaitingClient {
     else if (outcome.kind === 'unknown') this.#tell([], outcome);
   }
 
-  /** The last run has taken effect. */
+  /** Called once the last run has taken effect. */
   onDone(outcome: Written): void {
     if (this.way === 'change' && this.#changes.length > 0) this.#tell(this.#changes, outcome);
     void this.#cells?.messages?.send();
   }
 
-  /** Tells the clients of changes that have taken effect, and raises their events. */
+  /** Records applied changes in the clients' sessions, and raises their keyspace events. */
   #tell(changes: readonly CellChange[], { acknowledged, dot = noDot }: Written): void {
     const { keyEvents, node } = this.server;
     for (const session of this.sessions) {
       session.countHolders(acknowledged);
       for (const { key, change } of session.changed === undefined ? [] : changes) {
-        // No version tells of a key that has gone from its group.
+        // A key that was deleted from its key group leaves no version.
         const isGone = change.kind === 'delete' && node.groupOf(key) !== undefined;
         session.changed?.set(keyText(keyBytes(key)), isGone ? noDot : dot);
       }
@@ -204,8 +205,8 @@ interface Written {
 }
 
 /**
- * Runs several parts of a step, one after the other. The error of one is a reply in its place, unless it is a
- * `StoppedStep`, which ends all. `afterEach` tells how to go on.
+ * Runs the parts of an operation in order. An error becomes the reply of its part, except that a `StoppedStep` aborts all parts.
+ * `afterEach` decides whether to continue, pause or stop.
  */
 export function* runInOrder<Part>(
   parts: readonly Part[],
@@ -222,7 +223,7 @@ export function* runInOrder<Part>(
     } catch (error) {
       if (error instanceof StoppedStep || error instanceof KeyWanted || error instanceof ListingWanted)
         throw error;
-      // Later parts tell what they lack, too, so that all of it can be fetched at once.
+      // Continue, so that later parts report their missing pages too and all pages can be fetched at once.
       if (error instanceof MissingPages) missing ??= error;
       reply = replyOfThrown(error);
     }

@@ -1,10 +1,13 @@
 /**
- * Converts outcomes of the store to Redis replies.
+ * Converts outcomes of the store to Redis replies. A timed-out write is never reported as failed.
  *
- * Programs decide by the first word: `UNKNOWN` (a write that may exist and may still win), `NOQUORUM` (a read
- * that too few replicas answered), `TRYAGAIN` (nothing was done, since too few nodes are there, or too few owners could
- * agree on a change), `BUSY` (nothing was done, try again later), `ERR` (the request itself is wrong), and otherwise the
- * store's own code. A timed-out write is never called failed.
+ * The first word of an error is its code:
+ * - `UNKNOWN`: the write may have been applied, or may still be.
+ * - `NOQUORUM`: too few replicas replied to a read.
+ * - `TRYAGAIN`: nothing was done, because too few nodes are available or an atomic update found no quorum.
+ * - `BUSY`: nothing was done; retry later.
+ * - `ERR`: the request itself is invalid.
+ * - Any other word is an error code of the store.
  */
 
 import { errorCodeOf, errorMessageOf, type ErrorCode } from '../../core/errors.ts';
@@ -22,7 +25,7 @@ import {
   type Reply,
 } from './reply.ts';
 
-/** Codes for which Redis clients expect another word. */
+/** Error codes of the store that are translated for Redis clients. */
 const words: Partial<Readonly<Record<ErrorCode, string>>> = {
   OVERLOADED: 'BUSY',
   QUORUM_NOT_MET: 'NOQUORUM',
@@ -42,12 +45,12 @@ type Failure =
       readonly message: string;
     };
 
-/** The text of an error with this code and message of the store. */
+/** The Redis error text for an error code and message of the store. */
 export function errorTextOf(code: ErrorCode, message: string): string {
   return `${words[code] ?? code} ${message}`;
 }
 
-/** The value, null, or an error; a value that is no string gives `WRONGTYPE`. */
+/** The value, null, or an error. A value that is not a string gives `WRONGTYPE`. */
 export function replyOfRead(outcome: ReadOutcome): Reply {
   switch (outcome.kind) {
     case 'found':
@@ -59,7 +62,7 @@ export function replyOfRead(outcome: ReadOutcome): Reply {
   }
 }
 
-/** Whether a read found a string. A value without a content type always is one, which is cheap to check. */
+/** Whether a read found a string. A value without a content type is always a string, which is cheap to check. */
 function isString(found: Extract<ReadOutcome, { readonly kind: 'found' }>): boolean {
   if (found.record !== undefined && !hasContentType(found.record)) return true;
   return kindOf(found.version) === 'string';
@@ -69,12 +72,13 @@ export function replyOfWrite(outcome: WriteOutcome): Reply {
   return outcome.kind === 'stored' ? okReply : replyOfFailure(outcome, 'plain write');
 }
 
-/** Some clients in cluster mode send a request that is answered `TRYAGAIN` again by themselves. */
+/** Codes that an atomic update reports as `TRYAGAIN`, which some cluster-mode clients retry automatically. */
 const mendedByRetry: ReadonlySet<ErrorCode> = new Set(['QUORUM_NOT_MET', 'NOT_READY']);
 
 /** The error for work that was refused, or whose outcome is unknown. */
 export function replyOfFailure(outcome: Failure, way: Way): ErrorReply {
-  if (outcome.kind === 'repeated') throw new Error('no Redis request names earlier attempts');
+  if (outcome.kind === 'repeated')
+    throw new Error('unexpected outcome "repeated": Redis requests carry no retry ids');
   const { kind, code, message } = outcome;
   if (kind === 'unknown') return errorReply(`UNKNOWN outcome unknown: ${message}`);
   return errorReply(
@@ -82,7 +86,7 @@ export function replyOfFailure(outcome: Failure, way: Way): ErrorReply {
   );
 }
 
-/** Whether nothing was done, and the same request may succeed later. */
+/** Whether the error means that nothing was done, and that a retry may succeed. */
 export function isTemporary({ text }: ErrorReply): boolean {
   return /^(?:TRYAGAIN|BUSY|NOQUORUM) /.test(text);
 }
@@ -93,7 +97,7 @@ export function replyOfThrown(error: unknown): ErrorReply {
   return errorReply(errorTextOf(errorCodeOf(error), errorMessageOf(error)));
 }
 
-/** The reply for an error that a write threw: the node was asked, so the extent of the write is unknown. */
+/** The reply for an error that a write threw. The write had already reached the node, so its outcome is unknown. */
 export function replyOfThrownWrite(error: unknown): Reply {
   return errorReply(`UNKNOWN outcome unknown: ${errorMessageOf(error)}`);
 }

@@ -20,7 +20,7 @@ function answerTo(request: string): string {
   }
 }
 
-test('the line tells how many words each subcommand takes, and answers HELP', () => {
+test('the syntax determines the arity of each subcommand, and the reply to HELP', () => {
   for (const request of ['open', 'LOCK a', 'lock a now', 'knock 3', 'knock soft open a b', 'hidden a b c'])
     assert.equal(answerTo(`door ${request}`), 'OK', request);
   for (const request of ['open a', 'lock', 'knock', 'help me']) {

@@ -1,6 +1,6 @@
 /**
- * Commands with subcommands, such as `CLIENT` and `XGROUP`. Their line tells how many words each subcommand takes, and
- * answers `HELP`.
+ * Commands with subcommands, such as `CLIENT` and `XGROUP`. The command's syntax string determines the arity of each subcommand, and is the
+ * reply to `HELP`.
  */
 
 import { optionOf, quotedOf, wrongArguments, type Words } from './command-words.ts';
@@ -8,19 +8,19 @@ import type { Command, CommandHandler, KeyHandler } from './command.ts';
 import { arityOfCall, defineCommand, type Traits } from './define-command.ts';
 import { arrayReply, CommandError, simpleReply, type Reply } from './reply.ts';
 
-/** The bodies of subcommands, by their names in lower case. One that the line leaves out takes any number of words. */
+/** The handlers of subcommands, by lower-case name. A subcommand that is not in the syntax string takes any number of arguments. */
 export type Subcommands<Context, Result> = Readonly<
   Record<string, (context: Context, words: Words) => Result>
 >;
 
-/** The body of a command with subcommands. */
+/** The handler of a command with subcommands. */
 export interface SubcommandsBody<Context, Result> {
   (context: Context, words: Words): Result | Reply;
-  /** For `Command.checkSubcommand`. Redis refuses these calls as they arrive, so they abort a transaction. */
+  /** For `Command.checkSubcommand`. Redis refuses invalid subcommands on arrival, so they abort a transaction. */
   readonly check: (words: Words) => void;
 }
 
-/** The body of a command that runs one of its subcommands. `call` is its line. */
+/** Builds a handler that dispatches to a subcommand. `call` is the command's syntax string. */
 export function bySubcommand<Context, Result>(
   call: string,
   subcommands: Subcommands<Context, Result>,
@@ -47,7 +47,7 @@ export function bySubcommand<Context, Result>(
   return Object.assign(run, { check });
 }
 
-/** A command whose subcommands are about the connection or the node. */
+/** Defines a command whose subcommands act on the connection or the node. */
 export function defineSubcommands(
   call: string,
   traits: Traits,
@@ -70,7 +70,7 @@ export function defineSubcommandsOnKey(
   return defineCommand(call, traits, summary, { keys, onKey, checkSubcommand: onKey.check });
 }
 
-/** The least and most words of each subcommand. Only one optional word at the end makes a most besides the least. */
+/** The minimum and maximum word count of each subcommand. Optional arguments lift the maximum, except for a single optional last word. */
 function countsOf(call: string): ReadonlyMap<string, { readonly least: number; readonly most: number }> {
   const counts = new Map([['help', { least: 2, most: 2 }]]);
   for (const choice of choicesOf(call.replace(/^\S+ (?:\[(.*)\]$)?/, '$1'))) {
@@ -84,7 +84,7 @@ function countsOf(call: string): ReadonlyMap<string, { readonly least: number; r
   return counts;
 }
 
-/** Splits a syntax at its bars. One within brackets belongs to an argument. */
+/** Splits a syntax string at each top-level `|`. A `|` within brackets belongs to an argument. */
 function choicesOf(syntax: string): readonly string[] {
   const depthOf = (text: string): number => text.split(/[[<]/).length - text.split(/[\]>]/).length;
   return syntax
@@ -96,7 +96,7 @@ function unknownSubcommand(words: Words): CommandError {
   return subcommandError('unknown subcommand', words);
 }
 
-/** The error of Redis for a subcommand with words that it can't use. */
+/** The error of Redis for a subcommand with invalid arguments. */
 export function wrongSubcommand(words: Words): CommandError {
   return subcommandError('unknown subcommand or wrong number of arguments for', words);
 }

@@ -4,8 +4,8 @@ import path from 'node:path';
 import { test } from 'node:test';
 
 /**
- * A reader who follows a command opens so many files of the frontends, and goes so often from one to another. `node
- * --expose-internals test/support/redis/followed-requests.ts INCR` prints the way.
+ * Limits on the code path of a command: how many frontend files it runs through, and how often it moves between files. `node
+ * --expose-internals test/support/redis/followed-requests.ts INCR` prints the path.
  */
 const most = {
   GET: { files: 18, steps: 40 },
@@ -13,7 +13,7 @@ const most = {
   EVAL: { files: 32, steps: 100 },
 };
 
-test('a command has a short way through the frontends', () => {
+test('a command has a short code path through the frontends', () => {
   const follower = path.join(import.meta.dirname, '../../../test/support/redis/followed-requests.ts');
   const { stdout, stderr } = spawnSync(process.execPath, ['--expose-internals', '--no-warnings', follower], {
     encoding: 'utf8',

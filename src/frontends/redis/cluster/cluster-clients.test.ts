@@ -1,4 +1,4 @@
-/** Clients in cluster mode and plain ones of the same library and machine, at the nodes of a simulated cluster. */
+/** Cluster-mode clients and plain clients with the same library and host, on a simulated cluster. */
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -29,7 +29,7 @@ async function countAt(clients: readonly SimulatedRedisClient[]): Promise<number
   return counts.map(Number);
 }
 
-/** Several connections have heard of each key once. */
+/** Asserts that the connections together received each key exactly once. */
 function assertOnce(heard: readonly (readonly unknown[])[]): void {
   const all = heard.flat();
   assert.equal(all.length, keys.length);
@@ -38,7 +38,7 @@ function assertOnce(heard: readonly (readonly unknown[])[]): void {
 
 const sumOf = (counts: readonly number[]): number => counts.reduce((sum, count) => sum + count, 0);
 
-test('each node tells a client in cluster mode of its share, and a plain one beside it of all keys', () =>
+test('each node reports its share of the keys to a cluster-mode client, and all keys to a plain client on the same host', () =>
   playOnStage({}, async (stage) => {
     const connect = connector(stage);
     const before = connect(1);
@@ -55,10 +55,10 @@ test('each node tells a client in cluster mode of its share, and a plain one bes
     const shares = nodes.map(connect);
     assert.equal(sumOf(await countAt(shares)), 30);
     assert.ok((await countAt(shares)).every((count) => count > 0));
-    // Further connections here are of others.
+    // Further connections count as plain clients.
     assert.deepEqual(await countAt([before, connect(1), connect(3)]), [30, 30, 30]);
 
-    // While a node is away its share is that of the others, also once it is back, until the client knows.
+    // The other nodes take over the share of a node that is down, and keep it until the client learns that the node is back.
     stage.machine(3).crash({ kind: 'killed', unsynced: 'lose' });
     await stage.world.sleep(3 * second);
     const [first, other] = shares;
@@ -73,7 +73,7 @@ test('each node tells a client in cluster mode of its share, and a plain one bes
     assert.equal(sumOf(await countAt([first, other, back])), 30);
   }));
 
-test('several clients in cluster mode of one program each hear of a key once, from their first request on', () =>
+test('several cluster-mode clients of one program each see every key once, from their first request on', () =>
   playOnStage({}, async (stage) => {
     const connect = connector(stage);
     const [plain = connect(1)] = nodes.map(connect);
@@ -88,7 +88,7 @@ test('several clients in cluster mode of one program each hear of a key once, fr
     assert.deepEqual(await countAt([plain, connect(2)]), [30, 30]);
   }));
 
-test('a keyspace notification comes once, whether a client listens at one node or at each', () =>
+test('a keyspace notification arrives once, whether a client subscribes at one node or at every node', () =>
   playOnStage({}, async (stage) => {
     const connect = connector(stage);
     /** Subscribes, and returns the list in which the names of changed keys arrive. */
@@ -120,7 +120,7 @@ test('a keyspace notification comes once, whether a client listens at one node o
     assertOnce(shares);
     assert.ok(shares.every(({ length }) => length > 0));
 
-    // The others take over from a node that ends, and give back once the client listens there again.
+    // The other nodes take over the share of a crashed node, and return it once the client subscribes there again.
     for (const heard of shares) heard.length = 0;
     stage.machine(3).crash({ kind: 'killed', unsynced: 'lose' });
     await stage.world.sleep(3 * second);
@@ -137,7 +137,7 @@ test('a keyspace notification comes once, whether a client listens at one node o
     assert.ok(again.length > 0);
   }));
 
-test('each of several clients in cluster mode adds up its subscribers, and a plain one is told of all', () =>
+test('the subscriber counts of all nodes add up for each cluster-mode client, and a plain client gets the total', () =>
   playOnStage({}, async (stage) => {
     const connect = connector(stage);
     for (const node of [1, 3]) await connect(node).ask('SUBSCRIBE news');

@@ -1,18 +1,18 @@
 /**
- * Tells clients in cluster mode from others. To such a client each node has a share of the slots: it asks
- * every node for lists and counts, and adds up. So a node answers such a client for the share that the client
- * was told, and all other clients for the whole cluster.
+ * Detects cluster-mode clients. Such a client believes that each node owns a share of the slots, so it queries every node for lists and
+ * counts, and adds up the replies. A node therefore replies to it only for the share that the client was given, and to all other clients
+ * for the whole cluster.
  *
- * A connection does not declare its mode. But a client in cluster mode asks some node which nodes there are,
- * perhaps on a connection that it closes at once, and sends each key to the node named in the answer. All
- * nodes hear which client has asked, by its address and library. A connection of such a client is in cluster
- * mode if it
+ * A connection does not declare its mode. But a cluster-mode client asks some node for the topology, perhaps on a connection that it closes
+ * at once, and then routes each key by that topology. All nodes are notified which client has asked, identified by host and library. A
+ * connection of such a client counts as cluster-mode if it
  *
- * - has asked itself,
- * - has sent several keys, and none to the wrong node,
- * - or names its library, and is the first one at this node that needs to know, or has come soon after a
- *   client has asked: a program may have several such clients. A further connection may well be a plain
- *   client on the same machine, and so may any that names no library, such as `redis-cli`.
+ * - has asked for the topology itself,
+ * - or has sent several keys, and none to the wrong node,
+ * - or names its library, and either is the client's first connection at this node to need a share, or was opened soon after a
+ *   topology request (a program may have several cluster-mode clients).
+ *
+ * Any other connection may well be a plain client on the same host, such as `redis-cli`, which names no library.
  */
 
 import type { NodeApi } from '../../../replica/node-api.ts';
@@ -22,10 +22,10 @@ import { slotOf, slotRanges, type ClusterMember } from './cluster-slots.ts';
 /** Whether a slot belongs to the share of this node. */
 export type Share = (slot: number) => boolean;
 
-/** The evidence by which a connection is judged. */
+/** The evidence about a connection's mode. */
 interface Seen {
   hasAsked: boolean;
-  /** The connection has got a share. */
+  /** The connection has been given a share. */
   isIn: boolean;
   /** The slots of its first keys. */
   readonly slots: number[];
@@ -34,13 +34,13 @@ interface Seen {
 /** A message between nodes about a client. */
 type News =
   /**
-   * The client was told that these nodes are up; the list is empty if the client has gone. It may be about to
-   * open `opens` connections to each node.
+   * The client was told that these nodes are up; the list is empty if the client has disconnected. The client may be about to open `opens`
+   * connections to each node.
    */
   | { readonly client: string; readonly up: readonly string[]; readonly opens?: number }
   /** Asks whether the client still has a connection to any node. */
   | { readonly client: string; readonly up?: undefined }
-  /** Asks whether the client puts the same question to another node. */
+  /** Asks whether the client is sending the same query to another node. */
   | Question;
 
 interface Question {
@@ -49,22 +49,22 @@ interface Question {
   readonly node: string;
 }
 
-/** So many keys of a plain client rarely all belong to its node. */
+/** The number of keys to sample. It is rare that this many keys of a plain client all belong to the node that it uses. */
 const keysSeen = 4;
-/** Lists of nodes kept for a client, which may have got several while nodes came and went. */
+/** The number of topologies kept per client, which may have received several while nodes went down and came back. */
 const listsKept = 8;
 const clientsKept = 1_000;
-/** A client that closes its last connection may open others soon, and later if it has only asked so far. */
+/** Grace periods after a client's last connection closes. A client that has only asked for the topology may take longer to reconnect. */
 const graceMs = { usual: 500, asked: 10_000 } as const;
-/** Lettuce has a connection of its own for some commands, such as `SCAN`; others one for each node. */
+/** Connections per node, by library; 1 by default. Lettuce has a separate connection for some commands, such as `SCAN`. */
 const connectionsAtNode: Readonly<Record<string, number>> = { Lettuce: 2 };
-/** A client in cluster mode asks all nodes the same question within this time. */
+/** A cluster-mode client sends the same query to all nodes within this time. */
 const sameQuestionMs = 50;
 const channel = Buffer.from('cluster-clients');
 
 /** The session of a connection. */
 export interface Connection {
-  /** In wall milliseconds. */
+  /** In wall-clock milliseconds. */
   readonly connectedAtMs: number;
   readonly clientName: string;
   readonly libraryName: string;
@@ -80,7 +80,7 @@ interface Server {
   readonly wallNow: () => number;
 }
 
-/** A connection that a client in cluster mode is about to open here. */
+/** A connection that a cluster-mode client is expected to open to this node. */
 interface Expected {
   readonly client: string;
   readonly sinceMs: number;
@@ -88,10 +88,10 @@ interface Expected {
 
 export class ClusterClients {
   readonly #server: Server;
-  /** The lists of nodes that clients have got, by their names; the latest last. */
+  /** The topologies (lists of live nodes) that each client has received, by client name; the latest is last. */
   readonly #told = new Map<string, readonly (readonly string[])[]>();
   readonly #seen = new WeakMap<Connection, Seen>();
-  /** The questions that clients have asked here a moment ago. */
+  /** The queries that clients have just sent to this node. */
   readonly #questions = new Set<Question>();
   readonly #expected = new Set<Expected>();
 
@@ -102,7 +102,7 @@ export class ClusterClients {
     });
   }
 
-  /** A client is about to be told that these nodes are up. Resolves once the others know. */
+  /** Announces that a client is about to receive this list of live nodes. Resolves once the other nodes know. */
   async tell(session: Connection, up: readonly ClusterMember[]): Promise<void> {
     const seen = this.#seenOf(session);
     const opens = seen.hasAsked || seen.isIn ? 0 : (connectionsAtNode[session.libraryName] ?? 1);
@@ -110,15 +110,14 @@ export class ClusterClients {
     await this.#publish({ client: session.clientName, up: up.map(nameOf), opens });
   }
 
-  /** Notes a key of a connection; returns whether further keys are wanted. */
+  /** Samples a key of a connection; returns whether more keys are needed. */
   noteKey(session: Connection, key: Uint8Array): boolean {
     return this.#seenOf(session).slots.push(slotOf(key)) < keysSeen;
   }
 
   /**
-   * Whether a connection that asks for `INFO` may be about to go into cluster mode. redis-py up to 5.0.7 does
-   * so only if `INFO` reports a cluster, and has sent no other command yet. A lone node is no cluster, as
-   * with Redis.
+   * Whether a connection that sends `INFO` may be about to enter cluster mode. redis-py up to 5.0.7 sends `INFO` before any other command,
+   * and continues only if `INFO` reports a cluster. As in Redis, a single node is not a cluster.
    */
   asksFirst(session: Connection): boolean {
     const { libraryName, name } = session;
@@ -126,12 +125,12 @@ export class ClusterClients {
     return /^(?:redis-py)?$/.test(libraryName) && name === '' && this.#seenOf(session).slots.length === 0;
   }
 
-  /** Whether the client of a connection has asked which nodes there are. */
+  /** Whether the connection's client has asked for the topology. */
   knows({ clientName }: Connection): boolean {
     return this.#told.has(clientName);
   }
 
-  /** The share for which this node answers a connection; undefined for a plain client, which gets everything. */
+  /** The share of slots that this node reports to a connection; undefined for a plain client, which gets everything. */
   shareOf(session: Connection): Share | undefined {
     const told = this.#told.get(session.clientName);
     const up = told?.at(-1);
@@ -158,8 +157,8 @@ export class ClusterClients {
   }
 
   /**
-   * Whether a client is asking every node this question now, to add up the answers. A share can't tell this
-   * where many clients of one library and machine send no keys and only count their subscribers.
+   * Whether the client is sending this query to every node now, to add up the replies. `shareOf` can't detect this if many clients with the
+   * same library and host send no keys and only count subscribers.
    */
   async isAskingAll(session: Connection, question: string): Promise<boolean> {
     if (!this.knows(session)) return false;

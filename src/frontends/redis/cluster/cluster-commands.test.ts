@@ -7,11 +7,11 @@ const members = [
   { ids: ['n2'], host: '0.0.0.0', port: 9_002 },
 ];
 
-test('a client is told the hosts by which it reaches the nodes', async (context) => {
+test('a client is given the hosts by which it can reach the nodes', async (context) => {
   for (const { machineHost, hosts } of [
     { machineHost: undefined, hosts: ['n1:9001', '127.0.0.1:9002'] },
     { machineHost: '172.18.0.1', hosts: ['n1:9001', '127.0.0.1:9002'] },
-    // The client comes from there, so it is on the machine around the container.
+    // The client connects from this address, so it runs on the container's host.
     { machineHost: '127.0.0.1', hosts: ['127.0.0.1:9001', '127.0.0.1:9002'] },
   ]) {
     const harness = await startRedisHarness(context, { members, machineHost });
@@ -20,7 +20,7 @@ test('a client is told the hosts by which it reaches the nodes', async (context)
   }
 });
 
-test('a node without a quorum tells clients to send their commands, which it refuses', async (context) => {
+test('a node without a quorum reports state ok, so that clients send commands and get errors', async (context) => {
   const harness = await startRedisHarness(context, { members });
   harness.node.readyNow = { ready: false, read: false, write: false, message: 'down: n2' };
   assert.match(await harness.ask('CLUSTER', 'INFO'), /cluster_state:ok\r\n/);

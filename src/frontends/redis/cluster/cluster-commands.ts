@@ -1,6 +1,6 @@
 /**
- * `CLUSTER` and the other commands that clients in cluster mode send. To them the nodes are masters without
- * replicas that share the slots: so they spread their load, and go to the other nodes when one ends.
+ * `CLUSTER` and the other commands that cluster-mode clients send. The nodes are presented as masters without replicas that share the
+ * slots. So clients spread their load, and switch to the other nodes when a node fails.
  */
 
 import { readsAsDeleted } from '../../../core/record/record.ts';
@@ -29,8 +29,8 @@ const syntax =
   'SLOTS | SHARDS | NODES | INFO | MYID | KEYSLOT key | COUNTKEYSINSLOT slot | GETKEYSINSLOT slot count | REPLICAS node-id';
 
 /**
- * These clients go into cluster mode by themselves wherever `CLUSTER` answers. StackExchange.Redis then
- * refuses commands on several keys, and RedisInsight shows each key once for every node.
+ * These clients enter cluster mode automatically if `CLUSTER` succeeds. StackExchange.Redis then refuses multi-key commands, and
+ * RedisInsight shows each key once per node.
  */
 const unaskedClients = { libraries: /^SE\.Redis/, names: /^redisinsight-/ };
 
@@ -38,17 +38,17 @@ export const clusterCommands: readonly Command[] = [
   defineCommand(
     `cluster ${syntax}`,
     'cluster loading stale 3.0.0 needs:user',
-    'The nodes that are up, for clients in cluster mode. Any node takes any key.',
+    'Describes the live nodes to cluster-mode clients. Any node serves any key.',
     { checkSubcommand: (words) => subcommands.check(words), run: cluster },
   ),
   defineCommand(
     'asking',
     'cluster fast loading stale 3.0.0 @connection needs:user',
-    'Changes nothing: every node takes every key.',
+    'Has no effect: any node serves any key.',
     { needsConnection: true, run: () => okReply },
   ),
-  readingAt('readonly', 'Reads are answered by the nearest region, as they are at first.', false),
-  readingAt('readwrite', 'From now on reads go to the region that decides on their keys, too.', true),
+  readingAt('readonly', 'Serves reads from the local region, which is the default.', false),
+  readingAt('readwrite', 'Sends reads to the home region of their keys, like writes.', true),
 ];
 
 function readingAt(name: string, summary: string, readsHome: boolean): Command {
@@ -80,7 +80,7 @@ const subcommands = bySubcommand<Session, Reply | Promise<Reply>>(`cluster ${syn
   slaves: replicas,
 });
 
-/** The view for a client in cluster mode, once the nodes know which of them it is told of. */
+/** The topology for a cluster-mode client. Resolves once all nodes know which topology the client gets. */
 async function toldView(session: Session): Promise<ClusterView> {
   const up = new ClusterView(session).nodes.filter(({ isUp }) => isUp);
   await session.server.clusterClients.tell(session, up);
@@ -143,8 +143,7 @@ function nodeLine({ id, host, port, isMyself, isUp, slots }: NodeView): string {
 function clusterInfo(session: Session): string {
   const { nodes } = new ClusterView(session);
   const fields = {
-    // `ok` even without a quorum: told `fail`, ioredis queues its commands and reconnects for ever. This node
-    // refuses the commands instead.
+    // `ok` even without a quorum: on `fail`, ioredis queues its commands and reconnects forever. This node refuses the commands instead.
     cluster_state: 'ok',
     cluster_slots_assigned: slotCount,
     cluster_slots_ok: slotCount,
@@ -184,7 +183,9 @@ async function listKeysInSlot(session: Session, [, , word, countWord]: Words): P
 async function keysInSlot(session: Session, slot: number): Promise<readonly Uint8Array[]> {
   const { redisKeysCountedMax } = clientLimits;
   if (session.node.storage().keys > redisKeysCountedMax) {
-    throw new CommandError(`ERR only up to ${redisKeysCountedMax} keys are looked through for a slot`);
+    throw new CommandError(
+      `ERR cannot search by slot: this node holds more than ${redisKeysCountedMax} keys`,
+    );
   }
   const keys: Uint8Array[] = [];
   for await (const entries of pagesOf(session)) {

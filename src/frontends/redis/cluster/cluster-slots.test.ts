@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { slotCount, slotOf, slotRanges } from './cluster-slots.ts';
 
-test('the slots of a key are those of a Redis Cluster', () => {
+test('keys hash to the same slots as in Redis Cluster', () => {
   const slots = {
     123456789: 12_739,
     foo: 12_182,
@@ -15,7 +15,7 @@ test('the slots of a key are those of a Redis Cluster', () => {
   for (const [key, slot] of Object.entries(slots)) assert.equal(slotOf(Buffer.from(key)), slot, key);
 });
 
-test('every slot belongs to one node that is up, and nodes keep their own when others end', () => {
+test('every slot belongs to one live node, and a node keeps its slots when other nodes fail', () => {
   const nodes = Array.from({ length: 7 }, (_, index) => index);
   const all = slotRanges(nodes, () => true);
   for (let down = 0; down < 2 ** nodes.length - 1; down++) {

@@ -1,8 +1,8 @@
 /**
- * The slots of a Redis Cluster, by which its clients choose a node for a key.
+ * The hash slots of Redis Cluster, by which cluster-mode clients choose a node for a key.
  *
- * Here any node takes any key, so slots only spread the load. Each node has a share of its own; the share of
- * a node that is down is divided among the others, whose own shares stay as they are.
+ * Here any node serves any key, so slots only spread the load. Each node has a fixed share of the slots. The share of a node that is down
+ * is divided among the live nodes, which also keep their own shares.
  */
 
 export const slotCount = 16_384;
@@ -21,7 +21,7 @@ export interface SlotRange<Node> {
   readonly node: Node;
 }
 
-/** The slots of the nodes that are up, in order; none if no node is. */
+/** The slot ranges of the live nodes, in order; empty if no node is up. */
 export function slotRanges<Node>(
   nodes: readonly Node[],
   isUp: (node: Node) => boolean,
@@ -48,7 +48,7 @@ function divided<Node>(
     .filter((range) => range.from <= range.to);
 }
 
-/** The slot of a key: a checksum of it, or of the part in its first braces (`{user}:name`). */
+/** The slot of a key: the checksum of the key, or of its hash tag (`{user}:name`). */
 export function slotOf(key: Uint8Array): number {
   const open = key.indexOf(0x7b);
   const close = open < 0 ? -1 : key.indexOf(0x7d, open + 1);

@@ -15,9 +15,9 @@ export function reachable(
   member: ClusterMember,
   { server, address, localAddress }: ClientRoute,
 ): ClusterMember {
-  // On the machine around a container the names of other containers mean nothing, and their ports are published.
+  // On a container's host, the names of other containers don't resolve, but their ports are published.
   if (hostOf(address) === server.machineHost) return { ...member, host: '127.0.0.1' };
-  // A node on all interfaces is reached where the client has reached it.
+  // A node that listens on all interfaces gets the address to which the client has connected.
   return /^(?:|0\.0\.0\.0|::)$/.test(member.host) ? { ...member, host: hostOf(localAddress) } : member;
 }
 

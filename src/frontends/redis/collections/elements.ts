@@ -1,4 +1,4 @@
-/** Fields, members and items: from the words of a command to the text that collections hold, and to replies. */
+/** Converts the elements of collections (fields, members and list items) from command arguments, and to size-limited replies. */
 
 import { clientLimits } from '../../client-limits.ts';
 import type { BinaryText } from '../../values/text-codec.ts';
@@ -8,22 +8,22 @@ import { sizeText } from '../../../core/size-text.ts';
 
 const { clientOutputBytesMax: bytesMax } = clientLimits;
 
-/** A word as a collection holds it. */
+/** An argument as the binary text that collections store. */
 export function textOf(word: Buffer | undefined): BinaryText {
   return word?.toString('latin1') ?? '';
 }
 
-/** A field, value, member or item, or null where there is none. */
+/** The reply for a field, value, member or item; null if it is missing. */
 export function elementReply(element: BinaryText | undefined): Reply {
   return element === undefined ? nullReply : { kind: 'text', text: element, encoding: 'latin1' };
 }
 
-/** An array in which the same element may come any number of times. Throws `CommandError` if it grows too long. */
+/** An array reply with one item per element, duplicates included. Throws `CommandError` if the reply grows too large. */
 export function arrayOf<Element>(elements: Iterable<Element>, replyOf: (element: Element) => Reply): Reply {
   return arrayReply(bounded(elements, (element) => [replyOf(element)]).flat());
 }
 
-/** `arrayOf` for names beside their values or scores. */
+/** `arrayOf` for pairs of a name and its value or score. */
 export function pairsOf<Element>(
   elements: Iterable<Element>,
   pairOf: (element: Element) => readonly [Reply, Reply],
@@ -39,24 +39,21 @@ export function boundedPairs<Element>(
   return bounded(elements, pairOf);
 }
 
-/** The elements that a command takes out of a collection. Throws `CommandError` if they grow too long for its reply. */
+/** Collects the elements that a command pops from a collection. Throws `CommandError` if they are too large for the reply. */
 export function takenOf(elements: Iterable<BinaryText>): BinaryText[] {
   return bounded(elements, (element) => [{ kind: 'text', text: element }] as const).map(([{ text }]) => text);
 }
 
-/** Refuses a count of elements whose reply would be too long even if each were empty. */
+/** Refuses an element count whose reply would be too large even if every element were empty. */
 export function checkReplyCount(count: number): void {
   if (count * argumentOverheadBytes > bytesMax) throw tooMuch();
 }
 
 function tooMuch(): CommandError {
-  return new CommandError(`ERR the reply has more than ${sizeText(bytesMax)}; ask for less at once`);
+  return new CommandError(`ERR the reply exceeds ${sizeText(bytesMax)}; request fewer elements at once`);
 }
 
-/**
- * Converts elements to replies until they are more than a client may queue. A single element is always
- * allowed.
- */
+/** Converts elements to replies. Throws `CommandError` beyond the client's output limit, but always allows a single element. */
 function bounded<Element, Replies extends readonly Reply[]>(
   elements: Iterable<Element>,
   repliesOf: (element: Element) => Replies,

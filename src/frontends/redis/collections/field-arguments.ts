@@ -22,7 +22,7 @@ export interface FieldArguments {
   readonly options: ReadonlyMap<string, Buffer | undefined>;
 }
 
-/** Throws `CommandError`. As in Redis 8.4, options may stand before or after the fields. */
+/** Throws `CommandError`. As in Redis 8.4, options may come before or after the fields. */
 export function fieldArgumentsOf(
   words: Words,
   { from = 2, choices = [], hasValues = false }: FieldSyntax = {},

@@ -1,4 +1,4 @@
-/** Fields that expire, on simulated clusters. */
+/** Hash field expiry, on simulated clusters. */
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -15,7 +15,7 @@ function fields(prefix: string, count: number): string {
 }
 
 for (const nodes of [3, 9]) {
-  test(`short and long hashes, also in groups, lose their fields in time and end with the last one, on ${nodes} nodes`, () =>
+  test(`fields of small and large hashes, also in key groups, expire on time, and the key expires with its last field, on ${nodes} nodes`, () =>
     playOnStage({ nodes, groups: ['{}'] }, async (stage) => {
       const ask = askerOn(stage);
       const sizes = Object.entries({ short: 2, long: 400, '{g}short': 2, '{g}long': 400 });
@@ -60,7 +60,7 @@ test('a field lasts its TTL for atomic updates, also through a node whose clock 
     },
   ));
 
-test('a client that caches a hash is told when one of its fields expires', () =>
+test('a client that caches a hash is notified when one of its fields expires', () =>
   playOnStage({}, async (stage) => {
     const reader = new SimulatedRedis(stage.world).connect(stage.machine(1));
     assert.ok(reader !== undefined);

@@ -25,7 +25,7 @@ const action = fc.record({
   ms: fc.integer({ min: 1, max: 40 }),
 });
 
-/** A hash as a map that is cleaned at once. */
+/** A model of a hash: a map that removes expired fields at once. */
 class Model {
   fields = new Map<string, { readonly value: number; readonly atMs: number }>();
   keyAtMs = 0;
@@ -65,7 +65,7 @@ class Model {
     if (this.fields.size === 0) this.keyAtMs = 0;
   }
 
-  /** When the key has gone. */
+  /** When the key expires. */
   get endMs(): number {
     const last = Math.max(...Array.from(this.fields.values(), ({ atMs }) => atMs || Infinity));
     return Math.min(last, this.keyAtMs || Infinity);
@@ -108,7 +108,7 @@ for (const [form, treesFromBytes] of [
   });
 }
 
-test('each write of a long hash removes a bounded number of expired fields, until none is left', () => {
+test('each write to a large hash removes a bounded number of expired fields, until none is left', () => {
   const keys = new CommandKeys(commands, 100);
   keys.play([
     [`hsetex k PX 10 FIELDS 60 ${names.map((name) => `${name} x`).join(' ')}`, 1],
@@ -122,7 +122,7 @@ test('each write of a long hash removes a bounded number of expired fields, unti
   assert.deepEqual(stored, [[45, 44, 44], [29, 28, 28], [13, 12, 12], [1]]);
 });
 
-test('a hash without expiries has the format of earlier releases again', () => {
+test('a hash without field expiries returns to the format of earlier releases', () => {
   const keys = new CommandKeys(commands);
   keys.play([['hset k a 1', 1]]);
   const before = keys.held('k');
@@ -132,7 +132,7 @@ test('a hash without expiries has the format of earlier releases again', () => {
   assert.deepEqual(keys.held('k'), before);
 });
 
-test('any bytes in the format with expiries are a hash or none, and never an error', () => {
+test('decoding arbitrary bytes in the format with expiries gives a hash or undefined, and never throws', () => {
   const contentType = 'application/vnd.mini-dynamo.hash';
   const property = fc.property(
     fc.array(fc.constantFrom(0, 1, 1, 2, 0x61, 0x80, 0xff), { maxLength: 14 }),
@@ -144,7 +144,7 @@ test('any bytes in the format with expiries are a hash or none, and never an err
   fc.assert(property, { seed: 1, numRuns: 3_000 });
 });
 
-/** The dumps of a hash with `a` and `b` expiring, and `c` lasting. */
+/** Dumps of a hash in which `a` and `b` have an expiry, and `c` has none. */
 const dumps = {
   'Redis 8.8': '1801d8c32cbb03000003010161c001000163c00380000186a10162c0020e004180fed6ad3a13a5',
   'Valkey 9.1':

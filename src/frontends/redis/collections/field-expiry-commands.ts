@@ -1,6 +1,6 @@
 /**
- * The expiry of hash fields: `HEXPIRE` and its relatives of Redis 7.4, `HGETEX` and `HSETEX`. Like that of a key, it is set
- * and judged by the clocks of a majority (core/time-bounds.ts).
+ * Hash field expiry: the `HEXPIRE` family of Redis 7.4, `HGETEX` and `HSETEX`. Like the expiry of a key, it is set and checked against the
+ * clocks of a majority (core/time-bounds.ts).
  */
 
 import { hasPassed, remainingTtlMs, type TimeBounds } from '../../../core/time-bounds.ts';
@@ -18,7 +18,7 @@ import { fieldsFor } from './hash-commands.ts';
 
 /** The replies for one field. */
 const replies = { missing: -2, noExpiry: -1, unmet: 0, set: 1, deleted: 2 } as const;
-/** The expiry that a command gives: wall milliseconds, or a time that has passed and so deletes the field. */
+/** The expiry that a command sets: wall-clock milliseconds, or `passed` for a time in the past, which deletes the field. */
 type NewExpiry = number | 'passed';
 
 const fieldList = 'FIELDS numfields field [field ...]';
@@ -26,32 +26,32 @@ const expiryOptions = ['ex', 'px', 'exat', 'pxat'];
 const expirySyntax = 'EX seconds | PX milliseconds | EXAT unix-time-seconds | PXAT unix-time-milliseconds';
 
 export const fieldExpiryCommands: readonly Command[] = [
-  expireCommand('hexpire key seconds', 'ex', 'after some seconds'),
-  expireCommand('hpexpire key milliseconds', 'px', 'after some milliseconds'),
-  expireCommand('hexpireat key unix-time-seconds', 'exat', 'at a time'),
-  expireCommand('hpexpireat key unix-time-milliseconds', 'pxat', 'at a time'),
+  expireCommand('hexpire key seconds', 'ex', 'in seconds from now'),
+  expireCommand('hpexpire key milliseconds', 'px', 'in milliseconds from now'),
+  expireCommand('hexpireat key unix-time-seconds', 'exat', 'as a Unix time in seconds'),
+  expireCommand('hpexpireat key unix-time-milliseconds', 'pxat', 'as a Unix time in milliseconds'),
   defineCommand(`hpersist key ${fieldList}`, 'hash write fast 7.4.0', 'Removes the expiry of fields.', {
     isRepeatable: () => true,
     onKey: persist,
   }),
-  expiryQuery('httl', 'Seconds until fields expire', (atMs, time) =>
+  expiryQuery('httl', 'Returns the TTL of fields in seconds', (atMs, time) =>
     Math.ceil(remainingTtlMs(atMs, time) / 1_000),
   ),
-  expiryQuery('hpttl', 'Milliseconds until fields expire', remainingTtlMs),
-  expiryQuery('hexpiretime', 'The Unix time in seconds at which fields expire', (atMs) =>
+  expiryQuery('hpttl', 'Returns the TTL of fields in milliseconds', remainingTtlMs),
+  expiryQuery('hexpiretime', 'Returns the expiry of fields as a Unix time in seconds', (atMs) =>
     Math.ceil(atMs / 1_000),
   ),
-  expiryQuery('hpexpiretime', 'The Unix time in milliseconds at which fields expire', (atMs) => atMs),
+  expiryQuery('hpexpiretime', 'Returns the expiry of fields as a Unix time in milliseconds', (atMs) => atMs),
   defineCommand(
     `hgetex key [${expirySyntax} | PERSIST] ${fieldList}`,
     'hash write fast 8.0.0',
-    'The values of fields, whose expiry is set or removed.',
+    'Returns the values of fields, and sets or removes their expiry.',
     { event: '', isAlone: () => true, onKey: getAndExpire },
   ),
   defineCommand(
     `hsetex key [NX | XX] [FNX | FXX] [${expirySyntax} | KEEPTTL] FIELDS numfields field value [field value ...]`,
     'hash write fast 8.0.0 denyoom',
-    'Sets fields with an expiry: 1, or 0 if a condition on the key (NX, XX) or on all fields (FNX, FXX) is not met.',
+    'Sets fields with an expiry. Returns 1, or 0 if a condition on the key (NX, XX) or on all fields (FNX, FXX) is not met.',
     { event: '', onKey: setAndExpire },
   ),
 ];
@@ -60,7 +60,7 @@ function expireCommand(call: string, option: ExpiryOption, when: string): Comman
   return defineCommand(
     `${call} [NX | XX | GT | LT] ${fieldList}`,
     'hash write fast 7.4.0',
-    `Lets fields expire ${when}. Answers for each 1, 2 if that deletes it, 0 if the condition is not met, or -2 if it is missing.`,
+    `Sets the expiry of fields ${when}. Returns per field: 1 if set, 2 if deleted, 0 if the condition is not met, -2 if missing.`,
     { event: '', onKey: (cell, words) => expire(cell, words, option) },
   );
 }
@@ -73,7 +73,7 @@ function expiryQuery(
   return defineCommand(
     `${name} key ${fieldList}`,
     `hash readonly fast 7.4.0${name.endsWith('ttl') ? (' nondeterministic_output' as const) : ''}`,
-    `${summary}; -1 for never, -2 for no field.`,
+    `${summary}; -1 if a field has no expiry, -2 if it is missing.`,
     (cell, words) => {
       const { names } = fieldArgumentsOf(words);
       const hash = fieldsFor(cell, names);
@@ -126,7 +126,7 @@ function getAndExpire(cell: KeyCell, words: Words): Reply {
   const { names, options } = fieldArgumentsOf(words, { choices: [[...expiryOptions, 'persist']] });
   const expiry = options.has('persist') ? 0 : expiryAmong(cell, words, options);
   const hash = fieldsFor(cell, names);
-  // A reply that is too long is refused before anything changes.
+  // Build the reply first: if it is too large, the call fails before anything changes.
   const reply = arrayOf(names, (name) => elementReply(hash.get(name)));
   if (expiry === undefined) return reply;
   const changed = names.filter((name) => hash.has(name) && hash.expiryOf(name) !== expiry);
@@ -157,7 +157,7 @@ function setAndExpire(cell: KeyCell, words: Words): Reply {
   return integerReply(1);
 }
 
-/** The expiry that one of `EX`, `PX`, `EXAT` and `PXAT` gives; undefined without these. */
+/** The expiry given by `EX`, `PX`, `EXAT` or `PXAT`; undefined if none of these options is present. */
 function expiryAmong(cell: KeyCell, words: Words, options: FieldArguments['options']): NewExpiry | undefined {
   const option = [...options.keys()].find(isExpiryOption);
   return option && newExpiryOf(cell, instantFor(cell, words, option, options.get(option)));
@@ -173,7 +173,7 @@ function instantFor(
   return instantOf(option, amount, { time, command: optionOf(command) });
 }
 
-/** Throws if the expiry can't be judged or stored, so it comes before any change. */
+/** Throws if the expiry can't be evaluated or stored, so call it before making any change. */
 function newExpiryOf(cell: KeyCell, atMs: number): NewExpiry {
   if (hasPassed(atMs, cell.time)) return 'passed';
   cell.checkFieldExpiry();

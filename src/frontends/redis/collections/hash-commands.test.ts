@@ -47,7 +47,7 @@ test('fields are set, read and deleted as in Redis, and keep their order', () =>
   ]);
 });
 
-test('fields are counted up, by whole numbers of 64 bits and by decimals', () => {
+test('fields are incremented by 64-bit integers and by decimals', () => {
   const keys = new CommandKeys(hashCommands);
   keys.play([
     ['HINCRBY h n 5', 5],
@@ -67,7 +67,7 @@ test('fields are counted up, by whole numbers of 64 bits and by decimals', () =>
   ]);
 });
 
-test('random fields are distinct for a positive count, and any for a negative one', () => {
+test('random fields are distinct for a positive count, and may repeat for a negative count', () => {
   const keys = new CommandKeys(hashCommands);
   keys.play([
     ['HSET h a 1 b 2 c 3', 3],
@@ -82,7 +82,7 @@ test('random fields are distinct for a positive count, and any for a negative on
       'HRANDFIELD h -9223372036854775808',
       '-ERR value is out of range, value must between -9223372036854775807 and 9223372036854775807',
     ],
-    ['HRANDFIELD h -9999999999', '-ERR the reply has more than 32 MiB; ask for less at once'],
+    ['HRANDFIELD h -9999999999', '-ERR the reply exceeds 32 MiB; request fewer elements at once'],
   ]);
   const ask = (request: string): unknown => valueOfReply(keys.run(wordsOf(request)));
   const counts = new Map<string, number>();
@@ -98,7 +98,7 @@ test('random fields are distinct for a positive count, and any for a negative on
   assert.deepEqual([many.length, new Set(many).size], [50, 3]);
 });
 
-test('a scan returns everything at once, whatever its cursor', () => {
+test('a scan of a small hash returns everything at once, whatever its cursor', () => {
   const keys = new CommandKeys(hashCommands);
   keys.play([
     ['HSCAN none 0 WHATEVER', ['0', []]],
@@ -115,7 +115,7 @@ test('a scan returns everything at once, whatever its cursor', () => {
   ]);
 });
 
-test('RESP3 has maps, and pairs where their order matters', () => {
+test('RESP3 replies are maps, or pairs where order matters', () => {
   const keys = new CommandKeys(hashCommands);
   keys.protocol = 3;
   keys.play([
@@ -132,7 +132,7 @@ test('RESP3 has maps, and pairs where their order matters', () => {
   assert.equal(keys.run(wordsOf('HGETALL none')), '%0\r\n');
 });
 
-test('a value of another type is refused by every command on hashes, and stays', () => {
+test('every hash command refuses a value of another type, and leaves it unchanged', () => {
   const keys = new CommandKeys(hashCommands);
   const bytes = Buffer.from('text');
   keys.put('text', bytes);

@@ -1,4 +1,4 @@
-/** Commands on hashes. Fields keep the order in which they came. */
+/** Commands on hashes. Fields keep their insertion order. */
 
 import type { BinaryText } from '../../values/text-codec.ts';
 import { Hash } from '../../values/collections/hash.ts';
@@ -20,7 +20,7 @@ export const hashCommands: readonly Command[] = [
   defineCommand(
     'hset key field value [field value ...]',
     'hash write fast 2.0.0 denyoom',
-    'Sets fields of a hash; answers how many are new.',
+    'Sets fields of a hash. Returns the number of new fields.',
     {
       isRepeatable: () => true,
       elements: { each: 2 },
@@ -30,7 +30,7 @@ export const hashCommands: readonly Command[] = [
   defineCommand(
     'hmset key field value [field value ...]',
     'hash write fast 2.0.0 denyoom',
-    'The same as HSET, but answers `OK`.',
+    'Like HSET, but returns `OK`.',
     {
       event: 'hset',
       isRepeatable: () => true,
@@ -44,19 +44,22 @@ export const hashCommands: readonly Command[] = [
   defineCommand(
     'hsetnx key field value',
     'hash write fast 2.0.0 denyoom',
-    'Sets a field that is not there yet.',
+    'Sets a field only if it does not exist.',
     {
       event: 'hset',
       onKey: (cell, words) => integerReply(fieldsOf(cell).has(textOf(words[2])) ? 0 : setFields(cell, words)),
     },
   ),
-  defineCommand('hget key field', 'hash readonly fast 2.0.0', 'The value of a field.', (cell, words) =>
-    elementReply(fieldsOf(cell).get(textOf(words[2]))),
+  defineCommand(
+    'hget key field',
+    'hash readonly fast 2.0.0',
+    'Returns the value of a field.',
+    (cell, words) => elementReply(fieldsOf(cell).get(textOf(words[2]))),
   ),
   defineCommand(
     'hmget key field [field ...]',
     'hash readonly fast 2.0.0',
-    'The values of several fields.',
+    'Returns the values of several fields.',
     (cell, words) => {
       const names = words.slice(2).map(textOf);
       const fields = fieldsFor(cell, names);
@@ -66,7 +69,7 @@ export const hashCommands: readonly Command[] = [
   defineCommand(
     'hgetall key',
     'hash readonly 2.0.0 nondeterministic_output_order',
-    'All fields with their values.',
+    'Returns all fields and their values.',
     {
       effort: wholeHash,
       onKey: (cell) => ({
@@ -75,20 +78,25 @@ export const hashCommands: readonly Command[] = [
       }),
     },
   ),
-  defineCommand('hkeys key', 'hash readonly 2.0.0 nondeterministic_output_order', 'All fields.', {
-    effort: wholeHash,
-    onKey: (cell) => arrayOf(fieldsOf(cell).keys(), elementReply),
-  }),
+  defineCommand(
+    'hkeys key',
+    'hash readonly 2.0.0 nondeterministic_output_order',
+    'Returns all field names.',
+    {
+      effort: wholeHash,
+      onKey: (cell) => arrayOf(fieldsOf(cell).keys(), elementReply),
+    },
+  ),
   defineCommand(
     'hvals key',
     'hash readonly 2.0.0 nondeterministic_output_order',
-    'The values of all fields.',
+    'Returns the values of all fields.',
     { effort: wholeHash, onKey: (cell) => arrayOf(fieldsOf(cell), ([, value]) => elementReply(value)) },
   ),
   defineCommand(
     'hdel key field [field ...]',
     'hash write fast 2.0.0',
-    'Deletes fields; answers how many of them there were.',
+    'Deletes fields. Returns the number of fields deleted.',
     {
       isRepeatable: () => true,
       elements: { each: 1 },
@@ -104,46 +112,46 @@ export const hashCommands: readonly Command[] = [
   defineCommand(
     'hgetdel key FIELDS numfields field [field ...]',
     'hash write fast 8.0.0',
-    'Deletes fields; answers their values.',
+    'Deletes fields and returns their values.',
     { event: 'hdel', onKey: getAndDelete },
   ),
   defineCommand(
     'hexists key field',
     'hash readonly fast 2.0.0',
-    'Whether there is such a field: 1 or 0.',
+    'Returns 1 if a field exists, and 0 otherwise.',
     (cell, words) => integerReply(fieldsOf(cell).has(textOf(words[2])) ? 1 : 0),
   ),
-  defineCommand('hlen key', 'hash readonly fast 2.0.0', 'How many fields there are.', (cell) =>
+  defineCommand('hlen key', 'hash readonly fast 2.0.0', 'Returns the number of fields.', (cell) =>
     integerReply(fieldsOf(cell).size),
   ),
   defineCommand(
     'hstrlen key field',
     'hash readonly fast 3.2.0',
-    'The length of the value of a field.',
+    'Returns the length of the value of a field.',
     (cell, words) => integerReply(fieldsOf(cell).get(textOf(words[2]))?.length ?? 0),
   ),
   defineCommand(
     'hincrby key field increment',
     'hash write fast 2.0.0 denyoom',
-    'Adds a whole number to a field.',
+    'Increments a field by an integer.',
     addInteger,
   ),
   defineCommand(
     'hincrbyfloat key field increment',
     'hash write fast 2.6.0 denyoom',
-    'Adds a decimal number to a field.',
+    'Increments a field by a decimal number.',
     addFloat,
   ),
   defineCommand(
     'hrandfield key [count [WITHVALUES]]',
     'hash readonly 6.2.0 nondeterministic_output',
-    'One field at random, or several; with a negative count they may repeat.',
+    'Returns one or more random fields. With a negative count, fields may repeat.',
     randomFields,
   ),
   defineCommand(
     'hscan key cursor [MATCH pattern] [COUNT count] [NOVALUES]',
     'hash readonly 2.8.0 nondeterministic_output',
-    'One page of the fields that match, with their values; a short hash is one page.',
+    'Returns one page of matching fields with their values. A small hash is a single page.',
     (cell, words) => {
       cursorOf(words);
       const hash = cell.as('hash');
@@ -152,12 +160,12 @@ export const hashCommands: readonly Command[] = [
   ),
 ];
 
-/** The fields of the hash, none where there is no key. */
+/** The hash; empty if the key does not exist. */
 function fieldsOf(cell: KeyCell): Hash {
   return cell.as('hash') ?? new Hash();
 }
 
-/** `fieldsOf` for a command on these fields: fetches the missing pages of a long hash at once. */
+/** `fieldsOf` for a command on these fields. For a large hash, fetches all missing pages in one batch. */
 export function fieldsFor(cell: KeyCell, names: readonly BinaryText[]): Hash {
   const fields = fieldsOf(cell);
   fields.prepare(names);

@@ -7,7 +7,7 @@ const wrongType = '-WRONGTYPE Operation against a key holding the wrong kind of 
 const notInteger = '-ERR value is not an integer or out of range';
 const syntax = '-ERR syntax error';
 
-test('items are put and taken at both ends as in Redis', () => {
+test('items are pushed and popped at both ends as in Redis', () => {
   const keys = new CommandKeys(listCommands);
   keys.play([
     ['LPUSHX l a', 0],
@@ -111,13 +111,13 @@ test('RESP3 has one null, and a value of another type is refused', () => {
   ]);
 });
 
-test('a range is answered up to the bytes that a client may queue, however long the list is', () => {
+test('a range is returned up to the client output limit, however large the list is', () => {
   const keys = new CommandKeys(listCommands, 8_192);
   const item = Buffer.alloc(4 << 20);
   for (let count = 1; count <= 8; count++) keys.run([Buffer.from('RPUSH'), Buffer.from('l'), item]);
   keys.play([
-    ['LRANGE l 0 -1', '-ERR the reply has more than 32 MiB; ask for less at once'],
-    ['LPOP l 8', '-ERR the reply has more than 32 MiB; ask for less at once'],
+    ['LRANGE l 0 -1', '-ERR the reply exceeds 32 MiB; request fewer elements at once'],
+    ['LPOP l 8', '-ERR the reply exceeds 32 MiB; request fewer elements at once'],
     ['RPUSH l last', 9],
     ['LRANGE l -1 -1', ['last']],
     ['LRANGE l 9 20', []],

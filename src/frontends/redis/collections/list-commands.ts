@@ -15,19 +15,19 @@ export const listCommands: readonly Command[] = [
   defineCommand(
     'lpush key element [element ...]',
     'list write fast 1.0.0 denyoom',
-    'Puts items before the first of a list, one after the other; answers its length.',
+    'Prepends elements to a list, one after the other. Returns the length of the list.',
     { elements: { each: 1 }, onKey: (cell, words) => push(cell, words, 'head') },
   ),
   defineCommand(
     'rpush key element [element ...]',
     'list write fast 1.0.0 denyoom',
-    'Puts items behind the last; answers the length of the list.',
+    'Appends elements to a list. Returns the length of the list.',
     { elements: { each: 1 }, onKey: (cell, words) => push(cell, words, 'tail') },
   ),
   defineCommand(
     'lpushx key element [element ...]',
     'list write fast 2.2.0 denyoom',
-    'The same as LPUSH where there is a list, otherwise nothing.',
+    'Like LPUSH, but only if the list exists.',
     {
       event: 'lpush',
       onKey: (cell, words) => (cell.as('list') === undefined ? integerReply(0) : push(cell, words, 'head')),
@@ -36,7 +36,7 @@ export const listCommands: readonly Command[] = [
   defineCommand(
     'rpushx key element [element ...]',
     'list write fast 2.2.0 denyoom',
-    'The same as RPUSH where there is a list, otherwise nothing.',
+    'Like RPUSH, but only if the list exists.',
     {
       event: 'rpush',
       onKey: (cell, words) => (cell.as('list') === undefined ? integerReply(0) : push(cell, words, 'tail')),
@@ -45,52 +45,62 @@ export const listCommands: readonly Command[] = [
   defineCommand(
     'lpop key [count]',
     'list write fast 1.0.0',
-    'Removes the first item, or several, and answers them.',
+    'Removes and returns the first element, or the first count elements.',
     (cell, words) => pop(cell, words, 'head'),
   ),
   defineCommand(
     'rpop key [count]',
     'list write fast 1.0.0',
-    'Removes the last item, or several, and answers them.',
+    'Removes and returns the last element, or the last count elements.',
     (cell, words) => pop(cell, words, 'tail'),
   ),
-  defineCommand('llen key', 'list readonly fast 1.0.0', 'How many items there are.', (cell) =>
+  defineCommand('llen key', 'list readonly fast 1.0.0', 'Returns the length of a list.', (cell) =>
     integerReply(itemsOf(cell).size),
   ),
-  defineCommand('lrange key start stop', 'list readonly 1.0.0', 'The items in a range of positions.', {
-    effort: 'It reads many items. A shorter range is quicker',
-    onKey: (cell, words) => {
-      const bounds = boundsOf(words[2], words[3]);
-      const items = itemsOf(cell);
-      return arrayOf(items.walk(rangeOf(bounds, items.size)), elementReply);
+  defineCommand(
+    'lrange key start stop',
+    'list readonly 1.0.0',
+    'Returns the elements in a range of indexes.',
+    {
+      effort: 'It reads many items. A shorter range is quicker',
+      onKey: (cell, words) => {
+        const bounds = boundsOf(words[2], words[3]);
+        const items = itemsOf(cell);
+        return arrayOf(items.walk(rangeOf(bounds, items.size)), elementReply);
+      },
     },
-  }),
-  defineCommand('lindex key index', 'list readonly 1.0.0', 'The item at a position.', (cell, words) => {
-    const items = cell.as('list');
-    return items === undefined ? nullReply : elementReply(items.at(integerOf(words[2])));
-  }),
+  ),
+  defineCommand(
+    'lindex key index',
+    'list readonly 1.0.0',
+    'Returns the element at an index.',
+    (cell, words) => {
+      const items = cell.as('list');
+      return items === undefined ? nullReply : elementReply(items.at(integerOf(words[2])));
+    },
+  ),
   defineCommand(
     'lset key index element',
     'list write 1.0.0 denyoom',
-    'Replaces the item at a position.',
+    'Replaces the element at an index.',
     replace,
   ),
   defineCommand(
     'linsert key <BEFORE | AFTER> pivot element',
     'list write 2.2.0 denyoom',
-    'Puts an item beside the first one that equals another; answers the length, or -1 without such an item.',
+    'Inserts an element before or after the first match of the pivot. Returns the new length, or -1 if the pivot is not found.',
     insert,
   ),
   defineCommand(
     'lrem key count element',
     'list write 1.0.0',
-    'Removes so many items that equal another, from the last one for a negative count, all for 0.',
+    'Removes up to count matching elements: from the tail if count is negative, and all if count is 0.',
     removeEqual,
   ),
   defineCommand(
     'ltrim key start stop',
     'list write 1.0.0',
-    'Removes the items outside a range of positions.',
+    'Removes the elements outside a range of indexes.',
     (cell, words) => {
       const bounds = boundsOf(words[2], words[3]);
       const items = itemsOf(cell);
@@ -103,7 +113,7 @@ export const listCommands: readonly Command[] = [
   defineCommand(
     'lpos key element [RANK rank] [COUNT num-matches] [MAXLEN len]',
     'list readonly 6.0.6',
-    'The position of an item, or the positions of COUNT equal ones.',
+    'Returns the index of a matching element, or the indexes of up to COUNT matches.',
     findEqual,
   ),
 ];

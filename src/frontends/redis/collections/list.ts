@@ -1,4 +1,4 @@
-/** The items of a list, and how they come and go: shared by all commands on lists. */
+/** Operations on the items of a list, shared by all list commands. */
 
 import type { BinaryText } from '../../values/text-codec.ts';
 import { List } from '../../values/collections/list.ts';
@@ -8,12 +8,12 @@ import type { KeyCell } from '../key-cell.ts';
 
 export type End = 'head' | 'tail';
 
-/** The items of the list, none where there is no key. */
+/** The list; empty if the key does not exist. */
 export function itemsOf(cell: KeyCell): List {
   return cell.as('list') ?? new List();
 }
 
-/** Replaces some items of a list by others; returns its length. */
+/** Replaces a range of a list with `added`; returns the new length. */
 export function replaceItems(cell: KeyCell, range: TreeRange, added: readonly BinaryText[] = []): number {
   const items = itemsOf(cell);
   items.replace(range, added);
@@ -21,13 +21,13 @@ export function replaceItems(cell: KeyCell, range: TreeRange, added: readonly Bi
   return items.size;
 }
 
-/** Puts items at an end, one after the other; returns the length of the list. */
+/** Pushes items at one end, one after the other; returns the new length. */
 export function addItems(cell: KeyCell, added: readonly BinaryText[], end: End): number {
   const at = end === 'head' ? 0 : itemsOf(cell).size;
   return replaceItems(cell, { start: at, end: at }, end === 'head' ? added.toReversed() : added);
 }
 
-/** Removes items from an end, and returns them in the order in which they went; undefined where there is no list. */
+/** Pops items from one end, and returns them in the order of removal; undefined if the list does not exist. */
 export function takeItems(cell: KeyCell, count: number, end: End): BinaryText[] | undefined {
   const items = cell.as('list');
   if (items === undefined) return undefined;

@@ -1,4 +1,4 @@
-/** Commands on long collections, which are trees, answer as they do on short ones. */
+/** Commands give the same replies on large collections, which are stored as B+trees, as on small collections. */
 
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
@@ -36,12 +36,12 @@ const nameEnd = fc.oneof(
 const limit = fc.constantFrom('', ' LIMIT 0 3', ' LIMIT 2 -1', ' LIMIT 1 2');
 const scores = fc.constantFrom('', ' WITHSCORES');
 
-/** A call with random words in the places of `%`. */
+/** A call with a random word in place of each `%`. */
 function call(form: string, ...words: readonly fc.Arbitrary<string>[]): fc.Arbitrary<string> {
   return fc.tuple(...words).map((all) => all.reduce((text, word) => text.replace('%', () => word), form));
 }
 
-/** Replies in the order in which the collection is kept are compared without it. */
+/** The order of these replies depends on the storage format, so they are sorted before comparison. */
 const inAnyOrder = /^(HGETALL|HKEYS|HVALS|SMEMBERS)/;
 
 function sorted(reply: unknown): unknown {
@@ -66,7 +66,7 @@ function answersAlike(commands: readonly Command[], calls: fc.Arbitrary<string>)
   );
 }
 
-test('a long hash answers as a short one', () => {
+test('a large hash gives the same replies as a small one', () => {
   answersAlike(
     hashCommands,
     fc.oneof(
@@ -83,7 +83,7 @@ test('a long hash answers as a short one', () => {
   );
 });
 
-test('a long set answers as a short one', () => {
+test('a large set gives the same replies as a small one', () => {
   answersAlike(
     setCommands,
     fc.oneof(
@@ -96,7 +96,7 @@ test('a long set answers as a short one', () => {
   );
 });
 
-test('a long sorted set answers as a short one', () => {
+test('a large sorted set gives the same replies as a small one', () => {
   answersAlike(
     sortedSetCommands,
     fc.oneof(
@@ -122,7 +122,7 @@ test('a long sorted set answers as a short one', () => {
   );
 });
 
-test('members of one score are found by their names in a long sorted set', () => {
+test('members with equal scores are found by name in a large sorted set', () => {
   const member = name.map((text) => `0 ${text}`);
   answersAlike(
     sortedSetCommands,
@@ -142,7 +142,7 @@ test('members of one score are found by their names in a long sorted set', () =>
   );
 });
 
-test('a long list answers as a short one', () => {
+test('a large list gives the same replies as a small one', () => {
   answersAlike(
     listCommands,
     fc.oneof(
@@ -166,7 +166,7 @@ test('a long list answers as a short one', () => {
   );
 });
 
-/** All names that a scan gives from part to part, while `meanwhile` runs between them. */
+/** All names that a full scan returns, while `meanwhile` runs between the pages. */
 function scan(keys: CommandKeys, command: string, meanwhile: () => void): string[] {
   const found: string[] = [];
   let cursor = '0';
@@ -182,7 +182,7 @@ function scan(keys: CommandKeys, command: string, meanwhile: () => void): string
   return found;
 }
 
-test('a scan in parts finds every element that is there all the time', () => {
+test('a paged scan finds every element that exists throughout the scan', () => {
   const keys = new CommandKeys([...setCommands], 0);
   for (let number = 0; number < 300; number++) keys.run(wordsOf(`SADD k stays${number} goes${number}`));
   let changes = 0;
@@ -196,7 +196,7 @@ test('a scan in parts finds every element that is there all the time', () => {
   for (let number = 0; number < 300; number++) assert.ok(found.has(`stays${number}`), `stays${number}`);
 });
 
-test('a long collection of an earlier release is read as it is, and cut into pages by its next change', () => {
+test('a large collection of an earlier release is read as it is, and split into pages by its next update', () => {
   const commands = [...hashCommands, ...setCommands, ...sortedSetCommands, ...listCommands];
   const keys = new CommandKeys(commands, treesFromBytes);
   const table = [

@@ -1,4 +1,4 @@
-/** Clients use long collections like short ones, with all that Redis offers around them. */
+/** Large collections behave like small ones in type checks, expiry, blocking and deletion. */
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -7,7 +7,7 @@ import { startRedisHarness } from '../../../../test/support/redis/test-harness.t
 
 const items = Array.from({ length: 3_000 }, (_, index) => `item ${index}`);
 
-test('a long list is no string, keeps its expiry, and gives to whoever waits', async (t) => {
+test('a large list is not a string, keeps its expiry, and serves blocked clients', async (t) => {
   const { node, ask } = await startRedisHarness(t);
   node.treesFromBytes = 8_192;
   assert.equal(await ask('RPUSH', 'list', ...items), ':3000\r\n');
@@ -32,7 +32,7 @@ test('a long list is no string, keeps its expiry, and gives to whoever waits', a
   assert.equal(await ask('RPUSH', 'list', 'new'), ':1\r\n');
 });
 
-test('a long collection that is emptied or replaced leaves nothing behind', async (t) => {
+test('a large collection that is emptied or replaced leaves nothing behind', async (t) => {
   const { node, ask } = await startRedisHarness(t);
   node.treesFromBytes = 8_192;
   await ask('SADD', 'set', ...items);

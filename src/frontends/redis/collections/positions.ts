@@ -1,4 +1,4 @@
-/** Counts and positions among the words of a command. */
+/** Parses counts and indexes in command arguments. */
 
 import type { TreeRange } from '../../values/collections/edited-tree.ts';
 import { CommandError } from '../reply.ts';
@@ -7,7 +7,7 @@ import { integerIn } from '../../values/whole-number.ts';
 
 const longMax = 2n ** 63n - 1n;
 
-/** A count from 0 on. Throws `CommandError` with this message for anything else. */
+/** A non-negative count. Throws `CommandError` with `message` for any other input. */
 export function countOf(
   word: Buffer | undefined,
   message = 'value is out of range, must be positive',
@@ -17,7 +17,7 @@ export function countOf(
   return Number(count);
 }
 
-/** A count whose sign is a direction. Throws `CommandError` for -2^63, which has no opposite in 64 bits. */
+/** A count whose sign is a direction. Throws `CommandError` for -2^63, whose negation exceeds 64 bits. */
 export function signedCountOf(word: Buffer | undefined): number {
   const count = wholeNumberOf(word);
   if (count === -longMax - 1n) {
@@ -31,7 +31,7 @@ export function boundsOf(start: Buffer | undefined, stop: Buffer | undefined): r
   return [integerOf(start), integerOf(stop)];
 }
 
-/** The positions between two bounds, both included, that a collection of this length has. */
+/** Converts inclusive bounds to a range within a collection of this length. */
 export function rangeOf([first, last]: readonly [number, number], length: number): TreeRange {
   const start = Math.max(first < 0 ? first + length : first, 0);
   const end = Math.min((last < 0 ? last + length : last) + 1, length);

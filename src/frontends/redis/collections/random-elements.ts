@@ -1,4 +1,4 @@
-/** `SPOP`, `SRANDMEMBER`, `HRANDFIELD` and `ZRANDMEMBER`: choosing among the elements of a collection. */
+/** Picks random elements of a collection, for `SPOP`, `SRANDMEMBER`, `HRANDFIELD` and `ZRANDMEMBER`. */
 
 import type { Positioned } from '../../values/collections/collection.ts';
 import { syntaxError, optionOf, type Words } from '../command-words.ts';
@@ -8,13 +8,13 @@ import { checkReplyCount } from './elements.ts';
 import { signedCountOf } from './positions.ts';
 
 export interface RandomRequest {
-  /** Undefined without a count: one element, and not in an array. Negative: elements may come again. */
+  /** Undefined if no count is given: the reply is one element, not an array. If negative, elements may repeat. */
   readonly count: number | undefined;
-  /** Whether values or scores are wanted beside the names. */
+  /** Whether values or scores are returned with the names. */
   readonly withPartners: boolean;
 }
 
-/** Reads `key [count [option]]`. Throws `CommandError`. */
+/** Parses `key [count [option]]`. Throws `CommandError`. */
 export function randomRequestOf(words: Words, option: 'withvalues' | 'withscores'): RandomRequest {
   if (words.length < 3) return { count: undefined, withPartners: false };
   const count = signedCountOf(words[2]);
@@ -24,15 +24,12 @@ export function randomRequestOf(words: Words, option: 'withvalues' | 'withscores
   return { count, withPartners: true };
 }
 
-/** One element at random. The collection must have at least one. */
+/** One random element. The collection must not be empty. */
 export function chooseOne<Element>(cell: KeyCell, elements: Positioned<Element>): Element {
   return elements.at(Math.floor(cell.random() * elements.length)) as Element;
 }
 
-/**
- * Elements at random: `count` different ones or all there are; with a negative count that many, each chosen
- * among all.
- */
+/** Up to `count` distinct random elements. For a negative count, exactly `-count` elements, which may repeat. */
 export function* choose<Element>(
   cell: KeyCell,
   elements: Positioned<Element>,
@@ -45,7 +42,7 @@ export function* choose<Element>(
     return;
   }
   const isAll = count >= elements.length;
-  // The first steps of a shuffle: maps a position to the element that was swapped into it.
+  // A partial Fisher-Yates shuffle: maps a position to the element that was swapped into it.
   const moved = new Map<number, number>();
   for (let chosen = 0; chosen < Math.min(count, elements.length); chosen++) {
     const index = isAll ? chosen : chosen + Math.floor(cell.random() * (elements.length - chosen));

@@ -1,7 +1,6 @@
 /**
- * `HSCAN`, `SSCAN` and `ZSCAN`. A collection that Redis would keep in one piece comes at once, with the final
- * cursor. Any other collection comes in the order of the hashes of its names, and the cursor is the hash at
- * which the next part begins.
+ * `HSCAN`, `SSCAN` and `ZSCAN`. A collection that Redis would store in a compact encoding is returned whole, with cursor 0. Any other
+ * collection is returned in the order of the hashes of its names, and the cursor is the hash at which the next page starts.
  */
 
 import type { Hash } from '../../values/collections/hash.ts';
@@ -16,16 +15,16 @@ import { elementReply } from './elements.ts';
 
 /** As in Redis. */
 const countDefault = 10;
-/** More at once would hold up other clients. */
+/** A larger page would delay other clients. */
 const countMax = 10_000;
 
-/** Reads the cursor of a scan. Throws `CommandError` if it is none. */
+/** Parses the cursor of a scan. Throws `CommandError` if it is invalid. */
 export function cursorOf(words: Words): number {
   const text = words[2]?.toString('latin1', 0, 64) ?? '';
   const isNumber = /^(?:[+-]?\d+)?$/.test(text);
   const cursor = isNumber ? BigInt(text.replace(/^[+-]/, '')) : 1n << 64n;
   if (cursor >= 1n << 64n) throw new CommandError('ERR invalid cursor');
-  // A cursor that no scan gave starts a new scan.
+  // No scan returns a cursor above 32 bits, so such a cursor starts a new scan.
   return cursor > 0xffff_ffffn ? 0 : Number(cursor);
 }
 

@@ -35,7 +35,7 @@ test('members are added, found and removed as in Redis, and keep their order', (
   ]);
 });
 
-test('SSCAN pages through a short set, but for one of integers, as in Redis', () => {
+test('SSCAN pages through a small set, except a set of integers, as in Redis', () => {
   const keys = new CommandKeys(setCommands);
   const names = Array.from({ length: 50 }, (_, index) => `child-${index}`);
   keys.run(wordsOf(`SADD s ${names.join(' ')}`));
@@ -44,7 +44,7 @@ test('SSCAN pages through a short set, but for one of integers, as in Redis', ()
   do {
     const [next, page] = valueOfReply(keys.run(wordsOf(`SSCAN s ${cursor} COUNT 20`))) as [string, string[]];
     found.push(...page);
-    // Members that come and go between two pages leave the others where they are.
+    // Adding and removing members between two pages does not move the other members.
     keys.run(wordsOf(`SREM s ${page.join(' ')}`));
     [cursor, pages] = [next, pages + 1];
   } while (cursor !== '0');
@@ -55,7 +55,7 @@ test('SSCAN pages through a short set, but for one of integers, as in Redis', ()
   ]);
 });
 
-test('SPOP takes members out at random, and SRANDMEMBER leaves them', () => {
+test('SPOP removes random members, and SRANDMEMBER leaves them in the set', () => {
   const keys = new CommandKeys(setCommands);
   const ask = (request: string): unknown => valueOfReply(keys.run(wordsOf(request)));
   const members = ['a', 'b', 'c', 'd', 'e', 'f'];

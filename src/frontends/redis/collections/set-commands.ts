@@ -1,4 +1,4 @@
-/** Commands on sets. Members keep the order in which they came. */
+/** Commands on sets. Members keep their insertion order. */
 
 import type { BinaryText } from '../../values/text-codec.ts';
 import { MemberSet } from '../../values/collections/member-set.ts';
@@ -16,7 +16,7 @@ export const setCommands: readonly Command[] = [
   defineCommand(
     'sadd key member [member ...]',
     'set write fast 1.0.0 denyoom',
-    'Adds members to a set; answers how many are new.',
+    'Adds members to a set. Returns the number of new members.',
     {
       isRepeatable: () => true,
       elements: { each: 1 },
@@ -33,14 +33,14 @@ export const setCommands: readonly Command[] = [
   defineCommand(
     'srem key member [member ...]',
     'set write fast 1.0.0',
-    'Removes members; answers how many of them there were.',
+    'Removes members. Returns the number of members removed.',
     {
       isRepeatable: () => true,
       elements: { each: 1 },
       onKey: (cell, words) => integerReply(remove(cell, words.slice(2).map(textOf))),
     },
   ),
-  defineCommand('smembers key', 'set readonly 1.0.0 nondeterministic_output_order', 'All members.', {
+  defineCommand('smembers key', 'set readonly 1.0.0 nondeterministic_output_order', 'Returns all members.', {
     effort: 'It reads the whole set. SSCAN reads it in parts',
     onKey: (cell) => ({
       kind: 'set',
@@ -50,38 +50,38 @@ export const setCommands: readonly Command[] = [
   defineCommand(
     'sismember key member',
     'set readonly fast 1.0.0',
-    'Whether there is such a member: 1 or 0.',
+    'Returns 1 if a member is in the set, and 0 otherwise.',
     (cell, words) => integerReply(membersOf(cell).has(textOf(words[2])) ? 1 : 0),
   ),
   defineCommand(
     'smismember key member [member ...]',
     'set readonly fast 6.2.0',
-    'The same for several members.',
+    'Returns for each member 1 if it is in the set, and 0 otherwise.',
     (cell, words) => {
       const names = words.slice(2).map(textOf);
       const members = membersFor(cell, names);
       return arrayOf(names, (name) => integerReply(members.has(name) ? 1 : 0));
     },
   ),
-  defineCommand('scard key', 'set readonly fast 1.0.0', 'How many members there are.', (cell) =>
+  defineCommand('scard key', 'set readonly fast 1.0.0', 'Returns the number of members.', (cell) =>
     integerReply(membersOf(cell).size),
   ),
   defineCommand(
     'spop key [count]',
     'set write fast 1.0.0 nondeterministic_output',
-    'Removes one member at random, or several, and answers them.',
+    'Removes and returns one or more random members.',
     popMembers,
   ),
   defineCommand(
     'srandmember key [count]',
     'set readonly 1.0.0 nondeterministic_output',
-    'One member at random, or several; with a negative count they may repeat.',
+    'Returns one or more random members. With a negative count, members may repeat.',
     randomMembers,
   ),
   defineCommand(
     'sscan key cursor [MATCH pattern] [COUNT count]',
     'set readonly 2.8.0 nondeterministic_output',
-    'One page of the members that match; a short set of integers is one page.',
+    'Returns one page of matching members. A small set of integers is a single page.',
     (cell, words) => {
       cursorOf(words);
       const set = cell.as('set');
@@ -90,12 +90,12 @@ export const setCommands: readonly Command[] = [
   ),
 ];
 
-/** The members of the set, none where there is no key. */
+/** The set; empty if the key does not exist. */
 export function membersOf(cell: KeyCell): MemberSet {
   return cell.as('set') ?? new MemberSet();
 }
 
-/** `membersOf` for a command on these members: fetches the missing pages of a long set at once. */
+/** `membersOf` for a command on these members. For a large set, fetches all missing pages in one batch. */
 function membersFor(cell: KeyCell, names: readonly BinaryText[]): MemberSet {
   const members = membersOf(cell);
   members.prepare(names);
@@ -106,7 +106,7 @@ function itemsOf(reply: Reply): readonly Reply[] {
   return reply.kind === 'array' ? reply.items : [];
 }
 
-/** Removes members; returns how many of them there were. */
+/** Removes members; returns how many existed. */
 function remove(cell: KeyCell, names: readonly BinaryText[]): number {
   const members = membersFor(cell, names);
   const removed = names.filter((name) => members.delete(name)).length;

@@ -20,7 +20,7 @@ export const sortedSetCommands: readonly Command[] = [
   defineCommand(
     'zadd key [NX | XX] [GT | LT] [CH] [INCR] score member [score member ...]',
     'sorted-set write fast 1.2.0 denyoom',
-    'Adds members to a sorted set, or changes their scores; answers how many are new, with CH changed.',
+    'Adds members to a sorted set, or updates their scores. Returns the number of new members; with CH, of new and updated members.',
     {
       isRepeatable: (words) => !addOptions.has(optionOf(words[2])),
       elements: { each: 2, from: firstScoreIn, check: (score) => doubleOf(score) },
@@ -30,32 +30,32 @@ export const sortedSetCommands: readonly Command[] = [
   defineCommand(
     'zincrby key increment member',
     'sorted-set write fast 1.2.0 denyoom',
-    'Adds to the score of a member.',
+    'Increments the score of a member.',
     { event: 'zincr', onKey: (cell, words) => add(cell, words, { increments: true }) },
   ),
   defineCommand(
     'zrem key member [member ...]',
     'sorted-set write fast 1.2.0',
-    'Removes members; answers how many of them there were.',
+    'Removes members. Returns the number of members removed.',
     {
       isRepeatable: () => true,
       elements: { each: 1 },
       onKey: (cell, words) => integerReply(removeMembers(cell, words.slice(2).map(textOf))),
     },
   ),
-  defineCommand('zcard key', 'sorted-set readonly fast 1.2.0', 'How many members there are.', (cell) =>
+  defineCommand('zcard key', 'sorted-set readonly fast 1.2.0', 'Returns the number of members.', (cell) =>
     integerReply(scoresOf(cell).size),
   ),
   defineCommand(
     'zscore key member',
     'sorted-set readonly fast 1.2.0',
-    'The score of a member.',
+    'Returns the score of a member.',
     (cell, words) => scoreReply(scoresOf(cell).get(textOf(words[2]))),
   ),
   defineCommand(
     'zmscore key member [member ...]',
     'sorted-set readonly fast 6.2.0',
-    'The scores of several members.',
+    'Returns the scores of several members.',
     (cell, words) => {
       const names = words.slice(2).map(textOf);
       const scores = scoresFor(cell, names);
@@ -65,38 +65,38 @@ export const sortedSetCommands: readonly Command[] = [
   defineCommand(
     'zrank key member [WITHSCORE]',
     'sorted-set readonly fast 2.0.0',
-    'The position of a member, from the lowest score.',
+    'Returns the rank of a member, counted from the lowest score.',
     (cell, words) => rankOf(cell, words, 'min'),
   ),
   defineCommand(
     'zrevrank key member [WITHSCORE]',
     'sorted-set readonly fast 2.0.0',
-    'The position of a member, from the highest score.',
+    'Returns the rank of a member, counted from the highest score.',
     (cell, words) => rankOf(cell, words, 'max'),
   ),
   ...sortedSetRangeCommands,
   defineCommand(
     'zpopmin key [count]',
     'sorted-set write fast 5.0.0',
-    'Removes the member with the lowest score, or several, and answers them with their scores.',
+    'Removes and returns the members with the lowest scores, with their scores.',
     (cell, words) => pop(cell, words, 'min'),
   ),
   defineCommand(
     'zpopmax key [count]',
     'sorted-set write fast 5.0.0',
-    'The same with the highest score.',
+    'Removes and returns the members with the highest scores, with their scores.',
     (cell, words) => pop(cell, words, 'max'),
   ),
   defineCommand(
     'zrandmember key [count [WITHSCORES]]',
     'sorted-set readonly 6.2.0 nondeterministic_output',
-    'One member at random, or several; with a negative count they may repeat.',
+    'Returns one or more random members. With a negative count, members may repeat.',
     randomMembers,
   ),
   defineCommand(
     'zscan key cursor [MATCH pattern] [COUNT count] [NOSCORES]',
     'sorted-set readonly 2.8.0 nondeterministic_output',
-    'One page of the members that match, with their scores; a short sorted set is one page.',
+    'Returns one page of matching members with their scores. A small sorted set is a single page.',
     (cell, words) => {
       cursorOf(words);
       const zset = cell.as('zset');
@@ -137,7 +137,7 @@ function add(cell: KeyCell, words: Words, { increments }: { readonly increments:
   return integerReply(given.has('ch') ? added + changed : added);
 }
 
-/** The place of the first score, behind the options. */
+/** The position of the first score, after the options. */
 function firstScoreIn(words: Words): number {
   let first = 2;
   while (addOptions.has(optionOf(words[first]))) first++;
@@ -158,7 +158,7 @@ function checkTogether(given: ReadonlySet<string>, count: number): void {
   }
 }
 
-/** The score that a member gets; undefined where an option forbids it. */
+/** A member's new score; undefined if an option forbids the update. */
 function nextScoreOf(
   held: number | undefined,
   score: number,

@@ -15,7 +15,7 @@ export const sortedSetRangeCommands: readonly Command[] = [
   defineCommand(
     'zrange key start stop [BYSCORE | BYLEX] [REV] [LIMIT offset count] [WITHSCORES]',
     'sorted-set readonly 1.2.0',
-    'The members in a range of positions, scores or names.',
+    'Returns the members in a range of ranks, scores or names.',
     {
       effort: 'It reads many members. A shorter range is quicker',
       onKey: (cell, words) => readRange(cell, words, {}),
@@ -24,66 +24,66 @@ export const sortedSetRangeCommands: readonly Command[] = [
   defineCommand(
     'zrevrange key start stop [WITHSCORES]',
     'sorted-set readonly 1.2.0',
-    'The same as ZRANGE with REV.',
+    'Like ZRANGE with REV.',
     (cell, words) => readRange(cell, words, { kind: 'rank', isReverse: true }),
   ),
   defineCommand(
     'zrangebyscore key min max [WITHSCORES] [LIMIT offset count]',
     'sorted-set readonly 1.0.5',
-    'The same as ZRANGE with BYSCORE.',
+    'Like ZRANGE with BYSCORE.',
     (cell, words) => readRange(cell, words, { kind: 'score', isReverse: false }),
   ),
   defineCommand(
     'zrevrangebyscore key max min [WITHSCORES] [LIMIT offset count]',
     'sorted-set readonly 2.2.0',
-    'The same as ZRANGE with BYSCORE and REV.',
+    'Like ZRANGE with BYSCORE and REV.',
     (cell, words) => readRange(cell, words, { kind: 'score', isReverse: true }),
   ),
   defineCommand(
     'zrangebylex key min max [LIMIT offset count]',
     'sorted-set readonly 2.8.9',
-    'The same as ZRANGE with BYLEX.',
+    'Like ZRANGE with BYLEX.',
     (cell, words) => readRange(cell, words, { kind: 'lex', isReverse: false }),
   ),
   defineCommand(
     'zrevrangebylex key max min [LIMIT offset count]',
     'sorted-set readonly 2.8.9',
-    'The same as ZRANGE with BYLEX and REV.',
+    'Like ZRANGE with BYLEX and REV.',
     (cell, words) => readRange(cell, words, { kind: 'lex', isReverse: true }),
   ),
   defineCommand(
     'zcount key min max',
     'sorted-set readonly fast 2.0.0',
-    'How many members have a score in a range.',
+    'Returns the number of members in a range of scores.',
     (cell, words) => integerReply(countRange(cell, words, 'score')),
   ),
   defineCommand(
     'zlexcount key min max',
     'sorted-set readonly fast 2.8.9',
-    'How many members have a name in a range.',
+    'Returns the number of members in a lexicographical range.',
     (cell, words) => integerReply(countRange(cell, words, 'lex')),
   ),
   defineCommand(
     'zremrangebyrank key start stop',
     'sorted-set write 2.0.0',
-    'Removes the members in a range of positions; answers how many.',
+    'Removes the members in a range of ranks. Returns the number removed.',
     (cell, words) => removeRange(cell, words, 'rank'),
   ),
   defineCommand(
     'zremrangebyscore key min max',
     'sorted-set write 1.2.0',
-    'The same with a range of scores.',
+    'Removes the members in a range of scores. Returns the number removed.',
     (cell, words) => removeRange(cell, words, 'score'),
   ),
   defineCommand(
     'zremrangebylex key min max',
     'sorted-set write 2.8.9',
-    'The same with a range of names.',
+    'Removes the members in a lexicographical range. Returns the number removed.',
     (cell, words) => removeRange(cell, words, 'lex'),
   ),
 ];
 
-/** Facts from the name of a command or from its options; each only once. */
+/** The kind and direction of a range. Each may be set only once, by the command's name or by an option. */
 interface RangeDirection {
   readonly kind?: RangeKind;
   readonly isReverse?: boolean;

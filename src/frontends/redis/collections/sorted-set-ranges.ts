@@ -1,4 +1,4 @@
-/** Ranges of sorted sets: by position, by score, or by the bytes of the members. */
+/** Parses ranges of sorted sets: by rank, by score, or lexicographical. */
 
 import type { TreeRange } from '../../values/collections/edited-tree.ts';
 import type { BinaryText } from '../../values/text-codec.ts';
@@ -9,13 +9,13 @@ import { boundsOf, rangeOf } from './positions.ts';
 
 export type RangeKind = 'rank' | 'score' | 'lex';
 
-/** The positions of the members that a command chooses. */
+/** Finds the ranks of the members in a range. */
 export type Selection = (set: SortedSet) => TreeRange;
 
-/** Greater than all bytes of a member. */
+/** Sorts after every member, since members consist of bytes. */
 const beyondBytes = '\u0100';
 
-/** Reads the bounds of a range. Throws `CommandError`. */
+/** Parses the bounds of a range. Throws `CommandError`. */
 export function selectionOf(kind: RangeKind, low: Buffer | undefined, high: Buffer | undefined): Selection {
   switch (kind) {
     case 'rank': {
@@ -33,7 +33,7 @@ export function selectionOf(kind: RangeKind, low: Buffer | undefined, high: Buff
   }
 }
 
-/** A score, open behind `(`. */
+/** A score bound. A leading `(` makes it exclusive. */
 function scoreBoundOf(word: Buffer | undefined): RangeEnd<number> {
   const text = word?.toString('latin1') ?? '';
   const isOpen = text.startsWith('(');
@@ -44,7 +44,7 @@ function scoreBoundOf(word: Buffer | undefined): RangeEnd<number> {
   return { value, isOpen };
 }
 
-/** `-` and `+` are below and above all members; others begin with `[`, or with `(` if they are open. */
+/** A lexicographical bound. `-` and `+` are below and above all members. Other bounds start with `[` (inclusive) or `(` (exclusive). */
 function lexBoundOf(word: Buffer | undefined, { isLow }: { readonly isLow: boolean }): RangeEnd<BinaryText> {
   const text = word?.toString('latin1') ?? '';
   if (text === '-') return { value: '', isOpen: !isLow };

@@ -1,4 +1,4 @@
-/** The members of a sorted set, and how they are shown: shared by all commands on sorted sets. */
+/** Operations on the members of a sorted set and their replies, shared by all sorted set commands. */
 
 import { SortedSet, type ScoredMember } from '../../values/collections/sorted-set.ts';
 import type { BinaryText } from '../../values/text-codec.ts';
@@ -6,15 +6,15 @@ import type { KeyCell } from '../key-cell.ts';
 import { CommandError, nullReply, type Reply } from '../reply.ts';
 import { elementReply } from './elements.ts';
 
-/** Removing that many from a long set takes about half a second, in which the node does nothing else. */
+/** Removing this many members from a large set takes about half a second, during which the node does nothing else. */
 const removedMax = 50_000;
 
-/** The members with their scores, none where there is no key. */
+/** The sorted set; empty if the key does not exist. */
 export function scoresOf(cell: KeyCell): SortedSet {
   return cell.as('zset') ?? new SortedSet();
 }
 
-/** `scoresOf` for a command on these members: fetches the missing pages of a long set at once. */
+/** `scoresOf` for a command on these members. For a large set, fetches all missing pages in one batch. */
 export function scoresFor(
   cell: KeyCell,
   names: readonly BinaryText[],
@@ -25,7 +25,7 @@ export function scoresFor(
   return scores;
 }
 
-/** Removes members; returns how many of them there were. */
+/** Removes members; returns how many existed. */
 export function removeMembers(cell: KeyCell, names: readonly BinaryText[]): number {
   checkRemoval(scoresOf(cell), names.length);
   const scores = scoresFor(cell, names);
@@ -34,7 +34,7 @@ export function removeMembers(cell: KeyCell, names: readonly BinaryText[]): numb
   return removed;
 }
 
-/** Refuses to remove more than `removedMax` members of a long set, before they are read. */
+/** Refuses to remove more than `removedMax` members of a large set, before they are read. */
 export function checkRemoval({ isLong }: SortedSet, count: number): void {
   if (!isLong || count <= removedMax) return;
   throw new CommandError(`ERR this would remove ${count} members; remove at most ${removedMax} at once`);

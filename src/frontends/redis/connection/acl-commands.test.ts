@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import { accessWith } from '../../../../test/support/access/known-users.ts';
 import { ask, startRedisHarness } from '../../../../test/support/redis/test-harness.ts';
 
-test('without users ACL describes the one that Redis has at first', async (context) => {
+test('without configured users, ACL describes the default user of Redis', async (context) => {
   const client = await (await startRedisHarness(context)).connect();
   assert.deepEqual(await ask(client, 'ACL LIST'), ['user default on nopass ~* &* +@all']);
   assert.deepEqual(await ask(client, 'ACL USERS'), ['default']);
@@ -29,7 +29,7 @@ test('without users ACL describes the one that Redis has at first', async (conte
   assert.match(String(await ask(client, 'ACL SETUSER ada on')), /^-ERR ACL SETUSER is not supported/);
 });
 
-test('an admin sees the rights of users as the rules of Redis, and others see none', async (context) => {
+test('an admin sees the permissions of users as Redis ACL rules, and other users cannot see them', async (context) => {
   const { access } = accessWith({
     ada: { read: ['shared/'], write: ['cart*/'], channels: ['news'] },
     ops: { isAdmin: true },

@@ -1,5 +1,5 @@
 /**
- * `ACL`: the users as Redis describes them. They are in the nodes file (`docs/security.md#users`), so nothing here changes them.
+ * `ACL`: describes the users in the format of Redis. It is read-only, since users are defined in the nodes file (`docs/security.md#users`).
  */
 
 import { randomBytes } from 'node:crypto';
@@ -16,7 +16,7 @@ import { bySubcommand } from '../subcommands.ts';
 
 const syntax = 'WHOAMI | LIST | USERS | GETUSER username | CAT [category] | GENPASS [bits]';
 const passwordBits = { usual: 256, max: 4_096 } as const;
-/** The user who may do everything, also where no users are configured. */
+/** The default user with all permissions, which is shown if no users are configured. */
 const everything: UserEntry = { name: defaultUser, read: [], write: [''], isMonitor: true, isAdmin: true };
 
 /** `commands` returns the whole table of commands. */
@@ -37,7 +37,7 @@ export function aclCommands(commands: () => readonly Command[]): readonly Comman
     defineCommand(
       `acl ${syntax}`,
       'connection loading stale 6.0.0 needs:user needs:admin=list,users,getuser secret',
-      'The users and their rights, as Redis writes them; the categories of commands; a new password.',
+      'Lists users and their permissions as Redis ACL rules, lists command categories, or generates a password.',
       { run, checkSubcommand: run.check },
     ),
   ];
@@ -46,7 +46,7 @@ export function aclCommands(commands: () => readonly Command[]): readonly Comman
 function refuse(_session: Session, words: Words): never {
   const name = optionOf(words[1]).toUpperCase();
   throw new CommandError(
-    `ERR ACL ${name} is not supported: users are in the nodes file, which \`mini-dynamo user\` changes`,
+    `ERR ACL ${name} is not supported: users are defined in the nodes file. Change them with \`mini-dynamo user\``,
   );
 }
 
@@ -69,7 +69,7 @@ function rulesOf(entry: UserEntry, all: readonly Command[]): Rules {
     prefixes.map((prefix) => `${sign}${prefix.replaceAll(/[\\*?[\]]/g, String.raw`\$&`)}*`);
   return {
     flags: ['on', ...(user.isForStrangers ? ['nopass'] : [])],
-    // Redis' own form is the SHA-256, which only tokens have. Passwords have hashes that are harder to crack.
+    // Redis shows SHA-256 hashes, which only tokens have here. Passwords use a hash that is harder to crack.
     passwords: token === undefined ? [] : [Buffer.from(token.slice(8), 'base64').toString('hex')],
     commands: ['+@all', ...exceptionsOf(user, all)].join(' '),
     keys: [...rules('~', isAdmin ? [''] : write), ...rules('%R~', isAdmin ? [] : read)].join(' '),
@@ -77,12 +77,10 @@ function rulesOf(entry: UserEntry, all: readonly Command[]): Rules {
   };
 }
 
-/**
- * The commands that a user may not send whatever their keys, each before its subcommands that differ from it.
- */
+/** The rules for commands that a user may not send on any key. Each command is followed by its subcommands whose permission differs. */
 function exceptionsOf(user: User, commands: readonly Command[]): readonly string[] {
   return commands.flatMap(({ name, permissions, keys }) => {
-    // Rights to keys are told by their patterns.
+    // Access to keys is expressed by the key patterns.
     if (keys !== undefined && !permissions.has('')) return [];
     const mayUsual = isAllowed(user, permissions.get(''), []);
     const others = [...permissions].filter(([, needed]) => isAllowed(user, needed, []) !== mayUsual);
@@ -129,7 +127,7 @@ function newPassword(word: Buffer | undefined): string {
       `ERR ACL GENPASS argument must be the number of bits for the output password, a positive number up to ${passwordBits.max}`,
     );
   }
-  // A digit for each four bits.
+  // One hexadecimal digit per four bits.
   return randomBytes(Math.ceil(bits / 8))
     .toString('hex')
     .slice(0, Math.ceil(bits / 4));

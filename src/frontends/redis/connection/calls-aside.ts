@@ -1,4 +1,6 @@
-/** Runs the calls of a client without a connection here, side by side wherever a connection could. */
+/**
+ * Runs the calls of a client that has no Redis connection to this node (HTTP, or another region), with the same concurrency as a pipeline.
+ */
 
 import { clientLimits } from '../../client-limits.ts';
 import type { TimeSlices } from '../../time-slices.ts';
@@ -8,16 +10,16 @@ import { keysAtOnce } from '../several-keys.ts';
 import { PendingQueue } from './pending-queue.ts';
 import { pendingOf, PendingReply, type Requester } from './pending-reply.ts';
 
-/** A call, or a transaction, which has no words of its own. */
+/** A call, or a transaction, for which `words` is undefined. */
 export interface CallAside {
   readonly words?: readonly Buffer[];
   /** A thrown error becomes the reply. */
   readonly run: () => Promise<Reply>;
 }
 
-/** For a client that gets a reply to every call, however many it sends at once. */
+/** Options for a client that must get a reply to every call, however many it sends at once. */
 interface WholeRequest {
-  /** Beyond the limit on replies, they replace the reply of a call that has run, and of one that writes nothing and is skipped. */
+  /** Errors used beyond the reply size limit: `tooLong` for a call that has run, `notRead` for a read-only call that is skipped. */
   readonly tooLong: Reply;
   readonly notRead: Reply;
   readonly slices: TimeSlices;
@@ -31,18 +33,18 @@ export class CallsAside implements Requester {
   #ended = 0;
   #onEnd = (): void => {};
 
-  /** All replies stay in memory until the last one arrives, up to a limit. Without `whole`, no call begins beyond it. */
+  /** All replies stay in memory until the last one arrives, up to a size limit. Without `whole`, no call starts beyond that limit. */
   constructor(session: Session, whole?: WholeRequest) {
     this.session = session;
     this.#whole = whole;
   }
 
-  /** Resolves to the replies to the calls that have begun, at least to one. */
+  /** Resolves to the replies of the calls that were started, which is at least one call. */
   async run(calls: readonly CallAside[]): Promise<readonly Reply[]> {
     const begun: PendingReply[] = [];
     for (const { words, run } of calls) {
       if (this.#whole?.slices.isOver === true) await this.#whole.slices.next();
-      // Nothing runs beside a transaction.
+      // A transaction runs alone.
       const pending = words === undefined ? new PendingReply(this) : pendingOf(this, words, 0);
       while (pending.reply === undefined && !this.#mayBegin(pending)) await this.#nextEnd();
       if (this.#isFull && this.#whole === undefined) break;
@@ -66,13 +68,13 @@ export class CallsAside implements Requester {
     this.#replyBytes += bytes;
     pending.answer((this.#isFull ? this.#whole?.tooLong : undefined) ?? reply, bytes);
     this.#ended++;
-    // Conflicts are looked for in the whole queue.
+    // Drop finished calls, since the conflict check scans the whole queue.
     while (this.#queue.head?.running === false) this.#queue.shift();
     this.#onEnd();
   }
 
   #mayBegin(next: PendingReply): boolean {
-    // Each read may bring the longest value.
+    // Each read may return a value of the maximum size.
     const runningMax =
       next.access === 'read' ? keysAtOnce(this.#ended, this.#replyBytes) : clientLimits.clientPipelineMax;
     return (this.#whole === undefined || this.#queue.running < runningMax) && this.#queue.allows(next);

@@ -1,4 +1,4 @@
-/** `CLIENT` and its subcommands: the connected clients, and the names and settings that they give. */
+/** `CLIENT` and its subcommands: inspect and manage connections, and set their names and options. */
 
 import { defaultUser } from '../../access/users.ts';
 import type { Command } from '../command.ts';
@@ -57,7 +57,7 @@ export const clientCommands: readonly Command[] = [
   defineCommand(
     `client ${syntax}`,
     'connection loading stale 2.4.0 needs:user needs:monitor=list needs:admin=unblock,kill,pause,unpause',
-    'Who is connected, and what clients say about themselves.',
+    'Inspects and manages client connections and their settings.',
     {
       needsConnection: ['tracking', 'caching', 'reply', 'setname', 'setinfo'],
       checkSubcommand: subcommands.check,
@@ -68,18 +68,18 @@ export const clientCommands: readonly Command[] = [
 
 function client(session: Session, words: Words): Reply | Promise<Reply> {
   const name = optionOf(words[1]);
-  // `CLIENT LIST` shows the name as a field of a line.
+  // `CLIENT LIST` shows the subcommand in a field, so it must not contain separators.
   if (/^[a-z-]+$/.test(name)) session.lastCommand = `client|${name}`;
   return subcommands(session, words);
 }
 
-/** Answers `OK` to a setting that changes nothing. */
+/** Replies `OK` to a setting that has no effect here. */
 function accepted(_session: Session, words: Words): Reply {
   if (!/^(?:on|off)$/.test(optionOf(words[2]))) throw syntaxError();
   return okReply;
 }
 
-/** Lets the requests of all clients of this node wait, or only their writes. */
+/** Pauses the requests of all clients of this node, or only their writes. */
 function pause({ server }: Session, words: Words): Reply {
   const forMs = integerOf(words[2], 'timeout');
   if (forMs < 0) throw new CommandError('ERR timeout is negative');
@@ -100,8 +100,8 @@ function setReplies(session: Session, words: Words): Reply {
 }
 
 /**
- * This node's answer to `CLIENT LIST`, `KILL` or `UNBLOCK`: the lines of its clients, or the number of
- * clients affected. Throws for wrong words. `by` is the asking client, if it is connected here.
+ * This node's part of the reply to `CLIENT LIST`, `KILL` or `UNBLOCK`: the lines of its clients, or the number of clients affected. Throws
+ * for invalid arguments. `by` is the requesting client, if it is connected to this node.
  */
 export function answerAboutClients(server: ServerView, words: Words, by?: Session): AnswerAboutClients {
   switch (optionOf(words[1])) {
@@ -114,10 +114,7 @@ export function answerAboutClients(server: ServerView, words: Words, by?: Sessio
   }
 }
 
-/**
- * `answerAboutClients` of all nodes. A client in cluster mode gets only this node's answer, since it asks
- * each node and adds up.
- */
+/** `answerAboutClients` of all nodes. A cluster-mode client gets only this node's part, since it queries each node and adds up. */
 async function answersOfAll(session: Session, words: Words): Promise<readonly AnswerAboutClients[]> {
   const { server } = session;
   const own = answerAboutClients(server, words, session);
@@ -129,9 +126,9 @@ async function list(session: Session, words: Words): Promise<Reply> {
   return { kind: 'verbatim', text: (await answersOfAll(session, words)).join('') };
 }
 
-/** Answers `KILL` or `UNBLOCK` with the number of clients affected. */
+/** Replies to `KILL` or `UNBLOCK` with the number of clients affected. */
 async function count(session: Session, words: Words): Promise<Reply> {
-  // Each filter of `KILL` is optional, and without any it would end all connections.
+  // Each filter of `KILL` is optional, but a call without any filter would close all connections.
   if (words.length === 2) throw wrongArguments('client|kill');
   const counts = (await answersOfAll(session, words)).map(Number);
   const sum = counts.reduce((left, right) => left + right);
@@ -175,7 +172,7 @@ function isOfType(word: Buffer | undefined): (session: Session) => boolean {
   return ({ subscriptions }) => type === (subscriptions.total > 0 ? 'pubsub' : 'normal');
 }
 
-/** Closes connections: the one with an address, or all that meet every condition. */
+/** Closes the connection with a given address, or all connections that match every filter. */
 function kill(server: ServerView, words: Words, by: Session | undefined): number {
   const sessions = [...server.sessions];
   if (words.length === 3) {
@@ -229,13 +226,13 @@ function kill(server: ServerView, words: Words, by: Session | undefined): number
   return chosen.length;
 }
 
-/** A client that kills its own connection gets its answer first. */
+/** A client that kills its own connection gets its reply first. */
 function hangUp(session: Session, by: Session | undefined): void {
   if (session === by) session.closing = true;
   else session.hangUp('killed');
 }
 
-/** Ends the wait of a client, like a timeout or with an error. */
+/** Unblocks a client, as if its timeout had expired or with an error. */
 function unblock(server: ServerView, words: Words): number {
   const id = wholeNumberOf(words[2]);
   const reason = optionOf(words[3]);
@@ -247,9 +244,7 @@ function unblock(server: ServerView, words: Words): number {
   return waiter === undefined ? 0 : 1;
 }
 
-/**
- * Sets the name that `CLIENT LIST` shows. Throws `CommandError` for one that would break the list's lines.
- */
+/** Sets the name that `CLIENT LIST` shows. Throws `CommandError` for a name that would break the list's format. */
 export function setClientName(session: Session, name: Buffer): void {
   session.name = plainText(name, 'Client names cannot contain spaces, newlines or special characters.');
 }

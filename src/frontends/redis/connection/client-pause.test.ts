@@ -3,11 +3,11 @@ import { test } from 'node:test';
 import { accessWith } from '../../../../test/support/access/known-users.ts';
 import { ask, multibulk, startRedisHarness } from '../../../../test/support/redis/test-harness.ts';
 
-test('CLIENT PAUSE holds up changes, or everything, until it ends', async (context) => {
+test('CLIENT PAUSE delays writes, or all commands, until it expires or is lifted', async (context) => {
   const harness = await startRedisHarness(context);
   const [admin, client, other] = [await harness.connect(), await harness.connect(), await harness.connect()];
   assert.equal(await ask(admin, 'CLIENT PAUSE 100000 WRITE'), 'OK');
-  // A milder pause changes nothing.
+  // A shorter pause has no effect.
   assert.equal(await ask(admin, 'CLIENT PAUSE 0 WRITE'), 'OK');
   client.send(multibulk('SET', 'a', '1'));
   other.send(multibulk('PUBLISH', 'a', '1'));
@@ -22,7 +22,7 @@ test('CLIENT PAUSE holds up changes, or everything, until it ends', async (conte
   assert.ok(performance.now() - beganAtMs > 50);
 });
 
-test('only an admin holds up others', async (context) => {
+test('only an admin can pause other clients', async (context) => {
   const { access } = accessWith({ ada: { write: [''] } });
   const client = await (await startRedisHarness(context, { access })).connect();
   await ask(client, 'AUTH ada ada-token');

@@ -1,16 +1,13 @@
-/**
- * `CLIENT PAUSE`: the requests of Redis clients at this node wait for a while, all of them or only the
- * writes.
- */
+/** `CLIENT PAUSE`: temporarily suspends the requests of this node's Redis clients, either all requests or only writes. */
 
 export type PauseMode = 'write' | 'all';
 
 export class ClientPause {
   readonly #after: (delayMs: number, callback: () => void) => () => void;
   readonly #wallNow: () => number;
-  /** Called when requests go on. */
+  /** Called when requests resume. */
   readonly #onEnd: () => void;
-  /** The requests that wait now. */
+  /** Which requests are paused; undefined if none are. */
   mode: PauseMode | undefined = undefined;
   #untilMs = 0;
   #cancel = (): void => {};
@@ -30,7 +27,7 @@ export class ClientPause {
     this.#onEnd = onEnd;
   }
 
-  /** A second pause never ends the first one sooner, or makes it milder. */
+  /** A second pause never shortens the first, or weakens its mode. */
   begin(forMs: number, mode: PauseMode): void {
     this.#untilMs = Math.max(this.#untilMs, this.#wallNow() + forMs);
     if (this.mode !== 'all') this.mode = mode;

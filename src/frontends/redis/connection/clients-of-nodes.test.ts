@@ -1,16 +1,16 @@
-/** Clients at several nodes of a simulated cluster. `server/operators.test.ts` has what the commands do at one. */
+/** `CLIENT` across the nodes of a simulated cluster. `server/operators.test.ts` covers a single node. */
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SimulatedRedis, type SimulatedRedisClient } from '../../../../test/support/redis/simulated-redis.ts';
 import { playOnStage, second } from '../../../../test/support/replica/stage-harness-contract.ts';
 
-/** The names in an answer to `CLIENT LIST`. */
+/** The names in a reply to `CLIENT LIST`. */
 function namesIn(list: unknown): readonly string[] {
   return [...String(list).matchAll(/ name=(\S+)/g)].map(([, name = '']) => name).toSorted();
 }
 
-test('a client sees those of all nodes that are up, and ends a wait at another one', () =>
+test('a client sees the clients of all live nodes, and can unblock a client of another node', () =>
   playOnStage({}, async (stage) => {
     const redis = new SimulatedRedis(stage.world);
     const connect = async (node: number, name: string): Promise<SimulatedRedisClient> => {

@@ -1,6 +1,6 @@
 /**
- * Asks all nodes about their clients, for `CLIENT LIST` and its kin: to a program the nodes are one server. Each node answers
- * for its own connections.
+ * Queries all nodes for `CLIENT LIST`, `KILL` and `UNBLOCK`, so that the cluster looks like one server. Each node replies for its own
+ * connections.
  */
 
 import { openPromise } from '../../../core/open-promise.ts';
@@ -26,10 +26,10 @@ export class ClientsOfNodes {
   readonly #server: Server;
   readonly #answer: (words: readonly Buffer[]) => AnswerAboutClients;
   #questions = 0;
-  /** Takes the answers to a question of this node. */
+  /** The callbacks for this node's queries in flight, by query number. */
   readonly #waiting = new Map<number, (answer: AnswerAboutClients) => void>();
 
-  /** `answer` is for the clients of this node, and may throw. */
+  /** `answer` handles a query for the clients of this node, and may throw. */
   constructor(server: Server, answer: (words: readonly Buffer[]) => AnswerAboutClients) {
     this.#server = server;
     this.#answer = answer;
@@ -38,7 +38,7 @@ export class ClientsOfNodes {
     });
   }
 
-  /** The answers of all other nodes that are up. */
+  /** The replies of all other live nodes. */
   async askOthers(words: readonly Buffer[]): Promise<readonly AnswerAboutClients[]> {
     const number = ++this.#questions;
     const answers: AnswerAboutClients[] = [];
@@ -75,7 +75,7 @@ export class ClientsOfNodes {
     });
   }
 
-  /** Handles a message; returns whether this node answers it. */
+  /** Handles a message from a node; returns whether this node replies to it. */
   #hear(news: News): boolean {
     const { id } = this.#server.node;
     if ('to' in news) {
@@ -86,7 +86,7 @@ export class ClientsOfNodes {
     const { from: to, number, words } = news;
     try {
       const answer = this.#answer(words.map((word) => Buffer.from(word, 'latin1')));
-      // An answer that is too long for a message is left out.
+      // A reply that exceeds the message size limit is dropped.
       this.#tell({ to, number, answer }).catch(() => {});
       return true;
     } catch {

@@ -27,28 +27,33 @@ export const connectionCommands: readonly Command[] = [
   defineCommand(
     'ping [message]',
     'connection fast 1.0.0 request_policy:all_shards response_policy:all_succeeded needs:user while_listening',
-    '`PONG`, or the message.',
+    'Returns `PONG`, or the given message.',
     { anywhere: ping },
   ),
-  defineCommand('echo message', 'connection fast loading stale 1.0.0 needs:user', 'The message.', {
-    anywhere: (_scene, words) => ({ kind: 'bulk', value: words[1] ?? Buffer.alloc(0) }),
-  }),
+  defineCommand(
+    'echo message',
+    'connection fast loading stale 1.0.0 needs:user',
+    'Returns the given message.',
+    {
+      anywhere: (_scene, words) => ({ kind: 'bulk', value: words[1] ?? Buffer.alloc(0) }),
+    },
+  ),
   defineCommand(
     'hello [protover [AUTH username password] [SETNAME clientname]]',
     'connection fast loading stale 6.0.0 noscript allow_busy needs:none secret',
-    'Chooses RESP2 or RESP3 and tells what this server is.',
+    'Selects RESP2 or RESP3, and describes the server.',
     { needsConnection: true, run: hello },
   ),
   defineCommand(
     'select index',
     'connection fast loading stale 1.0.0 needs:user',
-    'Goes on in another database, 0 to 15.',
+    'Selects a database, 0 to 15.',
     { needsConnection: true, anywhere: select },
   ),
   defineCommand(
     'quit',
     'connection fast loading stale 1.0.0 noscript allow_busy needs:none while_listening',
-    'Closes the connection once everything before is answered.',
+    'Closes the connection after all earlier replies are sent.',
     {
       arity: -1,
       runsInTransaction: true,
@@ -61,7 +66,7 @@ export const connectionCommands: readonly Command[] = [
   defineCommand(
     'reset',
     'connection fast loading stale 6.2.0 noscript allow_busy needs:none while_listening',
-    'Makes the connection as it was at its beginning: RESP2, no name.',
+    'Resets the connection to its initial state, such as RESP2 and no name.',
     {
       runsInTransaction: true,
       run: (session) => {
@@ -75,7 +80,7 @@ export const connectionCommands: readonly Command[] = [
 function ping({ client }: Scene, words: Words): Reply {
   if (words.length > 2) throw wrongArguments('ping');
   const message: Reply | undefined = words[1] && { kind: 'bulk', value: words[1] };
-  // In the form of a message, which is all that such a client expects.
+  // A RESP2 subscriber expects every reply in the form of a pub/sub message.
   if (client?.isListeningOnly === true) return arrayReply([textReply('pong'), message ?? textReply('')]);
   return message ?? pong;
 }
@@ -84,7 +89,9 @@ function select({ client, database }: Scene, words: Words): Reply {
   const index = integerOf(words[1]);
   if (index === database) return okReply;
   if (client === undefined)
-    throw new CommandError('ERR SELECT is not possible in transactions and scripts; send it before');
+    throw new CommandError(
+      'ERR SELECT is not possible in transactions and scripts; select the database first',
+    );
   const server = client.server.databases.at(index);
   if (server === undefined) throw new CommandError('ERR DB index is out of range');
   if (client.watched !== undefined)
@@ -134,7 +141,7 @@ function hello(session: Session, words: Words): Reply | Promise<Reply> {
 
 function greeting(session: Session): Reply {
   return mapReply({
-    // Clients look for this name before they use features that only Redis has. `INFO` tells more.
+    // Clients check for this name before they use Redis-only features. `INFO` has more details.
     server: textReply('redis'),
     version: textReply(redisVersion),
     proto: integerReply(session.protocol),

@@ -1,4 +1,4 @@
-/** `AUTH`: the user of a connection. Users are described in the nodes file, see `docs/security.md#users`. */
+/** `AUTH`: authenticates a connection. Users are defined in the nodes file, see `docs/security.md#users`. */
 
 import { textOfSecret } from '../../access/password-check.ts';
 import { defaultUser } from '../../access/users.ts';
@@ -12,7 +12,7 @@ export const loginCommands: readonly Command[] = [
   defineCommand(
     'auth [username] password',
     'connection fast loading stale 1.0.0 noscript allow_busy needs:none secret',
-    'Logs in as a user; without a name as `default`.',
+    'Authenticates as a user, or as `default` if no name is given.',
     {
       needsConnection: true,
       run: (session, words) => {
@@ -23,10 +23,7 @@ export const loginCommands: readonly Command[] = [
   ),
 ];
 
-/**
- * Logs in by a name and a password, or by the password of `default` alone. Throws `CommandError` if name or
- * password is wrong.
- */
+/** Authenticates by a name and a password, or by the password of `default` alone. Throws `CommandError` if name or password is wrong. */
 export function logIn(session: Session, words: Words): Reply | Promise<Reply> {
   const { access } = session.server;
   const { users } = access;
@@ -59,7 +56,7 @@ export function logIn(session: Session, words: Words): Reply | Promise<Reply> {
         );
       }
       case 'busy':
-        throw new CommandError('BUSY too many others log in at this moment; try again');
+        throw new CommandError('BUSY too many authentication attempts are in progress; try again');
     }
   };
   return login instanceof Promise ? login.then(receive) : receive(login);

@@ -1,6 +1,6 @@
 /**
- * Runs commands that come without a connection, by HTTP. Each runs like the first command of a new
- * connection, and none waits for a key. With `areTogether` they form a transaction.
+ * Runs Redis commands that arrive over HTTP. Each runs like the first command of a new connection, and never blocks. With `areTogether`
+ * they form a transaction.
  */
 
 import { StoreError } from '../../../core/errors.ts';
@@ -29,7 +29,7 @@ export async function runLoneCalls(server: ServerView, request: CallsByHttp): Pr
   const slices = new TimeSlices();
   const encoder = new ReplyEncoder();
   if (areTogether) return encoded(encoder, await runTogether(session, calls, slices).catch(replyOfThrown));
-  // As objects, the replies that wait would take several times their size on the heap.
+  // Encode early: as objects, the pending replies would take several times their size on the heap.
   const run = async (words: readonly Buffer[]): Promise<Reply> => {
     const reply = await runOne(session, words);
     return 'items' in reply || 'entries' in reply
@@ -45,9 +45,9 @@ export async function runLoneCalls(server: ServerView, request: CallsByHttp): Pr
 }
 
 const changeRefused =
-  'a browser changes nothing by GET or HEAD, since any page can make it send these; use POST, or send a token';
+  'a browser may not write by GET or HEAD, since any page can trigger these requests; use POST, or send a token';
 
-/** Commands without keys that only report. */
+/** Keyless commands that are read-only. */
 const reporting: ReadonlySet<string> = new Set(
   'ping echo time info dbsize lastsave role command pubsub'.split(' '),
 );
@@ -60,7 +60,7 @@ function mayChange(words: readonly Buffer[]): boolean {
     // The call is refused when it runs.
     return false;
   }
-  // A script that only reads keys may still publish.
+  // A read-only script may still publish.
   return (
     !(command.flags.includes('readonly') && command.script === undefined) && !reporting.has(command.name)
   );
@@ -74,11 +74,11 @@ function encoded(encoder: ReplyEncoder, reply: Reply): Buffer {
 }
 
 const notRead = errorReply(
-  'ERR it was not run, since the replies to one request are too long together: send fewer commands at once',
+  'ERR it was not run, since the replies to this request exceed the size limit: send fewer commands at once',
 );
 /** Keep the prefix `ERR it was carried out`: the TypeScript client matches it to report the outcome `unknown`. */
 const tooLong = errorReply(
-  'ERR it was carried out, but the replies to one request are too long together: send fewer commands at once',
+  'ERR it was carried out, but the replies to this request exceed the size limit: send fewer commands at once',
 );
 
 async function runOne(session: Session, words: readonly Buffer[]): Promise<Reply> {
@@ -129,10 +129,10 @@ async function runTogether(
   return reply;
 }
 
-/** An atomic read holds some kilobytes for each key, and does not yield. Atomic updates have a lower limit of their own. */
+/** An atomic read holds a few kilobytes per key, and does not yield. Atomic updates have a separate, lower limit. */
 const keysReadMax = 10_000;
 
-/** Commands about the node or all keys run before their transaction without yielding, and may have long replies. */
+/** Commands on the node or the whole keyspace run before their transaction without yielding, and may have large replies. */
 const serverCallsMax = 64;
 
 function checkKeysRead(calls: readonly Call[]): void {

@@ -1,4 +1,4 @@
-/** Notes commands for people: failed and slow commands, and which client changed which key. */
+/** Records commands for diagnostics: failed and slow commands, and which client changed which key. */
 
 import { tokenOf, type Token } from '../../../core/ring/token.ts';
 import { keysOf, type Call } from '../command.ts';
@@ -25,7 +25,7 @@ interface EndedCall {
   readonly call: () => Call;
 }
 
-/** Notes a finished command. */
+/** Records a finished command. */
 export function noteCall(session: Session, { reply, tookMs, token, isWrite, call }: EndedCall): void {
   const { recent, activity } = session.server.memory;
   const error =
@@ -42,7 +42,7 @@ export function noteCall(session: Session, { reply, tookMs, token, isWrite, call
   recent.noteSlow(endedCall(session, call(), tookMs), error && failureOf(error, reply, call()));
 }
 
-/** A transaction that runs command by command has the errors of the store among its replies. */
+/** Finds an error of the store among the replies of a transaction that ran command by command. */
 function faultAmong(replies: readonly Reply[], { command }: Call): ErrorReply | undefined {
   if (command.name !== 'exec') return undefined;
   const faults = replies
@@ -56,11 +56,11 @@ function codeOf({ text }: ErrorReply): string {
   return text.split(' ', 1)[0] ?? '';
 }
 
-/** Only `UNKNOWN` leaves the outcome open (`store-replies.ts`). */
+/** Classifies an error. Only `UNKNOWN` means that the outcome is unknown (`store-replies.ts`). */
 function failureOf(error: ErrorReply, whole: Reply, { command }: Call): Failure {
   const code = codeOf(error);
   const isScript = command.script !== undefined;
-  // A client's own errors repeat its arguments, and a script can answer any text.
+  // Omit messages that may hold private data: client errors quote arguments, and a script can return any text.
   const told = {
     code: /^[A-Z_]{1,32}$/.test(code) ? code : 'ERR',
     message: isScript || !isFaultOfStore(code) ? '' : error.text.slice(code.length + 1),
@@ -71,7 +71,7 @@ function failureOf(error: ErrorReply, whole: Reply, { command }: Call): Failure 
   return { ...told, outcome: isPartial ? 'failed' : 'not-applied' };
 }
 
-/** Notes which client has changed the keys of a call, and also how, if the activity is being watched. */
+/** Records which client has changed the keys of a call. If the activity is being watched, also records the command. */
 export function noteChange(session: Session, call: Call): void {
   const { command, words } = call;
   const { activity } = session.server.memory;
@@ -82,7 +82,7 @@ export function noteChange(session: Session, call: Call): void {
     if (!activity.isWatching) continue;
     activity.noteChange(key, session.label, () => {
       const [first = '', ...others] = shownWordsOf(call, shown).map((word) => String(withoutTokens(word)));
-      // A user who may read this key must not see words about other keys, nor the arguments of a script.
+      // A user who may read this key must not see arguments for other keys, nor the arguments of a script.
       return keys.length > 1 || command.script !== undefined
         ? [first]
         : [first, ...others.filter((_, at) => words[at + 1] !== name)];

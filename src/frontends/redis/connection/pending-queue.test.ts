@@ -25,7 +25,7 @@ function requestFor({ access, token, isPlain, followsTogether, mayWake }: Reques
   return pending;
 }
 
-/** The complete rule. */
+/** The reference rule for whether two requests may run concurrently. */
 function mayRunBeside(next: PendingReply, other: PendingReply): boolean {
   if (other.access === 'ahead') return true;
   if (next.access === 'ahead') return false;
@@ -38,8 +38,8 @@ function mayRunBeside(next: PendingReply, other: PendingReply): boolean {
   return next.access === other.access && (next.access === 'read' || (next.isPlain && other.isPlain));
 }
 
-test('a request may start exactly when it may run beside each that runs', () => {
-  // Few keys, some with the same bit.
+test('a request may start exactly when it conflicts with no running request', () => {
+  // Few keys, some of which share a bit in the queue's filter.
   const token = fc.record({ high: fc.constantFrom(1, 2), low: fc.constantFrom(1, 2, 33, 0xffff_ffff) });
   const access = fc.constantFrom<Access>('read', 'read', 'write', 'write', 'alone', 'ahead');
   const kind = { access, token, isPlain: fc.boolean(), followsTogether: fc.boolean(), mayWake: fc.boolean() };

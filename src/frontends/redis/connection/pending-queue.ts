@@ -1,12 +1,13 @@
 /**
- * The unanswered requests of a connection in their order. Decides which of them run side by side.
+ * The pending requests of a connection, in order. Decides which of them may run concurrently.
  *
- * Requests on different keys run side by side. Requests on the same key keep their order, and a request on no
- * key or on several runs alone. Plain writes of the same key are the exception: the node stamps them in their
- * order, so the last one wins, and they share a sync. Other exceptions are changes like `INCR`, which follow
- * together, and scripts on keys of one group. Requests that go to another region follow each other there. A
- * message leaves once everything before it is done, and later requests don't wait for its arrival. A write
- * that can wake a blocked client waits for all earlier writes, so that the client finds what they have written.
+ * Requests on different keys run concurrently. Requests on the same key keep their order. A request with no key or several keys runs alone.
+ * The exceptions:
+ * - Plain writes of one key overlap: the node timestamps them in order, so the last write wins, and they share an fsync.
+ * - Atomic updates of one key, such as `INCR`, and scripts on one key group overlap, since they are batched in order.
+ * - Requests for another region overlap, since that region orders them.
+ * - A pub/sub message is sent once all earlier requests are done, but later requests don't wait for its delivery.
+ * - A write that can wake a blocked client waits for all earlier writes, so that the woken client sees their results.
  */
 
 import { limits } from '../../../core/limits.ts';
@@ -21,16 +22,16 @@ export class PendingQueue {
   running = 0;
   /** Bytes of the running requests. */
   runningBytes = 0;
-  /** Requests that run alone, or beside similar requests on the same group. */
+  /** Running requests with access `alone`. There can be several only if they are batched on the same key group. */
   #runningAlone = 0;
   #groupOfAlone: Token | undefined;
-  /** Running requests that later ones don't wait for. */
+  /** Running requests that later requests don't wait for. */
   #runningAhead = 0;
   /** Running requests that go to another region. */
   #runningAtHome = 0;
   /**
-   * Sets of keys read and written since the last idle moment, a bit for each key by its token. They
-   * tell most keys apart without a search through the requests.
+   * Bit filters of the keys read and written since the connection was last idle, with one bit chosen by each key's token. They rule out
+   * most conflicts without a search through the requests.
    */
   #readKeys = 0;
   #writtenKeys = 0;
@@ -42,7 +43,7 @@ export class PendingQueue {
     this.length++;
   }
 
-  /** Removes the oldest request: its reply has left. */
+  /** Removes the oldest request, once its reply is sent. */
   shift(): void {
     const { head } = this;
     if (head === undefined) return;
@@ -73,7 +74,7 @@ export class PendingQueue {
     }
   }
 
-  /** The request has run; its reply may have to wait for earlier ones. */
+  /** Marks a request as finished. Its reply may still have to wait for earlier replies. */
   end(pending: PendingReply): void {
     pending.running = false;
     this.running--;
@@ -83,7 +84,7 @@ export class PendingQueue {
     else if (pending.access === 'ahead') this.#runningAhead--;
   }
 
-  /** Whether a request may run beside the running ones. */
+  /** Whether a request may start while the current requests are running. */
   allows(next: PendingReply): boolean {
     if (this.running === this.#runningAhead) return true;
     // Sent one by one, each request would take a round trip.
@@ -97,7 +98,7 @@ export class PendingQueue {
     return (keys & bitOf(next.token)) === 0 || !this.#conflictsWith(next);
   }
 
-  /** Whether all running requests are scripts or similar calls on this group. */
+  /** Whether all running requests are scripts or similar calls on this key group. */
   #isAllOf({ high, low }: Token): boolean {
     const group = this.#runningAlone > 0 ? this.#groupOfAlone : undefined;
     return group?.low === low && group.high === high;
@@ -126,7 +127,7 @@ export class PendingQueue {
   }
 }
 
-/** A long value is stored in a turn of its own, and no later write may overtake it. */
+/** A large value is stored in a separate tick, and no later write may overtake it. */
 function isShortPlainWrite({ isPlain, access, requestBytes }: PendingReply): boolean {
   return isPlain && access === 'write' && requestBytes <= limits.batchBytesMax;
 }

@@ -11,7 +11,7 @@ async function settle(): Promise<void> {
   for (let turn = 0; turn < 50; turn++) await nextTurn();
 }
 
-test('pipelined writes of different keys run side by side; their replies keep their order', async (context) => {
+test('pipelined writes of different keys run concurrently, and their replies keep their order', async (context) => {
   const harness = await startRedisHarness(context);
   const writes = holdWrites(harness.node);
   const client = await harness.connect();
@@ -25,7 +25,7 @@ test('pipelined writes of different keys run side by side; their replies keep th
   assert.match(third, /^-ERR wrong number/);
 });
 
-test('writes of one key run together; a read waits for earlier writes, a write for earlier reads', async (context) => {
+test('writes of one key run concurrently; a read waits for earlier writes, a write for earlier reads', async (context) => {
   const harness = await startRedisHarness(context);
   const writes = holdWrites(harness.node);
   const reads = holdReads(harness.node);
@@ -47,7 +47,7 @@ test('writes of one key run together; a read waits for earlier writes, a write f
   assert.deepEqual(await client.replies(5), ['+OK\r\n', '+OK\r\n', '$1\r\n2\r\n', '$1\r\n2\r\n', '+OK\r\n']);
 });
 
-test('a command of several keys runs alone', async (context) => {
+test('a multi-key command runs alone', async (context) => {
   const harness = await startRedisHarness(context);
   const writes = holdWrites(harness.node);
   const client = await harness.connect();
@@ -73,7 +73,7 @@ test('a command of several keys runs alone', async (context) => {
   assert.deepEqual(await client.replies(3), ['+OK\r\n', '+OK\r\n', '+OK\r\n']);
 });
 
-test('no more than so many requests are under way, and the socket is not read meanwhile', async (context) => {
+test('the number of requests in flight is limited, and the socket is not read at the limit', async (context) => {
   const harness = await startRedisHarness(context, { limits: { pipelineMax: 4 } });
   const reads = holdReads(harness.node);
   const client = await harness.connect();
@@ -96,7 +96,7 @@ test('no more than so many requests are under way, and the socket is not read me
   await until(() => harness.sockets[0]?.isPaused() === false);
 });
 
-test('the end of a connection is seen while a request waits behind another one', async (context) => {
+test('a closed connection is detected while a request waits behind another request', async (context) => {
   const harness = await startRedisHarness(context, { limits: { pipelineMax: 1 } });
   const reads = holdReads(harness.node);
   const client = await harness.connect();
@@ -109,7 +109,7 @@ test('the end of a connection is seen while a request waits behind another one',
   assert.equal((await client.replies(2)).length, 2);
 });
 
-test('the replies of one turn leave in one write', async (context) => {
+test('the replies of one tick are sent in one write', async (context) => {
   const harness = await startRedisHarness(context);
   const client = await harness.connect();
   await until(() => harness.sockets.length === 1);
@@ -128,7 +128,7 @@ test('the replies of one turn leave in one write', async (context) => {
   assert.equal(writes, 1);
 });
 
-test('a client that closes its side still gets every answer, however many', async (context) => {
+test('a client that closes its side still gets all replies', async (context) => {
   const harness = await startRedisHarness(context, { limits: { pipelineMax: 8 } });
   const client = await harness.connect();
   const requests = Array.from({ length: 3_000 }, (_, index) =>
@@ -141,7 +141,7 @@ test('a client that closes its side still gets every answer, however many', asyn
   assert.equal(harness.node.puts.length, requests.length);
 });
 
-test('a long value without room behind a slow reply is read again in its turn', async (context) => {
+test('a large value that does not fit behind a slow reply is read again later', async (context) => {
   const harness = await startRedisHarness(context, { limits: { outputBytesMax: 300_000 } });
   const slow = openPromise<void>();
   const reads: string[] = [];
@@ -165,7 +165,7 @@ test('a long value without room behind a slow reply is read again in its turn', 
   assert.deepEqual(reads.toSorted(), ['a', 'b', 'b', 'c', 'c', 'slow']);
 });
 
-test('after long values fewer reads run at once, after short ones more again', async (context) => {
+test('fewer reads run concurrently after large values, and more again after small values', async (context) => {
   const harness = await startRedisHarness(context, { limits: { outputBytesMax: 300_000 } });
   const reads = holdReads(harness.node);
   const client = await harness.connect();
@@ -186,7 +186,7 @@ test('after long values fewer reads run at once, after short ones more again', a
   await client.replies(10);
 });
 
-test('a client that asks and does not read is disconnected, with little kept for it', async (context) => {
+test('a client that sends requests and never reads is disconnected, and little is buffered for it', async (context) => {
   const harness = await startRedisHarness(context, {
     limits: { readStallMs: 50, outputBytesMax: 1 << 20, pipelineMax: 8 },
   });
@@ -204,7 +204,7 @@ test('a client that asks and does not read is disconnected, with little kept for
   await until(() => harness.frontend.figures.replyBytes === 0);
 });
 
-test('what waits for one client is not overwritten by what is sent to another', async (context) => {
+test('replies buffered for one client are not overwritten by replies to another client', async (context) => {
   const harness = await startRedisHarness(context, { limits: { readStallMs: 30_000 } });
   harness.node.read = ({ key }) => Promise.resolve(found(Buffer.from(key).toString().repeat(10_000)));
   const slow = await harness.connect();
@@ -234,7 +234,7 @@ test('a client that stops within a request is disconnected, an idle one is not',
   assert.equal(await idle.reply(), '+PONG\r\n');
 });
 
-test('requests of all connections together are bounded, and the one with most is told', async (context) => {
+test('the total size of requests is bounded, and the connection with the most bytes gets an error', async (context) => {
   const harness = await startRedisHarness(context, {
     valueBytesMax: 1 << 20,
     limits: { requestBytesTotalMax: 400_000 },
@@ -248,7 +248,7 @@ test('requests of all connections together are bounded, and the one with most is
   await until(() => harness.frontend.figures.requestBytes === 0);
 });
 
-test('the longest value is accepted; one more byte is an error, but keeps the connection', async (context) => {
+test('a value of the maximum size is accepted; one more byte is an error, but keeps the connection', async (context) => {
   const harness = await startRedisHarness(context, { valueBytesMax: 100_000 });
   harness.node.write = () =>
     Promise.resolve({ kind: 'refused', code: 'VALUE_TOO_LARGE', message: 'too long' });
@@ -263,7 +263,7 @@ test('the longest value is accepted; one more byte is an error, but keeps the co
   assert.match((await client.reply()) ?? '', /^-VALUE_TOO_LARGE .* \(in SET Ada L\)/);
 });
 
-test('stopping answers what is under way and closes every connection', async (context) => {
+test('stopping replies to the requests in flight and closes every connection', async (context) => {
   const harness = await startRedisHarness(context);
   const writes = holdWrites(harness.node);
   const idle = await harness.connect();

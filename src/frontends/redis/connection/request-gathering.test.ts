@@ -19,7 +19,7 @@ test('a pipeline of plain reads and writes reaches the store in two calls', asyn
   assert.deepEqual(node.gathered, [8, 8]);
 });
 
-test('requests of several connections that arrive in one turn go together', async (t) => {
+test('requests of several connections that arrive in one tick are batched', async (t) => {
   const { connect, node, sockets } = await startRedisHarness(t);
   const clients = await Promise.all([connect(), connect(), connect()]);
   for (const client of clients) {
@@ -31,7 +31,7 @@ test('requests of several connections that arrive in one turn go together', asyn
   assert.deepEqual(node.gathered, [3]);
 });
 
-test('requests of one key keep their order although they come together', async (t) => {
+test('requests of one key keep their order within a batch', async (t) => {
   const { connect } = await startRedisHarness(t);
   const client = await connect();
   client.send(
@@ -45,7 +45,7 @@ test('requests of one key keep their order although they come together', async (
   assert.deepEqual(await client.replies(4), ['+OK\r\n', '$3\r\none\r\n', '+OK\r\n', '$3\r\ntwo\r\n']);
 });
 
-test('no more go together than one message takes', async (t) => {
+test('a batch has at most as many keys as one RPC can carry', async (t) => {
   const { connect, node } = await startRedisHarness(t, { limits: { pipelineMax: 1_000 } });
   const client = await connect();
   const count = limits.keysAtOnceMax + 10;
@@ -58,7 +58,7 @@ test('no more go together than one message takes', async (t) => {
   );
 });
 
-test('each reply is that of its own request: one that is refused leaves the others alone', async (t) => {
+test('each request in a batch gets its own reply, and a refused request does not affect the others', async (t) => {
   const { connect, node } = await startRedisHarness(t);
   node.write = ({ key }) =>
     Promise.resolve(

@@ -1,10 +1,10 @@
-/** `CLIENT REPLY`: clients that want no answers. */
+/** `CLIENT REPLY`: clients that turn replies off. */
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { startRedisHarness } from '../../../../test/support/redis/test-harness.ts';
 
-test('a client that wants no answers gets none, also to errors, until it wants them again', async (context) => {
+test('a client that turns replies off gets none, not even errors, until it turns them on again', async (context) => {
   const harness = await startRedisHarness(context);
   const client = await harness.connect();
   client.send('CLIENT REPLY OFF\r\nSET a 1\r\nNOPE\r\nGET a\r\nCLIENT REPLY SKIP\r\nINCR a\r\nPING\r\n');
@@ -12,7 +12,7 @@ test('a client that wants no answers gets none, also to errors, until it wants t
   assert.deepEqual(await client.replies(4), ['+OK\r\n', '$1\r\n2\r\n', '+RESET\r\n', '+PONG\r\n']);
 });
 
-test('one answer can be left out', async (context) => {
+test('a single reply can be skipped', async (context) => {
   const harness = await startRedisHarness(context);
   const client = await harness.connect();
   client.send(
@@ -23,7 +23,7 @@ test('one answer can be left out', async (context) => {
   assert.deepEqual(await client.replies(2), ['+OK\r\n', '+PONG\r\n']);
 });
 
-test('messages come all the same', async (context) => {
+test('pub/sub replies still arrive while replies are off', async (context) => {
   const harness = await startRedisHarness(context);
   const client = await harness.connect();
   client.send('CLIENT REPLY OFF\r\nSUBSCRIBE news\r\n');

@@ -16,7 +16,7 @@ test(
     };
     const client = await connect();
     await ask(client, 'PING');
-    // The request lies in the socket when the node notices the stall.
+    // The request is already in the socket when the node notices the stall.
     const waiting = ask(client, 'INCR n');
     node.onStall(1);
     await waiting;

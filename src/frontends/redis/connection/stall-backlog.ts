@@ -1,10 +1,10 @@
 /**
- * Tells the requests that waited in the kernel during a stall of this process from those that were sent after it. The node
- * drops the former if their client has gone (replica/requests/standstill.ts). The latter run, as in Redis: their client
- * has only closed without waiting for the reply.
+ * Distinguishes requests that waited in the kernel during a stall of this process from requests that were sent after the stall. If the
+ * client has disconnected, the node drops a request that waited (replica/requests/standstill.ts). A later request runs, as in Redis: its
+ * client has merely closed without waiting for the reply.
  *
- * Open connections are read in the first turn of the event loop after the stall. Waiting connections are accepted one per
- * turn, so the backlog is empty once a turn accepts none.
+ * Open connections are read in the first event-loop tick after the stall. Pending connections are accepted one per tick, so the backlog is
+ * empty once a tick accepts none.
  */
 
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
@@ -15,7 +15,7 @@ import type { NodeApi } from '../../../replica/node-api.ts';
 const acceptChannel = 'net.server.socket';
 /** After a pause of the whole machine, the kernel has packets to deliver first. */
 const deliveryMs = 50;
-/** Turns of the event loop from an accepted connection to its first request, with one to spare. */
+/** Event-loop ticks from an accepted connection to its first request, with one to spare. */
 const quietTurns = 4;
 
 export class StallBacklog {

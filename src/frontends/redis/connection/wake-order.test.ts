@@ -9,7 +9,7 @@ test('a write that can wake a blocked client takes effect after the earlier writ
   const { node, connect, frontend } = await startRedisHarness(context);
   const client = await connect();
   const change = node.changeRecords.bind(node);
-  /** Whether a request begins while an earlier one on another key is in flight. */
+  /** Whether a request starts while an earlier request on another key is in flight. */
   const overtakes = async (request: string): Promise<boolean> => {
     const held = openPromise<void>();
     node.changeRecords = async (asked) => await held.promise.then(() => change(asked));

@@ -1,7 +1,7 @@
 /**
- * Libraries of functions as `FUNCTION DUMP` gives them, in the format of Redis:
+ * Function libraries in the format of Redis' `FUNCTION DUMP`:
  *
- *   (u8 245 · string code)* · u16 version of the format · u64 CRC-64 of all before, both with the lowest byte first
+ *   (u8 245 · string code)* · u16 format version · u64 CRC-64 of all preceding bytes, both little-endian
  */
 
 import { crc64Of } from '../keys/crc64.ts';
@@ -25,7 +25,7 @@ export function dumpOfLibraries(libraries: Libraries): Buffer {
   return Buffer.concat([content, crc64Of(content)]);
 }
 
-/** The codes in a dump. Throws `CommandError` for a damaged or incomplete dump. */
+/** The source code of each library in a dump. Throws `CommandError` for a corrupt or incomplete dump. */
 export function codesInDump(dump: Buffer, bytesMax: number): Buffer[] {
   const content = dump.subarray(0, -8);
   if (dump.length < footerBytes || !crc64Of(content).equals(dump.subarray(-8))) {

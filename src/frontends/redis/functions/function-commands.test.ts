@@ -1,10 +1,10 @@
-/** The cases that `stories/functions.story` can't show: functions and scripts that run long. */
+/** The cases that `stories/functions.story` can't show: long-running functions and scripts. */
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { ask, multibulk, startRedisHarness } from '../../../../test/support/redis/test-harness.ts';
 
-test('a function or script that runs long is ended, and has changed nothing', async (context) => {
+test('a long-running function or script can be killed, and changes nothing', async (context) => {
   const harness = await startRedisHarness(context);
   const [busy, admin] = [await harness.connect(), await harness.connect()];
   const code =

@@ -1,4 +1,4 @@
-/** `FUNCTION`, `FCALL` and `FCALL_RO`: libraries of functions in Lua that all nodes have, and calls of them. */
+/** `FUNCTION`, `FCALL` and `FCALL_RO`: manage cluster-wide libraries of Lua functions, and call these functions. */
 
 import { matchesGlob } from '../../../core/glob.ts';
 import type { NodeApi } from '../../../replica/node-api.ts';
@@ -64,7 +64,7 @@ export function functionCommands(runner: ScriptRunner): readonly Command[] {
       `scripting ${isReadOnly ? 'readonly 7.0.0 needs:script' : 'write 7.0.0 denyoom'} noscript skip_monitor no_mandatory_keys stale`,
       summary,
       {
-        // Later requests would overtake the call while it asks for the libraries.
+        // Later requests would overtake the call while it fetches the libraries.
         isAlone: () => true,
         prepare,
         isReading: (words) => functionOf(words)?.script.isReadOnly === true,
@@ -74,15 +74,12 @@ export function functionCommands(runner: ScriptRunner): readonly Command[] {
   }
 
   return [
-    calling(
-      'fcall',
-      'Calls a function that FUNCTION LOAD has stored. All that it does is one change, as with EVAL.',
-    ),
-    calling('fcall_ro', 'Calls a function that only reads.'),
+    calling('fcall', 'Calls a function that FUNCTION LOAD has stored. It runs atomically, like EVAL.'),
+    calling('fcall_ro', 'Calls a read-only function.'),
     defineCommand(
       `function ${functionSyntax}`,
       'scripting stale 7.0.0 needs:script needs:admin=load,delete,flush,restore,kill',
-      'The libraries with the functions that FCALL finds, at all nodes.',
+      'Manages the function libraries for FCALL, on all nodes.',
       {
         checkSubcommand: manage.check,
         changesShared: (words) => /^(?:load|delete|flush|restore)$/.test(optionOf(words[1])),
@@ -183,7 +180,7 @@ function list(libraries: Libraries, rest: Words): Reply {
       if (pattern === undefined) throw refusal('library name argument was not given');
     } else throw refusal(`Unknown argument ${quotedOf(rest[index], 128)}`);
   }
-  // Case makes no difference here.
+  // The pattern is case-insensitive.
   const wanted = pattern && Buffer.from(pattern.toString('latin1').toLowerCase(), 'latin1');
   return arrayReply(
     [...libraries.values()]

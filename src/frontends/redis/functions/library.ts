@@ -1,6 +1,6 @@
 /**
- * Libraries of functions for `FCALL`. Within a set of libraries, a name stands for one library, or one
- * function. The errors are those of Redis.
+ * Function libraries for `FCALL`. Library names and function names are unique within a set of libraries. The error messages are those of
+ * Redis.
  */
 
 import { splitInlineArguments } from '../protocol/inline-arguments.ts';
@@ -25,7 +25,7 @@ export interface Library {
 
 export type Libraries = ReadonlyMap<string, Library>;
 
-/** The name in the first line of a library, such as `#!lua name=limits`. Throws `CommandError` for a wrong line. */
+/** The name in the first line of a library, such as `#!lua name=limits`. Throws `CommandError` for an invalid line. */
 export function libraryNameOf(code: Buffer): string {
   if (code.toString('latin1', 0, 2) !== '#!') throw refusal('Missing library metadata');
   const words = splitInlineArguments(code.subarray(0, Math.max(code.indexOf('\n'), 0)));
@@ -56,8 +56,8 @@ export function functionIn(libraries: Libraries, name: string): LibraryFunction 
 }
 
 /**
- * The held libraries plus the added ones, which replace others of the same name only with `replaces`. Throws
- * `CommandError` for names that are taken.
+ * The `held` libraries plus the `added` ones. An added library replaces a library of the same name only if `replaces` is set. Throws
+ * `CommandError` for a name conflict.
  */
 export function withLibraries(
   held: Libraries,

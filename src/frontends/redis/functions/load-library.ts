@@ -1,4 +1,4 @@
-/** Loads libraries: a script runs the code of one, and lists the functions that it registers or calls one of them. */
+/** Loads a function library by wrapping its code in a script, which either lists the registered functions or calls one of them. */
 
 import type { Parts } from '../../../core/parts.ts';
 import { exactTime } from '../../../core/time-bounds.ts';
@@ -11,7 +11,7 @@ import { libraryNameOf, type Library, type LibraryFunction } from './library.ts'
 import { refusal } from '../scripts/script-header.ts';
 
 const beginning = Buffer.from('return _LIBRARY(function(...)');
-/** While it loads, a library can't reach any key or send a message. */
+/** While it loads, a library can't access keys or publish. */
 const nowhere: StepOfCells = {
   time: exactTime(0),
   valueBytesMax: 0,
@@ -36,7 +36,7 @@ export function loadLibrary(code: Buffer, runner: ScriptRunner): Library {
   return { name, code, functions };
 }
 
-/** Runs the work in one piece: a library only has to register its functions. */
+/** Runs the work without pausing: a library only has to register its functions. */
 function resultOf(work: Parts<Reply>): Reply {
   try {
     let part = work.next();
@@ -68,7 +68,7 @@ function textIn(reply: Reply | undefined): string | undefined {
   return reply?.kind === 'bulk' ? Buffer.from(reply.value).toString('latin1') : undefined;
 }
 
-/** The code that runs the library replaces the first line, so that the other lines keep their numbers. */
+/** The wrapper code replaces the library's first line, so that the other lines keep their numbers. */
 function scriptOf(code: Buffer, about: Pick<Script, 'sha' | 'isReadOnly'>, end: string): Script {
   const lines = code.subarray(code.indexOf('\n'));
   return {

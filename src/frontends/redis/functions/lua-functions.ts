@@ -1,13 +1,12 @@
 /**
- * How the functions of a library are found and called in Lua.
+ * The Lua code that registers and calls the functions of a library.
  *
- * Each call begins with fresh memory, as a script does. So it runs the library first, which registers its
- * functions, and then the wanted function. While it runs, a library sees nothing but
- * `redis.register_function` and a few constants; its functions see the globals of scripts, except `KEYS` and
- * `ARGV`, which are their arguments.
+ * Like a script, each call starts with fresh memory. So it first runs the library, which registers its functions, and then the requested
+ * function. The library's top-level code sees only `redis.register_function` and a few constants. Its functions see the globals of scripts,
+ * except `KEYS` and `ARGV`, which they get as arguments.
  */
 
-/** Part of the prelude of scripts. It comes after the locals that it uses. */
+/** Part of the script prelude. It must follow the locals that it uses. */
 export const functionsPrelude = `
 local flagNames = {}
 for name in ('no-writes allow-oom allow-stale no-cluster allow-cross-slot-keys'):gmatch('%S+') do flagNames[name] = true end

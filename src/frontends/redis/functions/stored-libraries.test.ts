@@ -1,4 +1,4 @@
-/** Libraries at the nodes of a simulated cluster. `stories/functions.story` has the commands. */
+/** Function libraries on a simulated cluster. `stories/functions.story` covers the commands. */
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -35,7 +35,7 @@ class LibrariesOfNodes {
     return [...(await stored.current(server)).values()].map(({ code }) => String(code)).toSorted();
   }
 
-  /** The server view and the libraries of the node's present life. */
+  /** The server view and the libraries of the node's current incarnation. */
   #of(node: number): readonly [ServerView, StoredLibraries] {
     const server = this.#redis.connect(this.#stage.machine(node))?.session.server;
     assert.ok(server !== undefined);
@@ -60,7 +60,7 @@ test('a library is known at every node once its load is acknowledged', () =>
     }
   }));
 
-test('libraries that are loaded at the same time all stay', () =>
+test('libraries that are loaded concurrently are all kept', () =>
   playOnStage({}, async (stage) => {
     const libraries = new LibrariesOfNodes(stage);
     const texts = ['a 1', 'b 1', 'c 1', 'd 1', 'e 1', 'f 1'];
@@ -68,7 +68,7 @@ test('libraries that are loaded at the same time all stay', () =>
     assert.deepEqual(await libraries.codes(1), texts);
   }));
 
-test('libraries survive the restart of all nodes and a lost disk, and stay known while their owners are down', () =>
+test('libraries survive the restart of all nodes and a lost disk, and stay known while their replicas are down', () =>
   playOnStage({}, async (stage) => {
     const libraries = new LibrariesOfNodes(stage);
     await libraries.load(1, 'limits 1');

@@ -1,9 +1,8 @@
 /**
- * The libraries of functions that all nodes have in common.
+ * The function libraries that all nodes share.
  *
- * The libraries are fields of one hash, which its owners keep like any other key. A node remembers them, and
- * asks R owners before each call whether they have changed: so a library is known everywhere once its load is
- * acknowledged. Calls that come together share the question.
+ * The libraries are fields of one hash, which is replicated like any other key. A node caches them, and checks for changes by a quorum read
+ * before each call. So a library is known everywhere once its load is acknowledged. Concurrent calls share that read.
  */
 
 import { textOf } from '../collections/elements.ts';
@@ -17,18 +16,15 @@ import { runStep } from '../step.ts';
 import type { Libraries, Library } from './library.ts';
 import { inFirstDatabase } from '../databases.ts';
 
-/**
- * The hash with the code of each library by its name, and under the empty name a stamp that is new after
- * every change.
- */
+/** The hash that maps each library's name to its code. The empty name holds a version marker, which changes with every update. */
 export const storedLibrariesKey = Buffer.concat([keptPrefix, Buffer.from('functions')]);
 
-/** Every node holds all libraries in memory. Applications have a few, of some kilobytes. */
+/** Every node holds all libraries in memory. Applications have a few libraries of a few kilobytes each. */
 const librariesMax = 1_000;
 const codeBytesMax = 8 << 20;
 const stampName = '';
 
-/** Makes a library of its code. Throws `CommandError` for invalid code. */
+/** Builds a library from its code. Throws `CommandError` for invalid code. */
 export type ReadLibrary = (code: Buffer) => Library;
 
 interface Shelf {
@@ -42,7 +38,7 @@ const emptyShelf: Shelf = { stamp: undefined, libraries: new Map() };
 export class StoredLibraries {
   readonly #read: ReadLibrary;
   #known: Shelf = emptyShelf;
-  /** The lookup that is under way, and the next one, for callers that came since it began. */
+  /** The lookup in flight, and the next lookup, for callers that arrived after the first had started. */
   #look: Promise<Shelf> = Promise.resolve(emptyShelf);
   #nextLook: Promise<Shelf> | undefined;
 
@@ -51,8 +47,8 @@ export class StoredLibraries {
   }
 
   /**
-   * All libraries loaded before this call; while too few owners answer, the libraries of the last lookup.
-   * Throws `CommandError` if no lookup has found any.
+   * All libraries loaded before this call. Without a read quorum, returns the libraries of the last lookup, or throws `CommandError` if no
+   * lookup has found any.
    */
   async current(server: ServerView): Promise<Libraries> {
     try {
@@ -63,7 +59,7 @@ export class StoredLibraries {
     }
   }
 
-  /** Changes the libraries. `edit` may run several times, and throws `CommandError` for a refusal. */
+  /** Updates the libraries by compare-and-set. `edit` may run several times, and throws `CommandError` to refuse. */
   async change(server: ServerView, edit: (held: Libraries) => Libraries): Promise<Reply> {
     for (;;) {
       const { stamp, libraries } = await this.#lookAgain(server);
@@ -75,7 +71,7 @@ export class StoredLibraries {
         keys: [storedLibrariesKey],
         work,
       });
-      // Otherwise another client has changed the libraries meanwhile.
+      // A null reply means that another client has changed the libraries meanwhile: retry.
       if (reply !== nullReply) return reply;
     }
   }
@@ -127,7 +123,7 @@ export class StoredLibraries {
   }
 }
 
-/** The codes in the hash, or in a part of it. */
+/** The source code of each library in the hash, or in a part of the hash. */
 export function codesOfLibraries(held: Collection | undefined): readonly Buffer[] {
   if (held?.kind !== 'hash') return [];
   return Array.from(held, ([name, code]) => (name === stampName ? [] : [Buffer.from(code, 'latin1')])).flat();
@@ -149,7 +145,7 @@ function checkSize(libraries: Libraries): void {
   const bytes = [...libraries.values()].reduce((sum, { code }) => sum + code.length, 0);
   if (libraries.size > librariesMax || bytes > codeBytesMax) {
     throw new CommandError(
-      `ERR there is room for ${librariesMax} libraries of functions with ${codeBytesMax} bytes together; delete some`,
+      `ERR function libraries are limited to ${librariesMax} libraries and ${codeBytesMax} bytes in total; delete some`,
     );
   }
 }

@@ -1,4 +1,4 @@
-/** Places in sorted sets: `GEOADD`, `GEOSEARCH` and their kin. A search looks at every member. */
+/** Geospatial commands on sorted sets, such as `GEOADD` and `GEOSEARCH`. A search scans every member. */
 
 import { SortedSet } from '../../values/collections/sorted-set.ts';
 import { textOf, elementReply } from '../collections/elements.ts';
@@ -30,7 +30,7 @@ const units: ReadonlyMap<string, number> = new Map([
 ]);
 const searchOptions = '[ASC | DESC] [COUNT count [ANY]] [WITHCOORD] [WITHDIST] [WITHHASH]';
 const radiusOptions = `${searchOptions} [STORE key | STOREDIST key]`;
-/** The first position at which `GEORADIUS` and its kin may have `STORE`. */
+/** The first position at which `GEORADIUS` and its variants may have `STORE`. */
 const optionsBegin = 5;
 const none = Buffer.alloc(0);
 /** The searched key, and the key after `STORE`. */
@@ -49,13 +49,13 @@ interface Search {
   readonly unit: number;
   readonly order: 'asc' | 'desc' | undefined;
   readonly count: number;
-  /** The first members that are found will do. */
+  /** `ANY`: the search stops at the first matches, which need not be the nearest. */
   readonly isAny: boolean;
-  /** The extras that are returned or stored beside the members. */
+  /** The extras that are returned or stored with the members. */
   readonly shows: ReadonlySet<string>;
 }
 
-/** The part of a search that the words before the options give. */
+/** The search parameters from the positional arguments. `at` is the position of the first option. */
 type Start = { readonly at: number } & Partial<Search>;
 
 interface Found extends Place {
@@ -72,13 +72,13 @@ export const geoCommands: readonly Command[] = [
   defineCommand(
     'geoadd key [NX | XX] [CH] longitude latitude member [longitude latitude member ...]',
     'sorted-set write 3.2.0 denyoom @geo',
-    'Adds members with their places to a sorted set, or moves them; answers how many are new, with CH changed.',
+    'Adds members with their coordinates, or moves them. Returns the number of new members; with CH, of new and moved members.',
     add,
   ),
   defineCommand(
     'geodist key member1 member2 [M | KM | FT | MI]',
     'sorted-set readonly 3.2.0 @geo',
-    'The distance between two members.',
+    'Returns the distance between two members.',
     (cell, words) => {
       if (words.length > 5) throw syntaxError();
       const unit = words.length === 5 ? unitOf(words[4]) : 1;
@@ -90,7 +90,7 @@ export const geoCommands: readonly Command[] = [
   defineCommand(
     'geohash key [member [member ...]]',
     'sorted-set readonly 3.2.0 @geo',
-    'The places of members as geohashes.',
+    'Returns the positions of members as geohashes.',
     (cell, words) => {
       const scores = scoresOf(cell);
       const replies = words.slice(2).map((word) => {
@@ -103,7 +103,7 @@ export const geoCommands: readonly Command[] = [
   defineCommand(
     'geopos key [member [member ...]]',
     'sorted-set readonly 3.2.0 @geo',
-    'The longitudes and latitudes of members.',
+    'Returns the longitudes and latitudes of members.',
     (cell, words) =>
       arrayReply(
         words.slice(2).map((word) => {
@@ -115,13 +115,13 @@ export const geoCommands: readonly Command[] = [
   defineCommand(
     `geosearch key ${searchedArea} ${searchOptions}`,
     'sorted-set readonly 6.2.0 @geo',
-    'The members within a circle or a box around a place, or around a member.',
+    'Returns the members within a circle or a box around a point or a member.',
     (cell, words) => search(cell, optionsFrom(words, { at: 2 })),
   ),
   defineCommand(
     `geosearchstore destination source ${searchedArea} [ASC | DESC] [COUNT count [ANY]] [STOREDIST]`,
     'sorted-set write 6.2.0 denyoom @geo',
-    'Stores what GEOSEARCH finds in the place of another key; answers how many.',
+    'Stores the result of GEOSEARCH in another key. Returns the number of members.',
     (cell, words) => {
       const wanted = optionsFrom(words, { at: 3, extras: /^storedist$/ });
       const isDistance = wanted.shows.has('storedist');
@@ -134,14 +134,14 @@ export const geoCommands: readonly Command[] = [
     },
   ),
   ...withinRadius('georadius', 'longitude latitude', {
-    summary: 'The members within a distance of a place.',
+    summary: 'Returns the members within a radius of a point.',
     startOf: (words) => {
       const place = placeOfWords(words[2], words[3]);
       return { at: 6, from: () => place, ...circleOf(words[4], words[5]) };
     },
   }),
   ...withinRadius('georadiusbymember', 'member', {
-    summary: 'The same around a member.',
+    summary: 'Returns the members within a radius of a member.',
     startOf: (words) => ({ at: 5, from: placeOfMember(words[2]), ...circleOf(words[3], words[4]) }),
   }),
 ];
@@ -178,7 +178,7 @@ function search(cell: KeyCell, wanted: Search): Reply {
   );
 }
 
-/** The commands of earlier releases of Redis: one that may store its results, and one that only reads. */
+/** Defines a legacy radius command, which may store its results, and its read-only variant. */
 function withinRadius(
   name: string,
   centre: string,
@@ -226,13 +226,13 @@ function withinRadius(
   ];
 }
 
-/** The last place of `STORE` or `STOREDIST` with a key behind it. */
+/** The last position of a `STORE` or `STOREDIST` that is followed by a key. */
 function storeAt(words: Words): number | undefined {
   const at = words.findLastIndex((_, index) => index >= optionsBegin && isStore(words, index));
   return at < 0 ? undefined : at;
 }
 
-/** Whether a word is `STORE`, `STOREDIST` or the key behind it. */
+/** Whether a word is `STORE`, `STOREDIST` or the key that follows it. */
 function isAboutStore(words: Words, index: number): boolean {
   return isStore(words, index) || isStore(words, index - 1);
 }
@@ -271,7 +271,7 @@ function foundIn(cell: KeyCell, wanted: Search): readonly Found[] {
     if (isWithin(area, { centre, place, distance })) found.push({ ...place, member, score, distance });
     if (isAny && found.length === count) break;
   }
-  // The nearest ones count, unless any will do.
+  // `COUNT` returns the nearest members, unless `ANY` is given.
   if (order !== undefined || (count < Infinity && !isAny)) {
     const sign = order === 'desc' ? -1 : 1;
     found.sort((one, other) => sign * (one.distance - other.distance));
@@ -289,15 +289,15 @@ function isWithin(
   return northwards <= area.height / 2 && eastwards <= area.width / 2;
 }
 
-/** Reads the options from position `known.at` on; `known` also has the facts from the earlier words. */
+/** Parses the options from position `known.at` on. `known` also has the parameters from the positional arguments. */
 function optionsFrom(words: Words, known: Start & { readonly extras?: RegExp }): Search {
   let { at, from, area, unit, order } = known;
   const { extras = /^with(?:coord|dist|hash)$/ } = known;
   let [count, isAny] = [Infinity, false];
   const shows = new Set<string>();
   const isFixed = area !== undefined;
-  // An option may come twice, as from go-redis, and the last one counts. Alternatives, such as `BYRADIUS` and
-  // `BYBOX`, exclude each other.
+  // An option may be repeated, as go-redis does, and the last occurrence wins. Alternatives, such as `BYRADIUS` and `BYBOX`, exclude each
+  // other.
   const given = new Set<string>();
   const mayBe = (option: string, other: string): boolean => {
     if (isFixed || given.has(other)) return false;

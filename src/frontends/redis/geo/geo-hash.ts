@@ -1,6 +1,6 @@
 /**
- * Places on earth as scores of a sorted set: 26 bits of the latitude between 26 of the longitude (Morton
- * 1966), as Redis has them. Nearby places mostly have nearby scores.
+ * Encodes coordinates as scores of a sorted set, as Redis does: 26 bits of latitude interleaved with 26 bits of longitude (Morton 1966).
+ * Nearby points mostly have nearby scores.
  */
 
 export interface Place {
@@ -8,7 +8,7 @@ export interface Place {
   readonly latitude: number;
 }
 
-/** The Mercator projection ends here. */
+/** The limit of the Web Mercator projection. */
 export const latitudeMax = 85.05112878;
 export const longitudeMax = 180;
 const earthRadiusMetres = 6_372_797.560856;
@@ -25,7 +25,7 @@ export function scoreOf({ longitude, latitude }: Place, latitudeRange = latitude
   return score;
 }
 
-/** The middle of the cell that a score stands for. */
+/** The centre of the grid cell that a score encodes. */
 export function placeOf(score: number): Place {
   let [x, y] = [0, 0];
   for (let index = 0, unit = 1, rest = score; index < 26; index++, unit *= 2, rest = Math.floor(rest / 4)) {
@@ -48,7 +48,7 @@ export function geohashOf(score: number): string {
   return text;
 }
 
-/** Metres along the surface (haversine). */
+/** The great-circle distance in metres (haversine formula). */
 export function distanceBetween(one: Place, other: Place): number {
   const radians = (degrees: number): number => degrees * (Math.PI / 180);
   const [from, to] = [radians(one.latitude), radians(other.latitude)];

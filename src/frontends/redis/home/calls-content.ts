@@ -1,6 +1,6 @@
 /**
- * Calls of one client on their way to the home of their keys, and the answers. The parts of the content are
- * the watched keys and the words of each step; the parts of an answer are replies as they go to the client.
+ * The wire format of one client's calls that are forwarded to the home region of their keys, and of the response. The parts of a request
+ * are the watched keys and the words of each call. The parts of a response are the replies, already encoded for the client.
  */
 
 import type { User } from '../../access/users.ts';
@@ -9,11 +9,11 @@ import type { ProtocolVersion } from '../reply.ts';
 export const callsService = 'redis';
 
 export interface CallsHead {
-  /** The client's unique number. */
+  /** The client's unique id. */
   readonly client: number;
   readonly database: number;
   readonly protocol: ProtocolVersion;
-  /** The client's rights, if its region has users: a script may reach keys that its call does not name. */
+  /** The client's permissions, if its region has users: a script may access keys that its call does not declare. */
   readonly rights: User['rights'] | undefined;
   readonly steps: readonly StepHead[];
 }
@@ -22,14 +22,14 @@ export interface CallsHead {
 interface StepHead {
   /** How many words each call has. */
   readonly words: readonly number[];
-  /** Set for a transaction: the version of each watched key, or null for one that was missing. */
+  /** Set for a transaction: the version of each watched key, or null for a key that was missing. */
   readonly watched?: readonly (string | null)[];
 }
 
-/** There may be fewer replies than steps: the others have not begun. */
+/** The head of a response. There may be fewer replies than `steps`: the remaining calls have not started. */
 export interface AnswersHead {
-  /** The fewest durable copies that any write has; undefined if nothing was written. */
+  /** The fewest durable copies of any write; undefined if nothing was written. */
   readonly holders: number | undefined;
-  /** The new versions; their keys follow the replies. Empty for a key that has gone from its group. */
+  /** The new versions, whose keys follow the replies. An empty string stands for a key that was deleted from its key group. */
   readonly changed: readonly string[];
 }

@@ -1,4 +1,4 @@
-/** Redis clients of a region that isn't the home of their keys. */
+/** Redis clients in a region that is not the home region of their keys. */
 
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
@@ -46,7 +46,7 @@ const askAll = async (harness: RedisHarness, ...requests: readonly string[]): Pr
   return replies;
 };
 
-test('changes go home, and reads stay near until a client wants the newest values', async (t) => {
+test('writes go to the home region, and reads stay local until a client asks for the newest values', async (t) => {
   const { us, eu } = await startRegions(t);
   const client = await us.connect();
   assert.equal(await ask(client, 'SET a 1'), 'OK');
@@ -64,7 +64,7 @@ test('changes go home, and reads stay near until a client wants the newest value
   assert.equal(await ask(client, 'GET a'), '3');
 });
 
-test('the home tells of each version that a client must not miss here', async (t) => {
+test('the home region reports each new version that the client must be able to read locally', async (t) => {
   const { us, way } = await startRegions(t);
   for (const change of ['SET a 1', 'INCR a', 'EXPIRE a 100', 'UNLINK a']) {
     await askAll(us, change);
@@ -72,7 +72,7 @@ test('the home tells of each version that a client must not miss here', async (t
   }
 });
 
-test('a pipeline takes one trip, in its order', async (t) => {
+test('a pipeline takes one round trip, and keeps its order', async (t) => {
   const { us, way } = await startRegions(t);
   const script = `"return redis.call('APPEND', KEYS[1], ARGV[1])"`;
   const requests = [
@@ -89,7 +89,7 @@ test('a pipeline takes one trip, in its order', async (t) => {
   ];
   const replies = ['OK', 2, 3, 'OK', 'QUEUED', [4], 'OK', 'OK', 'OK', 'xyz1'];
   assert.deepEqual(await askAll(us, ...requests), replies);
-  // Another database waits.
+  // Calls on another database wait for the next round trip.
   assert.equal(way.sent.length, 3);
   const many = Array.from({ length: 100 }, () => 'INCR n');
   assert.deepEqual(
@@ -99,7 +99,7 @@ test('a pipeline takes one trip, in its order', async (t) => {
   assert.equal(way.sent.length, 4);
 });
 
-test('what comes later leaves once all before it is answered', async (t) => {
+test('later calls are sent once all earlier calls are answered', async (t) => {
   const { us, way } = await startRegions(t);
   const client = await us.connect();
   const held = openPromise<void>();
@@ -117,11 +117,11 @@ test('what comes later leaves once all before it is answered', async (t) => {
   );
 });
 
-test('EXEC decides on what WATCH saw', async (t) => {
+test('EXEC checks the versions that WATCH saw', async (t) => {
   const { us, eu } = await startRegions(t);
   const client = await us.connect();
   const replies: unknown[] = [];
-  // The second time it has what the home had at first.
+  // In the second iteration, the key still has the version that the home region stored in the first.
   for (const meanwhile of ['SET b 1', 'SET other 1', 'DEL b']) {
     assert.equal(await ask(client, 'WATCH b'), 'OK');
     await askAll(eu, meanwhile);
@@ -132,7 +132,7 @@ test('EXEC decides on what WATCH saw', async (t) => {
   assert.deepEqual(replies, [null, [1], null]);
 });
 
-test('a client waits for a key at its home, and takes nothing once it has gone', async (t) => {
+test('a client blocks on a key in its home region, and pops nothing once it has disconnected', async (t) => {
   const { us, eu } = await startRegions(t);
   const client = await us.connect();
   client.send(multibulk('BLPOP', 'list', '0'));
@@ -146,7 +146,7 @@ test('a client waits for a key at its home, and takes nothing once it has gone',
   assert.deepEqual(await askAll(eu, 'RPUSH list two', 'LRANGE list 0 -1'), [1, ['two']]);
 });
 
-test('blocking commands by HTTP go home, and answer as they do there: at once', async (t) => {
+test('blocking commands over HTTP go to the home region, and return at once as they do locally', async (t) => {
   const { us, eu } = await startRegions(t, { groups: ['{}'] }, { groups: ['{}'] });
   const alone = await startRedisHarness(t, { groups: ['{}'] });
   // Streams need a cluster that stores trees.
@@ -179,7 +179,7 @@ test('blocking commands by HTTP go home, and answer as they do there: at once', 
   assert.ok(replies.includes('1-1\r\n*2\r\n$7\r\n{a}list\r\n$1\r\n1\r\n'));
 });
 
-test('CLIENT UNBLOCK ends a wait far away', async (t) => {
+test('CLIENT UNBLOCK unblocks a client that waits in another region', async (t) => {
   const { us, eu } = await startRegions(t);
   const client = await us.connect();
   const id = await ask(client, 'CLIENT ID');
@@ -204,7 +204,7 @@ test('a client knows whether anything may have been changed', async (t) => {
   ]);
 });
 
-test('an answer that nobody understands leaves the outcome open, and the connection in order', async (t) => {
+test('a malformed response makes the outcome unknown, and leaves the connection usable', async (t) => {
   const { us, way } = await startRegions(t);
   const client = await us.connect();
   for (const content of [Buffer.from('?'), packed({ head: { changed: [] }, parts: [] })]) {
@@ -215,7 +215,7 @@ test('an answer that nobody understands leaves the outcome open, and the connect
   assert.equal(await ask(client, 'INCR a'), 1);
 });
 
-test('users keep to their rights, which their own region knows', async (t) => {
+test('the home region enforces the permissions that the region of the user sends', async (t) => {
   const ofUs = accessWith({ shop: { write: ['shop:'] } });
   const ofEu = accessWith({ other: { write: [''] } });
   const { us, eu } = await startRegions(t, ofUs, ofEu);
@@ -234,7 +234,7 @@ test('users keep to their rights, which their own region knows', async (t) => {
   assert.deepEqual([...eu.node.records.keys()].toSorted(), ['shop:a', 'shop:b']);
 });
 
-test('keys with different homes change in no common request', async (t) => {
+test('keys with different home regions cannot be updated in one request', async (t) => {
   const { us, eu } = await startRegions(t);
   const awayOf = (key: Uint8Array): string | undefined =>
     Buffer.from(key).toString().startsWith('near:') ? undefined : 'eu';
@@ -253,15 +253,15 @@ test('keys with different homes change in no common request', async (t) => {
   ]);
 });
 
-test('what came from another region goes to no third one', async (t) => {
+test('a call from another region is not forwarded again', async (t) => {
   const { us, eu, way } = await startRegions(t);
-  // The home has moved, and its former one believes that its follower is it.
+  // The home region has moved: the former home region believes that its follower is now the home.
   Object.assign(eu.node.members.regions.home, { isAway: true, awayOf: () => 'us' });
   assert.deepEqual(await askAll(us, 'INCR a', 'MULTI', 'INCR a', 'EXEC'), [1, 'OK', 'QUEUED', [2]]);
   assert.equal(way.sent.length, 1);
 });
 
-test('scripts and functions that are loaded anywhere are known at the home', async (t) => {
+test('scripts and functions that are loaded in any region are known in the home region', async (t) => {
   const { us } = await startRegions(t);
   const [sha] = await askAll(us, `SCRIPT LOAD "return redis.call('INCR', KEYS[1])"`);
   assert.deepEqual(await askAll(us, `EVALSHA ${String(sha)} 1 n`), [1]);
@@ -269,7 +269,7 @@ test('scripts and functions that are loaded anywhere are known at the home', asy
   assert.deepEqual(await askAll(us, `FUNCTION LOAD ${code}`, 'FCALL up 1 n'), ['lib', 2]);
 });
 
-/** Waits until a key is watched there, or no more. */
+/** Waits until the region watches a key, or no longer does. */
 function untilWaiting({ node }: RedisHarness, isWaiting = true): Promise<void> {
   const isWatched = (): boolean => [...node.watchers].some(({ name }) => /^(?:list|set)$/.test(name));
   return until(() => isWatched() === isWaiting);

@@ -1,4 +1,4 @@
-/** Redis clients between two simulated regions, while the way between these is cut. */
+/** Redis clients in two simulated regions, with network partitions between the regions. */
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -7,13 +7,13 @@ import { usersWith } from '../../../../test/support/access/known-users.ts';
 import { pushedTo, SimulatedRedis } from '../../../../test/support/redis/simulated-redis.ts';
 import { playInRegions, second } from '../../../../test/support/sim/two-regions.ts';
 
-test('whoever waits for a key at its home gets it, or learns that the home is cut off', () =>
+test('a client that blocks in the home region gets its element, or learns that the region is unreachable', () =>
   playInRegions({}, async (regions) => {
     const { eu, us, world } = regions;
     await regions.join();
     const redis = new SimulatedRedis(world);
     const [near, far] = [us, eu].map(({ nodes: [node] }) => node && redis.connect(node));
-    // Every node answers other regions once it serves clients.
+    // A node serves other regions only once its Redis frontend exists.
     for (const node of eu.nodes) redis.connect(node);
     assert.ok(near !== undefined && far !== undefined);
     assert.equal(us.nodes[0]?.api?.readiness().write, true);
@@ -30,7 +30,7 @@ test('whoever waits for a key at its home gets it, or learns that the home is cu
     assert.equal(us.nodes[0]?.api?.readiness().write, false);
     assert.ok(world.scheduler.nowMicros - cutMicros < 4 * second);
     assert.match(String(await near.ask('INCR n')), /^-TRYAGAIN /);
-    // Nothing is taken for a client that can't get it.
+    // Nothing is popped for a client that can't receive it.
     await world.sleep(4 * second);
     assert.equal(await far.ask('RPUSH jobs two'), 1);
     await world.sleep(second);
@@ -42,11 +42,11 @@ test('whoever waits for a key at its home gets it, or learns that the home is cu
     const [restarted] = us.nodes;
     restarted?.crash({ kind: 'killed', unsynced: 'lose' });
     assert.ok(restarted !== undefined && (await us.startAll(10 * second)));
-    // It has not met the home yet.
+    // The restarted node has not contacted the home region yet.
     assert.equal(await redis.connect(restarted)?.ask('INCR n'), 3);
   }));
 
-test('nothing is taken for a client that has given up, once its home hears of it', () =>
+test('nothing is popped for a client that has given up, once the home region learns of it', () =>
   playInRegions({}, async (regions) => {
     const { eu, us, world } = regions;
     await regions.join();
@@ -57,7 +57,7 @@ test('nothing is taken for a client that has given up, once its home hears of it
     for (let round = 1; round <= 5; round++) {
       const waiting = near.ask('BLPOP jobs 0');
       await world.sleep(second);
-      // As when the home stands still for a moment: it hears what was sent, and its connections outlive that.
+      // Like a brief stall of the home region: messages are delayed but not lost, and connections survive.
       for (const { id } of eu.nodes) for (const other of us.nodes) eu.network.block(id, other.id, 'hold');
       assert.match(String(await waiting), /^-UNKNOWN /);
       regions.mend();
@@ -69,7 +69,7 @@ test('nothing is taken for a client that has given up, once its home hears of it
     }
   }));
 
-test('a user who is removed while it waits far away gets nothing any more', () =>
+test('a user who is removed while blocked in another region receives nothing more', () =>
   playInRegions({}, async (regions) => {
     const { eu, us, world } = regions;
     await regions.join();
@@ -92,7 +92,7 @@ test('a user who is removed while it waits far away gets nothing any more', () =
     assert.deepEqual(await far.ask('LRANGE jobs 0 -1'), ['one']);
   }));
 
-test('a cache of a client learns of what changes far away', () =>
+test('a client-side cache is invalidated by writes in another region', () =>
   playInRegions({}, async (regions) => {
     const { eu, us, world } = regions;
     await regions.join();
@@ -109,7 +109,7 @@ test('a cache of a client learns of what changes far away', () =>
     assert.equal(await near.ask('GET a'), '1');
   }));
 
-test('whoever has the answer to a change reads it at any node nearby', () =>
+test('once a write is acknowledged, every node of the local region returns it', () =>
   playInRegions({}, async (regions) => {
     const { eu, us, world } = regions;
     await regions.join();
@@ -125,6 +125,6 @@ test('whoever has the answer to a change reads it at any node nearby', () =>
       assert.equal(await reader.ask('GET gone'), null);
       assert.equal(await writer.ask('SET gone 1'), 'OK');
     }
-    // Three trips for each turn, and no second that a client waited in vain.
+    // Three round trips per iteration, and no client waited for the one-second timeout.
     assert.ok(world.scheduler.nowMicros - beganMicros < 20 * second);
   }));

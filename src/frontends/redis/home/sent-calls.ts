@@ -1,9 +1,8 @@
 /**
- * Calls that change keys on which another region decides. They go there whole, and the replies come back as the client gets them.
+ * Forwards calls to the home region of their keys. The whole call is sent, and the replies come back encoded for the client.
  *
- * The calls of a connection keep their order, and all calls that have arrived take one trip: while some are
- * under way, the next ones wait, and leave together. A call that waits for a key goes alone, since the
- * answers of others would wait with it.
+ * The calls of a connection keep their order, and are batched: while one batch is in flight, later calls wait, and then share one round
+ * trip. A blocking call is sent alone, since it would delay the replies to other calls.
  */
 
 import { StoreError } from '../../../core/errors.ts';
@@ -29,9 +28,9 @@ interface SentStep {
 }
 
 const error = 0x2d;
-/** The bytes before the only reply of a transaction, in both protocols. */
+/** The bytes that precede the reply of a one-call transaction, in RESP2 and RESP3. */
 const arrayOfOne = '*1\r\n';
-/** A blocking command may wait for ever; this is the longest that a timer takes. */
+/** A blocking command may wait forever; this is the maximum delay of a timer. */
 const waitMsMax = 2 ** 31 - 1;
 
 /** Runs a call in another region. */
@@ -40,8 +39,8 @@ export function sendCall(session: Session, region: string, call: Call): Promise<
 }
 
 /**
- * Runs a call in another region without waiting for its keys. A blocking command travels as a transaction of one call, which
- * homes of every release answer at once.
+ * Runs a call in another region without blocking. A blocking command is sent as a one-call transaction, which home regions of every release
+ * answer at once.
  */
 export async function sendCallAtOnce(session: Session, region: string, call: Call): Promise<Reply> {
   if (!call.command.isBlocking) return await sendCall(session, region, call);
@@ -81,7 +80,7 @@ class SentSteps {
 
   async #sendAll(): Promise<void> {
     this.#isSending = true;
-    // The rest of a pipeline comes within this turn.
+    // Let the rest of a pipeline arrive, which happens within this tick.
     await Promise.resolve();
     while (this.#waiting.length > 0) {
       const steps = this.#takeNext();
@@ -94,7 +93,7 @@ class SentSteps {
     this.#isSending = false;
   }
 
-  /** Takes the first waiting steps that can travel together. */
+  /** Takes the longest prefix of the queue that can be sent as one batch. */
   #takeNext(): readonly SentStep[] {
     const [first] = this.#waiting;
     const end = this.#waiting.findIndex(
@@ -104,7 +103,7 @@ class SentSteps {
   }
 }
 
-/** Whether a step waits for its keys. */
+/** Whether a call may block on its keys. */
 function mayWait({ calls: [call], watched }: SentStep): boolean {
   return watched === undefined && call?.command.isBlocking === true;
 }
@@ -114,7 +113,7 @@ function sendSteps(session: Session, steps: readonly SentStep[]): Promise<readon
   return first !== undefined && mayWait(first) ? sendWaiting(session, steps) : send(session, steps);
 }
 
-/** Resolves to the replies to the first steps, at least to one. `signal` aborts once the client has gone. */
+/** Resolves to the replies to a non-empty prefix of `steps`. `signal` aborts once the client has disconnected. */
 async function send(
   session: Session,
   steps: readonly SentStep[],
@@ -149,7 +148,8 @@ async function send(
   const { head: told, parts: answered } = unpacked<AnswersHead>(answer.content);
   if (told.holders !== undefined) session.countHolders(told.holders);
   const replies = answered.slice(0, answered.length - told.changed.length).map(replyOfBytes);
-  if (replies.length === 0) throw new StoreError('FRAME_INVALID', 'the home has answered nothing');
+  if (replies.length === 0)
+    throw new StoreError('FRAME_INVALID', 'the response of the home region contains no replies');
   const changes = answered.slice(replies.length).map((key, index): ChangedKey => {
     const dot = parseDot(told.changed[index] ?? '');
     return { key, dot, isGone: dot === undefined };
@@ -164,7 +164,7 @@ function replyOfNoAnswer(answer: Exclude<HomeAnswer, { readonly kind: 'answered'
     : errorReply(errorTextOf(answer.code, answer.message));
 }
 
-/** Errors are decoded, since callers decide by them. */
+/** Wraps an encoded reply. Errors are decoded, since callers inspect them. */
 function replyOfBytes(bytes: Uint8Array): Reply {
   if (bytes.length === 0) return leftWaiting;
   if (bytes[0] !== error) return { kind: 'encoded', value: bytes };
@@ -172,10 +172,10 @@ function replyOfBytes(bytes: Uint8Array): Reply {
   return { kind: 'error', text, encoding: 'latin1' };
 }
 
-/** Sends a call that waits for its keys, for as long as its client is there. */
+/** Sends a blocking call, and cancels it if the client disconnects or is unblocked. */
 async function sendWaiting(session: Session, steps: readonly SentStep[]): Promise<readonly Reply[]> {
   const leaving = new AbortController();
-  /** The ways to end the wait if no element comes after all. The first one counts. */
+  /** How to reply if the call is cancelled without an element. The first entry wins. */
   const endings: (() => Reply)[] = [];
   const leave = (end: () => Reply): void => {
     endings.push(end);
@@ -190,10 +190,10 @@ async function sendWaiting(session: Session, steps: readonly SentStep[]): Promis
         return leftWaiting;
       }),
   };
-  // The client may have left while an earlier command was under way.
+  // The client may have disconnected while an earlier command was in flight.
   if (session.isGone) return [leftWaiting];
   const { access } = session.server;
-  // The home judges by the rights that it was sent.
+  // The home region uses the permissions that were sent with the call, so later changes must be checked here.
   const endJudging = access.onChange(() => {
     const [call] = steps.flatMap(({ calls }) => calls);
     const refusal = call && refusalOfCall(session, call);
@@ -202,6 +202,6 @@ async function sendWaiting(session: Session, steps: readonly SentStep[]): Promis
   const replies = await send(session, steps, leaving.signal).finally(endJudging);
   session.waiter = undefined;
   const [end] = endings;
-  // The home may have taken an element for the client just before.
+  // The home region may have popped an element for the client just before the cancellation.
   return replies[0] === leftWaiting && end !== undefined ? [end()] : replies;
 }

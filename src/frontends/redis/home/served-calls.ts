@@ -1,9 +1,7 @@
 /**
- * Runs the calls that clients of other regions send here (sent-calls.ts), side by side wherever a connection
- * could.
+ * Runs the calls that other regions forward to this home region (sent-calls.ts), with the same concurrency as a pipeline.
  *
- * The sending region knows the users, and sends their rights along. So calls of users with different rights
- * never take part in one change.
+ * The sending region knows the users, and includes their permissions. So calls of users with different permissions never share a batch.
  */
 
 import { formatDot, parseDot } from '../../../core/record/dot.ts';
@@ -29,22 +27,22 @@ type Words = readonly Buffer[];
 const none = Buffer.alloc(0);
 
 const tooLong = errorReply(
-  'UNKNOWN outcome unknown: it was carried out, but the answer is too long to come from another region',
+  'UNKNOWN outcome unknown: it was carried out, but the reply is too large to be sent between regions',
 );
 const headRoomBytes = 1_024;
 const replyRoomBytes = 512;
-/** The keys of a usual pipeline or transaction. */
+/** The maximum number of changed keys in a response: enough for a typical pipeline or transaction. */
 const changesToldMax = 256;
-/** As many kinds of users as applications have. */
+/** The maximum number of cached views: more distinct sets of permissions than applications have. */
 const viewsMax = 1_000;
 
 /** Starts to serve the calls that other regions send. */
 export function serveDistantCalls(server: ServerView): void {
   const encoder = new ReplyEncoder();
-  /** The frontend as users with the same rights see it. */
+  /** One view of the frontend per set of permissions. */
   const views = new Map<string, ServerView>();
   const viewFor = (rights: CallsHead['rights']): ServerView => {
-    // With the same view, these calls wait in one line with the calls of this region.
+    // With the same view, these calls share the per-key queues of this region's own calls.
     if (rights === undefined && server.access.users === undefined) return server;
     const name = JSON.stringify(rights ?? null);
     const view = views.get(name) ?? viewWith(server, server.access.with(rights && new Users([rights])));
@@ -58,7 +56,7 @@ export function serveDistantCalls(server: ServerView): void {
     if (view === undefined) throw new CommandError('ERR DB index is out of range');
     const words = parts.map((part) => Buffer.from(part.buffer, part.byteOffset, part.length));
     const session = sessionOf(view, head, client);
-    // The sending node repeats the calls that have not begun.
+    // The sending node resends the calls that have not started.
     const answered = await new CallsAside(session).run(callsIn(session, head, words));
     const replies = encodedReplies(encoder, answered, head);
     const changed = [...(session.changed ?? [])].slice(0, changesToldMax);
@@ -80,7 +78,7 @@ function viewWith(server: ServerView, access: Access): ServerView {
   return Object.defineProperty(view, 'databases', own(new DatabaseViews(view)));
 }
 
-/** The replies as the client gets them. Replies that make the answer too long are replaced. */
+/** Encodes the replies for the client. Replies beyond the size limit of the response are replaced by an error. */
 function encodedReplies(
   encoder: ReplyEncoder,
   replies: readonly Reply[],

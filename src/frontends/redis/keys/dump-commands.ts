@@ -1,4 +1,4 @@
-/** `DUMP` and `RESTORE`: a value as bytes, which a Redis server takes too. */
+/** `DUMP` and `RESTORE`: serialize a value in a format that Redis servers also accept. */
 
 import type { Command } from '../command.ts';
 import { instantOf, optionOf, quotedOf, syntaxError, type Words } from '../command-words.ts';
@@ -13,18 +13,18 @@ export const dumpCommands: readonly Command[] = [
   defineCommand(
     'dump key',
     'generic readonly 2.6.0 nondeterministic_output',
-    'The value in the format of Redis, without its expiry and its content type.',
+    'Serializes a value in the format of Redis, without its expiry and its content type.',
     ({ value }) => (value === undefined ? nullReply : { kind: 'bulk', value: dumpOf(value) }),
   ),
   defineCommand(
     'restore key ttl serialized-value [REPLACE] [ABSTTL] [IDLETIME seconds] [FREQ frequency]',
     'generic write 2.6.0 denyoom @dangerous',
-    'Sets a value that DUMP gave, here or on a Redis server; it expires after some milliseconds, or never for 0.',
+    'Sets a key from the output of DUMP, from this store or from Redis. The TTL is in milliseconds; 0 means no expiry.',
     { mayWake: ([, , , dump]) => isAwaitedType(dump?.[0] ?? 0), onKey: restore },
   ),
 ];
 
-/** Errors name the key: a server that moves many keys by `MIGRATE` shows its users nothing else. */
+/** Errors include the key name, since a server that moves many keys by `MIGRATE` shows its users only the error text. */
 function restore(cell: KeyCell, words: Words): Reply {
   try {
     return restoreValue(cell, words);

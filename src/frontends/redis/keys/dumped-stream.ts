@@ -1,11 +1,11 @@
 /**
- * Streams in the dumps of Redis:
+ * Streams in the dump format of Redis:
  *
- *   nodes    id of the first entry, and a listpack with some entries, whose ids are the distance from that one
- *   length · last id · first id · greatest deleted id · entries added   the last three since Redis 7.0
- *   groups   name, last id, entries read; pending entries with their deliveries; consumers with the ids that they have pending;
- *            since Redis 8.8 the ids that no consumer has
- *   producers and what they have sent   since Redis 8.6
+ *   nodes    id of the first entry, and a listpack of entries, whose ids are deltas from that first id
+ *   length · last id · first id · maximum deleted id · entries added   the last three since Redis 7.0
+ *   groups   name, last id, entries read; pending entries with their deliveries; consumers with their pending ids;
+ *            since Redis 8.8 the pending ids without a consumer
+ *   producers and the ids that they have sent   since Redis 8.6
  *
  * https://github.com/redis/redis/blob/7.0/src/t_stream.c draws the listpacks at `streamAppendItem`.
  */
@@ -22,10 +22,10 @@ import type { Stream, StreamEntry } from '../../values/streams/stream.ts';
 import { lengthBytes, lengthIn, stringIn, wideLengthIn, type DumpLimits } from './dumped-words.ts';
 import { listpackIn, listpackOf, type DumpReader } from './packed-lists.ts';
 
-/** Redis begins another node for more. */
+/** Entries per listpack node, as in Redis. */
 const entriesOfNode = 100;
 const idBytes = 16;
-/** Entries of a listpack may be marked as deleted, and may have the names of the fields that its head has. */
+/** Flags of a listpack entry: it is deleted, or it has the same field names as the listpack's master entry. */
 const deletedFlag = 1;
 const sameFieldsFlag = 2;
 /** The name that Redis shows for an entry without a consumer. */
@@ -56,7 +56,7 @@ function nodeParts(entries: readonly StreamEntry[]): Buffer[] {
     const distance = [(id >> half) - (first >> half), (id & halfMax) - (first & halfMax)];
     elements.push(0, ...distance.map((part) => BigInt.asIntN(64, part)), fields.length / 2);
     for (const field of fields) elements.push(field);
-    // For walks from the end.
+    // The element count of the entry, for iterating backwards.
     elements.push(fields.length + 4);
   }
   return [...textParts(keyOfId(first)), ...textParts(listpackOf(elements))];
@@ -96,7 +96,7 @@ function groupParts({ name, lastId, entriesRead, pending, consumers }: GroupCont
   ];
 }
 
-/** The types of streams since Redis 5, 7.0, 7.2, 8.6 and 8.8. Each type extends the one before it. */
+/** The dump type codes of streams since Redis 5, 7.0, 7.2, 8.6 and 8.8. Each format extends the previous one. */
 const streamTypes = [15, 19, 21, 26, 27] as const;
 export type StreamType = (typeof streamTypes)[number];
 
@@ -112,7 +112,7 @@ export function streamInDump(reader: DumpReader, type: StreamType, limits: DumpL
   return streamOfContent({ entries, ...streamEndIn(reader, type, { ...limits, entries: entries.length }) });
 }
 
-/** The entries of a node. */
+/** The entries of one listpack node. */
 export function nodeInDump(reader: DumpReader, limits: DumpLimits): readonly StreamEntry[] {
   const first = idOfKey(stringIn(reader, limits).toString('latin1'));
   return [...entriesIn([...listpackIn(stringIn(reader, limits))], first)];
@@ -136,10 +136,7 @@ export function streamEndIn(
   return { lastId, maxDeletedId, entriesAdded, groups };
 }
 
-/**
- * Skips the record of which entries producers have sent lately. Redis keeps it to drop duplicates; this store
- * doesn't.
- */
+/** Skips the list of entries that producers have sent recently. Redis keeps it to drop duplicates; this store doesn't. */
 function passProducers(reader: DumpReader, limits: DumpLimits): void {
   const lengths = (count: number): void => {
     for (let left = count; left > 0; left--) wideLengthIn(reader);
@@ -169,7 +166,7 @@ function* entriesIn(elements: readonly BinaryText[], first: StreamId): Generator
   const distance = (): bigint => {
     const text = next();
     if (/^-?\d{1,20}$/.test(text)) return BigInt(text);
-    throw new RangeError('an id that is no number');
+    throw new RangeError('an id is not a number');
   };
   const several = (count: number): BinaryText[] =>
     Array.from({ length: Math.min(count, elements.length) }, next);
@@ -210,7 +207,7 @@ function groupIn(reader: DumpReader, type: StreamType, limits: DumpLimits): Grou
       pending.push({ id, consumer: consumer.name, ...delivery });
     }
   }
-  // Since Redis 8.8 consumers can give entries back, which wait for the next consumer.
+  // Since Redis 8.8 a consumer can release pending entries, which then have no consumer.
   const given = Array.from({ length: type >= 27 ? lengthIn(reader) : 0 }, rawId);
   if (given.length > 0 && consumers.every(({ name: own }) => own !== nobody))
     consumers.push({ name: nobody, seenMs: 0 });

@@ -57,7 +57,7 @@ function withFooter(body: Uint8Array): Buffer {
   return Buffer.concat([content, crc64Of(content)]);
 }
 
-/** A ziplist of short texts, with one number of each width before them. */
+/** A ziplist of short strings, preceded by one integer of each width. */
 function ziplist(...texts: string[]): Buffer {
   const numbers = ['f5', 'fe80', 'f0ffff7f', 'd000000080', 'e0ffffffffffffff7f'];
   const words = texts.map((word) => Buffer.concat([Buffer.of(word.length), Buffer.from(word)]));
@@ -71,7 +71,7 @@ function ziplist(...texts: string[]): Buffer {
 
 const numbers = ['4', '-128', '8388607', '-2147483648', '9223372036854775807'] as const;
 
-test('what a Redis server has dumped is read', () => {
+test('dumps of a Redis server are read', () => {
   for (const [value, dump] of dumps) {
     assertSame(valueOfDump(Buffer.from(dump, 'base64'), 1_000), value);
   }
@@ -84,7 +84,7 @@ test('what a Redis server has dumped is read', () => {
   assertSame(valueOfDump(field(13), 1_000), hash({ [one]: two, [three]: four, [five]: '7' }));
 });
 
-test('a value comes back from its own dump', () => {
+test('a value survives a round trip through its dump', () => {
   const words = fc.uint8Array({ maxLength: 80 }).map((bytes) => Buffer.from(bytes).toString('latin1'));
   const values = fc.oneof(
     fc.uint8Array().map((bytes): KeyValue => ({ kind: 'string', bytes, contentType: '' })),
@@ -100,8 +100,8 @@ test('a value comes back from its own dump', () => {
   assertSame(valueOfDump(dumpOf(long), 1), long);
 });
 
-test('a stream is read as Redis dumped it, and comes back from its own dump', () => {
-  // By Redis 7.0, after `XDEL s 1-2`; ada has got two entries as one of the group g.
+test('a stream that Redis dumped is read, and survives a round trip through its own dump', () => {
+  // Dumped by Redis 7.0 after `XDEL s 1-2`. Consumer ada of group g has read two entries.
   const dump =
     'EwEQAAAAAAAAAAEAAAAAAAAAAcNATUBgEmAAAAAlAAQBAQECAYFhAoFiAgAgCQAAIAEHAQGBeAIFAQNgCqAMAAIgCAHf/yAFYBoCAgEE4AINAgABBYAND' +
     'IVvdGhlcgbBLAIGAf8EBgABAQECBQIBZwIAgf//////////AgAAAAAAAAABAAAAAAAAAAFayemXogEAAAEAAAAAAAAAAgAAAAAAAAAAWsnpl6IBAAAB' +
@@ -141,7 +141,7 @@ test('a stream is read as Redis dumped it, and comes back from its own dump', ()
   );
 });
 
-test('anything else is refused, whatever it claims to be', () => {
+test('a malformed dump is refused, whatever type it claims', () => {
   const isRefused = (dump: Buffer, message: RegExp): void =>
     assert.throws(
       () => valueOfDump(dump, 1_000),
@@ -154,7 +154,7 @@ test('anything else is refused, whatever it claims to be', () => {
   isRefused(withFooter(Buffer.from('63', 'hex')), /Bad data format: a value of the unknown type 99/);
   isRefused(withFooter(Buffer.from('0100', 'hex')), /Bad data format/);
   isRefused(withFooter(Buffer.from('000161ff', 'hex')), /Bad data format/);
-  // A stream whose only entry has a text in the place of its id.
+  // A stream whose only entry has a string in place of its id.
   const entry = listpackOf([1, 0, 1, 'f', 0, 2, 'x', 0, 'v', 4]);
   const stream = [
     Buffer.of(15, 1, 16),
@@ -177,7 +177,7 @@ test('anything else is refused, whatever it claims to be', () => {
   );
 });
 
-test('a value over the limit is named as such, compressed or not, and errors name the key', () => {
+test('a value over the size limit is reported as too large, compressed or not, and errors name the key', () => {
   const packed = Buffer.from('AMMKQFACYWJh4EIBAWFiCgCUnV8Osd6kRQ==', 'base64');
   assert.throws(
     () => valueOfDump(packed, 79),
@@ -191,7 +191,7 @@ test('a value over the limit is named as such, compressed or not, and errors nam
   assert.match(String(restore(Buffer.from('x'))), /^-ERR DUMP payload .* \(in RESTORE a b\)/);
 });
 
-test('an expiry beyond the latest moment that there is becomes that one', () => {
+test('an expiry beyond the maximum time is capped', () => {
   const keys = new CommandKeys(dumpCommands);
   for (const options of [[], ['ABSTTL']]) {
     const words = ['RESTORE', 'a', '9000000000000000000', dumpOf(text('x')), 'REPLACE', ...options];

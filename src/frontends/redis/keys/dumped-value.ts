@@ -1,11 +1,11 @@
 /**
- * Values as `DUMP` gives them, in the format of Redis: so a value can be brought in from a Redis server and back.
+ * Values in the format of Redis' `DUMP`, so that they can be moved from and to a Redis server.
  *
- *   u8 type · value · u16 version of the format · u64 CRC-64 of all before, both with the lowest byte first
+ *   u8 type · value · u16 format version · u64 CRC-64 of all preceding bytes, both little-endian
  *
- * https://github.com/redis/redis/blob/7.0/src/rdb.h has the types. This store writes the types that every
- * version reads, streams for Redis 7, and hashes with fields that expire for Redis 7.4; it reads the types of Redis 2.2 to 8.8 and of Valkey to 9.1, but no
- * modules and no arrays.
+ * https://github.com/redis/redis/blob/7.0/src/rdb.h lists the types. This store writes types that every Redis version reads, except that
+ * streams need Redis 7 and hashes with field expiries need Redis 7.4. It reads the types of Redis 2.2 to 8.8 and of Valkey up to 9.1, but
+ * no module types and no arrays.
  */
 
 import { wallMsMax } from '../../../core/hybrid-logical-clock.ts';
@@ -65,7 +65,7 @@ export function dumpOf(value: KeyValue): Buffer {
     case 'stream':
       parts.push(...streamParts(value));
   }
-  // Redis 7.0 has the tenth version, and Redis 7.4 the twelfth.
+  // Redis 7.0 has format version 10, and Redis 7.4 has version 12.
   const formatVersion = hasExpiries ? 12 : value.kind === 'stream' ? 10 : 9;
   const content = Buffer.concat([...parts, Buffer.of(formatVersion, 0)]);
   return Buffer.concat([content, crc64Of(content)]);
@@ -77,7 +77,7 @@ function timeBytes(atMs: number): Buffer {
   return bytes;
 }
 
-/** Throws `CommandError` for anything but a whole dump of a type that this store has. */
+/** Throws `CommandError` unless the input is a complete dump of a supported type. */
 export function valueOfDump(dump: Buffer, bytesMax: number): KeyValue {
   const content = dump.subarray(0, -8);
   if (dump.length <= footerBytes || !crc64Of(content).equals(dump.subarray(-8))) {
@@ -96,8 +96,8 @@ export function valueOfDump(dump: Buffer, bytesMax: number): KeyValue {
 }
 
 /**
- * Reads a value of some type; undefined if it makes no sense. Throws `RangeError` for malformed bytes, and
- * `CommandError` for a type or feature that this store lacks.
+ * Reads a value of the given type; undefined if it is inconsistent. Throws `RangeError` for malformed bytes, and `CommandError` for an
+ * unsupported type or feature.
  */
 export function valueIn(reader: DumpReader, type: number, limits: DumpLimits): KeyValue | undefined {
   if (type === types.string) {
@@ -122,12 +122,9 @@ export function isAwaitedType(type: number): boolean {
 /** How the elements of a collection are written. */
 export interface CollectionForm {
   readonly kind: 'hash' | 'list' | 'set' | 'zset';
-  /**
-   * Whether the elements come in pieces of one or more, after the number of pieces. Otherwise all are one
-   * piece.
-   */
+  /** Whether a count is followed by that many chunks of one or more elements. Otherwise all elements are in one chunk. */
   readonly isCounted: boolean;
-  /** Reads a piece. */
+  /** Reads a chunk. */
   readonly next: (reader: DumpReader, limits: DumpLimits) => Iterable<Element>;
 }
 
@@ -142,7 +139,7 @@ export function lackIn(reader: DumpReader, type: number): string | undefined {
   return undefined;
 }
 
-/** Nine characters of six bits, and a version of ten. */
+/** The name of a module type. Its id has nine 6-bit characters and a 10-bit version. */
 function moduleTypeIn(reader: DumpReader): string {
   const id = wideLengthIn(reader);
   const characters = 'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_';
@@ -152,7 +149,7 @@ function moduleTypeIn(reader: DumpReader): string {
   ).join('');
 }
 
-/** Reads what precedes the elements of a collection. Throws `RangeError` for a type that is not known, or is no collection. */
+/** Reads the header of a collection. Throws `RangeError` if the type is unknown or not a collection. */
 export function formIn(reader: DumpReader, type: number): CollectionForm {
   if (type === expiringHashType) return expiringHashForm(reader.integer(8));
   const form = forms.get(type);
@@ -160,7 +157,7 @@ export function formIn(reader: DumpReader, type: number): CollectionForm {
   return form;
 }
 
-/** Each field begins with its expiry: 0 for none, or 1 plus its distance from the least one. */
+/** Each field starts with its expiry: 0 for none, or 1 plus its offset from the earliest expiry. */
 function expiringHashForm(leastMs: bigint): CollectionForm {
   const next: CollectionForm['next'] = (reader, limits) => {
     const distance = wideLengthIn(reader);
@@ -175,9 +172,9 @@ function expiringHashForm(leastMs: bigint): CollectionForm {
   return { kind: 'hash', isCounted: true, next };
 }
 
-/** A time that lies before all others has passed as they have, and a later one than the store can hold becomes its latest. */
+/** Clamps an expiry to the store's range. An earlier time has passed anyway, and a later time becomes the maximum. */
 function expiryIn(atMs: bigint | number): number {
-  if (!Number.isInteger(Number(atMs))) throw new RangeError('an expiry that is no number');
+  if (!Number.isInteger(Number(atMs))) throw new RangeError('an expiry is not a number');
   return Math.max(1, Math.min(Number(atMs), wallMsMax));
 }
 
@@ -226,7 +223,7 @@ const forms: ReadonlyMap<number, CollectionForm> = new Map<number, CollectionFor
       kind: 'list',
       isCounted: true,
       next: (reader, limits) => {
-        // An item that is too long for a listpack lies alone.
+        // An item that is too large for a listpack is stored as a plain string.
         const isAlone = lengthIn(reader) === 1;
         return isAlone ? oneText(reader, limits) : singlesIn(listpackIn(stringIn(reader, limits)));
       },
@@ -251,7 +248,7 @@ const forms: ReadonlyMap<number, CollectionForm> = new Map<number, CollectionFor
       kind: 'hash',
       isCounted: false,
       next: (reader, limits) => {
-        // When the first field expires.
+        // Skip the earliest expiry of the fields.
         reader.take(8);
         return expiringIn(listpackIn(stringIn(reader, limits)));
       },
@@ -287,7 +284,7 @@ function* scoresIn(entries: Generator<BinaryText>): Generator<Element> {
   for (const [member, score] of pairsIn(entries)) yield [member, soundScore(doubleIn(score))];
 }
 
-/** The score of an old sorted set: its length, and the digits; the greatest lengths stand for other values. */
+/** A score in the old sorted set format: a length byte, then the digits. The three highest lengths stand for NaN and the infinities. */
 function writtenScore(reader: DumpReader): number {
   const length = reader.byte();
   if (length < 0xfd) return soundScore(doubleIn(reader.text(length)));
@@ -295,6 +292,6 @@ function writtenScore(reader: DumpReader): number {
 }
 
 function soundScore(score: number | undefined): number {
-  if (score === undefined || Number.isNaN(score)) throw new RangeError('a score that is no number');
+  if (score === undefined || Number.isNaN(score)) throw new RangeError('a score is not a number');
   return score;
 }

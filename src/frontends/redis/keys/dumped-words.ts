@@ -1,17 +1,15 @@
-/**
- * Lengths and strings in the dumps of Redis. A length has 6, 14, 32 or 64 bits, as its upper two bits say.
- */
+/** Lengths and strings in the dump format of Redis. A length has 6, 14, 32 or 64 bits, depending on its first byte. */
 
 import { CommandError } from '../reply.ts';
 import { decompress, type DumpReader } from './packed-lists.ts';
 import { sizeText } from '../../../core/size-text.ts';
 
 export interface DumpLimits {
-  /** The longest string that is decompressed. */
+  /** The maximum size of a decompressed string. */
   readonly bytesMax: number;
 }
 
-/** A string, which may be written as a number or compressed. Throws `CommandError` for a compressed one over the limit. */
+/** Reads a string, which may be stored as an integer or compressed. Throws `CommandError` for a compressed string over the limit. */
 export function stringIn(reader: DumpReader, { bytesMax }: DumpLimits): Buffer {
   const code = reader.bytes[reader.at] ?? 0;
   if (code < 0xc0) return reader.take(lengthIn(reader));
@@ -23,7 +21,7 @@ export function stringIn(reader: DumpReader, { bytesMax }: DumpLimits): Buffer {
   return decompress(reader.take(packed), length);
 }
 
-/** Reads the head of a string, and returns how many bytes it takes behind that. */
+/** Reads the header of a string, and returns the number of bytes that follow it. */
 export function stringBytesIn(reader: DumpReader): number {
   const code = reader.bytes[reader.at] ?? 0;
   if (code < 0xc0) return lengthIn(reader);

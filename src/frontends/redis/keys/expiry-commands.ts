@@ -1,6 +1,4 @@
-/**
- * The expiry of keys: `EXPIRE`, `PERSIST`, `TTL` and their variants. An expiry is a moment of the wall clock.
- */
+/** The expiry of keys: `EXPIRE`, `PERSIST`, `TTL` and their variants. An expiry is a wall-clock time. */
 
 import { remainingTtlMs, type TimeBounds } from '../../../core/time-bounds.ts';
 import type { Command } from '../command.ts';
@@ -9,15 +7,27 @@ import { defineCommand, type Traits, type Version } from '../define-command.ts';
 import type { KeyCell } from '../key-cell.ts';
 import { CommandError, integerReply, type Reply } from '../reply.ts';
 
-/** Redis' answers for a missing key, and for one that never expires. */
+/** The replies of Redis for a missing key, and for a key without an expiry. */
 const noKey = integerReply(-2);
 const noExpiry = integerReply(-1);
 
 export const expiryCommands: readonly Command[] = [
-  expireCommand('expire', 'ex', 'Lets a key expire after some seconds.', 'seconds', '1.0.0'),
-  expireCommand('pexpire', 'px', 'Lets a key expire after some milliseconds.', 'milliseconds', '2.6.0'),
-  expireCommand('expireat', 'exat', 'Lets a key expire at a time.', 'unix-seconds', '1.2.0'),
-  expireCommand('pexpireat', 'pxat', 'Lets a key expire at a time.', 'unix-milliseconds', '2.6.0'),
+  expireCommand('expire', 'ex', 'Sets the TTL of a key in seconds.', 'seconds', '1.0.0'),
+  expireCommand('pexpire', 'px', 'Sets the TTL of a key in milliseconds.', 'milliseconds', '2.6.0'),
+  expireCommand(
+    'expireat',
+    'exat',
+    'Sets the expiry of a key as a Unix time in seconds.',
+    'unix-seconds',
+    '1.2.0',
+  ),
+  expireCommand(
+    'pexpireat',
+    'pxat',
+    'Sets the expiry of a key as a Unix time in milliseconds.',
+    'unix-milliseconds',
+    '2.6.0',
+  ),
   defineCommand('persist key', 'generic write fast 2.2.0', 'Removes the expiry of a key.', {
     isRepeatable: () => true,
     keepsValue: true,
@@ -30,25 +40,25 @@ export const expiryCommands: readonly Command[] = [
   expiryQuery(
     'ttl key',
     'generic readonly fast 1.0.0 nondeterministic_output',
-    'Seconds until a key expires; -1 for never, -2 for no key.',
+    'Returns the TTL in seconds; -1 if the key has no expiry, -2 if it is missing.',
     (at, time) => Math.floor((remainingTtlMs(at, time) + 500) / 1_000),
   ),
   expiryQuery(
     'pttl key',
     'generic readonly fast 2.6.0 nondeterministic_output',
-    'Milliseconds until a key expires; -1 for never, -2 for no key.',
+    'Returns the TTL in milliseconds; -1 if the key has no expiry, -2 if it is missing.',
     remainingTtlMs,
   ),
   expiryQuery(
     'expiretime key',
     'generic readonly fast 7.0.0',
-    'The Unix time in seconds at which a key expires.',
+    'Returns the expiry of a key as a Unix time in seconds.',
     (at) => Math.floor((at + 500) / 1_000),
   ),
   expiryQuery(
     'pexpiretime key',
     'generic readonly fast 7.0.0',
-    'The Unix time in milliseconds at which a key expires.',
+    'Returns the expiry of a key as a Unix time in milliseconds.',
     (at) => at,
   ),
 ];

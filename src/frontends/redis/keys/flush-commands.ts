@@ -1,10 +1,8 @@
 /**
- * `FLUSHALL` and `FLUSHDB`: an ordinary delete of every key that exists when the
- * command starts, a page at a time.
+ * `FLUSHALL` and `FLUSHDB`: an ordinary delete of every key that exists when the command starts, one page of keys at a time.
  *
- * The reply comes once the write quorum has deleted all keys, even for `ASYNC`, so later writes are
- * safe. If a quorum is missed, the reply tells the number of deleted keys. These stay deleted, and the
- * same command continues with the rest.
+ * The reply is sent once a write quorum has deleted all keys, even for `ASYNC`, so later writes are safe. If a quorum is missed, the error
+ * reports the number of deleted keys. Those keys stay deleted, and repeating the command deletes the rest.
  */
 
 import { clientLimits } from '../../client-limits.ts';
@@ -24,11 +22,11 @@ import { runStep } from '../step.ts';
 import { replyOfThrown } from '../store-replies.ts';
 
 export const flushCommands: readonly Command[] = [
+  flushCommand('flushall', 'Deletes the keys of all databases. Requires `"redisFlush": true` in nodes.json.'),
   flushCommand(
-    'flushall',
-    'Deletes the keys of all databases, where `"redisFlush": true` in nodes.json allows it.',
+    'flushdb',
+    'Deletes the keys of the selected database. Requires `"redisFlush": true` in nodes.json.',
   ),
-  flushCommand('flushdb', 'Deletes those of the own database, where that is allowed.'),
 ];
 
 function flushCommand(name: string, summary: string): Command {
@@ -74,12 +72,12 @@ async function flush(session: Session, words: readonly Buffer[], name: string): 
           !readsAsDeleted(digest, nowMs) &&
           !(isAll && Buffer.from(key.subarray(0, keptPrefix.length)).equals(keptPrefix)),
       );
-      // A pipeline's worth at a time, so that other clients get their turn.
+      // Delete in batches of the pipeline limit, so that other clients are served in between.
       await forEachKey(living, deleteKey, () => clientLimits.clientPipelineMax);
     }
   } catch (error) {
     const { text } = replyOfThrown(error);
-    throw new CommandError(`${text} (${deleted} keys are deleted; send ${name} again to go on)`);
+    throw new CommandError(`${text} (${deleted} keys are deleted; send ${name} again to continue)`);
   }
   return okReply;
 }

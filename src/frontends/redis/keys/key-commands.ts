@@ -1,9 +1,8 @@
 /**
  * Commands on keys of any type: `DEL`, `EXISTS`, `TYPE`, `OBJECT` and others.
  *
- * `DEL` answers exactly how many keys there were: each is deleted in one step with the check that it is
- * there. That makes plain writes of the key slower afterwards. `UNLINK`, which caches send, is a read and
- * then a plain delete, unless the key is under consensus already.
+ * `DEL` returns an exact count: each key is checked and deleted in one atomic update. That makes later plain writes of the key slower.
+ * `UNLINK`, which caches send, is a read followed by a plain delete, unless the key is already under consensus.
  */
 
 import type { Command, KeyHandler } from '../command.ts';
@@ -16,31 +15,31 @@ import { errorReply, integerReply, nullReply, simpleReply, textReply, type Reply
 import { encodingOf } from './value-encoding.ts';
 import { defineSubcommandsOnKey } from '../subcommands.ts';
 
-/** Bytes that a key takes beside itself and its value: the rest of its record, and its place in the index. */
+/** Bytes that a key needs in addition to its name and value: the rest of its record, and its index entry. */
 const overheadBytes = 100;
-/** Clients in cluster mode send each key to its node, and add up the answers. */
+/** Cluster-mode clients send each key to its node, and add up the replies. */
 const summed = 'request_policy:multi_shard response_policy:agg_sum';
 
 export const keyCommands: readonly Command[] = [
-  deleting('del', 'Deletes keys; answers how many of them there were.', '1.0.0', 'exactly'),
+  deleting('del', 'Deletes keys. Returns the number of keys that existed.', '1.0.0', 'exactly'),
   deleting(
     'unlink',
-    'Deletes keys by plain writes; the count may be off where others write at the same time.',
+    'Deletes keys by plain writes. The count may be wrong under concurrent writes.',
     '4.0.0',
     'plainly',
   ),
-  counting('exists', 'How many of the keys there are; one that is given twice counts twice.', '1.0.0'),
-  counting('touch', 'The same as EXISTS: a read touches nothing.', '3.2.1'),
+  counting('exists', 'Returns how many of the keys exist. A key that is given twice counts twice.', '1.0.0'),
+  counting('touch', 'Like EXISTS. It does not update any access time.', '3.2.1'),
   defineCommand(
     'type key',
     'generic readonly fast 1.0.0',
-    '`string`, `hash`, `set`, `zset`, `list` or `stream`, and `none` where there is nothing.',
+    'Returns `string`, `hash`, `set`, `zset`, `list` or `stream`, or `none` for a missing key.',
     (cell) => simpleReply(cell.value?.kind ?? 'none'),
   ),
   defineSubcommandsOnKey(
     'object ENCODING key | IDLETIME key | REFCOUNT key | FREQ key',
     'generic readonly 2.2.3',
-    'How a value is kept, and the seconds since it was written.',
+    'Returns the encoding that Redis would use for a value, or the seconds since the value was written.',
     {
       encoding: aboutValue((value) => textReply(encodingOf(value))),
       idletime: aboutValue((_, { nowMs, dot }) =>
@@ -55,7 +54,7 @@ export const keyCommands: readonly Command[] = [
   defineSubcommandsOnKey(
     'memory USAGE key [SAMPLES count]',
     'generic readonly 4.0.0',
-    'About how many bytes a key takes on each of its replicas.',
+    'Estimates the bytes that a key uses on each of its replicas.',
     { usage: memoryUsage },
   ),
 ];
@@ -70,7 +69,7 @@ function deleting(name: string, summary: string, since: Version, deletes: 'exact
   });
 }
 
-/** Returns whether there was such a key. */
+/** Returns whether the key existed. */
 function deleteKey(cell: KeyCell): boolean {
   const { isThere } = cell;
   cell.during('del', () => cell.delete());
@@ -84,7 +83,7 @@ function counting(name: string, summary: string, since: Version): Command {
   });
 }
 
-/** Answers null for a missing key. */
+/** Wraps a handler so that it replies null for a missing key. */
 function aboutValue(replyOf: (value: KeyValue, cell: KeyCell) => Reply): KeyHandler {
   return (cell) => (cell.value === undefined ? nullReply : replyOf(cell.value, cell));
 }

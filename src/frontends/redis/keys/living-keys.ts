@@ -4,7 +4,7 @@ import { readsAsDeleted } from '../../../core/record/record.ts';
 import type { KeyEntry } from '../../../replica/requests/request-outcomes.ts';
 import { databaseOf } from '../database.ts';
 
-/** The number of living keys, how many of them expire, and their average remaining time. */
+/** The number of live keys, how many of them have an expiry, and their average TTL. */
 export class LivingKeys {
   keys: number;
   expires = 0;
@@ -18,7 +18,7 @@ export class LivingKeys {
     return this.expires === 0 ? 0 : Math.round(this.#ttlSumMs / this.expires);
   }
 
-  /** Adds a key if it is there, or all keys of a long group. In a sample, an entry stands for `weight` of its kind. */
+  /** Counts a key if it is live, or all keys of a large key group. In a sample, each entry represents `weight` entries. */
   add({ digest, keysOfGroup = 1 }: KeyEntry, nowMs: number, weight = 1): void {
     if (readsAsDeleted(digest, nowMs)) return;
     this.keys += keysOfGroup * weight;
@@ -28,7 +28,7 @@ export class LivingKeys {
   }
 }
 
-/** The count for the database of a stored key, which is added to `counts` if it is new. Undefined for a key of no database. */
+/** The counter for the database of a stored key; it is added to `counts` if missing. Undefined for an internal key. */
 export function livingIn(counts: Map<number, LivingKeys>, stored: Uint8Array): LivingKeys | undefined {
   const database = databaseOf(stored);
   if (database === undefined) return undefined;

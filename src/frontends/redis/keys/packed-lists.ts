@@ -1,11 +1,11 @@
 /**
- * The forms in which Redis packs short lists, sets, hashes and sorted sets into one string: listpack (since version 7),
- * ziplist and intset. https://github.com/redis/redis/blob/7.0/src/listpack.c, ziplist.c and intset.c draw their bytes.
+ * The compact encodings in which Redis packs small lists, sets, hashes and sorted sets into one string: listpack (since version 7), ziplist
+ * and intset. https://github.com/redis/redis/blob/7.0/src/listpack.c, ziplist.c and intset.c show the byte layouts.
  */
 
 import type { BinaryText } from '../../values/text-codec.ts';
 
-/** More bytes are needed than there are. */
+/** The dump is truncated. */
 export class DumpEnds extends RangeError {
   readonly missingBytes: number;
 
@@ -15,7 +15,7 @@ export class DumpEnds extends RangeError {
   }
 }
 
-/** Reads the bytes of a dump, and throws `DumpEnds` where they end. */
+/** Reads the bytes of a dump. Throws `DumpEnds` on a read past the end. */
 export class DumpReader {
   readonly bytes: Buffer;
   at = 0;
@@ -41,7 +41,7 @@ export class DumpReader {
     return this.take(length).toString('latin1');
   }
 
-  /** A signed number, the lowest byte first. */
+  /** A signed little-endian integer. */
   integer(length: number): bigint {
     const bytes = this.take(length);
     let value = 0n;
@@ -56,17 +56,17 @@ export function* listpackIn(bytes: Buffer): Generator<BinaryText> {
   for (let code = reader.byte(); code !== 0xff; code = reader.byte()) {
     const start = reader.at - 1;
     yield listpackEntry(reader, code);
-    // The length of the entry follows, for walks from the end.
+    // Skip the length that follows each entry for backward iteration.
     reader.take(backwardBytes(reader.at - start));
   }
 }
 
-/** The bytes in which a listpack repeats the length of an entry behind it. */
+/** The size of the length field that follows a listpack entry. */
 function backwardBytes(length: number): number {
   return length < 128 ? 1 : length < 16_383 ? 2 : length < 2_097_151 ? 3 : length < 268_435_455 ? 4 : 5;
 }
 
-/** Packs texts and whole numbers. */
+/** Encodes strings and integers as a listpack. */
 export function listpackOf(elements: readonly (BinaryText | number | bigint)[]): Buffer {
   const parts = elements.flatMap((element) => {
     const entry = typeof element === 'string' ? packedText(element) : packedNumber(BigInt(element));
@@ -79,7 +79,7 @@ export function listpackOf(elements: readonly (BinaryText | number | bigint)[]):
   const head = Buffer.alloc(6);
   const bytes = Buffer.concat([head, ...parts, Buffer.of(0xff)]);
   bytes.writeUInt32LE(bytes.length);
-  // With more elements than this field holds, the reader has to count them.
+  // If the count does not fit into this field, the reader has to count the elements.
   bytes.writeUInt16LE(Math.min(elements.length, 0xffff), 4);
   return bytes;
 }
@@ -116,7 +116,7 @@ export function* ziplistIn(bytes: Buffer): Generator<BinaryText> {
   const reader = new DumpReader(bytes);
   reader.take(10);
   for (let code = reader.byte(); code !== 0xff; code = reader.byte()) {
-    // The length of the entry before.
+    // Skip the length of the previous entry.
     if (code === 0xfe) reader.take(4);
     yield ziplistEntry(reader, reader.byte());
   }
@@ -139,7 +139,7 @@ export function* intsetIn(bytes: Buffer): Generator<BinaryText> {
   for (let left = reader.take(4).readUInt32LE(); left > 0; left--) yield String(reader.integer(size));
 }
 
-/** Short hashes of Redis before 2.6: fields and values, each value with some free bytes behind it. */
+/** Small hashes of Redis before 2.6: fields and values, each value followed by some unused bytes. */
 export function* zipmapIn(bytes: Buffer): Generator<BinaryText> {
   const reader = new DumpReader(bytes);
   reader.take(1);

@@ -1,4 +1,4 @@
-/** The keys that `SCAN` returns over many pages, and the forms in which clients keep its cursors. */
+/** The keys that `SCAN` returns over many pages, and the number formats in which clients store its cursors. */
 
 import assert from 'node:assert/strict';
 import { tooFewAnswered } from '../../../../test/support/frontends/memory-node.ts';
@@ -21,7 +21,7 @@ async function scan(
   return [cursor, keys];
 }
 
-test('a cursor is below 2^53, goes on at or before its token, and keeps the order', () => {
+test('a cursor is below 2^53, resumes at or before its token, and preserves the order of tokens', () => {
   fc.assert(
     fc.property(token, token, (one, other) => {
       const cursor = cursorOf(one);
@@ -33,14 +33,14 @@ test('a cursor is below 2^53, goes on at or before its token, and keeps the orde
   );
 });
 
-test('a cursor of the first release, a whole token, goes on where it stood', () => {
+test('a cursor of the first release, which is a full token, resumes at that token', () => {
   for (const cursor of [0n, 1n, 12_345_678_901n, 2n ** 53n, 11_858_690_481_981_000_289n, 2n ** 64n - 1n]) {
     const { high, low } = tokenOfCursor(String(cursor));
     assert.equal((BigInt(high) << 32n) | BigInt(low), cursor);
   }
 });
 
-test('pages of any size return every key once, and deleted keys fill none', async (context) => {
+test('pages of any size return every key once, and deleted keys do not count toward a page', async (context) => {
   const harness = await startRedisHarness(context);
   const keys = Array.from({ length: 120 }, (_, index) => `scan:${index}`);
   await harness.ask('MSET', ...keys.flatMap((key) => [key, 'x']));
@@ -83,7 +83,7 @@ test('keys at the same cursor position come in one page, and the scan continues 
   assert.deepEqual([next, page], ['0', placed.slice(1)]);
 });
 
-test('FLUSHALL deletes every key where it is allowed, whatever word comes with it', async (context) => {
+test('FLUSHALL and FLUSHDB delete every key where allowed, with ASYNC, SYNC or no option', async (context) => {
   const harness = await startRedisHarness(context, { mayFlush: true });
   for (const words of [['FLUSHALL'], ['flushdb'], ['FLUSHALL', 'async'], ['FLUSHDB', 'SYNC']]) {
     await harness.ask('MSET', ...Array.from({ length: 3_000 }, (_, index) => `flush:${index >> 1}`));
@@ -94,7 +94,7 @@ test('FLUSHALL deletes every key where it is allowed, whatever word comes with i
   assert.equal(await harness.ask('FLUSHALL', 'now'), '-ERR syntax error\r\n');
 });
 
-test('a FLUSHALL that misses a quorum tells its progress, and continues when repeated', async (context) => {
+test('a FLUSHALL that misses a quorum reports its progress, and continues when repeated', async (context) => {
   const harness = await startRedisHarness(context, { mayFlush: true });
   const { node } = harness;
   await harness.ask('MSET', ...Array.from({ length: 4_000 }, (_, index) => `flush:${index >> 1}`));
@@ -107,7 +107,7 @@ test('a FLUSHALL that misses a quorum tells its progress, and continues when rep
   };
   assert.equal(
     await harness.ask('FLUSHALL'),
-    '-NOQUORUM No. (1000 keys are deleted; send FLUSHALL again to go on)\r\n',
+    '-NOQUORUM No. (1000 keys are deleted; send FLUSHALL again to continue)\r\n',
   );
   node.scan = scan;
   assert.equal(await harness.ask('DBSIZE'), ':1000\r\n');
@@ -115,7 +115,7 @@ test('a FLUSHALL that misses a quorum tells its progress, and continues when rep
   assert.equal(await harness.ask('DBSIZE'), ':0\r\n');
 });
 
-test('a scan lists the keys of a group too, goes on within it, and begins it again at another node', async (context) => {
+test('a scan lists the keys of a key group, resumes within the group, and restarts the group at another node', async (context) => {
   const names = [
     ...Array.from({ length: 30 }, (_, number) => `{a}${number}`),
     ...Array.from({ length: 9 }, (_, number) => `plain ${number}`),
@@ -134,7 +134,7 @@ test('a scan lists the keys of a group too, goes on within it, and begins it aga
   } while (cursor !== '0');
   assert.deepEqual(found.toSorted(), names);
   assert.equal(await harness.ask('DBSIZE'), `:${names.length}\r\n`);
-  // A node that has not given the cursor knows only the place of the group.
+  // A node that did not issue the cursor knows only the position of the key group.
   const other = await startRedisHarness(context, { groups: ['{}'] });
   for (const name of names) await other.ask('SET', name, 'x');
   const rest: string[] = [];
@@ -148,7 +148,7 @@ test('a scan lists the keys of a group too, goes on within it, and begins it aga
   assert.equal(await harness.ask('EXISTS', '{a}1', '{a}3', '{a}3'), ':2\r\n');
 });
 
-test('DBSIZE counts the keys of a long group without listing them', async (context) => {
+test('DBSIZE counts the keys of a large key group without listing them', async (context) => {
   const harness = await startRedisHarness(context, { groups: ['{}'] });
   const names = Array.from({ length: 1_500 }, (_, number) => `{long}${number}`);
   await harness.ask('MSET', ...names.flatMap((name) => [name, 'x']));
@@ -157,12 +157,12 @@ test('DBSIZE counts the keys of a long group without listing them', async (conte
   await harness.ask('SET', '{long}brief', 'x', 'PX', '10');
   await harness.ask('SET', '{short}brief', 'x', 'PX', '10');
   harness.node.wallMs += 10;
-  // One expired key of the long group is still counted, since no command has looked at it.
+  // One expired key of the large group is still counted, since no command has accessed it.
   assert.equal(await harness.ask('DBSIZE'), ':1504\r\n');
   assert.match(await harness.ask('INFO', 'keyspace'), /db0:keys=1504,/);
 });
 
-test('RANDOMKEY gives any key of a group, however long that is', async (context) => {
+test('RANDOMKEY can return any key of a key group, however large the group is', async (context) => {
   const harness = await startRedisHarness(context, { groups: ['{}'] });
   const names = Array.from({ length: 1_500 }, (_, number) => `{long}${number}`).toSorted();
   await harness.ask('MSET', ...names.flatMap((name) => [name, 'x']));

@@ -1,16 +1,15 @@
 /**
- * The cursors of `SCAN`: positions in the order of tokens, as numbers that every client can store.
+ * The cursors of `SCAN`: positions in token order, as numbers that every client can store.
  *
- * Many clients keep a cursor in a double or a signed 64-bit number, so it stays below 2^53: it is the
- * sum of `2^53 - 2^40` and the upper 40 bits of the next key's token.
+ * Many clients keep a cursor in a double or a signed 64-bit integer, so it stays below 2^53: it is the sum of `2^53 - 2^40` and the upper
+ * 40 bits of the next key's token.
  *
- * Within a group a cursor can't hold the last key as well. The node that gave the cursor remembers that key
- * under a number, which the cursor carries: `2^53 - 2^40 × (1 + number)` and the place of the group. Any
- * other node lists the whole group again: keys may come twice, none is left out, and the scan comes to its
- * end.
+ * Within a key group, the cursor has no space for the last key. The node that issued the cursor remembers that key under a number, and the
+ * cursor is the sum of `2^53 - 2^40 × (1 + number)` and the group's position. Any other node lists the whole group again: keys may be
+ * repeated, but none is skipped, and the scan terminates.
  *
- * Any other number is a whole token, the cursor format of the first release, and a scan continues from it. One token in
- * 65,536 falls into the range of the other formats.
+ * Any other number is a full token, the cursor format of the first release, and a scan continues from it. One token in 65,536 collides with
+ * the range of the newer formats.
  */
 
 import type { Token } from '../../../core/ring/token.ts';
@@ -19,7 +18,7 @@ import { CommandError } from '../reply.ts';
 
 const places = 2 ** 40;
 const firstPlace = 2 ** 53 - places;
-/** How many places within groups a node remembers. */
+/** How many positions within key groups a node remembers. */
 const remembered = 255;
 const cursorEnd = 1n << 64n;
 
@@ -37,7 +36,7 @@ export function tokenOfCursor(text: string): Token {
   return { high: Number(cursor >> 32n), low: Number(cursor & 0xffff_ffffn) };
 }
 
-/** Where scans go on, also within groups. */
+/** Converts between cursors and scan positions, including positions within key groups. */
 export class ScanPlaces {
   readonly #places = new Map<number, ScanPlace>();
   #last = 0;
@@ -45,7 +44,7 @@ export class ScanPlaces {
   cursorOf(next: ScanPlace | undefined): string {
     if (next?.behind === undefined) return cursorOf(next);
     this.#last = (this.#last % remembered) + 1;
-    // The key may be part of a longer request or page.
+    // Copy the key: it may be a view into a larger request or page.
     this.#places.set(this.#last, { ...next, behind: next.behind.slice() });
     return String(firstPlace - this.#last * places + placeOf(next));
   }
@@ -63,7 +62,7 @@ export class ScanPlaces {
   }
 }
 
-/** Whether the cursor of one token comes after that of another. */
+/** Whether the cursor of `token` comes after the cursor of `other`. */
 export function isAfter(token: Token, other: Token): boolean {
   return placeOf(token) > placeOf(other);
 }

@@ -1,6 +1,6 @@
 /**
- * The names that Redis 7.0 has for its encodings of values, for `OBJECT ENCODING`: tools tell by them whether
- * a value is short. This store has other forms of its own.
+ * The names of the value encodings of Redis 7.0, for `OBJECT ENCODING`. Tools infer from them whether a value is small. This store itself
+ * uses other encodings.
  */
 
 import type { KeyValue } from '../../values/key-value.ts';

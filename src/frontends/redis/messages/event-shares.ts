@@ -1,11 +1,10 @@
 /**
- * Gives each keyspace notification once to a client in cluster mode.
+ * Delivers each keyspace notification once to a cluster-mode client.
  *
- * In a Redis Cluster a node tells only of its own keys, so such a client listens at every node. Here each
- * node tells of all keys. So the connections of one client that listen to the same channel or pattern divide
- * the keys among their nodes, by their slots. Such connections are recognised by the name of the client, and
- * because they begin at about the same time. A client gets everything if it listens at a single node, or has
- * not asked which nodes there are.
+ * In Redis Cluster a node notifies only of its own keys, so such a client subscribes at every node. Here each node notifies of all keys. So
+ * if one client subscribes to the same channel or pattern at several nodes, these nodes divide the keys by slot. Such subscriptions are
+ * recognized by the client's name, and because they start at about the same time. A client gets all notifications if it subscribes at a
+ * single node, or has not asked for the topology.
  */
 
 import { literalStartOf } from '../../../core/glob.ts';
@@ -19,10 +18,7 @@ interface Listening {
   readonly client: string;
   readonly name: string;
   readonly atMs: number;
-  /**
-   * Nodes at which the client has the same subscription, with their incarnations; undefined after it has
-   * ended there.
-   */
+  /** The other nodes at which the client has the same subscription, with their incarnations; undefined once it has unsubscribed there. */
   readonly beside: Map<string, number | undefined>;
 }
 
@@ -30,7 +26,7 @@ interface News extends Pick<Listening, 'client' | 'name'> {
   readonly node: string;
   readonly incarnation: number;
   readonly isOver?: boolean;
-  /** The node that is answered: the client listens at both. */
+  /** Set in a reply: the node whose announcement is confirmed. The client is subscribed at both nodes. */
   readonly to?: string;
 }
 
@@ -81,7 +77,7 @@ export class EventShares {
     if (this.#alike(ended).length === 0) this.#tell({ client: ended.client, name: ended.name, isOver: true });
   }
 
-  /** Whether a message is for this connection. Only keyspace notifications outside its share are left out. */
+  /** Whether a pub/sub message is delivered to this connection. Only keyspace notifications outside its share are dropped. */
   isFor(session: Connection, message: ChannelMessage, pattern: Uint8Array | undefined): boolean {
     const listening = this.#listening
       .get(session)
@@ -119,13 +115,13 @@ export class EventShares {
     let isShared = false;
     for (const { atMs, beside } of this.#alike({ client, name })) {
       const isTogether = this.#server.wallNow() - atMs < togetherMs;
-      // The client listened there before that node, or the connection, ended.
+      // The client was subscribed there before that node restarted or the connection closed.
       const isBack = beside.has(node) && beside.get(node) !== incarnation;
       if (isOver ? !beside.has(node) : !isTogether && !isBack) continue;
       isShared = true;
       beside.set(node, isOver ? undefined : incarnation);
     }
-    // The other subscription may have begun later; then its node has not heard of this one.
+    // The other subscription may have started later, in which case its node has not heard of this subscription.
     if (isShared && !isOver && to === undefined) this.#tell({ client, name, to: node });
   }
 }

@@ -5,11 +5,11 @@ import { test } from 'node:test';
 import { pushedTo, SimulatedRedis } from '../../../../test/support/redis/simulated-redis.ts';
 import { playOnStage, second } from '../../../../test/support/replica/stage-harness-contract.ts';
 
-test('a key that goes from a cache is told of once, at whichever node somebody listens', () =>
+test('an evicted key raises one event, whichever node the subscriber uses', () =>
   playOnStage({ caches: [{ prefix: 'cache:', bytes: 10_000 }] }, async (stage) => {
     const redis = new SimulatedRedis(stage.world);
     const [writer, listener] = [1, 2].map((node) => redis.connect(stage.machine(node)));
-    // The frontends of all nodes are there, also without clients.
+    // Start the frontend of every node, even without clients.
     redis.connect(stage.machine(3));
     assert.ok(writer !== undefined && listener !== undefined);
     assert.equal(await writer.ask('CONFIG SET notify-keyspace-events Ee'), 'OK');
@@ -27,7 +27,7 @@ test('a key that goes from a cache is told of once, at whichever node somebody l
     assert.ok(gone.length >= 20);
   }));
 
-test('a client that keeps values itself hears that their key has gone', () =>
+test('a client-side cache is invalidated when its key is evicted', () =>
   playOnStage({ caches: [{ prefix: 'cache:', bytes: 10_000 }] }, async (stage) => {
     const redis = new SimulatedRedis(stage.world);
     const [reader, writer] = [1, 2].map((node) => redis.connect(stage.machine(node)));

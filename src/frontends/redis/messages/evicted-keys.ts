@@ -1,8 +1,8 @@
 /**
- * The event `evicted`, for keys that have gone from their cache.
+ * Raises the keyspace event `evicted`, for keys that were evicted from a cache.
  *
- * Each owner drops such a key by itself. The first owner that is up raises the event, once it knows that the
- * key is missing everywhere: it may have dropped an old version of a key that lives.
+ * Each replica evicts a key independently. The first live replica raises the event, once a read confirms that the key is missing: the
+ * replica may have evicted only an old version of a live key.
  */
 
 import type { GoneKeysListener } from '../../../storage/caches/store-caches.ts';

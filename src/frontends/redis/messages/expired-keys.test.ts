@@ -5,7 +5,7 @@ import { test } from 'node:test';
 import { pushedTo, SimulatedRedis } from '../../../../test/support/redis/simulated-redis.ts';
 import { playOnStage, second } from '../../../../test/support/replica/stage-harness-contract.ts';
 
-test('a key that expires is told of once, at whichever node somebody listens', () =>
+test('an expired key raises one event, whichever node the subscriber uses', () =>
   playOnStage({}, async (stage) => {
     const redis = new SimulatedRedis(stage.world);
     const [one, two, three] = [1, 2, 3].map((node) => redis.connect(stage.machine(node)));
@@ -26,7 +26,7 @@ test('a key that expires is told of once, at whichever node somebody listens', (
     }
     const [writer] = writers;
     assert.ok(writer !== undefined);
-    // None of these expires.
+    // None of these keys expires.
     for (const key of ['kept', '{of}kept']) {
       for (const then of ['PERSIST', 'DEL', 'SET']) {
         await writer.ask(`SET ${key}:${then} 1 PX 1000`);
@@ -49,7 +49,7 @@ test('a key that expires is told of once, at whichever node somebody listens', (
     }
   }));
 
-test('keys go on to be told of while nodes stand still, and after all have restarted', () =>
+test('expiry events continue while nodes stall, and after all nodes have restarted', () =>
   playOnStage({}, async (stage) => {
     const redis = new SimulatedRedis(stage.world);
     const connect = (node: number): NonNullable<ReturnType<SimulatedRedis['connect']>> => {
@@ -92,7 +92,7 @@ test('keys go on to be told of while nodes stand still, and after all have resta
     assertOnce(again);
   }));
 
-test('the setting holds at all nodes, also where every key is in one group', (context) =>
+test('the setting applies on all nodes, even if every key is in one key group', (context) =>
   playOnStage({ groups: [''] }, async (stage) => {
     const redis = new SimulatedRedis(stage.world);
     const watch = context.mock.method(stage.node(2), 'watch');
@@ -100,6 +100,6 @@ test('the setting holds at all nodes, also where every key is in one group', (co
     assert.equal(await one?.ask('CONFIG SET notify-keyspace-events KEA'), 'OK');
     await stage.world.sleep(second);
     assert.deepEqual(await two?.ask('CONFIG GET notify-keyspace-events'), ['notify-keyspace-events', 'AKE']);
-    // Such a group tells of news at once, again and again.
+    // A watch on such a group fires immediately, again and again.
     assert.ok(watch.mock.callCount() < 20);
   }));

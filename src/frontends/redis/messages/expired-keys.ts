@@ -1,11 +1,10 @@
 /**
- * Notices when keys expire, even if no client reads them: for the event `expired`, and for caches of clients.
+ * Detects when keys expire, even if no client reads them: for the keyspace event `expired`, and for client-side caching.
  *
- * While a client wants to know of all keys, the node remembers when each expires: from a scan, and then from
- * the news of changes at any node. Each node tells its own clients' caches. The event comes from one node:
- * the first owner of the key raises it and tells all other nodes, and the next owner takes its turn if it
- * hears nothing. So the event comes once, also if a node stands still or ends, unless nodes can't hear each
- * other.
+ * While a client is interested in all keys, the node tracks each key's expiry: from an initial scan, and then from the change notifications
+ * of all nodes. Each node invalidates the caches of its own clients. The event comes from one node: the key's first replica raises it and
+ * informs all other nodes, and the next replica takes over if it hears nothing. So the event is raised once, even if a node stalls or
+ * crashes, except during a network partition.
  */
 
 import { keyBytes, keyText } from '../../../core/record/key-bytes.ts';
@@ -21,30 +20,30 @@ interface Server {
 }
 
 export interface ExpiredKeysOptions {
-  /** Whether a client wants to know of all keys. */
+  /** Whether a client is interested in all keys. */
   readonly isWanted: () => boolean;
-  /** Called at each node, with the name of the key in the store. */
+  /** Called on every node, with the stored key. */
   readonly onExpired: (key: Uint8Array) => void;
-  /** Whether the event is wanted; `tell` raises it, and is called at one node only. */
+  /** Whether the event is enabled. `tell` raises it, and is called on one node only. */
   readonly isEventWanted: () => boolean;
   readonly tell: (key: Uint8Array) => void;
 }
 
 const channel = Buffer.from('expired-keys');
-/** Keys that expire within this time are looked at together. */
+/** Keys that expire within this interval are checked together. */
 const bucketMs = 50;
-/** How long the next owner waits for the event of the one before it. */
+/** How long a replica waits for the previous replica to raise the event. */
 const turnMs = 1_000;
 const retryMs = 500;
-/** Timers can't take longer. */
+/** Timers don't support much longer delays. */
 const delayMsMax = 2 ** 30;
-/** Each remembered key takes some 200 bytes. */
+/** Each tracked key takes about 200 bytes. */
 const keysMax = 1_000_000;
 
 export class ExpiredKeys implements KeyNewsListener {
   readonly #server: Server;
   readonly #options: ExpiredKeysOptions;
-  /** In wall milliseconds. */
+  /** In wall-clock milliseconds. */
   readonly #expiries = new Map<string, number>();
   readonly #buckets = new Map<number, Set<string>>();
   #followsAll = false;
@@ -79,7 +78,7 @@ export class ExpiredKeys implements KeyNewsListener {
     void this.#scan();
   }
 
-  /** Looks at a key once this time has come. */
+  /** Schedules a check of a key at its expiry. */
   expect(key: Uint8Array, expiresAtMs: number): void {
     const name = keyText(keyBytes(key));
     if (this.#expiries.size >= keysMax && !this.#expiries.has(name)) return;
@@ -106,13 +105,13 @@ export class ExpiredKeys implements KeyNewsListener {
       this.#buckets.delete(bucket);
       for (const name of due) {
         const atMs = this.#expiries.get(name);
-        // The key may expire later by now.
+        // The expiry may have been extended in the meantime.
         if (atMs !== undefined && Math.ceil(atMs / bucketMs) <= bucket) void this.#look(name, atMs);
       }
     });
   }
 
-  /** Asks the owners whether a key has expired, which another node may have prevented. */
+  /** Checks by a quorum read whether a key has expired, since a write through another node may have prevented that. */
   async #look(name: string, atMs: number): Promise<void> {
     const key = Buffer.from(name, 'latin1');
     const read = await this.#server.node.get({ key });
@@ -138,7 +137,7 @@ export class ExpiredKeys implements KeyNewsListener {
     const up = new Set(node.peers().flatMap((peer) => (peer.up ? [peer.id] : [])));
     const owners = node.placementOf(key).owners.filter((owner) => owner === node.id || up.has(owner));
     const turn = owners.includes(node.id) ? owners.indexOf(node.id) : owners.length;
-    // A node that stood still first hears the events that other nodes have raised meanwhile.
+    // A node that has stalled must first receive the events that other nodes have raised meanwhile.
     const isLate = wallNow() - atMs > turnMs / 2;
     const tell = (): void => {
       if (this.#expiries.get(name) !== atMs) return;
@@ -150,7 +149,7 @@ export class ExpiredKeys implements KeyNewsListener {
     else after(turnMs * turn + (isLate ? turnMs / 2 : 0), tell);
   }
 
-  /** Finds the keys that expire, with a rest between pages. */
+  /** Scans for keys with an expiry, and yields between pages. */
   async #scan(): Promise<void> {
     if (this.#isScanning) return;
     this.#isScanning = true;

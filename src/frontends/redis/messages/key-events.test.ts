@@ -9,7 +9,7 @@ import {
 import { valueOfReply } from '../../../../test/support/redis/command-keys.ts';
 import { treesFromBytes } from '../../../replica/pages/tree-pages.ts';
 
-/** The channels and contents of what the reader was sent. */
+/** The channels and contents of the pub/sub messages that the reader has received. */
 async function messagesSoFar(reader: RawRedisClient, writer: RawRedisClient): Promise<unknown[][]> {
   await ask(writer, 'PUBLISH __key__:end end');
   const messages: unknown[][] = [];
@@ -78,7 +78,7 @@ const eventsByCall: Readonly<Record<string, string>> = {
   'GET a': '',
 };
 
-test('subscribers learn what clients of a node change, as from redis-server', async (context) => {
+test('subscribers get the same keyspace events as from redis-server', async (context) => {
   const harness = await startRedisHarness(context);
   harness.node.treesFromBytes = treesFromBytes;
   const [reader, writer] = [await harness.connect(), await harness.connect()];
@@ -93,7 +93,7 @@ test('subscribers learn what clients of a node change, as from redis-server', as
   }
 });
 
-test('events of a transaction come together, each by its class and database', async (context) => {
+test('the events of a transaction arrive together, filtered by class and named by database', async (context) => {
   const harness = await startRedisHarness(context);
   const [reader, writer] = [await harness.connect(), await harness.connect()];
   await ask(reader, 'PSUBSCRIBE __key*__:*');

@@ -1,9 +1,9 @@
 /**
- * Keyspace notifications: messages on the channels `__keyspace@0__:KEY` and `__keyevent@0__:EVENT` about
- * changes by Redis clients of this node, and about keys that expire or go from a cache.
+ * Keyspace notifications: pub/sub messages on the channels `__keyspace@0__:KEY` and `__keyevent@0__:EVENT` about writes by this node's
+ * Redis clients, and about keys that expire or are evicted.
  *
- * Notifications leave once the change has taken effect, and like all messages they may get lost. The setting
- * that says which events are told is one key, so it holds at all nodes, also when they start again.
+ * A notification is sent once the write has taken effect, and like any pub/sub message it may be lost. The setting `notify-keyspace-events`
+ * is stored as a key, so it applies on all nodes and survives restarts.
  */
 
 import { limits } from '../../../core/limits.ts';
@@ -26,16 +26,16 @@ function classOf(event: string): string {
   if (event.startsWith('x')) return 't';
   if (event === 'sortstore') return 'l';
   if (event.startsWith('geo')) return 'z';
-  // `hset`, `sadd`, `zadd`; the events of lists begin with either end.
+  // `hset`, `sadd`, `zadd` and so on. List events start with `l` or `r`.
   return /^[hsz]/.exec(event)?.[0] ?? 'l';
 }
 
 const settingKey = Buffer.concat([keptPrefix, Buffer.from('notify-keyspace-events')]);
-/** The delay before the setting is read again, while too few owners answer. */
+/** The delay before the setting is read again after a missed quorum. */
 const retryMs = 1_000;
 /**
- * The delay between a watch's news and the next read. If the key is in a group, a watch may fire at once, and
- * also for changes of other keys.
+ * The delay between a watch firing and the next read. If the key is in a key group, a watch may fire immediately, and also for changes of
+ * other keys.
  */
 const newsMs = 100;
 
@@ -49,7 +49,7 @@ export class KeyEvents {
   /** Called when the flags have been set. */
   readonly #onFlags: () => void;
   #flags = '';
-  /** Whether any events are told. */
+  /** Whether any events are enabled. */
   isOn = false;
   #endWatch = (): void => {};
 
@@ -58,10 +58,10 @@ export class KeyEvents {
     this.#onFlags = onFlags;
   }
 
-  /** Takes the stored setting, now and whenever a client changes it at any node. */
+  /** Loads the stored setting, now and whenever a client changes it at any node. */
   async follow(): Promise<void> {
     const { node, after } = this.#server;
-    // A failed read would be counted as a client's.
+    // A failed read would be counted as a failed client request.
     const read = node.readiness().read ? await node.get({ key: settingKey }) : undefined;
     this.#endWatch();
     if (read === undefined || read.kind === 'unavailable') {
@@ -79,7 +79,7 @@ export class KeyEvents {
     };
   }
 
-  /** Stores the setting for all nodes. Here it holds at once. */
+  /** Stores the setting for all nodes. On this node it applies at once. */
   async change(flags: string): Promise<WriteOutcome> {
     const outcome = await this.#server.node.put({ key: settingKey, value: Buffer.from(flags) });
     if (outcome.kind === 'stored') this.flags = flags;
@@ -90,7 +90,7 @@ export class KeyEvents {
     this.#endWatch();
   }
 
-  /** Whether the flags ask for this event. */
+  /** Whether the flags enable this event. */
   tells(event: 'expired' | 'evicted'): boolean {
     return this.#flags.includes(classOf(event)) && /[KE]/.test(this.#flags);
   }
@@ -113,7 +113,7 @@ export class KeyEvents {
     this.#onFlags();
   }
 
-  /** Tells of events of a key, by its name in a database. */
+  /** Publishes the events of a key, given by its name in a database. */
   tell(key: Uint8Array, events: readonly string[], database: number): void {
     if (!this.isOn) return;
     for (const event of events) {
@@ -127,7 +127,7 @@ export class KeyEvents {
     const channel = Buffer.concat([Buffer.from(prefix), name]);
     // A key may be too long for the name of a channel.
     if (channel.length > limits.keyBytesMax) return;
-    // The bytes are part of a request that does not outlive its answer.
+    // Copy the content: it is a view into a request, which does not outlive its reply.
     void this.#server.node.messages.publish({ channel, content: Buffer.from(content), isSharded: false });
   }
 }

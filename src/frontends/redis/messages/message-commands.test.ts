@@ -13,7 +13,7 @@ import { exactTime } from '../../../core/time-bounds.ts';
 
 const someDot = { wallMs: 1, counter: 0, actor: 'n1.a' };
 
-/** Sends a request, and returns its replies: as many as there are words after `SUBSCRIBE` and its kin. */
+/** Sends a request, and returns its replies. Subscription commands have one reply per channel. */
 async function ask(client: RawRedisClient, request: string, replies = 1): Promise<unknown> {
   client.send(multibulk(...request.split(' ')));
   const values = (await client.replies(replies)).map(valueOfReply);
@@ -59,7 +59,7 @@ test('subscriptions are confirmed one by one, and their messages come in order',
   assert.equal(await ask(writer, 'PUBLISH a 5'), 1);
 });
 
-test('in RESP2 a subscriber sends nothing else, and in RESP3 it may', async (context) => {
+test('a RESP2 subscriber may send no other commands, but a RESP3 subscriber may', async (context) => {
   const { reader, writer } = await twoClients(context);
   await ask(reader, 'SUBSCRIBE a');
   for (const request of ['GET a', 'SET a 1', 'HELLO 3', 'PUBLISH a 1', 'MULTI']) {
@@ -79,7 +79,7 @@ test('in RESP2 a subscriber sends nothing else, and in RESP3 it may', async (con
   assert.deepEqual(await reader.replies(2), [':1\r\n', '>3\r\n$7\r\nmessage\r\n$1\r\na\r\n$4\r\nmine\r\n']);
 });
 
-test('a message leaves after the writes before it, and holds up nothing', async (context) => {
+test('a pub/sub message is sent after earlier writes, and delays no later request', async (context) => {
   const { harness, reader, writer } = await twoClients(context);
   await ask(reader, 'SUBSCRIBE a');
   let store = (): void => {};
@@ -99,7 +99,7 @@ test('a message leaves after the writes before it, and holds up nothing', async 
   ]);
 });
 
-test('what a transaction or script publishes leaves once it has taken effect, and not without', async (context) => {
+test('a transaction or script publishes only if it takes effect, and only afterwards', async (context) => {
   const { harness, reader, writer } = await twoClients(context);
   await ask(reader, 'SUBSCRIBE a');
   const script = "redis.call('INCR', KEYS[1]) return redis.call('PUBLISH', 'a', redis.call('GET', KEYS[1]))";
@@ -137,10 +137,13 @@ test('what a transaction or script publishes leaves once it has taken effect, an
     ['message', 'a', 'last'],
   ]);
   assert.match(await ask(writer, 'MULTI').then(() => harness.ask('PING')), /PONG/);
-  assert.match(String(await ask(writer, 'SUBSCRIBE a')), /^-ERR SUBSCRIBE is about the connection/);
+  assert.match(
+    String(await ask(writer, 'SUBSCRIBE a')),
+    /^-ERR SUBSCRIBE changes the state of the connection/,
+  );
 });
 
-test('PUBSUB tells who subscribes, and CLIENT LIST and INFO too', async (context) => {
+test('PUBSUB, CLIENT LIST and INFO report the subscribers', async (context) => {
   const { harness, reader, writer } = await twoClients(context);
   await ask(reader, 'SUBSCRIBE news sport', 2);
   await ask(reader, 'PSUBSCRIBE n*');
@@ -164,7 +167,7 @@ test('PUBSUB tells who subscribes, and CLIENT LIST and INFO too', async (context
   assert.deepEqual(await ask(writer, 'PUBSUB CHANNELS'), []);
 });
 
-test('a subscriber that does not read is cut off, and nobody waits for it', async (context) => {
+test('a subscriber that does not read is disconnected, and delays no publisher', async (context) => {
   const { harness, reader, writer } = await twoClients(context, { limits: { outputBytesMax: 1 << 20 } });
   await ask(reader, 'SUBSCRIBE a');
   reader.socket.pause();
@@ -177,7 +180,7 @@ test('a subscriber that does not read is cut off, and nobody waits for it', asyn
   assert.equal(await ask(writer, 'PUBLISH a 1'), 0);
 });
 
-test('a user has the channels that begin as its right says, and no others', async (context) => {
+test('a user can use only the channels with the prefixes in its permissions', async (context) => {
   const { access } = accessWith({
     ada: { channels: ['chat/'], write: [''] },
     bob: { write: [''] },
@@ -204,13 +207,13 @@ test('a user has the channels that begin as its right says, and no others', asyn
   await ask(other, 'AUTH bob bob-token');
   assert.equal(await ask(other, 'PUBLISH chat/1 hi'), denied);
   assert.deepEqual(await ask(other, 'PUBSUB CHANNELS'), []);
-  // Whoever loses the right is disconnected by the next message.
+  // A subscriber that loses the permission is disconnected at the next message.
   access.users = accessWith({ ops: { isAdmin: true } }).access.users;
   await ask(writer, 'PUBLISH chat/1 secret');
   assert.equal(await reader.ended(), '');
 });
 
-test('a channel with too long a name is refused beside others that are confirmed', async (context) => {
+test('a channel with too long a name is refused, and the other channels of the request are confirmed', async (context) => {
   const { reader } = await twoClients(context);
   reader.send(multibulk('SUBSCRIBE', 'a', 'x'.repeat(5_000), 'b'));
   const [first, refused, last] = await reader.replies(3);

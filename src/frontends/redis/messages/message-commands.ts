@@ -1,8 +1,8 @@
 /**
- * `PUBLISH`, `SUBSCRIBE` and their kin: messages between clients, through any nodes.
+ * Pub/sub commands, such as `PUBLISH` and `SUBSCRIBE`. Publishers and subscribers may use any nodes.
  *
- * Every node takes sharded channels (`SSUBSCRIBE`) as it takes every key. Their names are separate from those
- * of other channels. Channels have rights of their own, which these commands look at.
+ * Every node serves every sharded channel (`SSUBSCRIBE`), as it serves every key. Sharded channels have a separate namespace. These
+ * commands check the channel permissions themselves.
  */
 
 import type { SubscriptionKind } from '../../../protocol/channel-messages.ts';
@@ -22,24 +22,33 @@ const pubsubSyntax =
 const namedBy = { channels: 'channel', patterns: 'pattern', shards: 'shardchannel' } as const;
 
 export const messageCommands: readonly Command[] = [
-  publishing('publish', 'Sends a message to all who subscribe, at any node; answers how many it reached.', {
-    since: '2.0.0',
-    isSharded: false,
-  }),
-  subscribing('subscribe', 'channels', 'Gets the messages of channels.', '2.0.0'),
-  unsubscribing('unsubscribe', 'channels', 'Gets them no more; without a channel those of none.', '2.0.0'),
-  subscribing('psubscribe', 'patterns', 'Gets the messages of all channels that match a pattern.', '2.0.0'),
-  unsubscribing('punsubscribe', 'patterns', 'The same as UNSUBSCRIBE for patterns.', '2.0.0'),
-  publishing('spublish', 'The same as PUBLISH for those who subscribe with SSUBSCRIBE.', {
+  publishing(
+    'publish',
+    'Publishes a message to the subscribers on all nodes. Returns the number of receivers.',
+    {
+      since: '2.0.0',
+      isSharded: false,
+    },
+  ),
+  subscribing('subscribe', 'channels', 'Subscribes to channels.', '2.0.0'),
+  unsubscribing(
+    'unsubscribe',
+    'channels',
+    'Unsubscribes from the given channels, or from all channels.',
+    '2.0.0',
+  ),
+  subscribing('psubscribe', 'patterns', 'Subscribes to all channels that match a pattern.', '2.0.0'),
+  unsubscribing('punsubscribe', 'patterns', 'Like UNSUBSCRIBE, for patterns.', '2.0.0'),
+  publishing('spublish', 'Like PUBLISH, for sharded channels.', {
     since: '7.0.0',
     isSharded: true,
   }),
-  subscribing('ssubscribe', 'shards', 'The same as SUBSCRIBE, for messages of SPUBLISH.', '7.0.0'),
-  unsubscribing('sunsubscribe', 'shards', 'The same as UNSUBSCRIBE for SSUBSCRIBE.', '7.0.0'),
+  subscribing('ssubscribe', 'shards', 'Like SUBSCRIBE, for sharded channels.', '7.0.0'),
+  unsubscribing('sunsubscribe', 'shards', 'Like UNSUBSCRIBE, for sharded channels.', '7.0.0'),
   defineSubcommands(
     `pubsub ${pubsubSyntax}`,
     'pubsub loading stale 2.8.0 needs:user',
-    'Channels with subscribers, and how many they have, at all nodes together.',
+    'Lists the active channels and their subscriber counts, across all nodes.',
     {
       channels: listing('channels'),
       shardchannels: listing('shards'),
@@ -90,7 +99,7 @@ function subscribing(name: string, kind: SubscriptionKind, summary: string, sinc
             `ERR a connection has at most ${clientLimits.subscriptionsMax} subscriptions; use a pattern`,
           );
         }
-        // Clients wait for an answer about each channel.
+        // Clients expect one reply per channel.
         const replies = words.slice(1).map((channel) => {
           try {
             subscriptions.add(kind, channel);

@@ -1,6 +1,5 @@
 /**
- * Holds a transaction's or script's output until its change has taken effect: the messages that it publishes,
- * and its commands for clients that watch with `MONITOR`.
+ * Buffers the output of a transaction or script until it has taken effect: its pub/sub messages, and its commands for `MONITOR` clients.
  */
 
 import type { ChannelMessage } from '../../../protocol/channel-messages.ts';
@@ -30,8 +29,8 @@ export class Outbox {
   }
 
   /**
-   * Keeps a message; returns how many subscribers it would reach at this node now. Throws `CommandError` if
-   * the client may not send it, and `StoreError` if it is too long.
+   * Buffers a pub/sub message; returns how many subscribers it would reach at this node now. Throws `CommandError` if the client may not
+   * publish it, and `StoreError` if it is too large.
    */
   add(message: ChannelMessage): number {
     if (!this.#session.mayUseChannel(message.channel))
@@ -41,12 +40,12 @@ export class Outbox {
     return reach;
   }
 
-  /** Keeps the command of a script, for `MONITOR`. */
+  /** Buffers a command of a script, for `MONITOR`. */
   noteCall(call: ShownCall): void {
     if (this.#calls.length < callsMax) this.#calls.push(callText(call));
   }
 
-  /** Returns for each message the number of subscribers that it reaches. */
+  /** Sends the buffered output. Returns for each pub/sub message the number of subscribers that it reaches. */
   send(): readonly Promise<number>[] {
     const { server } = this.#session;
     for (const call of this.#calls) server?.monitors.tell({ server, address: 'lua' }, call);

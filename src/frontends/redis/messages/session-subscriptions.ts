@@ -1,4 +1,4 @@
-/** The subscriptions of one connection, and their messages. */
+/** The pub/sub subscriptions of one connection, and the delivery of messages to them. */
 
 import { keyBytes, keyText } from '../../../core/record/key-bytes.ts';
 import type { ChannelMessage, SubscriptionKind } from '../../../protocol/channel-messages.ts';
@@ -56,7 +56,7 @@ export class SessionSubscriptions implements Subscriber {
   /** Throws `KEY_TOO_LARGE`. */
   add(kind: SubscriptionKind, name: Buffer): void {
     this.#session.node.messages.subscribe(kind, name, this);
-    // The word is part of a longer request, which would stay in memory.
+    // Copy the name: it is a view into a larger request, which would otherwise stay in memory.
     const names = this.#names[kind];
     this.total -= names.size;
     names.set(keyText(keyBytes(name)), Buffer.from(name));
@@ -79,7 +79,7 @@ export class SessionSubscriptions implements Subscriber {
 
   receive(message: ChannelMessage, pattern: Uint8Array | undefined): void {
     const { channel, content, isSharded } = message;
-    // The user may have lost the right, and a client that only listens sends nothing that could be refused.
+    // The user may have lost the permission. Check on delivery, since a subscriber sends no requests that could be refused.
     if (!this.#hasRight(pattern === undefined ? 'channels' : 'patterns', pattern ?? channel)) {
       if (isSentinelChannel(isSharded ? 'shards' : 'channels', pattern ?? channel)) return;
       return this.#session.hangUp('not_allowed');

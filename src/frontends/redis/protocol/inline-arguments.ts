@@ -11,7 +11,7 @@ const doubleQuote = 0x22;
 const singleQuote = 0x27;
 const escapes: Readonly<Record<string, number>> = { n: 0x0a, r: 0x0d, t: 0x09, b: 0x08, a: 0x07 };
 
-/** The words of a line without its end; undefined when its quotes do not pair up. */
+/** The words of a line, which is given without its line ending; undefined if its quotes are unbalanced. */
 export function splitInlineArguments(line: Buffer): Buffer[] | undefined {
   const words: Buffer[] = [];
   let index = 0;

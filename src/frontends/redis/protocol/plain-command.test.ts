@@ -84,7 +84,7 @@ const streams = fc
     return stream;
   });
 
-test('the fast path reads plain commands exactly as the parser does, however they are cut', () => {
+test('the fast path reads plain commands exactly as the parser does, however the stream is split', () => {
   let taken = 0;
   fc.assert(
     fc.property(streams, fc.nat(), (stream, cut) => {
@@ -101,7 +101,7 @@ test('the fast path reads plain commands exactly as the parser does, however the
   assert.ok(taken > 1_000, `only ${taken} commands went the short way`);
 });
 
-test('GET and SET without options go the short way, whatever their case, and nothing else does', () => {
+test('only GET and SET without options take the fast path, in any case', () => {
   const isPlain = (...words: readonly string[]): boolean =>
     requestsOf([multibulk(...words)], true).plainCount === 1;
   assert.ok(

@@ -1,13 +1,12 @@
 /**
- * Recognises `GET key` and `SET key value` in the received bytes, in the form that programs send:
+ * The parser's fast path: recognizes `GET key` and `SET key value` in the received bytes, in the form that client libraries send:
  *
  *   *2 CRLF $3 CRLF GET CRLF $<length> CRLF <key> CRLF
  *   *3 CRLF $3 CRLF SET CRLF $<length> CRLF <key> CRLF $<length> CRLF <value> CRLF
  *
- * Pipelines consist of little else. A list of words, a view of each and a look-up of the name would cost
- * more than all other work of the frontend on them. This is no parser and refuses no request: incomplete
- * requests, those over a limit, and any other notation are left to `request-parser.ts`, which would read the
- * same key and value from the same bytes.
+ * Pipelines consist of little else. For these commands, allocating an array of argument views and looking up the name would cost more than
+ * all other work of the frontend. The fast path refuses nothing: incomplete requests, requests over a limit, and any other notation are
+ * left to `request-parser.ts`, which would read the same key and value from the same bytes.
  */
 
 import { argumentOverheadBytes, type RequestLimits } from '../redis-limits.ts';
@@ -31,14 +30,11 @@ const bytesMin = headBytes + '$0\r\n\r\n'.length;
 /** Longer numbers are left to the parser, which refuses them. */
 const digitsMax = 9;
 
-/**
- * Reads plain commands, one at a time. Its fields describe the last one, since an
- * object for each would double the cost.
- */
+/** Reads plain commands, one at a time. Its fields describe the last command, since an object per command would double the cost. */
 export class PlainCommandReader {
   readonly #limits: RequestLimits;
   access: 'read' | 'write' = 'read';
-  /** The command's name, in capitals or small letters as it was sent. */
+  /** The command's name, in upper or lower case as it was sent. */
   name: readonly Buffer[] = names.small.read;
   /** The received chunk, and the position of the key in it. */
   source = nothing;

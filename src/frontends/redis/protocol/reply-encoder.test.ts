@@ -52,7 +52,7 @@ test('each kind of reply has the bytes of RESP2 and RESP3', () => {
   }
 });
 
-test('the value of a record that was read is sent from where it lies, be it short or long', () => {
+test('the value of a record is encoded straight from its buffer, at any size', () => {
   const dot = { wallMs: 1, counter: 0, actor: 'n1.test' };
   const encoder = new ReplyEncoder();
   let expected = '';
@@ -84,7 +84,7 @@ test('a line break in an error does not start another reply', () => {
   assert.equal(encoded(errorReply('ERR a\r\n+OK\r\nb'), 2), '-ERR a  +OK  b\r\n');
 });
 
-test('replies of any lengths come out in order, over slabs and uncopied values', () => {
+test('replies of any length come out in order, across slabs and uncopied values', () => {
   const lengths = fc.array(fc.oneof(fc.nat(100), fc.nat(3 * clientLimits.redisOutputSlabBytes)), {
     maxLength: 30,
   });
@@ -118,7 +118,7 @@ test('chunks that were taken stay as they are until the encoder is told to rewin
   assert.equal(Buffer.concat(encoder.take()).toString(), '$5\r\nother\r\n$5\r\nthird\r\n');
 });
 
-test('giving up chunks gives up no others that were taken before', () => {
+test('a rewind releases only the chunks that were taken last', () => {
   const taken = fc.array(fc.record({ length: fc.nat(30_000), isGivenUp: fc.boolean() }), { maxLength: 40 });
   fc.assert(
     fc.property(taken, (steps) => {

@@ -1,10 +1,9 @@
 /**
  * Encodes replies in RESP2 or RESP3 and collects them for one socket write.
  *
- * One encoder serves all connections in turn. Small replies are written into a shared buffer, the slab;
- * a long value goes out uncopied. The caller of `take` calls `rewind` once the socket has passed the
- * chunks to the kernel, and their part of the slab is then reused. Otherwise the next chunks follow
- * behind them, and a full slab is left to the garbage collector.
+ * All connections share one encoder. Small replies are written into a shared buffer, the slab; a large value is sent without a copy. The
+ * caller of `take` calls `rewind` once the socket has passed the chunks to the kernel, and their part of the slab is then reused. Without a
+ * `rewind`, later chunks are appended after them, and a full slab is left to the garbage collector.
  */
 
 import { clientLimits } from '../../client-limits.ts';
@@ -13,7 +12,7 @@ import type { StoredRecord } from '../../../core/record/record.ts';
 import { doubleText } from '../numbers.ts';
 import type { ProtocolVersion, Reply } from '../reply.ts';
 
-/** Copied because a look-up among so many limits takes longer than writing a short reply. */
+/** Copied into constants, because a lookup in the large object of limits takes longer than writing a short reply. */
 const { redisCopiedReplyBytesMax: copiedBytesMax, redisOutputSlabBytes: slabBytes } = clientLimits;
 const carriageReturn = 0x0d;
 const lineFeed = 0x0a;
@@ -26,7 +25,7 @@ const nullArrayOfVersion2 = Buffer.from('*-1\r\n', 'latin1');
 const nullOfVersion3 = Buffer.from('_\r\n', 'latin1');
 /** Up to this length, copying word by word costs less than making a view. */
 const viewlessBytesMax = 256;
-/** Longest head of a reply: its type, a sign, fifteen digits and the line end. */
+/** The maximum size of a reply's header: its type, a sign, fifteen digits and the line ending. */
 const headBytesMax = 24;
 
 export class ReplyEncoder {
@@ -144,7 +143,7 @@ export class ReplyEncoder {
     this.#takeStart = this.#takenFrom;
   }
 
-  /** Whether only the reply to one write is waiting: a constant serves for it. */
+  /** Whether the only pending reply is `+OK`, for which a constant buffer is returned. */
   #isOneOk(): boolean {
     if (this.#chunks.length > 0 || this.#end - this.#start !== ok.length) return false;
     for (let index = 0; index < ok.length; index++) {
@@ -227,7 +226,7 @@ export class ReplyEncoder {
     this.#end = writeHead(this.#slab, this.#end, type, value);
   }
 
-  /** Makes room in the slab, or starts a new one. */
+  /** Ensures space in the slab, by starting a new slab if needed. */
   #reserve(bytes: number): void {
     if (this.#end + bytes <= this.#slab.length) return;
     this.#close();
@@ -246,7 +245,7 @@ export class ReplyEncoder {
   }
 }
 
-/** Writes a type and a whole number without creating a string; returns the end of the line. */
+/** Writes a type byte and an integer without creating a string; returns the end of the line. */
 function writeHead(slab: Buffer, start: number, type: number, value: number): number {
   let end = start;
   slab[end++] = type;

@@ -1,6 +1,6 @@
 /**
- * Replies as JSON, for people and programs that speak HTTP: as RESP2 shows them. Bytes that are no text become
- * `{"base64":"…"}`, errors `{"error":"…"}`, and integers that JSON would round stay text.
+ * Converts replies to JSON for HTTP clients, in their RESP2 shape. Bytes that are not UTF-8 become `{"base64":"…"}`, errors become
+ * `{"error":"…"}`, and integers that JSON would round become strings.
  */
 
 import { encodeBase64, utf8TextOf } from '../../values/json-key.ts';

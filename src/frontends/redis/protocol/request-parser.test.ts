@@ -40,7 +40,7 @@ function parseText(text: string): Parsed {
   return parse([Buffer.from(text, 'latin1')]);
 }
 
-/** Cuts the bytes at places that depend on `cuts`. */
+/** Splits the bytes at positions derived from `cuts`. */
 function cutUp(bytes: Uint8Array, cuts: readonly number[]): Uint8Array[] {
   const places = [...new Set(cuts.map((cut) => cut % (bytes.length + 1)))].toSorted((a, b) => a - b);
   return [0, ...places].map((place, index) => bytes.subarray(place, places[index] ?? bytes.length));
@@ -53,7 +53,7 @@ const streams = fc
       fc
         .array(fc.uint8Array({ maxLength: 120 }), { minLength: 1, maxLength: 8 })
         .map((words) => Uint8Array.from(multibulk(...words))),
-      // The first one exceeds the longest argument.
+      // 450 bytes exceed the maximum argument size.
       fc
         .constantFrom(450, 400)
         .map((length) => Uint8Array.from(multibulk('SET', 'a', Buffer.alloc(length), 'b'))),
@@ -103,7 +103,7 @@ test('a stream that arrives byte by byte parses alike', () => {
   );
 });
 
-test('random bytes end in requests or a protocol error, never in anything else', () => {
+test('random bytes give only requests or a protocol error', () => {
   fc.assert(
     fc.property(
       fc.array(fc.uint8Array({ maxLength: 300 }), { maxLength: 5 }),
@@ -113,7 +113,7 @@ test('random bytes end in requests or a protocol error, never in anything else',
   );
 });
 
-test('what was written comes out, for any words within the limits', () => {
+test('any words within the limits survive encoding and parsing', () => {
   const requests = fc.array(fc.array(fc.uint8Array({ maxLength: 200 }), { minLength: 1, maxLength: 8 }), {
     maxLength: 6,
   });
@@ -166,7 +166,7 @@ for (const [stream, message] of [
   });
 }
 
-test('what is too long is passed over without being kept, and the next request is read', () => {
+test('an oversized request is skipped without being buffered, and the next request is read', () => {
   const tooLong = 'VALUE_TOO_LARGE a value of 2001 bytes is longer than valueBytesMax allows';
   const tooMuch = 'ERR the arguments of a request have at most 2000 bytes together; send fewer at once';
   const some = Array.from({ length: 6 }, () => Buffer.alloc(390, 'a'));
@@ -185,7 +185,7 @@ test('what is too long is passed over without being kept, and the next request i
   assert.ok(parser.bufferedBytes < 300 && parser.isPartial);
 });
 
-test('what is kept between two chunks is what has arrived, within the limits', () => {
+test('only bytes that have arrived are buffered between chunks, within the limits', () => {
   const parser = new RequestParser({ ...limits, lineBytesMax: 16 });
   assert.equal(parser.isPartial, false);
   parser.push(Buffer.from('*2\r\n$400\r\n'));

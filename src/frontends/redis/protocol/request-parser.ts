@@ -1,12 +1,10 @@
 /**
- * Parses requests of the Redis protocol from a byte stream: multibulk
- * (`*2\r\n$3\r\nGET\r\n$1\r\na\r\n`) and inline.
+ * Parses requests of the Redis protocol from a byte stream: multibulk (`*2\r\n$3\r\nGET\r\n$1\r\na\r\n`) and inline.
  *
- * Bytes are pushed as they arrive, and complete requests are taken out one at a time. A connection that
- * may not start another request leaves the rest unparsed. Arguments are views into the pushed chunks,
- * and are copied only when they arrive in several pieces, so a pushed chunk must not change. Between
- * two chunks the parser keeps at most one request within the limits. The result doesn't depend on where
- * the stream is cut. The limits and messages are those of Redis (`networking.c`).
+ * Bytes are pushed as they arrive, and complete requests are taken out one at a time. A connection that may not start another request
+ * leaves the rest unparsed. Arguments are views into the pushed chunks, and are copied only when they arrive in several pieces, so a pushed
+ * chunk must not change. Between two chunks the parser keeps at most one request within the limits. The result doesn't depend on where the
+ * stream is split. The limits and messages are those of Redis (`networking.c`).
  */
 
 import { clientLimits } from '../../client-limits.ts';
@@ -192,8 +190,7 @@ export class RequestParser {
     const wanted = this.#length - this.#piecesBytes;
     const available = this.#chunk.length - this.#offset;
     if (available < wanted + 2) {
-      // A short remainder is joined to the next chunk. A long argument is collected in pieces,
-      // so that no byte is copied twice.
+      // A short remainder is joined to the next chunk. A large argument is collected in pieces, so that no byte is copied twice.
       if (this.#length > this.#limits.lineBytesMax && available > 0) {
         const piece = this.#chunk.subarray(this.#offset, this.#offset + Math.min(available, wanted));
         this.#pieces.push(piece);

@@ -1,10 +1,10 @@
-/** `bit`, the operations on 32 bits that scripts have: https://bitop.luajit.org/api.html */
+/** `bit`, the Lua library of 32-bit operations that Redis gives to scripts: https://bitop.luajit.org/api.html */
 
 import { numberArgument } from './lua-arguments.ts';
 import type { HostFunction } from './lua-machine.ts';
 import type { LuaStack } from './lua-stack.ts';
 
-/** Added to a number, this leaves its lowest 32 bits in the lower half, and rounds a fraction. */
+/** Adding this constant rounds a number, and leaves its lowest 32 bits in the lower half of the double. */
 const rounding = 2 ** 52 + 2 ** 51;
 const double = new DataView(new ArrayBuffer(8));
 
@@ -30,7 +30,7 @@ export const bitOperations: Readonly<Record<string, HostFunction>> = {
   },
 };
 
-/** An operation on one argument, on two, or on all arguments in turn. */
+/** An operation on one argument, on two, or folded over all arguments. */
 function onBits(name: string, count: number, operate: (left: number, right: number) => number): HostFunction {
   return (stack) => {
     const last = count === 2 ? 2 : Math.min(count, stack.top);

@@ -1,4 +1,4 @@
-/** `SCAN` and `KEYS` in scripts whose keys are in no group. */
+/** `SCAN` and `KEYS` in scripts whose keys are in no key group. */
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -48,7 +48,7 @@ test('a script lists only keys that its user may read', async (context) => {
   assert.deepEqual(await ask(client, `EVAL "return redis.call('KEYS', '*')" 1 cart/1`), ['cart/1']);
 });
 
-test('a script that lists without end is stopped, and changes nothing', async (context) => {
+test('a script that lists keys endlessly is stopped, and changes nothing', async (context) => {
   const harness = await startRedisHarness(context);
   const endless = "redis.call('SET', KEYS[1], 1) for n = 1, 1e9 do redis.call('KEYS', n) end";
   assert.match(

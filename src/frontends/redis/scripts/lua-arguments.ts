@@ -1,11 +1,11 @@
 /**
- * The arguments of the host's functions, read as Lua's own libraries read theirs: a text may stand for a number, as all
- * words in `ARGV` do, and a number for a text (Lua 5.1 reference manual, section 2.2.1).
+ * Reads the arguments of host functions as Lua's own libraries do: strings, such as those in `ARGV`, are coerced to numbers, and numbers to
+ * strings (Lua 5.1 reference manual, section 2.2.1).
  */
 
 import { LuaError, type LuaStack } from './lua-stack.ts';
 
-/** Throws `LuaError` unless the argument is a number, or a text that reads as one. */
+/** Throws `LuaError` unless the argument is a number or a numeric string. */
 export function numberArgument(stack: LuaStack, index: number, name: string): number {
   if (stack.isNumberAt(index)) return stack.numberAt(index);
   throw badArgument(index, name, `number expected, got ${typeAt(stack, index)}`);

@@ -14,7 +14,7 @@ import { LuaError, type LuaStack } from './lua-stack.ts';
 
 /** Marks the metatable of arrays. */
 const arrayMark = '__is_json_array';
-/** Begins the placeholder for a number that JSON does not have. Texts of Lua have no such character. */
+/** The first character of the placeholder for a number that JSON can't express. Lua strings are bytes, so they never contain it. */
 const numberMark = '\u2007';
 const int32Max = 2 ** 31 - 1;
 
@@ -31,7 +31,7 @@ const escapes: Readonly<Record<string, string>> = {
 
 /** Settings that scripts can change. Each run begins with these. */
 export const jsonDefaults = {
-  /** A list may have `sparseRatio` times more places than items, once it is longer than `sparseLength`. */
+  /** An array is excessively sparse if its length exceeds both `sparseLength` and `sparseRatio` times its number of items. */
   convertsSparse: false,
   sparseRatio: 2,
   sparseLength: 10,
@@ -45,7 +45,7 @@ export const jsonDefaults = {
 type Settings = typeof jsonDefaults;
 
 export class JsonLibrary {
-  /** A script may change the settings, and the next one begins with the defaults. */
+  /** A script may change the settings. The next script starts with the defaults. */
   settings: Settings = { ...jsonDefaults };
   readonly functions: Readonly<Record<string, HostFunction>> = {
     'cjson.encode': (stack) => {
@@ -53,7 +53,7 @@ export class JsonLibrary {
       stack.push(encodeJson(stack, this.settings));
       return 1;
     },
-    /** With a metatable as its second argument, which every array gets. */
+    /** An optional second argument is a metatable, which is set on every decoded array. */
     'cjson.decode': (stack) => {
       const arrayMetatable = stack.typeAt(2) === 'table' ? 2 : undefined;
       pushJson(stack, textArgument(stack, 1, 'decode'), arrayMetatable, this.settings);
@@ -101,7 +101,7 @@ export class JsonLibrary {
   }
 }
 
-/** An argument that may be left out, and then changes nothing. */
+/** An optional integer argument; `present` if it is omitted. */
 function integerAt(
   stack: LuaStack,
   name: string,
@@ -132,7 +132,7 @@ function switchAt<Other extends string>(
   throw new LuaError(`bad argument #1 to '${name}' (invalid option '${text}')`);
 }
 
-/** Takes the value on top of the stack; the result has a character for each byte. */
+/** Pops the top value and encodes it. The result has one character per byte. */
 function encodeJson(stack: LuaStack, settings: Settings, depth = 0): string {
   const text = encodeTop(stack, settings, depth);
   stack.pop();
@@ -169,7 +169,7 @@ function numberText(stack: LuaStack, { digits, encodesInvalid }: Settings): stri
   return digits === jsonDefaults.digits ? stack.textAt(-1) : shortText(value, digits);
 }
 
-/** A number as C's `%.3g` writes it with 3 digits. */
+/** Formats a number as C's `%g` does with a precision of `digits`. */
 function shortText(value: number, digits: number): string {
   const [mantissa = '', power = ''] = value.toExponential(digits - 1).split('e');
   const exponent = Number(power);
@@ -222,14 +222,14 @@ function isMarkedAsArray(stack: LuaStack): boolean {
   return isArray;
 }
 
-/** Pushes the value of a JSON text. With a metatable at `arrayMetatable` every array gets that. */
+/** Pushes the value of a JSON text. If `arrayMetatable` is given, every array gets the metatable at that stack index. */
 function pushJson(
   stack: LuaStack,
   text: string,
   arrayMetatable: number | undefined,
   { decodeDepth, decodesInvalid }: Settings,
 ): void {
-  // Each character is a byte, also where the text writes it as \\u and a code.
+  // Each character must be one byte, so Unicode escapes are converted to UTF-8 first.
   const bytes = text.replaceAll(/(?:\\u[\dA-Fa-f]{4})+|\\./g, bytesOfEscape);
   let value: unknown;
   try {
@@ -245,7 +245,7 @@ function pushJson(
   pushValue(stack, value, { arrayMetatable, depthLeft: decodeDepth, depthMax: decodeDepth });
 }
 
-/** A text, which stays as it is, or a number that C takes and JSON does not. */
+/** Matches a string, which stays unchanged, or a number that C accepts and JSON does not. */
 const foreignNumber = /"(?:[^"\\]|\\.)*"|-?(?:0x[\da-f]+|nan|inf(?:inity)?|0\d[\d.e+-]*)(?![\w.])/gi;
 
 function markedNumber(text: string): string {
@@ -292,7 +292,7 @@ function escapeOf(character: string): string {
   return escapes[character] ?? `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`;
 }
 
-/** Replaces codes beyond ASCII by the bytes of the characters that they stand for. */
+/** Replaces the escapes of non-ASCII characters by their UTF-8 bytes. */
 function bytesOfEscape(escape: string): string {
   if (!escape.startsWith('\\u')) return escape;
   const character = JSON.parse(`"${escape}"`) as string;

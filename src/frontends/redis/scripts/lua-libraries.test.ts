@@ -1,6 +1,6 @@
 /**
- * The results of Lua's libraries for the arguments that scripts have: words of `ARGV` are texts, and the
- * milliseconds of a clock have more than 32 bits. The expected results come from Redis 7.0.15.
+ * Lua's libraries on typical script arguments: strings from `ARGV`, and millisecond timestamps, which exceed 32 bits. The expected results
+ * come from Redis 7.0.15.
  */
 
 import assert from 'node:assert/strict';
@@ -8,7 +8,7 @@ import { test } from 'node:test';
 import { startRedisHarness } from '../../../../test/support/redis/test-harness.ts';
 import { valueOfReply } from '../../../../test/support/redis/command-keys.ts';
 
-/** With 7 and 1700000000000 as the words of the script. Results after the first three are not shown. */
+/** `ARGV` is 7 and 1700000000000. Only the first three results are shown. */
 const results: Readonly<Record<string, string>> = {
   'bit.band(ARGV[1], 3)': '3 nil nil',
   "bit.bor('0x10', 1)": '17 nil nil',

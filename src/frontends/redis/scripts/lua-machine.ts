@@ -1,13 +1,12 @@
 /**
- * Lua 5.1, the version of Redis' scripts, in a WebAssembly module: it reaches nothing but its own memory and
- * the functions that it is given.
+ * A sandboxed Lua 5.1 VM, the version that Redis uses, in a WebAssembly module. It can access only its own memory and the host functions
+ * that it is given.
  *
- * Every run begins with the same memory, byte by byte: a script's changes to globals, libraries or the state
- * of `math.random` end with it, and the same script on the same value does the same again. Time and memory
- * are limited; a run that exceeds them ends with a `CommandError`, wherever it is.
+ * Every run starts from the same memory snapshot. So a script's changes to globals, libraries or the state of `math.random` don't outlive
+ * it, and runs are deterministic. Time and memory are limited: a run that exceeds a limit is aborted with a `CommandError`.
  *
- * A long run pauses every few milliseconds, so that the process can do something else. Lua can stop between any two of its
- * instructions, but not while one of its own functions waits for the script: `pcall`, `table.sort`, `string.gsub`.
+ * A long run pauses every few milliseconds, so that the process can do other work. Lua can pause between any two instructions, but not
+ * inside a callback of one of its C functions, such as `pcall`, `table.sort` or `string.gsub`.
  */
 
 import { readFileSync } from 'node:fs';
@@ -58,34 +57,28 @@ interface LuaExports extends LuaApi {
   readonly luaopen_debug: (state: number) => number;
 }
 
-/** Parts of the memory of a machine. They fit every machine, since all are made alike. */
+/** A snapshot of a VM's memory. It can be restored into any VM, since all VMs are initialized identically. */
 export type KeptMemory = readonly { readonly start: number; readonly bytes: Uint8Array }[];
 
-/** A function for scripts: it finds its arguments on the stack, pushes results, and returns their number. */
+/** A host function that scripts can call: it reads its arguments from the stack, pushes results, and returns their number. */
 export type HostFunction = (stack: LuaStack) => number;
 
-/**
- * The import that every loop calls now and then. Nothing else does: it belongs to Lua's clock, which is left
- * out.
- */
+/** The import that metered loops call periodically. Nothing else calls it: it belongs to Lua's clock, which is not exposed. */
 const asks = '_emscripten_get_now_is_monotonic';
 const pageBytes = 64 * 1024;
 const emptyPage = Buffer.alloc(pageBytes);
-/** Copying so much takes as long as many turns of a loop. */
+/** A copy of this size takes as long as many loop iterations, so it triggers a time check. */
 const longCopyBytes = pageBytes;
-/** Lua calls a hook after some instructions. */
+/** `LUA_MASKCOUNT`: Lua calls the hook after a given number of instructions. */
 const countMask = 8;
-/**
- * Where a thread has the number of C functions that wait for it, followed by that number at the time it was
- * resumed (lstate.h of Lua 5.1).
- */
+/** The offset in a Lua thread of its number of nested C calls, followed by that number at the time it was resumed (lstate.h of Lua 5.1). */
 const waitingCallsAt = 52;
-/** If a thread can't pause now, it is asked again after so many instructions. */
+/** If a thread can't pause now, the hook tries again after this many instructions. */
 const instructionsUntilNextTry = 1_000;
 /** Thrown to unwind to the innermost protected call of Lua. */
 const longJump = new Error('a jump in Lua');
 
-/** Compiled once for all machines of the process. */
+/** Compiled once for all VMs of the process. */
 let compiled: LuaModule | undefined;
 
 export class LuaMachine {
@@ -102,14 +95,14 @@ export class LuaMachine {
   readonly #pauseHook: number;
   readonly #memory: LuaMemory;
   readonly #initialBytes: number;
-  /** The memory as every run finds it. */
+  /** The memory at the start of every run. */
   readonly #snapshot: KeptMemory;
   readonly #stackStart: number;
-  /** When this part began, in processor time. */
+  /** When the current time slice began, in CPU time. */
   #beganMs = 0;
-  /** Whether the run is in the part in which it began. */
+  /** Whether the run is still in its first time slice. */
   #isNew = false;
-  /** When to look at the time again. */
+  /** When to check the time again. */
   #checkMs = Infinity;
   #mayPause = false;
   #hasPaused = false;
@@ -158,9 +151,9 @@ export class LuaMachine {
     this.#snapshot = this.#copy();
   }
 
-  /** Copies the memory below the C stack, and the heap behind it. */
+  /** Copies the memory below the C stack, and the heap above it. */
   #copy(): KeptMemory {
-    // Behind its last word the heap is unused. Most of it is, so whole pages are compared first.
+    // Find the last non-zero word of the heap. Most of the heap is unused, so whole pages are compared first.
     let heapEnd = this.#memory.bytes.length;
     while (emptyPage.equals(this.#memory.bytes.subarray(heapEnd - pageBytes, heapEnd))) heapEnd -= pageBytes;
     while (this.#memory.bytes.readInt32LE(heapEnd - 4) === 0) heapEnd -= 4;
@@ -170,7 +163,7 @@ export class LuaMachine {
     ].map(({ start, end }) => ({ start, bytes: new Uint8Array(this.#memory.bytes.subarray(start, end)) }));
   }
 
-  /** The memory as `prepare` leaves it, for runs that begin there. Undefined if that needs more than there was at first. */
+  /** Takes a snapshot after `prepare`, from which later runs can start. Undefined if `prepare` made the memory grow. */
   keep(prepare: () => void): KeptMemory | undefined {
     // Leftovers of earlier runs would be copied too.
     this.#memory.bytes.fill(0, this.#stackStart);
@@ -179,7 +172,7 @@ export class LuaMachine {
     return this.hasGrown ? undefined : this.#copy();
   }
 
-  /** Begins a run with fresh memory, or with one that was kept. Returns the stack of `main`. */
+  /** Starts a run from the initial snapshot, or from a snapshot of `keep`. Returns the stack of `main`. */
   start(memory: KeptMemory = this.#snapshot): LuaStack {
     for (const { start, bytes } of memory) this.#memory.bytes.set(bytes, start);
     this.#lua.stackRestore(this.#stackStart);
@@ -188,12 +181,9 @@ export class LuaMachine {
     return this.main;
   }
 
-  /**
-   * Runs the function on the stack of `thread`, or goes on with it. Returns `paused`, or at the end 0 or an
-   * error code of Lua.
-   */
+  /** Starts or resumes the function on the stack of `thread`. Returns `paused`, or on completion 0 or a Lua error code. */
   resume(): 'paused' | number {
-    // To ask for the processor time is a call to the system.
+    // Reading the CPU time is a system call, so don't repeat it for the first slice.
     if (!this.#isNew) this.#beginPart();
     this.#isNew = false;
     this.#mayPause = true;
@@ -209,9 +199,7 @@ export class LuaMachine {
     this.#checkMs = stepClock.monotonicMs() + clientLimits.partMsMax;
   }
 
-  /**
-   * Whether a run has needed more memory than there was at first. Memory is given back only with the machine.
-   */
+  /** Whether a run has made the memory grow. Memory is released only with the whole VM. */
   get hasGrown(): boolean {
     return this.#memory.bytes.length > this.#initialBytes;
   }
@@ -235,8 +223,8 @@ export class LuaMachine {
     if (stepClock.processorMs() - this.#beganMs > clientLimits.unpausedMsMax) {
       // Keep `stopped after` in this message: `load-library.ts` matches it.
       throw new CommandError(
-        `ERR the script was stopped after ${clientLimits.unpausedMsMax} ms in which its node could do nothing else, and ` +
-          'has changed nothing. It pauses by itself, but not in what pcall, table.sort, string.gsub or a coroutine calls',
+        `ERR the script was stopped after ${clientLimits.unpausedMsMax} ms of blocking its node, and ` +
+          'has changed nothing. Scripts pause automatically, except inside pcall, table.sort, string.gsub or a coroutine',
       );
     }
     if (this.#mayPause) this.#pauseAfter(1);
@@ -271,7 +259,7 @@ export class LuaMachine {
         this.#checkTime();
         return 0;
       },
-      // Lua ends the process when memory runs out outside of any protected call.
+      // Lua calls `exit` if memory runs out outside any protected call.
       exit: () => {
         throw outOfMemory();
       },
@@ -308,11 +296,11 @@ function compileLua(): LuaModule {
   return new WebAssembly.Module(meteredModule(readFileSync(file), asks));
 }
 
-/** Types of functions of WebAssembly. */
+/** WebAssembly function signatures. */
 const oneToOne = [0x01, 0x7f, 0x01, 0x7f];
 const twoToNone = [0x02, 0x7f, 0x7f, 0x00];
 
-/** A function as a table of WebAssembly accepts it: from a module, which here imports and exports it. */
+/** Wraps a function so that a WebAssembly table accepts it: a tiny module imports and re-exports the function. */
 function moduleFunction(run: (value: number) => number | void, type: readonly number[]): unknown {
   const bytes = [
     ...[0x00, 0x61, 0x73, 0x6d, 0x01, 0x00, 0x00, 0x00], // magic, version

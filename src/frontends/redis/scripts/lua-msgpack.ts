@@ -1,10 +1,10 @@
-/** `cmsgpack`, which packs values into few bytes: https://github.com/msgpack/msgpack/blob/master/spec.md */
+/** `cmsgpack`, the MessagePack library that Redis gives to scripts: https://github.com/msgpack/msgpack/blob/master/spec.md */
 
 import type { HostFunction } from './lua-machine.ts';
 import { badArgument, bytesArgument, integerArgument } from './lua-arguments.ts';
 import { LuaError, type LuaStack } from './lua-stack.ts';
 
-/** Tables inside each other; deeper ones are packed as nil, as in Redis. */
+/** The maximum nesting of tables. Deeper tables are packed as nil, as in Redis. */
 const depthMax = 16;
 
 export const msgpackFunctions: Readonly<Record<string, HostFunction>> = {
@@ -39,7 +39,7 @@ export const msgpackFunctions: Readonly<Record<string, HostFunction>> = {
   },
 };
 
-/** Unpacks some values behind an offset. Before them comes the offset of the next one, or -1 at the end. */
+/** Unpacks up to `limit` values from `offset` on. The first result is the offset of the next value, or -1 at the end. */
 function unpackFrom(
   stack: LuaStack,
   { limit, offset }: { readonly limit: number; readonly offset: number },
@@ -54,7 +54,7 @@ function unpackFrom(
   const reader = { bytes, at: offset };
   const isWhole = limit === 0 && offset === 0;
   stack.top = 0;
-  // The place of the next offset.
+  // A placeholder for the next offset.
   if (!isWhole) stack.push(0);
   for (let count = 0; reader.at < bytes.length && (isWhole || count < limit); count++) {
     stack.reserve();
@@ -66,7 +66,7 @@ function unpackFrom(
   return stack.top;
 }
 
-/** Takes the value on top of the stack. */
+/** Pops the top value and packs it. */
 function packTop(stack: LuaStack, parts: Uint8Array[], depth: number): void {
   const type = stack.typeAt(-1);
   if (type === 'boolean') {

@@ -1,8 +1,7 @@
 /**
- * The Lua code that runs once before any script: it makes the libraries of Redis from the host's functions,
- * and removes everything that reaches beyond a script. Returns the functions that complete errors and seed
- * `math.random`, the table of globals, which scripts can read but not change, and the function that turns
- * another one into bytecode.
+ * The Lua code that runs once before any script. It builds the libraries of Redis from the host functions, and removes everything that
+ * could escape the sandbox. It returns four values: a function that adds the source position to an error, `math.randomseed`, the table of
+ * globals (read-only for scripts), and `string.dump`.
  */
 
 import { functionsPrelude } from '../functions/lua-functions.ts';
@@ -29,7 +28,7 @@ json._NAME, json._VERSION = 'cjson', '2.1.0'
 -- The buffer is never kept.
 function json.encode_keep_buffer(keep) return keep ~= false end
 
--- Whole numbers of C have 32 bits here, and 64 at a Redis server: too few for the milliseconds of a clock.
+-- A C long has 64 bits in Redis, but only 32 here, which is too few for millisecond timestamps.
 local format, floor, tonumber, count = string.format, math.floor, tonumber, select
 local function long(flags, kind, value)
   if kind == 'd' or kind == 'i' or kind == 'u' then
@@ -68,7 +67,7 @@ function _G.tonumber(...)
   return sign == '-' and 2^64 - value or value
 end
 
--- Time stands still while a script runs.
+-- The clock does not advance while a script runs.
 os = { clock = function() return 0 end }
 
 -- Source text only: bytecode could crash the interpreter.
@@ -119,7 +118,7 @@ function redis.debug() end
 function redis.acl_check_cmd() error({ err = 'ERR redis.acl_check_cmd is not supported' }) end
 function redis.set_repl() end
 
--- Scripts get empty tables that show the content of the libraries and of _G.
+-- Scripts get read-only proxies of the libraries and of _G.
 local contents = {}
 local readonly = 'Attempt to modify a readonly table'
 local function show(content)
@@ -171,7 +170,7 @@ local function complete(thread, failure)
   end
   return failure
 end
--- What a run leaves behind is gone with its memory. So the first collection waits until there is ten times as much as now.
+-- The garbage of a run is discarded with its memory, so the first collection waits until the heap has grown tenfold.
 collectgarbage('setpause', 1000)
 collectgarbage()
 collectgarbage('setpause', 200)

@@ -8,7 +8,7 @@ import { arrayReply, type ProtocolVersion, type Reply } from '../reply.ts';
 import type { LuaStack } from './lua-stack.ts';
 import type { WholeNumber } from '../../values/whole-number.ts';
 
-/** Pushes the reply as the script sees it, which may have chosen RESP3 by `redis.setresp`. */
+/** Pushes a reply as a Lua value. `protocol` is 3 if the script has chosen RESP3 by `redis.setresp`. */
 export function pushReply(stack: LuaStack, reply: Reply, protocol: ProtocolVersion): void {
   const isNew = protocol === 3;
   switch (reply.kind) {
@@ -79,8 +79,8 @@ export function pushReply(stack: LuaStack, reply: Reply, protocol: ProtocolVersi
 }
 
 /**
- * Takes the value on top of the stack, as a reply to the client. Throws `LuaError` for tables that are nested
- * too deeply. Scripts have booleans only once they have chosen RESP3.
+ * Pops the top value as a reply to the client. Throws `LuaError` for tables that are nested too deeply. Boolean replies exist only if the
+ * script has chosen RESP3.
  */
 export function popReply(stack: LuaStack, protocol: ProtocolVersion): Reply {
   const reply = replyOnTop(stack, protocol);

@@ -1,8 +1,8 @@
 /**
  * The stack of a Lua thread, through which the host and a script exchange values.
  *
- * Strings of Lua are bytes; where they are text here, each character is a byte (`latin1`). Positions count
- * from 1 at the bottom, or from -1 at the top (Lua 5.1 reference manual, chapter 3).
+ * Lua strings are bytes; as JavaScript strings they have one character per byte (`latin1`). Indexes count from 1 at the bottom, or from -1
+ * at the top (Lua 5.1 reference manual, chapter 3).
  */
 
 import { clientLimits } from '../../client-limits.ts';
@@ -54,16 +54,16 @@ interface LuaModuleWithMemory extends LuaApi {
 /** Most keys and arguments are shorter. */
 const scratchBytes = 4 * 1024;
 
-/** The memory in which a Lua state lives, and the way of bytes in and out. */
+/** The WebAssembly memory of a Lua state, with methods to copy bytes in and out. */
 export class LuaMemory {
   readonly api: LuaModuleWithMemory;
-  /** All of the module's memory; another view once that has grown. */
+  /** A view of all of the module's memory. It is replaced when the memory grows. */
   bytes: Buffer;
-  /** Where Lua tells the length of a string. */
+  /** The address at which Lua returns the length of a string. */
   readonly #lengthAt: number;
   /** Scratch space for strings that Lua copies at once. */
   readonly #scratchAt: number;
-  /** Bytes that the script has handed out since it called the host last. */
+  /** Bytes copied out of Lua since the last host call began. */
   copiedBytes = 0;
 
   constructor(api: LuaModuleWithMemory) {
@@ -73,7 +73,7 @@ export class LuaMemory {
     this.#scratchAt = api.malloc(scratchBytes);
   }
 
-  /** Copies bytes in, and calls `use` with their place, which is free again when that returns. */
+  /** Copies bytes into the module, and calls `use` with their address. The memory is freed when `use` returns. */
   withBytes<Result>(bytes: Uint8Array | string, use: (start: number, length: number) => Result): Result {
     const isShort = bytes.length <= scratchBytes;
     const start = isShort ? this.#scratchAt : this.api.malloc(bytes.length);
@@ -104,7 +104,7 @@ export class LuaMemory {
     return start === 0 ? '' : this.bytes.toString('latin1', start, start + this.#countCopy());
   }
 
-  /** A script can hand out the same long string many times. */
+  /** Counts copied bytes against the memory limit, since a script can pass the same large string many times. */
   #countCopy(): number {
     const length = this.bytes.readUInt32LE(this.#lengthAt);
     this.copiedBytes += length;
@@ -124,7 +124,7 @@ export type LuaType = 'nil' | 'boolean' | 'null' | 'number' | 'string' | 'table'
 
 const none = Buffer.alloc(0);
 const types: readonly LuaType[] = ['nil', 'boolean', 'null', 'number', 'string', 'table'];
-/** Positions that mean something other than a place on the stack. */
+/** Pseudo-indexes, which don't refer to the stack. */
 const globalsIndex = -10_002;
 const firstUpvalueIndex = globalsIndex - 1;
 
@@ -156,7 +156,7 @@ export class LuaStack {
     this.#api.lua_settop(this.#state, -count - 1);
   }
 
-  /** Makes room for a few values more. Throws `LuaError` for tables that are nested too deeply. */
+  /** Ensures stack space for a few more values. Throws `LuaError` for tables that are nested too deeply. */
   reserve(): void {
     if (this.#api.lua_checkstack(this.#state, 8) === 0) throw new LuaError('reached lua stack limit');
   }
@@ -169,7 +169,7 @@ export class LuaStack {
     return this.#api.lua_toboolean(this.#state, index) !== 0;
   }
 
-  /** Whether there is a number, or a text that reads as one. */
+  /** Whether the value is a number or a numeric string. */
   isNumberAt(index: number): boolean {
     return this.#api.lua_isnumber(this.#state, index) !== 0;
   }
@@ -178,7 +178,7 @@ export class LuaStack {
     return this.#api.lua_tonumber(this.#state, index);
   }
 
-  /** The bytes of a value that is a string: quicker than `bytesAt`. */
+  /** The bytes of a value that is known to be a string; faster than `bytesAt`. */
   stringAt(index: number): Buffer {
     return this.#memory.stringOf(this.#state, index) ?? none;
   }
@@ -193,7 +193,7 @@ export class LuaStack {
   }
 
   #read<Result>(index: number, copy: () => Result): Result {
-    // Lua replaces a number by its string where it is, but a table's key must stay as it is.
+    // Read a copy: Lua converts a number to a string in place, and a table key must not change.
     this.#api.lua_pushvalue(this.#state, index);
     const result = copy();
     this.pop();
@@ -223,7 +223,7 @@ export class LuaStack {
     }
   }
 
-  /** The value by which JSON's null is told from a missing one. */
+  /** Pushes the sentinel for JSON's null, which is distinct from nil. */
   pushNull(): void {
     this.#api.lua_pushlightuserdata(this.#state, 0);
   }
@@ -233,7 +233,7 @@ export class LuaStack {
     this.#api.lua_createtable(this.#state, items, 0);
   }
 
-  /** Moves the value on top to the place of another one. */
+  /** Pops the top value into the stack slot at `index`. */
   replace(index: number): void {
     this.#api.lua_replace(this.#state, index);
   }
@@ -242,7 +242,7 @@ export class LuaStack {
     this.#api.lua_pushvalue(this.#state, index);
   }
 
-  /** Pushes function number `id` of the host; `slot` is where the module calls all of them. */
+  /** Pushes host function number `id`. `slot` is the table slot of the dispatcher for all host functions. */
   pushHostFunction(slot: number, id: number): void {
     this.push(id);
     this.#api.lua_pushcclosure(this.#state, slot, 1);
@@ -263,25 +263,22 @@ export class LuaStack {
     this.#api.lua_rawgeti(this.#state, index, position);
   }
 
-  /** Takes a key and a value from the top into the table at `index`. */
+  /** Pops a value and a key, and stores them in the table at `index`. */
   set(index: number): void {
     this.#api.lua_rawset(this.#state, index);
   }
 
-  /** Takes a value from the top into the list at `index`. */
+  /** Pops a value into the list at `index`. */
   setItem(index: number, position: number): void {
     this.#api.lua_rawseti(this.#state, index, position);
   }
 
-  /** Replaces the key on top by the next key and its value; false, and no key, at the end. */
+  /** Replaces the key on top by the next key and its value. At the end, pops the key and returns false. */
   next(index: number): boolean {
     return this.#api.lua_next(this.#state, index) !== 0;
   }
 
-  /**
-   * The number of fields of the table on top, and the greatest of its keys, which is infinite unless all are
-   * positions of a list.
-   */
+  /** The number of fields of the table on top, and its maximum key. `last` is infinite unless all keys are positive integers. */
   countFields(): { readonly count: number; readonly last: number } {
     let count = 0;
     let last = 0;
@@ -300,12 +297,12 @@ export class LuaStack {
     return this.#api.lua_getmetatable(this.#state, index) !== 0;
   }
 
-  /** Takes a metatable from the top for the table at `index`. */
+  /** Pops a table and sets it as the metatable of the table at `index`. */
   setMetatable(index: number): void {
     this.#api.lua_setmetatable(this.#state, index);
   }
 
-  /** Pushes the function that a source text makes, or a message, and returns 0 or a code of Lua. */
+  /** Compiles source code, and pushes the function or an error message. Returns 0 or a Lua error code. */
   load(source: Uint8Array | string, name: string): number {
     const named = Buffer.from(`${name}\0`, 'latin1');
     const bytes = Buffer.concat([named, typeof source === 'string' ? Buffer.from(source, 'latin1') : source]);
@@ -314,7 +311,7 @@ export class LuaStack {
     );
   }
 
-  /** Calls a function with `count` arguments above it; returns 0 or a code of Lua. */
+  /** Calls the function below the arguments on the stack. Returns 0 or a Lua error code. */
   call(options: { readonly arguments: number; readonly results: number; readonly handler?: number }): number {
     const { arguments: count, results, handler = 0 } = options;
     return this.#api.lua_pcall(this.#state, count, results, handler);

@@ -1,10 +1,14 @@
 /**
  * `struct`, which scripts use to read and write binary records: http://www.inf.puc-rio.br/~roberto/struct/
  *
- *   < > little or big endian, little at first   !n alignment to n bytes at most, 8 without a number, 1 at first
- *   b h l i4  signed numbers of 1, 2, 8 and here 4 bytes   B H L T I4  the same without a sign
- *   f d  floating-point numbers of 4 and 8 bytes   s  text that ends with a zero byte
- *   c5  5 bytes; c0 all bytes of a string, or as many as the number before says   x  a byte of padding
+ *   < >          little-endian (the default), big-endian
+ *   !n           maximum alignment of n bytes; 8 without a number; 1 by default
+ *   b h l i4     signed integers of 1, 2, 8 and (in this example) 4 bytes
+ *   B H L T I4   unsigned integers
+ *   f d          floats of 4 and 8 bytes
+ *   s            a zero-terminated string
+ *   c5           5 bytes; c0 packs a whole string, and unpacks as many bytes as the previous number says
+ *   x            a byte of padding
  */
 
 import type { HostFunction } from './lua-machine.ts';
@@ -145,7 +149,7 @@ function sizeOf(option: string, number: number | undefined): number | undefined 
   throw new LuaError(`integral size ${size} is larger than limit of ${integerBytesMax}`);
 }
 
-/** Whole numbers have 64 bits; in longer ones zeros follow. */
+/** Integers have 64 bits; wider fields are padded with zeros. */
 function packed(value: number, { option, size, isLittle }: Field): Buffer {
   const bytes = Buffer.alloc(size);
   if (option === 'f') bytes.writeFloatLE(value);

@@ -1,19 +1,19 @@
 /**
- * Makes a WebAssembly module ask for permission to go on, so that no loop in it can block the process.
+ * Instruments a WebAssembly module with loop metering, so that no loop in it can block the process.
  *
- * At the head of every loop the module counts down a number of its own, and calls one of its imports when
- * that reaches zero. The import gives it more turns, or throws. All long work runs in loops, even a search
- * for a hard pattern, or the sorting of a long table, where the interpreter inside looks at no clock.
+ * At the head of every loop the module decrements a counter, and calls one of its imports when the counter reaches zero. The import resets
+ * the counter, or throws. All long-running work is in loops, including pattern matching and sorting, during which the Lua interpreter
+ * itself checks no clock.
  *
- * Functions, types and globals keep their numbers, since the counter is added behind the last global. Layout
- * of a module: https://webassembly.github.io/spec/core/binary/modules.html
+ * Functions, types and globals keep their indexes, since the counter is added after the last global. Layout of a module:
+ * https://webassembly.github.io/spec/core/binary/modules.html
  */
 
 const sectionIds = { import: 2, global: 6, export: 7, code: 10 };
 const externalKinds = { function: 0, table: 1, memory: 2, global: 3 };
 const i32 = 0x7f;
 
-/** The counter as the module exports it. It begins at 1, so that the first loop asks at once. */
+/** The export name of the counter. It starts at 1, so that the first loop calls the import at once. */
 const turnsLeftExport = 'turnsLeft';
 
 /**
@@ -118,7 +118,7 @@ function meteredCode(reader: Reader, check: Uint8Array): Uint8Array {
   return Buffer.concat(parts);
 }
 
-/** The places behind each instruction that begins a loop. Knows the instructions that compilers of C emit without SIMD. */
+/** The offsets just after each `loop` instruction. Supports the instructions that C compilers emit without SIMD. */
 function loopsIn(code: Uint8Array): readonly number[] {
   const text = Buffer.from(code).toString('latin1');
   const reader = new Reader(code, 0);
@@ -141,11 +141,11 @@ function loopsIn(code: Uint8Array): readonly number[] {
 }
 
 /**
- * Instructions that begin no loop, and have operands of a known length. A module has some hundred thousand, which are passed
- * while a node starts. This expression does so ten times as quickly as a loop, which would not be compiled yet.
+ * Matches a run of instructions that start no loop and have operands of a known length. A module has several hundred thousand, which are
+ * skipped while a node starts. This regular expression is ten times as fast as a loop, which the JIT would not have compiled yet.
  */
 const plainInstructions = ((): RegExp => {
-  // Seven bits a byte; the last byte is the one without the eighth bit.
+  // LEB128: seven bits per byte; the last byte has its high bit clear.
   const number = '[\\x80-\\xff]*[\\x00-\\x7f]';
   const instructions = [
     '[\\x00\\x01\\x05\\x0b\\x0f\\x1a\\x1b\\x45-\\xc4]', // ends, returns, choices, arithmetic
@@ -173,7 +173,7 @@ class Reader {
     return byte;
   }
 
-  /** A number of seven bits a byte. Also skips signed numbers, whose values are not needed. */
+  /** Reads an unsigned LEB128 number. Also skips signed numbers, whose values are not needed. */
   unsigned(): number {
     let value = 0;
     for (let scale = 1; ; scale *= 128) {

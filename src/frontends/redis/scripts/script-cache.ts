@@ -1,8 +1,8 @@
 /**
- * The scripts that this node has seen, by the SHA-1 of their text, for `EVALSHA`.
+ * An LRU cache of the scripts that this node has seen, by the SHA-1 of their text, for `EVALSHA`.
  *
- * Every node has its own, and asks the store for scripts that it does not know (stored-scripts.ts). Clients
- * that get `NOSCRIPT` send the whole script again. The scripts used longest ago make room for new ones.
+ * Every node has its own cache, and reads unknown scripts from the store (stored-scripts.ts). Clients that get `NOSCRIPT` send the whole
+ * script again.
  */
 
 import { createHash } from 'node:crypto';
@@ -18,13 +18,13 @@ export interface Script extends ScriptHeader {
 }
 
 export class ScriptCache {
-  /** Used longest ago first. */
+  /** Least recently used first. */
   readonly #scripts = new Map<string, Script>();
   #bytes = 0;
 
   /**
-   * The script with this text, which `find` then finds. A script that is longer than the whole cache is not
-   * kept. Throws `CommandError` for a wrong first line.
+   * Adds the script with this text, and returns it. A script that is larger than the whole cache is not kept. Throws `CommandError` for an
+   * invalid shebang line.
    */
   add(source: Buffer): Script {
     const sha = createHash('sha1').update(source).digest('hex');

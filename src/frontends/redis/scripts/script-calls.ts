@@ -7,7 +7,7 @@ import type { Script } from './script-cache.ts';
 import type { ScriptCall } from './script-machine.ts';
 import type { ScriptRunner } from './script-runner.ts';
 
-/** The words of a call behind the number of its keys. */
+/** Splits the words after `numkeys` into keys and arguments. */
 export function countedWords(words: Words, count: number): { readonly keys: Words; readonly args: Words } {
   if (count > words.length - 3) {
     throw new CommandError("ERR Number of keys can't be greater than number of args");
@@ -27,9 +27,9 @@ export function callOfScript(
   return { script, keys, args, isReadOnly: isReadOnly || script.isReadOnly === true };
 }
 
-/** The body of a command that runs scripts. `read` makes a call of its words, and throws `CommandError` for wrong ones. */
+/** The handler of a command that runs scripts. `read` parses the words into a call, and throws `CommandError` if they are invalid. */
 export function runningScripts(runner: ScriptRunner, read: (words: Words) => ScriptCall): Bodies['script'] {
-  /** The owners may ask for several runs of a call, and a kill must end them all. */
+  /** Consensus retries may run a call several times, and a kill must stop all of these runs. */
   const begun = new WeakMap<Words, ScriptCall>();
   return (cell, words) => {
     const call = begun.get(words) ?? read(words);

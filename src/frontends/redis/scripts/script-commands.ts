@@ -1,6 +1,5 @@
 /**
- * `EVAL`, `SCRIPT` and their kin: Lua that runs at the coordinator, on the values that the owners of its keys agree on.
- * All that a script does is one change.
+ * Scripting commands, such as `EVAL` and `SCRIPT`. A Lua script runs on the coordinator, and everything that it does is one atomic update.
  */
 
 import type { Command } from '../command.ts';
@@ -18,10 +17,11 @@ import type { ScriptRunner } from './script-runner.ts';
 import { bySubcommand, type SubcommandsBody } from '../subcommands.ts';
 
 const none = Buffer.alloc(0);
-/** `#`, with which few scripts begin. */
+/** `#`, the first byte of a shebang line, which few scripts have. */
 const headerMark = 0x23;
 
-const byHash = 'The same for a script that the node knows, or that SCRIPT LOAD has stored.';
+const byHash =
+  'Runs a script by its SHA-1. The script must be cached on this node, or stored by SCRIPT LOAD.';
 const scriptSyntax = 'LOAD script | EXISTS sha1 [sha1 ...] | FLUSH [ASYNC | SYNC] | KILL';
 
 export function scriptCommands(runner: ScriptRunner): readonly Command[] {
@@ -46,7 +46,7 @@ export function scriptCommands(runner: ScriptRunner): readonly Command[] {
     };
     const prepare = (session: Session, words: Words): Promise<void> | undefined => {
       const fetching = isUnknown(words) ? fetchScripts(session, cache, [optionOf(words[1])]) : undefined;
-      // The owners should not wait for the first machine.
+      // Create the first Lua VM now, so that it does not delay a Paxos round.
       if (runner.idle.length === 0) runner.prepare();
       return fetching;
     };
@@ -65,14 +65,14 @@ export function scriptCommands(runner: ScriptRunner): readonly Command[] {
   }
 
   return [
-    evaluating('eval', '2.6.0', 'Runs a Lua script, whose commands are one change.'),
+    evaluating('eval', '2.6.0', 'Runs a Lua script atomically.'),
     evaluating('evalsha', '2.6.0', byHash),
-    evaluating('eval_ro', '7.0.0', 'Runs a script that only reads.'),
+    evaluating('eval_ro', '7.0.0', 'Runs a read-only Lua script.'),
     evaluating('evalsha_ro', '7.0.0', byHash),
     defineCommand(
       `script ${scriptSyntax}`,
       'scripting stale 2.6.0 needs:script needs:admin=flush,kill',
-      'The scripts that EVALSHA finds. LOAD stores one for all nodes, and KILL ends those that this node runs.',
+      'Manages the scripts for EVALSHA. LOAD stores a script for all nodes, and KILL stops the scripts that run on this node.',
       {
         changesShared: (words) => /^(?:load|flush)$/.test(optionOf(words[1])),
         checkSubcommand: manage.check,
@@ -91,7 +91,7 @@ function managing(
       headerOf(source);
       runner.check({ source });
       const script = cache.add(source);
-      // Room for stored scripts is limited, so only users who may write get any.
+      // Space for stored scripts is limited, so only users with write access may use it.
       if (session.may('write')) await storeScript(session.server, script, () => cache.has(script.sha));
       return textReply(script.sha);
     },
@@ -112,12 +112,12 @@ function managing(
     },
     debug: (_session, words) => {
       if (optionOf(words[2]) === 'no') return okReply;
-      throw new CommandError('ERR SCRIPT DEBUG is not supported: scripts of this store run in one piece');
+      throw new CommandError('ERR SCRIPT DEBUG is not supported: scripts cannot be run step by step');
     },
   });
 }
 
-/** Brings scripts that this node does not know from the store. */
+/** Loads scripts that this node has not cached from the store. */
 async function fetchScripts(session: Session, cache: ScriptCache, shas: readonly string[]): Promise<void> {
   for (const source of await findScripts(session.server, shas)) cache.add(source);
 }

@@ -1,4 +1,4 @@
-/** The first line that a script may have, such as `#!lua flags=no-writes`. */
+/** Parses the optional shebang line of a script, such as `#!lua flags=no-writes`. */
 
 import { splitInlineArguments } from '../protocol/inline-arguments.ts';
 import { CommandError } from '../reply.ts';
@@ -8,7 +8,7 @@ export interface ScriptHeader {
   readonly isReadOnly: boolean | undefined;
 }
 
-/** All flags but the first allow things that scripts here may do anyway. */
+/** Only `no-writes` has an effect. The other flags allow things that scripts may always do here. */
 const flags: ReadonlySet<string> = new Set([
   'no-writes',
   'allow-oom',

@@ -1,6 +1,6 @@
 /**
- * A machine for scripts: Lua with the libraries of Redis. It runs one script at a time. `redis.call` changes the cells of a
- * step, as the commands of a transaction do.
+ * A Lua VM with the libraries of Redis, which runs one script at a time. `redis.call` modifies the cells of the script's operation, as the
+ * commands of a transaction do.
  */
 
 import { createHash } from 'node:crypto';
@@ -19,25 +19,25 @@ import { LuaError, outOfMemory, type LuaStack } from './lua-stack.ts';
 import { structFunctions } from './lua-struct.ts';
 import type { Script } from './script-cache.ts';
 
-/** A script with its words, as a client sent them. */
+/** A script with the keys and arguments that a client sent. */
 export interface ScriptCall {
   readonly script: Script;
-  /** The keys that were given. A script may use others. */
+  /** The declared keys. A script may also use other keys. */
   readonly keys: readonly Buffer[];
   readonly args: readonly Buffer[];
   /** Whether commands that write are refused. */
   readonly isReadOnly: boolean;
 }
 
-/** How a machine gets a script. */
+/** A script in the form in which a VM loads it. */
 export interface LoadableScript {
   /** The script as bytecode. */
   readonly compiled: Buffer;
-  /** The memory of a run that has loaded the script and not begun. */
+  /** A memory snapshot with the script loaded but not started. */
   readonly memory?: KeptMemory | undefined;
 }
 
-/** The parts of a script that are compiled. */
+/** The fields of a script that the compiler needs. */
 export type ScriptText = Pick<Script, 'source' | 'kind'>;
 
 /** The command of a call. Throws `CommandError` for an unknown one. */
@@ -46,13 +46,13 @@ export type FindCommand = (words: readonly Buffer[]) => Command;
 /** Lua's codes for a thread that yields, and for a call that ran out of memory. */
 const yields = 1;
 const outOfMemoryCode = 4;
-/** The places on the stack of the prelude's results, and of the thread for scripts. */
+/** The stack indexes of the prelude's results, and of the thread for scripts. */
 const complete = 1;
 const randomSeed = 2;
 const globals = 3;
 const dump = 4;
 const thread = 5;
-/** The first byte of Lua's bytecode, with which no text of a script begins. */
+/** The first byte of Lua bytecode. No source text starts with it. */
 const bytecodeMark = 0x1b;
 
 export class ScriptMachine {
@@ -67,12 +67,14 @@ export class ScriptMachine {
     this.lua = new LuaMachine(this.#functions(), prelude);
   }
 
-  /** Throws `CommandError` for a text that is no Lua. */
+  /** Throws `CommandError` if the text is not valid Lua. */
   check(script: ScriptText): void {
     ending(() => loadScript(this.lua.start(), script));
   }
 
-  /** The script as bytecode, which loads several times as quickly as its text. Throws `CommandError` for a text that is no Lua. */
+  /**
+   * Compiles a script to bytecode, which loads several times faster than source text. Throws `CommandError` if the text is not valid Lua.
+   */
   compile(script: ScriptText): Buffer {
     return ending(() => {
       const stack = this.lua.start();
@@ -83,7 +85,7 @@ export class ScriptMachine {
     });
   }
 
-  /** The memory of a run that has loaded a script, and not begun. Undefined if that is too much to keep. */
+  /** A memory snapshot with the script loaded but not started. Undefined if it is too large to keep. */
   keep(compiled: Buffer): KeptMemory | undefined {
     return ending(() => this.lua.keep(() => this.#load(compiled)));
   }
@@ -92,7 +94,7 @@ export class ScriptMachine {
     if (this.lua.thread.load(compiled, '') !== 0) throw outOfMemory();
   }
 
-  /** Runs a script. Throws `CommandError` if it did not come to its end. */
+  /** Runs a script. Throws `CommandError` if the script was aborted. */
   *run(call: ScriptCall, cell: KeyCell, script: LoadableScript): Parts<Reply> {
     this.#running = { call, cell };
     this.#protocol = 2;
@@ -193,7 +195,7 @@ export class ScriptMachine {
     if (this.#running === undefined) throw new Error('no script is running');
     const { call, cell } = this.#running;
     const command = this.#commandIn(words);
-    // A message is a change, too.
+    // Publishing counts as a write.
     const isChange = command.flags.includes('write') || command.isSentAhead === true;
     if (call.isReadOnly && isChange) {
       throw new CommandError('ERR Write commands are not allowed from read-only scripts.');
@@ -202,14 +204,14 @@ export class ScriptMachine {
     const { anywhere, onKey, event, keyAt } = command;
     if (anywhere !== undefined) return anywhere(cell, words);
     if (onKey === undefined) throw new CommandError('ERR This Redis command is not allowed from script');
-    // Most calls have one key, and there are dozens in a script.
+    // A shortcut for single-key commands, of which a script may run dozens.
     const onlyKey = keyAt === undefined ? undefined : words[keyAt];
     const first = onlyKey === undefined ? cell.firstOf(keysOf(command, words)) : cell.beside(onlyKey);
     return first.during(event, onKey, words);
   }
 }
 
-/** Ends a script, wherever it is, with an error for its client. */
+/** Runs `use`, and converts Lua errors and stack overflows to a `CommandError` for the client. */
 function ending<Result>(use: () => Result): Result {
   try {
     return use();
@@ -223,7 +225,7 @@ function ending<Result>(use: () => Result): Result {
   }
 }
 
-/** Pushes the function that a script is. */
+/** Compiles a script, and pushes it as a function. */
 function loadScript(stack: LuaStack, { source, kind }: ScriptText): void {
   const what = kind === undefined ? 'script (new function)' : kind;
   if (source[0] === bytecodeMark) throw new CommandError(`ERR Error compiling ${what}: it is no text`);
@@ -234,7 +236,7 @@ function loadScript(stack: LuaStack, { source, kind }: ScriptText): void {
   throw new CommandError(`ERR Error compiling ${what}: ${stack.textAt(-1)}`, 'latin1');
 }
 
-/** Takes the words of a call of `redis.call`. */
+/** Pops the arguments of `redis.call` as the words of a command. */
 function wordsOn(stack: LuaStack): Buffer[] {
   const { top } = stack;
   if (top === 0) throw new CommandError('ERR Please specify at least one argument for this redis lib call');
@@ -249,7 +251,7 @@ function wordsOn(stack: LuaStack): Buffer[] {
   return words;
 }
 
-/** The reply for the error on top of the stack, with the place that the prelude has added. */
+/** The reply for the error on top of the stack, with the source position that the prelude has added. */
 function failureOn(stack: LuaStack, sha: string): Reply {
   if (stack.typeAt(-1) !== 'table') return errorReply(`ERR Error running script ${sha}, ${stack.textAt(-1)}`);
   const [text, source, line] = ['err', 'source', 'line'].map((name) => {

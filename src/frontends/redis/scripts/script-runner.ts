@@ -1,8 +1,8 @@
 /**
- * Runs scripts on the cells of a step.
+ * Runs scripts on the cells of an operation, with a pool of Lua VMs.
  *
- * A script that fails keeps its changes so far, as in Redis; a script that is stopped for its time or memory
- * changes nothing. While a long one pauses, others run in machines of their own.
+ * A script that fails keeps its changes so far, as in Redis. A script that is stopped at its time or memory limit changes nothing. While a
+ * long script is paused, other scripts run in other VMs.
  */
 
 import type { Parts } from '../../../core/parts.ts';
@@ -20,51 +20,45 @@ import {
   type ScriptText,
 } from './script-machine.ts';
 
-/** Idle machines that are kept; each takes some 16 MiB. */
+/** The number of idle VMs that are kept; each takes about 16 MiB. */
 const idleMax = 2;
 
-/** A run that has not come to its end. */
+/** A run that has not finished. */
 export interface RunningScript {
   readonly call: ScriptCall;
-  /** On a clock that never jumps. */
+  /** On the monotonic clock. */
   readonly beganMs: number;
 }
 
 export class ScriptRunner {
   readonly #commandOf: FindCommand;
-  /** Machines that run nothing. */
+  /** VMs that are not in use. */
   readonly idle: ScriptMachine[] = [];
   /** Scripts that have run, as bytecode. */
   readonly #compiled = new WeakMap<Script, Buffer>();
-  /**
-   * For each loaded script, its memory and the number of its last run; the least recently run comes first.
-   */
+  /** For each loaded script, its memory snapshot and the number of its last run; the least recently run comes first. */
   readonly #loaded = new Map<Script, { readonly memory: KeptMemory; readonly run: number }>();
   #runs = 0;
   readonly #running = new Set<RunningScript>();
-  /** Killed calls are remembered, since the owners may ask for another run. */
+  /** Killed calls are remembered, since a consensus retry may run them again. */
   readonly #killed = new WeakSet<ScriptCall>();
 
   constructor(commandOf: FindCommand) {
     this.#commandOf = commandOf;
   }
 
-  /**
-   * Makes a machine, which takes some tenths of a second for the first one. Owners should not wait for it, so this comes
-   * before they are asked.
-   */
+  /** Creates a VM if none is idle. The first VM takes a few hundred milliseconds, so call this before a Paxos round starts. */
   prepare(): void {
     if (this.idle.length === 0) this.idle.push(new ScriptMachine(this.#commandOf));
   }
 
-  /** Throws `CommandError` for a text that is no Lua. */
+  /** Throws `CommandError` if the text is not valid Lua. */
   check(script: ScriptText): void {
     this.#withMachine((machine) => machine.check(script));
   }
 
   /**
-   * Runs a script, which does the same each time that it runs on the same value with the same random numbers. Throws
-   * `StoppedStep` if it did not come to its end.
+   * Runs a script. The result is deterministic, given the same values and random numbers. Throws `StoppedStep` if the script was aborted.
    */
   *run(call: ScriptCall, cell: KeyCell): Parts<Reply> {
     const machine = this.#take();
@@ -90,12 +84,12 @@ export class ScriptRunner {
     }
   }
 
-  /** The scripts that pause now, or the functions; the one that began first comes first. */
+  /** The scripts, or the functions, that are currently paused; the oldest comes first. */
   running(kind: Script['kind']): readonly RunningScript[] {
     return [...this.#running].filter(({ call }) => call.script.kind === kind);
   }
 
-  /** Ends all running scripts, or all functions. Throws `CommandError` if there are none. */
+  /** Kills all running scripts, or all running functions. Throws `CommandError` if there are none. */
   kill(kind: Script['kind']): void {
     const running = this.running(kind);
     if (running.length === 0) throw new CommandError('NOTBUSY No scripts in execution right now.');
@@ -103,8 +97,7 @@ export class ScriptRunner {
   }
 
   /**
-   * To load the bytecode takes several times as long as all else that a short run does. So a script that comes again stays
-   * loaded.
+   * Loading the bytecode takes several times as long as the rest of a short run. So a script that runs repeatedly gets a memory snapshot.
    */
   #contentOf(script: Script, machine: ScriptMachine): LoadableScript {
     const run = this.#runs++;

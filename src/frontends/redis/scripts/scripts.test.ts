@@ -1,4 +1,4 @@
-/** What stories/scripts.story cannot tell: limits, changes that run again, and the cache. */
+/** The cases that stories/scripts.story can't show: limits, retried updates, and the script cache. */
 
 import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
@@ -23,17 +23,17 @@ import { ScriptRunner } from './script-runner.ts';
 const someDot = { wallMs: 1, counter: 0, actor: 'n1.a' };
 
 const shaOf = (source: string): string => createHash('sha1').update(source).digest('hex');
-const stopped = /^-ERR .* may take \d+ s of processor time\. This one was stopped, and has changed nothing: /;
-const unpaused = /^-ERR the script was stopped after 1000 ms in which .* has changed nothing\. /;
+const stopped = /^-ERR .* may take \d+ s of CPU time\. This one was stopped, and has changed nothing: /;
+const unpaused = /^-ERR the script was stopped after 1000 ms of blocking .* has changed nothing\. /;
 const tooMuchMemory = /^-ERR the script needs more than 64 MiB of memory, and has changed nothing\r\n$/;
 const tooDeep = /^-ERR the script nests too deeply, and has changed nothing\r\n$/;
 
-test('a script that runs away is stopped, and nothing of it takes effect', async (context) => {
+test('a runaway script is stopped, and none of its changes take effect', async (context) => {
   const harness = await startRedisHarness(context);
   const first = "redis.call('SET', KEYS[1], 'x') ";
   const endHurry = hurryProcessorTime(context);
   for (const [script, expected] of [
-    // A search is a function of C, inside which Lua looks at no clock. The end of the script cannot be caught.
+    // Pattern matching runs in C, where Lua checks no clock. `pcall` cannot catch the abort.
     ["while true do pcall(string.find, ('a'):rep(200000), '.-.-b') end", unpaused],
     ['while true do end', stopped],
   ] as const) {
@@ -62,7 +62,7 @@ function wholeOf<Result>(work: Parts<Result>): Result {
   }
 }
 
-/** Runs scripts on an absent key, and returns what each answers and writes. */
+/** Runs scripts on a missing key, and returns the reply and the change of each. */
 function scriptsOn(
   runner: ScriptRunner,
 ): (source: string) => { readonly reply: Reply; readonly change: Change } {
@@ -98,7 +98,7 @@ test('a script does the same when it runs again, whatever ran before', () => {
   }
 });
 
-test('scripts stay loaded, and one that is seldom run takes the place of none', (context) => {
+test('scripts stay loaded, and a rarely run script does not displace them', (context) => {
   const run = scriptsOn(new ScriptRunner(commandOf));
   const keep = context.mock.method(ScriptMachine.prototype, 'keep');
   const sources = Array.from({ length: clientLimits.scriptsLoadedMax + 1 }, (_, index) => `return ${index}`);
@@ -114,9 +114,9 @@ test('scripts stay loaded, and one that is seldom run takes the place of none', 
   assert.equal(keep.mock.callCount(), clientLimits.scriptsLoadedMax + 1);
 });
 
-test('the machine of the scripts is made before the owners are asked', async (context) => {
+test('the Lua VM is created before consensus starts', async (context) => {
   const { node, ask } = await startRedisHarness(context);
-  // All scripts of a process share one machine, which goes when it has needed much memory.
+  // All scripts of a process share one VM, which is discarded once its memory has grown.
   assert.equal(await ask('EVAL', "return #('x'):rep(2 ^ 24)", '0'), `:${2 ** 24}\r\n`);
   const prepare = context.mock.method(ScriptRunner.prototype, 'prepare');
   const change = node.changeRecords.bind(node);
@@ -127,7 +127,7 @@ test('the machine of the scripts is made before the owners are asked', async (co
   assert.equal(await ask('EVAL', "return redis.call('INCR', KEYS[1])", '1', 'visits'), ':1\r\n');
 });
 
-test('a script is text, since bytecode can do what no text can', async (context) => {
+test('scripts must be source text, since bytecode could escape the sandbox', async (context) => {
   const harness = await startRedisHarness(context);
   const dumped = "return redis.sha1hex(string.dump(loadstring('return 1')))";
   assert.match(await harness.ask('EVAL', dumped, '0'), /^\$40\r\n/);
@@ -139,7 +139,7 @@ test('a script is text, since bytecode can do what no text can', async (context)
   }
 });
 
-test('a limiter whose entries differ by math.random lets as many requests pass as it allows', async (context) => {
+test('a rate limiter that makes its entries unique by math.random admits exactly its limit', async (context) => {
   const harness = await startRedisHarness(context);
   const limiter = `
     if redis.call('ZCARD', KEYS[1]) >= 10 then return 0 end
@@ -150,7 +150,7 @@ test('a limiter whose entries differ by math.random lets as many requests pass a
   assert.deepEqual(answers, [...Array(10).fill(':1\r\n'), ...Array(10).fill(':0\r\n')]);
 });
 
-test('each request has random numbers of its own, and keeps them when its round was lost', async (context) => {
+test('each request has its own random numbers, which stay the same when its Paxos round is retried', async (context) => {
   const harness = await startRedisHarness(context);
   const script = 'return tostring(math.random()) .. math.random()';
   for (const call of [
@@ -169,7 +169,7 @@ test('each request has random numbers of its own, and keeps them when its round 
   );
 });
 
-test('a node forgets the scripts that were used longest ago', () => {
+test('a node evicts the least recently used scripts', () => {
   const cache = new ScriptCache();
   const used = cache.add(Buffer.from('used'));
   const unused = cache.add(Buffer.from('unused'));
@@ -183,7 +183,7 @@ test('a node forgets the scripts that were used longest ago', () => {
   assert.equal(cache.has(cache.add(Buffer.alloc(clientLimits.scriptCacheBytesMax + 1)).sha), false);
 });
 
-test('what SCRIPT LOAD has brought is found until SCRIPT FLUSH, whatever the node remembers', async (context) => {
+test('a script from SCRIPT LOAD is found until SCRIPT FLUSH, even after eviction from the cache', async (context) => {
   const { ask, connect } = await startRedisHarness(context, {
     groups: ['{}'],
     valueBytesMax: 2 * clientLimits.scriptCacheBytesMax,
@@ -191,7 +191,7 @@ test('what SCRIPT LOAD has brought is found until SCRIPT FLUSH, whatever the nod
   });
   const loaded = await ask('SCRIPT', 'LOAD', "return redis.call('INCR', KEYS[1])");
   const sha = loaded.slice(5, -2);
-  // One that takes all the room, and is too long to be stored.
+  // A script that fills the whole cache, and is too large to be stored.
   const longest = '--'.padEnd(clientLimits.scriptCacheBytesMax, 'x');
   const forget = (): Promise<string> => ask('SCRIPT', 'LOAD', longest);
   await forget();
@@ -249,7 +249,7 @@ test('scripts that are loaded one after the other do not fill the disk', async (
   assert.equal(await ask('HSTRLEN', '@db0/scripts', shaOf(tooLong)), ':0\r\n');
 });
 
-test('a script changes keys in one step, also those that it did not declare', async (context) => {
+test('a script updates keys atomically, including keys that it did not declare', async (context) => {
   const { ask } = await startRedisHarness(context, { groups: ['{}'] });
   const buy = `
     if tonumber(redis.call('GET', KEYS[1])) < 1 then return 0 end
@@ -281,7 +281,7 @@ test('a script changes keys in one step, also those that it did not declare', as
     );
 });
 
-test('pipelined scripts on one group follow together, in their order, and one that is stopped changes nothing', async (context) => {
+test('pipelined scripts on one key group are batched in order, and a stopped script changes nothing', async (context) => {
   const harness = await startRedisHarness(context, { groups: ['{}'] });
   const { node } = harness;
   const change = node.changeRecords.bind(node);
@@ -323,7 +323,7 @@ test('SCAN in a script lists the keys of its group, page by page', async (contex
   await ask('SET', 'other', 'x');
   for (const job of [1, 2, 3, 4, 5]) await ask('HSET', `bull:mails:${job}`, 'data', 'x');
   await ask('SET', 'bull:mails:id', '5');
-  // As Bull removes jobs by a pattern, while it adds another one.
+  // Like Bull, remove jobs by a pattern while adding another job.
   const remove = `
     redis.call('HSET', 'bull:mails:6', 'data', 'x')
     local page = redis.call('SCAN', ARGV[1], 'MATCH', 'bull:mails:*', 'COUNT', 2, 'TYPE', 'hash')
@@ -342,7 +342,7 @@ test('SCAN in a script lists the keys of its group, page by page', async (contex
   assert.equal(await ask('EXISTS', 'bull:mails:id', 'bull:mails:1', 'bull:mails:5'), ':1\r\n');
 });
 
-test('a script that only reads sees what was sent before it, and nothing that was sent after it', async (context) => {
+test('a read-only script sees the writes sent before it, and none sent after it', async (context) => {
   const harness = await startRedisHarness(context, { groups: ['{}'] });
   const client = await harness.connect();
   const { node } = harness;

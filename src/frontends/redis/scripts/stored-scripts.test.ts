@@ -29,7 +29,7 @@ async function start(stage: Stage, nodes: readonly number[]): Promise<void> {
   await stage.world.sleep(5 * second);
 }
 
-test('a script that was loaded at one node is found at all, also after they have restarted', () =>
+test('a script that was loaded at one node is found at every node, also after a restart of all nodes', () =>
   playOnStage({}, async (stage) => {
     const server = serversOf(stage);
     await storeScript(server(1), script, always);
@@ -41,7 +41,7 @@ test('a script that was loaded at one node is found at all, also after they have
     assert.deepEqual(await findScripts(server(2), [script.sha]), []);
   }));
 
-test('a script that was loaded while too few owners were up is stored once they are back', () =>
+test('a script that was loaded without a quorum is stored once the replicas are back', () =>
   playOnStage({}, async (stage) => {
     const server = serversOf(stage);
     crash(stage, [2, 3]);

@@ -1,9 +1,9 @@
 /**
- * The scripts that `SCRIPT LOAD` has brought, for all nodes: also for those that restart, join, or meet the client later.
+ * Stores the scripts of `SCRIPT LOAD` for all nodes, including nodes that restart, join, or get the client's requests later.
  *
- * Programs such as Bee-Queue load their scripts once, and from then on name them by their SHA-1 alone. So the
- * scripts are fields of one hash, which its owners keep like any other key. Users that load one script after
- * the other must not fill the disk: a new script replaces another once there are many.
+ * Programs such as Bee-Queue load their scripts once, and from then on send only the SHA-1. So the scripts are fields of one hash, which is
+ * replicated like any other key. Loading ever more scripts must not fill the disk: at the limit, a new script replaces a random stored
+ * script.
  */
 
 import { clientLimits } from '../../client-limits.ts';
@@ -23,8 +23,7 @@ import { inFirstDatabase } from '../databases.ts';
 const storedScriptsKey = Buffer.concat([keptPrefix, Buffer.from('scripts')]);
 
 /**
- * Stores a script for all nodes. Resolves after the first attempt; while too few owners are up, others follow for as long
- * as `isWanted`.
+ * Stores a script for all nodes. Resolves after the first attempt. Without a quorum, retries in the background for as long as `isWanted`.
  */
 export async function storeScript(
   server: ServerView,
@@ -59,7 +58,7 @@ export async function findScripts(server: ServerView, shas: readonly string[]): 
   return texts.flatMap((text) => (text.kind === 'text' ? [Buffer.from(text.text, 'latin1')] : []));
 }
 
-/** Deletes all stored scripts; answers `OK` or an error. */
+/** Deletes all stored scripts; resolves to `OK` or an error. */
 export function forgetScripts(server: ServerView): Promise<Reply> {
   return onScripts(server, 'change', (cell) => {
     if (cell.isThere) cell.delete();

@@ -1,10 +1,10 @@
-/** The figures of `INFO` about the commands that clients have sent. */
+/** The command statistics of `INFO`. */
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { ask, startRedisHarness } from '../../../../test/support/redis/test-harness.ts';
 
-test('commands are counted by name, with those that failed and those that were refused', async (context) => {
+test('commands are counted by name, including failed and refused calls', async (context) => {
   const harness = await startRedisHarness(context);
   const client = await harness.connect();
   for (const request of ['SET a x', 'GET a', 'GET a', 'INCR a', 'HGET a', 'MULTI', 'INCR b', 'EXEC']) {
@@ -24,7 +24,7 @@ test('commands are counted by name, with those that failed and those that were r
   assert.match(String(await ask(client, 'INFO all')), /cmdstat_get:calls=2,/);
 });
 
-test('connections, errors and what was done lately are counted', async (context) => {
+test('connections, errors and recent rates are counted', async (context) => {
   const harness = await startRedisHarness(context);
   const { node } = harness;
   const client = await harness.connect();
@@ -43,7 +43,7 @@ test('connections, errors and what was done lately are counted', async (context)
   assert.match(String(await ask(client, 'INFO stats')), /instantaneous_ops_per_sec:0\r\n/);
 });
 
-test('RESETSTAT begins the figures anew, and clients keep their ids', async (context) => {
+test('RESETSTAT resets the statistics, and clients keep their ids', async (context) => {
   const harness = await startRedisHarness(context);
   const client = await harness.connect();
   const id = Number(await ask(client, 'CLIENT ID'));
@@ -56,7 +56,7 @@ test('RESETSTAT begins the figures anew, and clients keep their ids', async (con
   assert.match(String(await ask(client, 'CONFIG RESETSTAT all')), /^-ERR wrong number of arguments/);
 });
 
-test('tools that ask for saves, latency events and modules get an answer', async (context) => {
+test('tools that ask about saves, latency events and modules get a reply', async (context) => {
   const harness = await startRedisHarness(context);
   const client = await harness.connect();
   const [, savedAt = ''] =

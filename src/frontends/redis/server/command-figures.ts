@@ -5,7 +5,7 @@
 
 import type { Reply } from '../reply.ts';
 
-/** Scripts make up errors of their own. Further kinds of errors are not counted. */
+/** Scripts can invent error codes, so their number is limited. Further codes are not counted separately. */
 const errorKindsMax = 128;
 
 interface Counts {

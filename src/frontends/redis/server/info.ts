@@ -1,8 +1,8 @@
 /**
- * The text of `INFO`: figures of this node, with the sections and names of Redis where it has them.
+ * The text of `INFO`: this node's statistics, with the sections and field names of Redis where they apply.
  *
- * No figure is invented. A figure of Redis that this store lacks is left out, unless zero is the true value,
- * as for rejected connections. Exporters and clients read many of these by name.
+ * No value is invented. A Redis field that this store lacks is omitted, unless zero is the true value, as for rejected connections.
+ * Exporters and clients read many of these fields by name.
  */
 
 import { createHash } from 'node:crypto';
@@ -22,7 +22,7 @@ type Section = readonly (readonly [string, string | number])[];
 /** The requested sections, or all of them; unknown names are ignored. */
 export async function infoText(session: Session, wanted: readonly string[]): Promise<string> {
   const isWanted = (name: string): boolean => {
-    // As in Redis, the commands have to be asked for, and `all` leaves out the modules.
+    // As in Redis, `commandstats` must be requested explicitly, and `all` omits `modules`.
     const isDefault = wanted.length === 0 || wanted.includes('default');
     if (wanted.includes(name) || wanted.includes('everything')) return true;
     return (isDefault && name !== 'commandstats') || (wanted.includes('all') && name !== 'modules');
@@ -46,12 +46,12 @@ export function isInClusterMode(session: Session): boolean {
 }
 
 /**
- * The keys of each database. Counting lists all keys, so only `INFO keyspace` does it, and falls back to the estimate if they
- * are too many, or too few replicas answer.
+ * The key counts of each database. Counting lists all keys, so only `INFO keyspace` does it. It falls back to an estimate if there are too
+ * many keys, or no quorum.
  */
 async function keyspaceOf(session: Session, method: 'count' | 'estimate'): Promise<Section> {
   const counted = method === 'count' ? await countDatabases(session).catch(() => undefined) : undefined;
-  // A user who may not read all keys learns nothing of the others.
+  // A user learns nothing about keys that it may not read.
   const isShown = (stored: Uint8Array): boolean => session.has((user) => user.mayRead(stored));
   const living =
     counted ??
@@ -137,7 +137,7 @@ function sectionsOf(session: Session): Readonly<Record<string, Section>> {
       ['instantaneous_input_kbps', (rates.inputBytes / 1_024).toFixed(2)],
       ['instantaneous_output_kbps', (rates.outputBytes / 1_024).toFixed(2)],
       ['rejected_connections', 0],
-      // Expired keys are counted once the node forgets them, which takes minutes.
+      // Expired keys are counted once the node purges them, which takes minutes.
       ['expired_keys', storage.expiredKeys ?? 0],
       ['evicted_keys', cached.goneKeys],
       ['keyspace_hits', figures.hits],
@@ -175,8 +175,8 @@ export function lastSaveOf(
 }
 
 /**
- * Memory of the process. If all keys together have a limit, `used_memory` is the part of that limit in use,
- * since clients compare the two.
+ * The memory of the process. If the whole keyspace is a cache, `used_memory` is the used part of the cache's size, since clients compare it
+ * with `maxmemory`.
  */
 function memory({ all, caches, policy }: MemoryStatus): Section {
   const { rss, heapUsed, external } = process.memoryUsage();

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { startRedisHarness } from '../../../../test/support/redis/test-harness.ts';
 
-test('a bare INFO lists no keys, and reads a sample of the same size for any number of them', async (context) => {
+test('a bare INFO lists no keys, and reads a sample of the same size for any number of keys', async (context) => {
   const harness = await startRedisHarness(context, { groups: ['{}'] });
   const { node } = harness;
   let [scans, sampled] = [0, 0];

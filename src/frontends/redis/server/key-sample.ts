@@ -1,9 +1,9 @@
 /**
- * Estimates the number of keys for `INFO`, which clients send as they connect. The cost is the same for any number of keys,
- * and no peer is asked.
+ * Estimates the number of keys for `INFO`, which clients send as they connect. The cost is independent of the number of keys, and no peer
+ * is queried.
  *
- * The store knows how many records it holds. Its first records, in the order of their tokens, are a random sample, which
- * tells the shares of the databases, of deleted keys and of keys that expire.
+ * The store knows how many records it holds. Its first records in token order are a random sample, which gives the fractions of keys that
+ * are in each database, are deleted, or have an expiry.
  */
 
 import { equalBytes } from '../../../core/bytes.ts';
@@ -13,9 +13,9 @@ import { livingIn, type LivingKeys } from '../keys/living-keys.ts';
 
 /** Each record takes one small read. */
 const sampleRecords = 64;
-/** The shares change slowly, so the sample of a larger store is reused for this long. */
+/** The fractions change slowly, so the sample of a larger store is reused for this long. */
 const reusedMs = 1_000;
-/** A group with more keys is taken for one of a kind: the keys beyond these are counted once. */
+/** A larger key group is treated as an outlier: its keys beyond this number are counted once, not extrapolated. */
 const typicalGroupKeysMax = 100;
 
 interface Sample {
@@ -33,8 +33,8 @@ export class KeySample {
   }
 
   /**
-   * The keys of each database that pass `isShown`, in the whole cluster or in this node's share for clients in cluster mode.
-   * Exact for a small store whose nodes hold all keys.
+   * The number of keys in each database that pass `isShown`: in the whole cluster, or in this node's share for cluster-mode clients. Exact
+   * for a small store whose nodes hold all keys.
    */
   async estimate(
     of: 'cluster' | 'share',
@@ -73,7 +73,7 @@ export class KeySample {
     return sample;
   }
 
-  /** The record of a group tells the number of its keys. */
+  /** Adds the number of keys to the entry of a key group, from the group's record. */
   async #withGroupKeys(entry: KeyEntry): Promise<KeyEntry> {
     const { node } = this.#store;
     const group = node.groupOf(entry.key);

@@ -1,4 +1,4 @@
-/** `maxmemory` and its policy as a size for the cache of all keys. */
+/** `maxmemory` and `maxmemory-policy`, which make the whole keyspace a cache. */
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -15,7 +15,7 @@ function clientsOf(stage: Stage): readonly ((request: string) => Promise<unknown
   });
 }
 
-test('a size and a policy together limit the whole cluster, and either alone takes that back', () =>
+test('a size and a policy together limit the whole cluster, and resetting either removes the limit', () =>
   playOnStage({ caches: [] }, async (stage) => {
     const [ask, askOther] = clientsOf(stage);
     assert.ok(ask !== undefined && askOther !== undefined);
@@ -40,7 +40,7 @@ test('a size and a policy together limit the whole cluster, and either alone tak
     await isTold(0, 'noeviction');
   }));
 
-test('keys that have gone are counted, and the used memory is theirs', () =>
+test('evicted keys are counted, and used_memory is the size of the cache', () =>
   playOnStage({ caches: [{ prefix: '', bytes: 20_000 }] }, async (stage) => {
     const [ask] = clientsOf(stage);
     assert.ok(ask !== undefined);
@@ -55,7 +55,7 @@ test('keys that have gone are counted, and the used memory is theirs', () =>
     assert.ok(Number(gone) >= 20);
   }));
 
-test('what no size or policy of a cache can be is refused, and so is one beside smaller caches', () =>
+test('an invalid size or policy is refused, and so is a global limit while prefix caches exist', () =>
   playOnStage({ caches: [{ prefix: 'cache:', bytes: 50_000 }] }, async (stage) => {
     const [ask] = clientsOf(stage);
     assert.ok(ask !== undefined);

@@ -1,8 +1,7 @@
 /**
- * `maxmemory` and its policy. They stand for the cache of all keys, whose size is set for the whole cluster,
- * not for a single server (docs/nodes-file.md#caches). Redis refuses writes to a full server unless the
- * policy says otherwise. This store can only drop keys, so a size without the policy is refused: the user
- * might not expect to lose keys.
+ * `maxmemory` and `maxmemory-policy`. They make the whole keyspace a cache, whose size applies to the whole cluster, not to a single server
+ * (docs/nodes-file.md#caches). By default a full Redis refuses writes, but this store can only evict keys. So a size without an eviction
+ * policy is refused: the user might not expect to lose keys.
  */
 
 import type { CacheStatus, CachesStatus } from '../../../replica/caches/caches-api.ts';
@@ -17,12 +16,12 @@ export function isMemorySetting(name: string): name is MemorySetting {
 
 const [evicts, keeps] = ['allkeys-lru', 'noeviction'] as const;
 
-/** The policy that clients of a node have set before they named a size. */
+/** The policy that a node's clients have set before they set a size. */
 const wantedPolicies = new WeakMap<NodeApi, string>();
 
 export interface MemoryStatus {
   readonly policy: string;
-  /** The cache of all keys, if there is one. */
+  /** The cache that covers all keys, if there is one. */
   readonly all: CacheStatus | undefined;
   readonly caches: CachesStatus['caches'];
   readonly goneKeys: number;
@@ -34,7 +33,7 @@ export function memoryStatusOf(node: NodeApi): MemoryStatus {
   return { policy: all === undefined ? (wantedPolicies.get(node) ?? keeps) : evicts, all, caches, goneKeys };
 }
 
-/** Carries out `CONFIG SET` for one or both settings. Throws `CommandError`, and then has changed nothing. */
+/** Runs `CONFIG SET` for one or both settings. If it throws `CommandError`, nothing was changed. */
 export async function setMemory(
   node: NodeApi,
   wanted: Readonly<Partial<Record<MemorySetting, string>>>,
@@ -44,7 +43,7 @@ export async function setMemory(
   if (policy !== evicts && policy !== keeps) {
     throw refusal(
       'maxmemory-policy',
-      `it can be ${evicts} or ${keeps}: what was used last goes last, whether or not it expires`,
+      `it can be ${evicts} or ${keeps}: the least recently used keys are evicted first, with or without a TTL`,
     );
   }
   const size = wanted.maxmemory;
@@ -52,7 +51,7 @@ export async function setMemory(
   if (bytes === undefined) throw refusal('maxmemory', 'argument must be a memory value');
   if (bytes > 0 && policy === keeps && size !== undefined) {
     const command = `"CONFIG SET maxmemory-policy ${evicts}" or "mini-dynamo settings --caches =${size}"`;
-    throw refusal('maxmemory', `a full store would have to drop keys, which ${command} allows first`);
+    throw refusal('maxmemory', `a full store would have to evict keys. Allow that first with ${command}`);
   }
   const isFull = bytes > 0 && policy === evicts;
   if (isFull !== (all !== undefined) || (isFull && bytes !== all?.bytes)) {
@@ -69,7 +68,7 @@ export async function setMemory(
   wantedPolicies.set(node, policy);
 }
 
-/** Reads `100mb` as Redis does: `mb` are 1,024 times 1,024 bytes, and `m` are a million. Undefined for anything else. */
+/** Parses a size such as `100mb` as Redis does: `mb` is 1,024 × 1,024 bytes, and `m` is a million. Undefined for invalid text. */
 function sizeIn(text: string): number | undefined {
   const [, number, unit = '', isBinary] = /^(\d{1,15})([kmg]?)(b?)$/i.exec(text) ?? [];
   if (number === undefined) return undefined;

@@ -1,4 +1,4 @@
-/** Connections that see each command which Redis clients send to this node: `MONITOR`. */
+/** `MONITOR`: the connections that see each command that Redis clients send to this node. */
 
 import { simpleReply, type Reply } from '../reply.ts';
 import type { Users, User } from '../../access/users.ts';
@@ -41,7 +41,7 @@ export class Monitors extends Set<Watcher> {
     const text = `${seconds} [${server.database.index} ${address}] ${call}`;
     const { users } = server.access;
     for (const session of this) {
-      // The monitor's user may have lost the right.
+      // The monitor's user may have lost the permission.
       if (users !== undefined && session.userOf(users)?.isAdmin !== true) session.hangUp('not_allowed');
       else session.push(simpleReply(text));
     }
@@ -53,7 +53,7 @@ export function callText(call: ShownCall): string {
   return shownWordsOf(call, shown).map(quoted).join(' ');
 }
 
-/** Bytes in quotes, as `redis-cli` takes them. */
+/** Quotes and escapes bytes in the syntax of `redis-cli`. */
 function quoted(word: Buffer): string {
   const text = word
     .toString('latin1')

@@ -39,13 +39,13 @@ test('an admin sees the commands of all clients, and no password', async (contex
   assert.equal(await monitor.ended(), '', 'whoever is no admin any more sees nothing more');
 });
 
-test('commands that took long are kept with their words, and none that waited for a key', async (context) => {
+test('slow commands are logged with their arguments, and time spent blocked on a key does not count', async (context) => {
   const harness = await startRedisHarness(context);
   const client = await harness.connect();
   assert.equal(await ask(client, 'CONFIG SET slowlog-log-slower-than 30000 slowlog-max-len 2'), 'OK');
   assert.equal(await ask(client, 'CLIENT SETNAME shop'), 'OK');
   await ask(client, 'BLPOP none 0.05');
-  // On a busy machine any command may take long, but a wait never counts.
+  // On a busy machine any command may be slow, but a blocking wait never counts.
   assert.doesNotMatch(JSON.stringify(await ask(client, 'SLOWLOG GET')), /BLPOP/);
   const { node } = harness;
   const change = node.changeRecords.bind(node);
@@ -75,7 +75,7 @@ test('commands that took long are kept with their words, and none that waited fo
   assert.deepEqual(await ask(client, 'SLOWLOG GET -1'), []);
 });
 
-test('connections are closed by what is known of them, and the own one only if asked for', async (context) => {
+test('CLIENT KILL closes connections by filter, and the calling connection only on request', async (context) => {
   const harness = await startRedisHarness(context);
   const admin = await harness.connect();
   const others = [

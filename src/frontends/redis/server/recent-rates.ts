@@ -1,7 +1,4 @@
-/**
- * The work of Redis clients in the last moments, for the `instantaneous_…` figures of `INFO`. No timer runs:
- * the totals are noted when input arrives.
- */
+/** Recent rates of Redis traffic, for the `instantaneous_…` fields of `INFO`. No timer runs: the totals are sampled when input arrives. */
 
 interface Totals {
   readonly commandsProcessed: number;
@@ -9,23 +6,23 @@ interface Totals {
   readonly outputBytes: number;
 }
 
-/** As in Redis: sixteen looks, a tenth of a second apart. */
+/** As in Redis: sixteen samples, 100 ms apart. */
 export const lookEveryMs = 100;
 const windowMs = 16 * lookEveryMs;
 
 export class RecentRates {
   readonly #looks: (Totals & { readonly atMs: number })[] = [];
-  /** The time of the last look, in wall milliseconds. */
+  /** The time of the last sample, in wall-clock milliseconds. */
   notedAtMs = -Infinity;
 
-  /** Called when the last look is `lookEveryMs` away. */
+  /** Takes a sample. Called once the last sample is `lookEveryMs` old. */
   note(atMs: number, { commandsProcessed, inputBytes, outputBytes }: Totals): void {
     this.notedAtMs = atMs;
     this.#looks.push({ atMs, commandsProcessed, inputBytes, outputBytes });
     if (this.#looks.length > windowMs / lookEveryMs) this.#looks.shift();
   }
 
-  /** The rate of each figure in a second; 0 if nothing has come for longer than the looks reach back. */
+  /** The rate of each total per second; 0 if no input has arrived within the sampling window. */
   at(nowMs: number): Totals {
     const recent = this.#looks.filter(({ atMs }) => atMs <= nowMs && atMs >= nowMs - windowMs);
     const [first, last] = [recent[0], recent.at(-1)];

@@ -1,9 +1,8 @@
 /**
  * Commands about the server: `INFO`, `CONFIG GET`, `TIME`, `WAIT`.
  *
- * `WAIT` and `WAITAOF` never wait: a write is answered once it is durable on W replicas, and the others receive it
- * anyway. It returns at once the number of copies, besides the first, that the writes of this
- * connection had when they were answered.
+ * `WAIT` and `WAITAOF` never block: a write is acknowledged once it is durable on W replicas, and the other replicas receive it anyway.
+ * They immediately return the number of copies, besides the first, that this connection's writes had when they were acknowledged.
  */
 
 import { clientLimits } from '../../client-limits.ts';
@@ -33,7 +32,7 @@ import { integerIn } from '../../values/whole-number.ts';
 import { bySubcommand, defineSubcommands } from '../subcommands.ts';
 
 const configSyntax = 'GET parameter [parameter ...] | SET parameter value [parameter value ...] | RESETSTAT';
-/** The figures that `CONFIG RESETSTAT` resets; the others describe the present. */
+/** The statistics that `CONFIG RESETSTAT` resets. The other fields are gauges. */
 const noStats = {
   connectionsReceived: 0,
   commandsProcessed: 0,
@@ -57,7 +56,7 @@ export const serverCommands: readonly Command[] = [
   defineCommand(
     'info [section [section ...]]',
     'server loading stale 1.0.0 @dangerous request_policy:all_shards response_policy:special nondeterministic_output needs:user',
-    'Figures of this node, by section.',
+    'Returns the statistics of this node, by section.',
     {
       run: async (session, words) => ({
         kind: 'verbatim',
@@ -68,9 +67,9 @@ export const serverCommands: readonly Command[] = [
   defineCommand(
     `config ${configSyntax}`,
     'server admin loading stale 2.0.0 needs:admin needs:monitor=get secret',
-    'What of the configuration has a name in Redis. SET takes notify-keyspace-events for all ' +
-      'nodes, and what is about this one until it ends. ' +
-      'RESETSTAT begins the figures of INFO anew.',
+    'Reads or sets the settings that have a Redis name. SET applies keyspace events and the memory limit to all ' +
+      'nodes, and slow log settings to this node until it restarts. ' +
+      'RESETSTAT resets the statistics of INFO.',
     {
       changesShared: (words) =>
         words.length === 4 && optionOf(words[1]) === 'set' && optionOf(words[2]) === 'notify-keyspace-events',
@@ -81,25 +80,25 @@ export const serverCommands: readonly Command[] = [
   defineSubcommands(
     'slowlog GET [count] | LEN | RESET',
     'server admin loading stale 2.2.12 needs:admin',
-    'The latest commands at this node that took long.',
+    'Lists the most recent slow commands of this node.',
     slowLog,
   ),
   defineCommand(
     'lastsave',
     'server fast loading stale 1.0.0 @dangerous @admin nondeterministic_output needs:user',
-    'The Unix time in seconds at which this node last wrote its index; values are on disk when they are acknowledged.',
+    'Returns the Unix time in seconds at which this node last wrote its index. Values are already on disk when they are acknowledged.',
     { run: ({ server, node }) => integerReply(lastSaveOf(node.storage(), server)) },
   ),
   defineSubcommands(
     'latency LATEST | HISTORY event | RESET [event ...]',
     'server admin loading stale 2.8.13 needs:monitor',
-    'Nothing, since no such events are kept. See SLOWLOG.',
+    'Returns an empty result: latency events are not recorded. See SLOWLOG.',
     { latest: nothing, history: nothing, reset: () => integerReply(0) },
   ),
   defineSubcommands(
     'module LIST',
     'server admin 4.0.0 needs:monitor',
-    'Nothing, since there are no modules.',
+    'Returns an empty list: modules are not supported.',
     { list: nothing },
   ),
   defineCommand(
@@ -117,20 +116,20 @@ export const serverCommands: readonly Command[] = [
   defineCommand(
     debugCall,
     'server admin loading stale 1.0.0 needs:admin',
-    'Tries a program: an error of any text, or an answer that comes late.',
+    'For testing clients: replies with the given error, or after a delay.',
     // Redis checks the subcommands of `DEBUG` only when it runs.
     { run: bySubcommand(debugCall, { error: debugError, sleep: debugSleep }) },
   ),
   defineCommand(
     'time',
     'server fast loading stale 2.6.0 nondeterministic_output needs:user',
-    "This node's wall clock: seconds and microseconds.",
+    "Returns this node's wall-clock time in seconds and microseconds.",
     { anywhere: ({ nowMs }) => timeReply(nowMs) },
   ),
   defineCommand(
     'role',
     'server fast loading stale 2.8.12 noscript @dangerous @admin needs:user',
-    '`master`, since every node takes writes.',
+    'Returns `master`, since every node accepts writes.',
     {
       run: () => arrayReply([textReply('master'), integerReply(0), arrayReply([])]),
     },
@@ -138,13 +137,13 @@ export const serverCommands: readonly Command[] = [
   defineCommand(
     'wait numreplicas timeout',
     'generic 3.0.0 noscript @connection request_policy:all_shards response_policy:agg_min needs:user',
-    'On how many replicas beside the first the writes of this connection were durable when answered.',
+    'Returns at once on how many replicas, besides the first, the writes of this connection were durable when acknowledged.',
     { run: wait },
   ),
   defineCommand(
     'waitaof numlocal numreplicas timeout',
     'generic 7.2.0 noscript @connection request_policy:all_shards response_policy:agg_min needs:user',
-    'The same as two numbers: 1 for the first replica that has synced the writes, and the number of others.',
+    'Like WAIT, but returns two numbers: 1 for the first replica that has fsynced the writes, and the number of other such replicas.',
     { run: waitForSync },
   ),
 ];
@@ -160,7 +159,7 @@ function debugError(_session: Session, words: Words): never {
   throw new CommandError(quotedOf(words[2], 1_024), 'latin1');
 }
 
-/** Other clients don't wait meanwhile. */
+/** Delays only this reply; other clients are not blocked. */
 function debugSleep({ server }: Session, words: Words): Promise<Reply> {
   const sleepMs = Math.min(doubleOf(words[2]) * 1_000, 2 ** 31 - 1);
   return new Promise((resolve) => server.after(sleepMs, () => resolve(okReply)));
@@ -183,7 +182,7 @@ function waitForSync(session: Session, words: Words): Reply {
   throw new CommandError('ERR WAITAOF cannot be used unless "durability" in nodes.json is "always"');
 }
 
-/** The fewest copies that a write of the connection had since it last asked. Throws for an invalid timeout. */
+/** The fewest durable copies of any write of the connection since its last `WAIT`. Throws for an invalid timeout. */
 function holdersOf(session: Session, timeout: Buffer | undefined): number {
   if (integerOf(timeout, 'timeout') < 0) throw new CommandError('ERR timeout is negative');
   return session.takeFewestHolders() ?? session.node.ring().quorum.n;

@@ -1,4 +1,4 @@
-/** The words of a command as operators see them, without passwords, and with long words cut. */
+/** Formats a command for operators: passwords are redacted, and long arguments are truncated. */
 
 export interface ShownCall {
   readonly command: { readonly remarks: readonly string[] };
@@ -20,7 +20,7 @@ export function shownWordsOf(
   ];
 }
 
-/** The name and the keys of a command, for other users than its sender. */
+/** Only the name and the keys of a command, for users other than its sender. */
 export function publicWordsOf(
   words: readonly Buffer[],
   keys: readonly Buffer[],
@@ -30,7 +30,7 @@ export function publicWordsOf(
   return shownWordsOf({ command: { remarks: [] }, words: [...words.slice(0, 1), ...keys, ...rest] }, limits);
 }
 
-/** A copy, since the word is part of a longer request, which would stay in memory. */
+/** Truncates and copies a word. The original is a view into a larger request, which would otherwise stay in memory. */
 function cut(word: Buffer, bytesMax: number): Buffer {
   if (word.length <= bytesMax) return Buffer.from(word);
   return Buffer.concat([

@@ -1,6 +1,6 @@
 /**
- * Requests that took long, from their beginning to their answer, as `SLOWLOG` shows them. Unlike in Redis,
- * the time includes waiting for other nodes, and requests by HTTP are listed too.
+ * `SLOWLOG`: slow requests, timed from their start to their reply. Unlike in Redis, the time includes waiting for other nodes, and HTTP
+ * requests are listed too.
  */
 
 import { wordsFor } from '../../recent/recent-requests.ts';
@@ -23,7 +23,7 @@ export const slowLog: Subcommands<Session, Reply> = {
   },
 };
 
-/** The latest `count`; all if that is negative. */
+/** The latest `count` entries; all entries if `count` is negative. */
 function latest(session: Session, count: number): Reply {
   const { slow, slowNumber } = session.server.memory.recent;
   const { users } = session.server.access;

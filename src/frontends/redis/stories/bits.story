@@ -1,4 +1,4 @@
-# BITPOS and BITFIELD look at single bits, and at numbers of any width
+# BITPOS and BITFIELD work on single bits, and on integers of any width
 
 SET a "\xff\xf0\x00"
     +OK

@@ -1,4 +1,4 @@
-# clients in cluster mode are told to spread their keys over the nodes that are up
+# cluster-mode clients get slots that spread their keys over the live nodes
 
 CLUSTER SLOTS
     *4
@@ -203,7 +203,7 @@ CLUSTER HELP
     *1
     +CLUSTER SLOTS | SHARDS | NODES | INFO | MYID | KEYSLOT key | COUNTKEYSINSLOT slot | GETKEYSINSLOT slot count | REPLICAS node-id
 
-# Two clients would go into cluster mode unasked, and do less in it.
+# Two clients would enter cluster mode automatically, and lose features there.
 
 CLIENT SETINFO LIB-NAME SE.Redis
     +OK

@@ -1,4 +1,4 @@
-# a connection says what it is
+# a client identifies itself, and inspects its connection and the server
 
 PING
     +PONG
@@ -82,7 +82,7 @@ INFO nothing
 COMMAND COUNT
     :243
 
-# A program can be tried with errors, and with answers that come late.
+# DEBUG lets a program be tested against errors and delayed replies.
 
 DEBUG ERROR "LOADING Redis is loading the dataset in memory"
     -LOADING Redis is loading the dataset in memory

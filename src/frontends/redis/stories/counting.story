@@ -1,4 +1,4 @@
-# HyperLogLogs: about how many different elements there were, with the answers and the bytes of redis-server 7.0
+# HyperLogLogs estimate distinct elements, with the same replies and bytes as redis-server 7.0
 
 PFADD h
     :1

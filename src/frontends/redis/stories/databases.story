@@ -1,4 +1,4 @@
-# each database has keys of its own, which the store keeps behind its number
+# each database has its own keys, which are stored under a prefix with its number
 
 MSET a 0 b 0
     +OK
@@ -87,7 +87,7 @@ EVAL "return {KEYS[1], redis.call('GET', KEYS[1])}" 1 a
     +OK
 > MULTI | SELECT 2 | EXEC
     +OK
-    -ERR a transaction works in one database; send SELECT before it
+    -ERR a transaction works in one database; send SELECT before MULTI
     -EXECABORT Transaction discarded because of previous errors.
 WATCH a
     +OK
@@ -135,4 +135,4 @@ GET a
 MOVE a 1
     :0
 SWAPDB 0 1
-    -ERR SWAPDB would have to rename all keys of two databases, one after the other
+    -ERR SWAPDB is not supported, because it would have to rename every key of both databases

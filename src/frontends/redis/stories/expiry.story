@@ -20,7 +20,7 @@ GET session
 TTL session
     :-2
 
-# A plain SET forgets the expiry, KEEPTTL keeps it, GET gives the old value back.
+# A plain SET clears the expiry, KEEPTTL keeps it, and GET returns the old value.
 
 SET session abc PX 10000
     +OK
@@ -66,7 +66,7 @@ PEXPIRETIME session
 EXPIRE nothing 100
     :0
 
-# A time that has passed deletes.
+# An expiry in the past deletes the key.
 
 EXPIRE session 0
     :1
@@ -95,7 +95,7 @@ TTL lease
 GETEX nothing EX 7
     $-1
 
-# What makes no sense is refused.
+# Invalid expiries are refused.
 
 SET a b EX 0
     -ERR invalid expire time in 'set' command
@@ -116,7 +116,7 @@ GETEX lease KEEPTTL
 EXPIRE lease soon
     -ERR value is not an integer or out of range
 
-# Conditions on the expiry that there is; never is later than any.
+# Conditions on the current expiry. No expiry counts as later than any time.
 
 EXPIRE lease 100 NX
     :0
@@ -145,7 +145,7 @@ TTL lease
 EXPIRE nothing 100 NX
     :0
 
-# Moments are numbers of 64 bits; later than the year 10889 is as late as the store can tell.
+# Times are 64-bit integers, and are capped at the store's maximum in the year 10889.
 
 SET late x EX 10000000000000000
     -ERR invalid expire time in 'set' command

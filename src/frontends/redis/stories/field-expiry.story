@@ -1,4 +1,4 @@
-# fields of hashes expire, and a hash ends with its last field
+# hash fields expire, and a hash expires with its last field
 
 HSET cart apples 1 pears 2 plums 3
     :3
@@ -78,7 +78,7 @@ HSETEX cart FNX EX 10 FIELDS 2 plums 1 figs 1
 HSETEX cart FXX EX 10 FIELDS 1 plums 5
     :1
 
-# The key has no TTL of its own, although it ends with its last field.
+# The key has no TTL of its own, although it expires with its last field.
 
 TTL cart
     :-1

@@ -90,7 +90,7 @@ FUNCTION KILL
     $1
     3
 
-# Names belong to one library. A new version of one takes the place of the old one if it may.
+# A function name belongs to one library. A new version of a library replaces the old version only with REPLACE.
 
 FUNCTION LOAD "#!lua name=limits\nredis.register_function('take', function() return 'new' end)"
     -ERR Library 'limits' already exists

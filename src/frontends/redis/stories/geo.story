@@ -1,4 +1,4 @@
-# places are scores of a sorted set, as in Redis
+# coordinates are stored as scores of a sorted set, as in Redis
 
 GEOADD g 13.361389 38.115556 Palermo 15.087269 37.502669 Catania
     :2

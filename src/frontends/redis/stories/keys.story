@@ -74,7 +74,7 @@ KEYS user:*
 DBSIZE
     :4
 
-# A cursor is a number of 64 bits; any is good, at every node.
+# A cursor is a 64-bit number. Any cursor is valid, at every node.
 
 SCAN 18446744073709551615
     *2
@@ -92,7 +92,7 @@ SCAN 0 COUNT 0
 SCAN 0 MATCH
     -ERR syntax error
 
-# Without a quorum of owners there is no page, rather than half of one.
+# Without a quorum, SCAN returns an error rather than a partial page.
 
 scans unavailable
 SCAN 0

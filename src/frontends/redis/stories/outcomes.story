@@ -8,7 +8,7 @@ MSET a 1 b 2
 DEL a
     -UNKNOWN outcome unknown: 1 of the required 2 replicas acknowledged the write within 2000 ms; it may still take effect.
 
-# What was certainly applied nowhere says so in another way.
+# A write that was certainly not applied gets a different error.
 
 writes refused
 SET a b
@@ -39,7 +39,7 @@ GET a
     $1
     b
 
-# WAIT tells on how many replicas beside the first the writes so far were durable.
+# WAIT reports on how many replicas, besides the first, the writes so far were durable.
 
 WAIT 1 0
     :0

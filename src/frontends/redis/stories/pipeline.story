@@ -1,4 +1,4 @@
-# requests may be sent without waiting, and their replies come in their order
+# requests may be pipelined, and their replies keep their order
 
 > SET a 1 | GET a | SET a 2 | GET a | DEL a | GET a
     +OK
@@ -99,7 +99,7 @@ raw "*1\r\n$4\r\nPING\r\nPING\r\n\r\n*0\r\n*1\r\n$4\r\nPING\r\n"
     +PONG
     (closed)
 
-# What is before the end of the stream is answered; half a request is not one.
+# Complete requests before the end of the stream are answered; a truncated request is not.
 
 raw "PING\r\n*2\r\n$3\r\nGET\r\n"
     +PONG

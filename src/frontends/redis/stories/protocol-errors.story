@@ -1,4 +1,4 @@
-# what is no request is answered once, after everything before it, and the connection is closed
+# a protocol error is reported once, after all earlier replies, and the connection is closed
 
 raw "*1\r\n$4\r\nPING\r\n*1\r\nPING\r\n*1\r\n$4\r\nPING\r\n"
     +PONG
@@ -20,7 +20,7 @@ raw "SET \"a\r\n"
     -ERR Protocol error: unbalanced quotes in request
     (closed)
 
-# Web pages can make browsers send requests to local ports; the second line of one gives it away.
+# Web pages can make browsers send HTTP requests to local ports. The Host header gives such a request away.
 
 raw "PING\r\nHost: evil\r\nPING\r\n"
     (closed)

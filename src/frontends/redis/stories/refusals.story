@@ -1,4 +1,4 @@
-# what a leaderless store cannot do honestly is refused, with what to do instead
+# commands that a leaderless store cannot support are refused, with an alternative
 
 FLUSHALL
     -ERR FLUSHALL is switched off, since it deletes all keys of the cluster. To allow it, set "redisFlush": true in nodes.json and restart the nodes
@@ -7,7 +7,7 @@ CONFIG SET save ""
 CONFIG SET save "900 1"
     -ERR CONFIG SET can't change 'save'; other settings are in the nodes file, and are read when a node starts
 
-# Names that Redis does not have either, and wrong numbers of words.
+# Commands that Redis does not have either, and wrong numbers of arguments.
 
 FLY "to the\r\nmoon" now
     -ERR unknown command 'FLY', with args beginning with: 'to the  moon' 'now' 
@@ -26,7 +26,7 @@ CLIENT KILL all
 CLIENT SETINFO LIB-COLOUR red
     -ERR Unrecognized option 'lib-colour'
 
-# Mistyped calls are answered in the words of Redis 7, with the client's own bytes.
+# Mistyped calls get the error messages of Redis 7, which quote the client's bytes.
 
 "g\xe9t\x01" "\xc3\xa4" b
     -ERR unknown command 'gét\u0001', with args beginning with: 'Ã¤' 'b' 
@@ -155,7 +155,7 @@ COMMAND INFO mget fly
     *0
     $-1
 
-# A wrong argument counts before the type of the key.
+# An invalid argument is reported before a wrong type of the key.
 
 HSET cart apples 1
     :1
@@ -168,4 +168,4 @@ GETBIT cart -1
 INCRBY cart 1
     -WRONGTYPE Operation against a key holding the wrong kind of value
 DIGEST cart
-    -ERR DIGEST is not supported. Send GET and look at the value in the client
+    -ERR DIGEST is not supported. Use GET, and compute the digest in the client

@@ -108,8 +108,8 @@ COMMAND DOCS get
     %4
     $7
     summary
-    $34
-    The value of a key, by R replicas.
+    $49
+    Returns the value of a key, read from R replicas.
     $5
     since
     $5
@@ -206,7 +206,7 @@ HELLO 3 AUTH somebody else
 GET nothing
     $-1
 
-# There are no passwords; these are the answers of a Redis without any.
+# No passwords are configured, so these are the replies of a Redis without passwords.
 
 AUTH secret
     -ERR AUTH <password> called without any password configured for the default user. Are you sure your configuration is correct?

@@ -1,4 +1,4 @@
-# scripts run on the values of keys, and all they do is one change
+# scripts run on the values of keys, as one atomic update
 
 EVAL "return redis.call('SET', KEYS[1], ARGV[1], 'PX', 5000)" 1 lock mine
     +OK
@@ -27,7 +27,7 @@ EVAL "return {KEYS[1], #KEYS, ARGV[1], ARGV[2], #ARGV}" 1 key "a\x00b" "\xff"
     ÿ
     :2
 
-# What a script returns becomes a reply. Numbers lose their fraction, and the first nil ends an array.
+# The return value of a script becomes the reply. Numbers lose their fraction, and the first nil ends an array.
 
 EVAL "return {1, -3.99, 'a', {2, {}}, false, true, nil, 9}" 0
     *6
@@ -100,7 +100,7 @@ EVAL "redis.call('SET', KEYS[1], 1700000000000) redis.call('APPEND', KEYS[1], 0.
     $16
     17000000000000.5
 
-# Errors of commands end the script, which keeps what it did before, as in Redis. A script can catch them.
+# An error of a command stops the script, which keeps its earlier changes, as in Redis. A script can catch the error.
 
 EVAL "redis.call('SET', KEYS[1], 'kept') return redis.call('INCR', KEYS[1])" 1 half
     -ERR value is not an integer or out of range script: 8a58da723ef32cdee2051156cc287e56d5053340, on @user_script:1.
@@ -129,7 +129,7 @@ EVAL "return redis.call('GET', {})" 1 half
 EVAL "return 1 +" 0
     -ERR Error compiling script (new function): user_script:1: unexpected symbol near '<eof>'
 
-# A script can have any keys.
+# A script can use any keys.
 
 EVAL "return 1" 2 a b
     :1
@@ -154,7 +154,7 @@ EVAL "return 1" -1
 EVAL "return 1" one
     -ERR value is not an integer or out of range
 
-# A script that only reads asks no owner to agree, and cannot write.
+# A read-only script needs no consensus, and cannot write.
 
 EVAL_RO "return redis.call('GET', KEYS[1])" 1 half
     $4
@@ -162,7 +162,7 @@ EVAL_RO "return redis.call('GET', KEYS[1])" 1 half
 EVAL_RO "return redis.call('DEL', KEYS[1])" 1 half
     -ERR Write commands are not allowed from read-only scripts. script: b0d697da25b13e49157b2c214a4033546aba2104, on @user_script:1.
 
-# Time stands still while a script runs.
+# The clock does not advance while a script runs.
 
 EVAL "return {redis.call('TIME'), os.clock()}" 0
     *2
@@ -199,9 +199,9 @@ SCRIPT KILL
 SCRIPT FLUSH NOW
     -ERR syntax error
 SCRIPT DEBUG YES
-    -ERR SCRIPT DEBUG is not supported: scripts of this store run in one piece
+    -ERR SCRIPT DEBUG is not supported: scripts cannot be run step by step
 
-# Lua is version 5.1, as in Redis, without what reaches beyond a script.
+# Lua is version 5.1, as in Redis, and is sandboxed.
 
 EVAL "return {tostring(3.0), 10 / 4 .. '', 7 % 4, table.getn({1, 2}), unpack({'a', 'b'})}" 0
     *6
@@ -286,9 +286,9 @@ EVAL "return {redis.call('PING'), redis.call('ECHO', 'a'), redis.call('SELECT', 
     a
     +OK
 EVAL "return redis.call('SELECT', 1)" 0
-    -ERR SELECT is not possible in transactions and scripts; send it before script: c298c8c5f4c35a48c3dd3ec8e54beb3b2b7c5523, on @user_script:1.
+    -ERR SELECT is not possible in transactions and scripts; select the database first script: c298c8c5f4c35a48c3dd3ec8e54beb3b2b7c5523, on @user_script:1.
 
-# A first line can say what a script is.
+# A shebang line can declare the flags of a script.
 
 EVAL "#!lua flags=no-writes\nreturn redis.call('GET', KEYS[1])" 1 half
     $4
@@ -318,7 +318,7 @@ EVAL "#!lua" 0
 SCRIPT LOAD "#!lua flags=fast\nreturn 5"
     -ERR Unexpected flag in script shebang: fast
 
-# cjson, cmsgpack and bit are there.
+# cjson, cmsgpack and bit are available.
 
 EVAL "return cjson.encode({1, 2.5, 'a/\"b\\n\xc3\xa9', {x = cjson.null}, {}, true})" 0
     $39

@@ -1,4 +1,4 @@
-# keys that keep siblings have one value, or say how to merge them
+# a read of a key with siblings returns one value, or an error that says how to merge them
 
 SET cart/1 milk
     +OK
@@ -15,7 +15,7 @@ GET cart/1
     :4
     :-1
 
-# A second write has seen nothing, so it stays beside the first.
+# A second write has no causal context, so it becomes a sibling of the first.
 
 SETEX cart/1 60 bread
     +OK
@@ -35,7 +35,7 @@ SCAN 0 TYPE string
     $6
     cart/1
 
-# DEL deletes all that there is.
+# DEL deletes all siblings.
 
 > DEL cart/1 other | GET cart/1 | DEL cart/1
     :1
@@ -53,7 +53,7 @@ SCAN 0 TYPE string
     :3
     :0
 
-# What decides on a value has none to decide on.
+# Commands that depend on the value are refused.
 
 > INCR cart/1 | SETNX cart/1 a | SET cart/1 a XX | HSET cart/1 a 1 | APPEND cart/1 a | EXPIRE cart/1 9 | GETDEL cart/1
     -ERR this key keeps siblings
@@ -66,13 +66,13 @@ SCAN 0 TYPE string
 EVAL "return redis.call('SET', KEYS[1], 1)" 1 cart/1
     -ERR this key keeps siblings
 > WATCH cart/1 | MULTI | SET cart/1 a | EXEC | GET cart/1
-    -ERR this key keeps siblings, so it has no one value to watch
+    -ERR this key keeps siblings, so it cannot be watched
     +OK
     +QUEUED
-    -ERR this key keeps siblings, so it has no one value to watch
+    -ERR this key keeps siblings, so it cannot be watched
     $-1
 
-# Reads and plain writes run in a transaction, each by itself.
+# Reads and plain writes are allowed in a transaction, but run one by one.
 
 > MULTI | SET cart/1 a | GET cart/1 | INCR cart/1 | DEL cart/1 | GET cart/1 | EXEC
     +OK
@@ -99,7 +99,7 @@ EVAL "return redis.call('SET', KEYS[1], 1)" 1 cart/1
     $1
     a
 
-# Under profile/ a write replaces what is there, and a read gets the newest.
+# Under profile/ a write replaces the existing siblings, and a read returns the newest.
 
 > SET profile/1 one | SET profile/1 two | SET profile/1 three EX 60 | GET profile/1 | TTL profile/1 | MGET profile/1 | DEL profile/1 | GET profile/1
     +OK

@@ -1,4 +1,4 @@
-# a stream keeps entries in the order of their ids, and groups share them out among their consumers
+# a stream keeps entries in the order of their ids, and consumer groups distribute them among consumers
 
 XADD door * state open
     $15

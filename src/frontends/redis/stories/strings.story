@@ -1,4 +1,4 @@
-# a value is read and changed in one step
+# a string is read and updated atomically
 
 SETNX lock me
     :1
@@ -48,7 +48,7 @@ DELEX lock
 DELEX fresh
     :1
 
-# Whole numbers have 64 bits. A change keeps the expiry.
+# Integers have 64 bits. An update keeps the expiry.
 
 SET n 10 EX 100
     +OK
@@ -235,7 +235,7 @@ OBJECT COLOUR a
 MEMORY DOCTOR
     -ERR unknown subcommand 'DOCTOR'. Try MEMORY HELP.
 
-# What a key is.
+# The type and encoding of a key.
 
 SET a 1
     +OK

@@ -1,4 +1,4 @@
-# whoever takes from several keys gets something of the first that has any, and waits for so long if it asked for that
+# a pop from several keys uses the first non-empty key, and a blocking pop waits until its timeout
 
 BLPOP a 0.01
     *-1

@@ -1,4 +1,4 @@
-# a transaction is one step
+# a transaction is atomic
 
 MULTI
     +OK
@@ -102,7 +102,7 @@ EXEC
     $1
     2
 
-# It may decide on the values of several keys.
+# A transaction may depend on the values of several keys.
 
 > MULTI | INCR c | INCR d | EXEC | GET c
     +OK
@@ -208,7 +208,7 @@ SET c 7
     $1
     6
 
-# A mistake in a command breaks its transaction, one that shows later does not.
+# An error while a command is queued aborts the transaction; an error while it runs does not.
 
 > MULTI | SET c | SET c 1 | EXEC | GET c
     +OK
@@ -258,7 +258,7 @@ GET c
     $1
     5
 
-# What became of a transaction may be unknown, like that of a write.
+# The outcome of a transaction may be unknown, like that of a write.
 
 writes unknown
 > MULTI | INCR c | GET c | EXEC

@@ -14,7 +14,7 @@ TYPE fruit
 TYPE nothing
     +none
 
-# Bytes are bytes, and an empty value is a value.
+# Values are binary-safe, and may be empty.
 
 SET "\x00\xff\r\n" ""
     +OK
@@ -30,7 +30,7 @@ GET blob
     a
     b
 
-# DEL answers how many of the keys there were; one that is named twice is deleted once.
+# DEL returns how many of the keys existed. A key that is named twice is deleted once.
 
 DEL fruit nothing fruit
     :1

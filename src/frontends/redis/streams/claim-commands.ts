@@ -1,4 +1,4 @@
-/** Commands about entries that a consumer got and has not acknowledged: `XACK`, `XPENDING`, `XCLAIM` and `XAUTOCLAIM`. */
+/** Commands on pending entries, which a consumer has read but not acknowledged: `XACK`, `XPENDING`, `XCLAIM` and `XAUTOCLAIM`. */
 
 import type { ConsumerGroup, Delivery, PendingEntry } from '../../values/streams/consumer-group.ts';
 import { greatestId, idAfter, idIn, leastId, type StreamId } from '../../values/streams/stream-id.ts';
@@ -16,9 +16,9 @@ import { entryReply, idReply } from './entry-replies.ts';
 import { idOfWord, idsBetween, startOf } from './id-words.ts';
 import { integerIn } from '../../values/whole-number.ts';
 
-/** Pending entries that are looked at together. */
+/** The batch size for reading pending entries. */
 const lookedAtOnce = 1_024;
-/** `XAUTOCLAIM` looks at so many entries for each that it may claim, as in Redis. */
+/** `XAUTOCLAIM` examines this many entries for each entry that it may claim, as in Redis. */
 const looksPerClaim = 10;
 const claimedByDefault = 100;
 
@@ -26,7 +26,7 @@ export const claimCommands: readonly Command[] = [
   defineCommand(
     'xack key group id [id ...]',
     'stream write fast 5.0.0',
-    'Acknowledges pending entries, and answers how many.',
+    'Acknowledges pending entries. Returns the number acknowledged.',
     {
       event: '',
       onKey: (cell, words) => {
@@ -43,24 +43,24 @@ export const claimCommands: readonly Command[] = [
   defineCommand(
     'xpending key group [[IDLE min-idle-time] start end count [consumer]]',
     'stream readonly 5.0.0 nondeterministic_output',
-    'How many entries a group has pending; with a range, which ones, with whom, since when, and how often they were given.',
+    'Summarizes the pending entries of a consumer group. With a range, lists each with its consumer, idle time and delivery count.',
     tellPending,
   ),
   defineCommand(
     'xclaim key group consumer min-idle-time id [id ...] [IDLE ms] [TIME unix-time-milliseconds] [RETRYCOUNT count] [FORCE] [JUSTID] [LASTID lastid]',
     'stream write fast 5.0.0 nondeterministic_output',
-    'Gives pending entries to another consumer, if nobody has touched them for some milliseconds.',
+    'Transfers pending entries to another consumer, if they have been idle for the given time.',
     { event: '', onKey: claim },
   ),
   defineCommand(
     'xautoclaim key group consumer min-idle-time start [COUNT count] [JUSTID]',
     'stream write fast 6.2.0 nondeterministic_output',
-    'The same for the next pending entries from an id on; answers where to go on.',
+    'Like XCLAIM, for the next pending entries from a start id. Also returns the next cursor.',
     { event: '', onKey: claimNext },
   ),
 ];
 
-/** A group of the stream that a key has; undefined if there is none. */
+/** A consumer group of the key's stream; undefined if the stream or the group is missing. */
 export function groupIn(cell: KeyCell, name: Buffer | undefined): GroupOnKey | undefined {
   const stream = cell.as('stream');
   const group = stream?.group(textOf(name));
@@ -121,7 +121,7 @@ function summaryOf(group: ConsumerGroup): Reply {
 }
 
 interface ClaimOptions {
-  /** Wall milliseconds from which the entry is idle. */
+  /** The wall-clock time from which the entry counts as idle, in milliseconds. */
   readonly deliveredMs: number;
   readonly deliveries: number | undefined;
   readonly isForced: boolean;
@@ -164,7 +164,7 @@ function claim(cell: KeyCell, words: Words): Reply {
   return arrayReply(claimed);
 }
 
-/** Entries as a claim answers them, as far as one reply has room. */
+/** The entries for the reply to a claim, as many as fit into one reply. */
 function claimedOf(
   stream: Stream,
   ids: readonly StreamId[],
@@ -203,13 +203,13 @@ function claimOptionsOf(words: Words, nowMs: number): ClaimOptions {
       );
     }
   }
-  // Clients may reckon by a clock that is ahead.
+  // A client may compute the time from a clock that is ahead.
   if (deliveredMs < 0 || deliveredMs > nowMs) deliveredMs = nowMs;
   if (deliveries !== undefined && deliveries < 0) deliveries = undefined;
   return { deliveredMs, deliveries, isForced, onlyIds, lastId };
 }
 
-/** Gives entries to one consumer, which begins to exist with the first of them. */
+/** Assigns entries to one consumer, which is created with the first entry. */
 class Claimer {
   hasChanged = false;
   readonly #on: GroupOnKey;
@@ -235,7 +235,7 @@ class Claimer {
     this.hasChanged = true;
   }
 
-  /** Ends the wait for an entry that is gone. */
+  /** Removes a deleted entry from the pending list. */
   drop(id: StreamId): void {
     this.#on.group.acknowledge(id);
     this.hasChanged = true;
@@ -286,7 +286,7 @@ function claimNext(cell: KeyCell, words: Words): Reply {
   ]);
 }
 
-/** Pending entries from an id on, which may be dropped meanwhile. */
+/** Iterates over the pending entries from an id on. The caller may drop entries during the iteration. */
 function* pendingFrom(
   { stream, group }: GroupOnKey,
   start: StreamId,
@@ -304,7 +304,7 @@ function* pendingFrom(
   }
 }
 
-/** The greatest `COUNT` that Redis takes. */
+/** The maximum `COUNT` that Redis accepts. */
 const countMax = (2n ** 63n - 1n) / 16n;
 
 function numberOf(word: Buffer | undefined, message: string): number {

@@ -1,4 +1,4 @@
-/** How entries of a stream get to the consumers of a group. */
+/** Delivers the entries of a stream to the consumers of a consumer group. */
 
 import type { BinaryText } from '../../values/text-codec.ts';
 import type {
@@ -13,24 +13,24 @@ import type { Stream, StreamEntry } from '../../values/streams/stream.ts';
 import type { KeyCell } from '../key-cell.ts';
 import type { ReadRoom } from './reading-words.ts';
 
-/** A group of the stream in a cell. */
+/** A consumer group, with its stream and the stream's cell. */
 export interface GroupOnKey {
   readonly cell: KeyCell;
   readonly stream: Stream;
   readonly group: ConsumerGroup;
 }
 
-/** The entries that a consumer got, and the group as it was before. */
+/** The entries delivered to a consumer, and the group's position before the delivery. */
 export interface NewDeliveries {
   readonly entries: readonly StreamEntry[];
   readonly consumer: Consumer;
   readonly before: GroupPosition;
 }
 
-/** An entry that is gone has no fields. */
+/** A deleted entry has no fields. */
 export type Delivered = Pick<StreamEntry, 'id'> & Partial<StreamEntry>;
 
-/** Finds a consumer or makes one, and notes the time of its request. */
+/** Finds or creates a consumer, and records the time of its request. */
 export function seeConsumer({ cell, group }: GroupOnKey, name: BinaryText): Consumer {
   if (group.consumer(name) === undefined) cell.events.push('xgroup-createconsumer');
   return group.see(name, cell.nowMs);
@@ -41,10 +41,7 @@ export function hasNews(stream: Stream, { position }: ConsumerGroup): boolean {
   return stream.topId > position.lastId;
 }
 
-/**
- * Gives the next entries to a consumer. They are pending until it acknowledges them, unless it asks for
- * `NOACK`.
- */
+/** Delivers the next entries to a consumer. They are pending until it acknowledges them, unless it uses `NOACK`. */
 export function deliverNew(
   on: GroupOnKey,
   name: BinaryText,
@@ -70,8 +67,8 @@ export function deliverNew(
 }
 
 /**
- * Takes new deliveries back, for a consumer that has gone before it got them. If other consumers have read on
- * meanwhile, the entries stay pending.
+ * Undoes a delivery to a consumer that disconnected before it received the entries. If other consumers have read further in the meantime,
+ * the entries stay pending.
  */
 export function takeBack(
   { cell, stream, group }: GroupOnKey,
@@ -86,7 +83,7 @@ export function takeBack(
   cell.put(stream);
 }
 
-/** Gives a consumer its unacknowledged entries behind an id once more. */
+/** Delivers a consumer's unacknowledged entries after an id again. */
 export function deliverAgain(
   on: GroupOnKey,
   name: BinaryText,
@@ -108,7 +105,7 @@ export function deliverAgain(
   return entries;
 }
 
-/** The entries with these ids: the first, and the next as long as all fit into so many bytes. */
+/** The entries with these ids, as many as fit into `bytesMax`, but at least one. */
 export function entriesOf(stream: Stream, ids: readonly StreamId[], bytesMax: number): Delivered[] {
   return stream.getEach(ids, bytesMax).map((entry, index) => entry ?? { id: ids[index] ?? leastId });
 }

@@ -9,7 +9,7 @@ export function idReply(id: StreamId): Reply {
   return textReply(textOfId(id));
 }
 
-/** An entry; one that is gone has null in the place of its fields. */
+/** The reply for an entry. A deleted entry has null in place of its fields. */
 export function entryReply({
   id,
   fields,

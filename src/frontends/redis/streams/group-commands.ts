@@ -1,4 +1,4 @@
-/** `XGROUP`, which makes and changes groups, and `XINFO`, which shows them. */
+/** `XGROUP`, which manages consumer groups, and `XINFO`, which describes streams and their consumer groups. */
 
 import type { BinaryText } from '../../values/text-codec.ts';
 import type { ConsumerGroup, GroupPosition } from '../../values/streams/consumer-group.ts';
@@ -29,7 +29,7 @@ export const groupCommands: readonly Command[] = [
     'xgroup CREATE key group <id | $> [MKSTREAM] [ENTRIESREAD entries-read] | SETID key group <id | $> [ENTRIESREAD entries-read] | ' +
       'DESTROY key group | CREATECONSUMER key group consumer | DELCONSUMER key group consumer',
     'stream write 5.0.0',
-    'Makes, moves and deletes the groups of a stream, and their consumers.',
+    'Manages the consumer groups of a stream, and their consumers.',
     Object.fromEntries(
       'create setid destroy createconsumer delconsumer'.split(' ').map((name) => [name, changeGroups]),
     ),
@@ -37,7 +37,7 @@ export const groupCommands: readonly Command[] = [
   defineSubcommandsOnKey(
     'xinfo STREAM key [FULL [COUNT count]] | GROUPS key | CONSUMERS key group',
     'stream readonly 5.0.0',
-    'A stream, its groups, and the consumers of one.',
+    'Describes a stream, its consumer groups, or the consumers of a group.',
     { stream: tellOf, groups: tellOf, consumers: tellOf },
   ),
 ];
@@ -137,7 +137,7 @@ function tellOf(cell: KeyCell, words: Words): Reply {
       name: elementReply(name),
       pending: integerReply(group.pendingCount(number)),
       idle: integerReply(Math.max(0, cell.nowMs - seenMs)),
-      // Only requests that get or claim entries are recorded, so the two times of Redis 7.2 are one.
+      // Only requests that read or claim entries are recorded, so `idle` and `inactive` of Redis 7.2 are equal.
       inactive: integerReply(Math.max(0, cell.nowMs - seenMs)),
     }),
   );
@@ -163,7 +163,7 @@ function tellOfStream(stream: Stream, words: Words): Reply {
   const pages = stream.trees.reduce((sum, tree) => sum + 1 + tree.pages, 0);
   const about = {
     length: integerReply(stream.size),
-    // This store has other pages; tools show the numbers.
+    // Tools display these fields. This store has no radix tree, so it reports the number of its pages.
     'radix-tree-keys': integerReply(pages),
     'radix-tree-nodes': integerReply(pages),
     'last-generated-id': idReply(lastId),
@@ -211,7 +211,7 @@ function fullReply(stream: Stream, about: Readonly<Record<string, Reply>>, count
   return mapReply({ ...about, entries, groups });
 }
 
-/** The first pending entries of a group, or of one consumer, whose name then needs no mention. */
+/** The first pending entries of a consumer group, or of one consumer. In the latter case the consumer's name is omitted. */
 function pendingReply(group: ConsumerGroup, count: number, consumer?: number): Reply {
   const { start, end } = group.pendingBetween(leastId, undefined, consumer);
   const pending = group.pending({ start, end: Math.min(end, start + count) });

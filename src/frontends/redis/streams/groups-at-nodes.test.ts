@@ -1,4 +1,4 @@
-/** A group of consumers at the nodes of a simulated cluster, under faults. */
+/** A consumer group on a simulated cluster, under faults. */
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -27,10 +27,10 @@ const idleMs = 4_000;
 
 type Entries = readonly (readonly [id: string, fields: readonly string[] | null])[];
 
-/** The answers that clients got. */
+/** The replies that clients got. */
 interface Told {
   readonly added: Set<string>;
-  /** When an acknowledgement was answered, by the id. */
+  /** When each entry's `XACK` was answered, by id. */
   readonly done: Map<string, number>;
 }
 
@@ -118,7 +118,7 @@ async function workUnderFaults(world: World): Promise<void> {
 
 const seed = 1;
 
-test('every entry is worked on, and none is given out again once it was acknowledged', async () => {
+test('every entry is processed, and none is delivered again after it was acknowledged', async () => {
   try {
     await inMacrotask(() => runWorld({ seed }, workUnderFaults));
   } catch (error) {

@@ -1,23 +1,23 @@
-/** Ids among the words of a command, with the errors of Redis. */
+/** Parses stream ids in command arguments, with the error messages of Redis. */
 
 import { greatestId, idAfter, idIn, leastId, type StreamId } from '../../values/streams/stream-id.ts';
 import { CommandError } from '../reply.ts';
 
-/** An id that stands for one entry. */
+/** The id of a single entry. */
 export function idOfWord(word: Buffer | undefined): StreamId {
   const id = word && idIn(word.toString('latin1'));
   if (id === undefined) throw invalidId();
   return id;
 }
 
-/** An id, or `-` and `+` for the ends of all. */
+/** An id, or `-` and `+` for the minimum and maximum id. */
 export function idOrEndOf(word: Buffer | undefined): StreamId {
   const { id, isOpen } = endOfInterval(word, 'least');
   if (isOpen) throw invalidId();
   return id;
 }
 
-/** The first and last id of an interval; `(` before an id leaves that one out. */
+/** The first and last id of an interval. A leading `(` makes a bound exclusive. */
 export function idsBetween(
   first: Buffer | undefined,
   last: Buffer | undefined,

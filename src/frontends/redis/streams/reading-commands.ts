@@ -1,4 +1,4 @@
-/** `XREAD` and `XREADGROUP`, which read from one or more streams, and may wait until one has something new. */
+/** `XREAD` and `XREADGROUP`, which read from one or more streams, and may block until a stream has new entries. */
 
 import { greatestId, idAfter, leastId, type StreamId } from '../../values/streams/stream-id.ts';
 import { textOf } from '../collections/elements.ts';
@@ -18,19 +18,19 @@ export const readingCommands: readonly Command[] = [
   defineCommand(
     'xread [COUNT count] [BLOCK milliseconds] STREAMS key [key ...] id [id ...]',
     'stream readonly 5.0.0 blocking',
-    'The entries of each stream behind an id, behind all that are there now for `$`, or the last one for `+`. With BLOCK it waits for some.',
+    'Returns the entries of each stream after an id: only new entries for `$`, the last entry for `+`. With BLOCK, waits for entries.',
     { arity: -4, keys: streamKeys, wants: read },
   ),
   defineCommand(
     'xreadgroup GROUP group consumer [COUNT count] [BLOCK milliseconds] [NOACK] STREAMS key [key ...] id [id ...]',
     'stream write 5.0.0 blocking',
-    'For `>` the next entries of each stream, which no other consumer of the group gets. They are pending until XACK. ' +
-      'For an id those behind it that this consumer has pending.',
+    'With `>`, delivers entries that no consumer of the group has read; they stay pending until XACK. ' +
+      'With an id, returns the pending entries of this consumer after that id.',
     { arity: -7, keys: streamKeys, wants: readForGroup },
   ),
 ];
 
-/** The part of an answer that tells of one stream. */
+/** The part of a reply for one stream. */
 function streamReply({ name }: KeyCell, entries: readonly Parameters<typeof entryReply>[0][]): Reply {
   const key = { kind: 'bulk', value: Buffer.from(name) } as const;
   return { kind: 'nested-map', entries: [[key, arrayReply(entries.map(entryReply))]] };
@@ -45,7 +45,7 @@ function join(replies: readonly Reply[]): Reply {
 
 function read(words: Words): Want {
   const { keys, ids, count, bytesMax, timeoutMs } = readingOf(words);
-  /** The start that is found at the first look stays. */
+  /** The start id is resolved at the first read, and then stays fixed. */
   const starts: (StreamId | undefined)[] = [];
   const take: Want['take'] = (cell, at) => {
     const first = idAfter((starts[at] ??= orEndWait(() => startOn(cell, ids[at]))));
@@ -62,7 +62,7 @@ function read(words: Words): Want {
   return { keys, take, join, alike, isReading: true, timeoutMs };
 }
 
-/** The id behind which a reader without a group begins. */
+/** The id after which `XREAD` starts. */
 function startOn(cell: KeyCell, word: Buffer | undefined): StreamId {
   const stream = cell.as('stream');
   const text = word?.toString('latin1');
@@ -84,14 +84,14 @@ function readForGroup(words: Words): Want {
     const on = look === 'first' ? orEndWait(() => groupOn(cell, group)) : groupAfterWait(cell, group);
     const after = afterOf(ids[at]);
     if (after === greatestId && !hasNews(on.stream, on.group)) return undefined;
-    // Delivering takes long, and a trial only asks whether there is something.
+    // Delivering is expensive, and a dry run only needs to know whether there are entries.
     return cell.step.isTrial === true ? { reply: okReply } : deliver(cell, { ...on, after }, asked);
   };
   const check: Want['check'] = (cell, at) => {
     groupOn(cell, group);
     afterOf(ids[at]);
   };
-  // Pending entries are answered at once, even if there are none.
+  // A read of pending entries never blocks, even if there are none.
   const timeoutMs = ids.every((id) => textOf(id) === '>') ? asked.timeoutMs : undefined;
   return { keys, take, check, join, alike: () => `xreadgroup ${textOf(group)}`, timeoutMs };
 }
@@ -110,7 +110,7 @@ function groupAfterWait(cell: KeyCell, group: Buffer): GroupOnKey {
   return on;
 }
 
-/** The id behind which a consumer reads. `greatestId` stands for `>`, the entries that no consumer has got yet. */
+/** The id after which a consumer reads. `greatestId` stands for `>`: the entries that no consumer has read yet. */
 function afterOf(word: Buffer | undefined): StreamId {
   const text = textOf(word);
   if (text === '$' || text === '+') {

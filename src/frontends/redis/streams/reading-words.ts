@@ -1,4 +1,4 @@
-/** The words of `XREAD` and `XREADGROUP`. */
+/** Parses the arguments of `XREAD` and `XREADGROUP`. */
 
 import { clientLimits } from '../../client-limits.ts';
 import type { CommandKeys } from '../command.ts';
@@ -9,7 +9,7 @@ import { integerIn } from '../../values/whole-number.ts';
 
 const { streamEntriesAtOnce, streamEntriesMax, streamReadBytesMax } = clientLimits;
 
-/** The most that a reader gets of one stream; one entry in any case. */
+/** The limits on a read from one stream. At least one entry is always allowed. */
 export interface ReadRoom {
   readonly count: number;
   readonly bytesMax: number;
@@ -17,9 +17,9 @@ export interface ReadRoom {
 
 export interface Reading extends ReadRoom {
   readonly keys: Words;
-  /** For each stream the id behind which it is read, as it was sent. */
+  /** For each stream, the unparsed id after which it is read. */
   readonly ids: Words;
-  /** Undefined for a call that does not wait; 0 for ever. */
+  /** Undefined for a call that does not block; 0 means forever. */
   readonly timeoutMs: number | undefined;
 }
 
@@ -30,7 +30,7 @@ export interface GroupReading extends Reading {
   readonly isPending: boolean;
 }
 
-/** The keys stand behind `STREAMS`, and as many ids behind them. */
+/** The keys follow `STREAMS`, and are followed by the same number of ids. */
 export const streamKeys: CommandKeys = {
   first: 0,
   last: 0,
@@ -41,7 +41,9 @@ export const streamKeys: CommandKeys = {
   },
 };
 
-/** The position of `STREAMS`, which may also be the name of a group; the last position if it is missing. */
+/**
+ * The position of the keyword `STREAMS`; the last position if it is missing. Option values are skipped, since a group may have that name.
+ */
 function streamsAt(words: Words): number {
   for (let index = 1; index < words.length; index++) {
     const option = optionOf(words[index]);

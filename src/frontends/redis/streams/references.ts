@@ -1,6 +1,6 @@
 /**
- * What a deletion does with entries that consumer groups still refer to (Redis 8.2). `KEEPREF` leaves them pending, `DELREF`
- * removes them from all groups, and `ACKED` deletes only entries that every group has read and acknowledged.
+ * How a deletion treats entries that consumer groups still refer to (Redis 8.2). `KEEPREF` leaves them pending, `DELREF` removes them from
+ * all groups, and `ACKED` deletes only entries that every group has read and acknowledged.
  */
 
 import type { StreamId } from '../../values/streams/stream-id.ts';
@@ -12,14 +12,14 @@ export function isReferencePolicy(option: string): option is ReferencePolicy {
   return option === 'keepref' || option === 'delref' || option === 'acked';
 }
 
-/** The ids among these that every group has read and acknowledged. */
+/** Filters `ids` to the entries that every consumer group has read and acknowledged. */
 export function unreferenced({ groups }: Stream, ids: readonly StreamId[]): readonly StreamId[] {
   const read = ids.filter((id) => groups.every(({ position }) => id <= position.lastId));
   for (const group of groups) group.preparePending(read);
   return read.filter((id) => groups.every((group) => group.deliveryOf(id) === undefined));
 }
 
-/** Removes entries from the pending entries of all groups. Returns whether there were any. */
+/** Removes entries from the pending lists of all consumer groups. Returns whether any entry was pending. */
 export function removeReferences({ groups }: Stream, ids: readonly StreamId[]): boolean {
   for (const group of groups) group.preparePending(ids);
   return groups.flatMap((group) => ids.filter((id) => group.acknowledge(id))).length > 0;

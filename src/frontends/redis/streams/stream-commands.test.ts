@@ -10,7 +10,7 @@ import {
 } from '../../../../test/support/redis/stream-calls.ts';
 import { seededRandom } from '../seeded-random.ts';
 
-test('a long stream answers as a short one', () => {
+test('a large stream gives the same replies as a small one', () => {
   const random = seededRandom(1);
   for (let batch = 0; batch < 10; batch++) {
     const [short, long] = [Number.MAX_VALUE, 0].map((bytes) => new CommandKeys(commandsOnStreams, bytes));
@@ -34,8 +34,8 @@ test('no stream is written while a member could not read it', () => {
   ]);
 });
 
-test('with ~ entries are trimmed by the hundred, as Redis does, and long ones by the few', () => {
-  // A long stream has its entries on pages; those of these tests are short.
+test('with ~ entries are trimmed in units of 100, as in Redis, and large entries in smaller units', () => {
+  // A large stream stores its entries on pages, which are small in these tests.
   const keys = new CommandKeys(commandsOnStreams, 1 << 20);
   for (let ms = 1; ms <= 250; ms++) keys.play([[`XADD k MAXLEN ~ 150 ${ms}-0 a b`, `${ms}-0`]]);
   keys.play([
@@ -54,7 +54,7 @@ test('with ~ entries are trimmed by the hundred, as Redis does, and long ones by
   assert.ok(removed > 10 && removed <= 20, `${removed} removed`);
 });
 
-test('a reader gets no more at once than it may queue, and the rest when it asks again', () => {
+test('a read is limited to the client output limit, and the next read returns the rest', () => {
   const keys = new CommandKeys(commandsOnStreams, 0);
   const idsOf = (request: string): unknown => {
     const reply = valueOfReply(keys.run(wordsOf(request))) as [string, [string, unknown][]][];

@@ -1,4 +1,4 @@
-/** Commands on the entries of streams. Commands on their groups are in group-commands.ts. */
+/** Commands on the entries of streams. Commands on consumer groups are in group-commands.ts. */
 
 import {
   idAfter,
@@ -27,28 +27,28 @@ export const streamCommands: readonly Command[] = [
   defineCommand(
     'xadd key [NOMKSTREAM] [KEEPREF | DELREF | ACKED] [<MAXLEN | MINID> [= | ~] threshold [LIMIT count]] <* | id> field value [field value ...]',
     'stream write fast 5.0.0 denyoom nondeterministic_output',
-    'Adds an entry to a stream; answers its id, which is later than all before.',
+    'Appends an entry to a stream. Returns its id, which is greater than all earlier ids.',
     add,
   ),
-  defineCommand('xlen key', 'stream readonly fast 5.0.0', 'How many entries there are.', (cell) =>
+  defineCommand('xlen key', 'stream readonly fast 5.0.0', 'Returns the number of entries.', (cell) =>
     integerReply(cell.as('stream')?.size ?? 0),
   ),
   defineCommand(
     'xrange key start end [COUNT count]',
     'stream readonly 5.0.0',
-    'The entries between two ids; `-` and `+` are the ends of the stream, and `(` before an id leaves it out.',
+    'Returns the entries between two ids. `-` and `+` are the ends of the stream, and `(` makes a bound exclusive.',
     (cell, words) => range(cell, words, 'forward'),
   ),
   defineCommand(
     'xrevrange key end start [COUNT count]',
     'stream readonly 5.0.0',
-    'The same, from the last one on.',
+    'Like XRANGE, in reverse order.',
     (cell, words) => range(cell, words, 'backward'),
   ),
   defineCommand(
     'xdel key id [id ...]',
     'stream write fast 5.0.0',
-    'Deletes entries; answers how many of them there were.',
+    'Deletes entries. Returns the number of entries deleted.',
     (cell, words) => {
       const stream = cell.as('stream');
       if (stream === undefined) return integerReply(0);
@@ -60,7 +60,7 @@ export const streamCommands: readonly Command[] = [
   defineCommand(
     'xdelex key [KEEPREF | DELREF | ACKED] IDS numids id [id ...]',
     'stream write fast 8.2.0',
-    'Deletes entries; answers for each 1, -1 if it is missing, or 2 if ACKED keeps it for a group.',
+    'Deletes entries. Returns per entry: 1 if deleted, -1 if missing, 2 if ACKED keeps it for a consumer group.',
     {
       event: 'xdel',
       onKey: (cell, words) => {
@@ -75,13 +75,13 @@ export const streamCommands: readonly Command[] = [
   defineCommand(
     'xackdel key group [KEEPREF | DELREF | ACKED] IDS numids id [id ...]',
     'stream write fast 8.2.0',
-    'Acknowledges pending entries, and deletes them as XDELEX does; -1 for one that is not pending.',
+    'Acknowledges pending entries, and deletes them like XDELEX. Returns -1 for an entry that is not pending.',
     { event: 'xdel', onKey: acknowledgeAndDelete },
   ),
   defineCommand(
     'xtrim key <MAXLEN | MINID> [= | ~] threshold [LIMIT count] [KEEPREF | DELREF | ACKED]',
     'stream write 5.0.0 nondeterministic_output',
-    'Removes the oldest entries, up to a length or an id; answers how many. With `~` it removes a hundred at once, or none.',
+    'Trims the oldest entries, to a length or an id. Returns the number removed. With `~`, removes entries only in batches.',
     (cell, words) => {
       const { trim } = trimOf(words, 'xtrim');
       const stream = cell.as('stream');
@@ -93,7 +93,7 @@ export const streamCommands: readonly Command[] = [
   defineCommand(
     'xsetid key last-id [ENTRIESADDED entries-added] [MAXDELETEDID max-deleted-id]',
     'stream write fast 5.0.0 denyoom',
-    'Sets the id after which new entries come.',
+    'Sets the last id of a stream, which the ids of new entries must exceed.',
     setId,
   ),
 ];
@@ -127,11 +127,11 @@ function add(cell: KeyCell, words: Words): Reply {
   return idReply(id);
 }
 
-/** Returns a function from the stream's last id to the id that a word asks for. */
+/** Parses the id argument of `XADD` into a function from the stream's last id to the new id. */
 function newIdOf(word: Buffer | undefined, nowMs: number): (last: StreamId) => StreamId | undefined {
   const text = word?.toString('latin1') ?? '';
   if (text === '*') return (last) => newId(last, nowMs);
-  // With `1526919030474-*` only the number is free.
+  // With `1526919030474-*`, only the sequence number is generated.
   const start = /^\+?\d+-\*$/.test(text) ? idIn(text.slice(0, -2)) : undefined;
   if (start !== undefined) {
     const ms = millisecondsOf(start);

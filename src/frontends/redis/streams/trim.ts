@@ -1,8 +1,8 @@
 /**
- * How `XADD` and `XTRIM` keep a stream short: by its length, or by the least id that stays.
+ * Trimming for `XADD` and `XTRIM`: to a maximum length, or to a minimum id.
  *
- * With `~` a trim removes many entries at once, or none. So most calls write nothing at the old end, and readers that lag
- * find as much as at a Redis server, which removes whole nodes of up to a hundred entries and 4 KiB.
+ * With `~` a trim removes many entries at once, or none. So most calls write nothing at the old end of the stream, and lagging readers find
+ * as many entries as in Redis, which removes whole nodes of up to 100 entries and 4 KiB.
  */
 
 import type { TreeRange } from '../../values/collections/edited-tree.ts';
@@ -16,7 +16,7 @@ import { isReferencePolicy, removeReferences, unreferenced, type ReferencePolicy
 
 export interface Trim {
   readonly keeps: { readonly length: number } | { readonly from: StreamId };
-  /** Entries that are removed at most; 0 for any number. */
+  /** The maximum number of entries to remove; 0 for no limit. */
   readonly limit: number;
   readonly isExact: boolean;
   readonly references: ReferencePolicy;
@@ -33,7 +33,7 @@ export interface TrimWords {
   readonly trim: Trim | undefined;
   /** Whether `NOMKSTREAM` was given. */
   readonly isForKnown: boolean;
-  /** The position of the first word that is no option. */
+  /** The position of the first word that is not an option. */
   readonly next: number;
 }
 
@@ -92,7 +92,7 @@ export function trimStream(stream: Stream, { keeps, isExact, limit, references }
     return trimAcknowledged(stream, { count: allowed, among: 'from' in keeps ? excess : size });
   const onPages = Math.floor((together.pages * size) / (stream.pages + 1));
   const unit = isExact || allowed === size ? 1 : Math.max(1, Math.min(onPages, together.entries));
-  // Nodes of a hundred are counted from the first entry that there ever was.
+  // Units of 100 are counted from the first entry that the stream ever had.
   const gone = unit === together.entries ? stream.marks.entriesAdded - size : 0;
   const count = Math.max(0, allowed - ((gone + allowed) % unit));
   if (count === 0) return 0;
@@ -116,7 +116,7 @@ function trimAcknowledged(
     for (const id of unreferenced(stream, idsIn(stream, range))) ids.push(id);
     start = range.end;
   }
-  // A trim is no deletion for `max-deleted-entry-id`.
+  // A trim must not change `max-deleted-entry-id`.
   const { maxDeletedId } = stream.marks;
   const removed = stream.remove(ids.slice(0, count));
   if (removed > 0) stream.mark({ maxDeletedId });

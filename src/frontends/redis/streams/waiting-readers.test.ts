@@ -1,4 +1,4 @@
-/** Clients that wait for entries of a stream at one node. `groups-at-nodes.test.ts` has several nodes, and their faults. */
+/** Clients that block on a stream at one node. `groups-at-nodes.test.ts` covers several nodes under faults. */
 
 import assert from 'node:assert/strict';
 import { tooFewAnswered } from '../../../../test/support/frontends/memory-node.ts';
@@ -25,7 +25,7 @@ async function start(
   return harness;
 }
 
-/** Sends a command on each of new connections, and resolves once all of them wait. */
+/** Sends each command on a new connection, and resolves once all of them are blocked. */
 async function waitingFor(harness: RedisHarness, ...requests: readonly string[]): Promise<RawRedisClient[]> {
   const admin = await harness.connect();
   const clients: RawRedisClient[] = [];
@@ -35,7 +35,7 @@ async function waitingFor(harness: RedisHarness, ...requests: readonly string[])
     client.send(multibulk(...wordsOf(request)));
     while (!String(await ask(admin, 'INFO clients')).includes(`blocked_clients:${clients.length}\r\n`));
   }
-  // The line of the key has looked for all of them once the node is at rest.
+  // Once the node is idle, the key's wait queue has read the key for all clients.
   for (let asked = -1; asked !== harness.node.gets.length || harness.node.watchers.size === 0;) {
     asked = harness.node.gets.length;
     await ask(admin, 'PING');
@@ -44,7 +44,7 @@ async function waitingFor(harness: RedisHarness, ...requests: readonly string[])
   return clients;
 }
 
-test('all who wait without a group get the same, and nothing is written for them', async (context) => {
+test('all blocked XREAD clients get the same entry, and cause no writes', async (context) => {
   const harness = await start(context);
   const writer = await harness.connect();
   assert.equal(await ask(writer, 'XADD door 5-0 state open'), '5-0');
@@ -64,7 +64,7 @@ test('all who wait without a group get the same, and nothing is written for them
   assert.equal(harness.node.watchers.size, 0);
 });
 
-test('each entry goes to one consumer of a group, whoever came first', async (context) => {
+test('each entry goes to one consumer of a group, in order of arrival', async (context) => {
   const harness = await start(context);
   const writer = await harness.connect();
   await ask(writer, 'XGROUP CREATE jobs g $ MKSTREAM');
@@ -90,7 +90,7 @@ test('each entry goes to one consumer of a group, whoever came first', async (co
   ]);
 });
 
-test('consumers whose group or stream goes are told so, and readers wait on', async (context) => {
+test('blocked consumers get an error if their group or stream is deleted, and XREAD clients keep waiting', async (context) => {
   const harness = await start(context);
   const writer = await harness.connect();
   const table = [
@@ -114,7 +114,7 @@ test('consumers whose group or stream goes are told so, and readers wait on', as
   }
 });
 
-test('what was being given to a consumer when it left goes to the next one', async (context) => {
+test('entries in flight to a consumer that disconnects go to the next consumer', async (context) => {
   const harness = await start(context);
   const writer = await harness.connect();
   for (const noAck of ['', 'NOACK']) {
@@ -129,7 +129,7 @@ test('what was being given to a consumer when it left goes to the next one', asy
   }
 });
 
-test('a user that loses a stream while it waits gets nothing of it', async (context) => {
+test('a user who loses access to a stream while blocked receives nothing from it', async (context) => {
   const { access } = accessWith({ ada: { read: ['a'] }, ops: { isAdmin: true } });
   const harness = await start(context, { access });
   const client = await harness.connect();
@@ -145,7 +145,7 @@ test('a user that loses a stream while it waits gets nothing of it', async (cont
   assert.equal(await next(client), '-NOPERM No permissions to access a key');
 });
 
-test('a wrong call is refused, also if the store could not be asked at first', async (context) => {
+test('an invalid call is refused, even if the first read of the store failed', async (context) => {
   const harness = await start(context);
   const client = await harness.connect();
   await ask(client, 'SET text 1');
@@ -169,7 +169,7 @@ test('a wrong call is refused, also if the store could not be asked at first', a
   }
 });
 
-test('each reader finds its own beginning, also if its first look had to be repeated', async (context) => {
+test('each reader resolves its own start id, even if its first read had to be repeated', async (context) => {
   const harness = await start(context);
   const writer = await harness.connect();
   await ask(writer, 'XADD door 1-0 state open');
@@ -188,7 +188,7 @@ test('each reader finds its own beginning, also if its first look had to be repe
   assert.deepEqual([await next(clients[0]), await next(clients[1])], [closed, closed]);
 });
 
-test('a consumer is not judged by a read that began before it came', async (context) => {
+test('a consumer is not refused because of a read that started before it arrived', async (context) => {
   const harness = await start(context);
   const { node } = harness;
   const writer = await harness.connect();

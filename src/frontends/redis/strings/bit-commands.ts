@@ -1,4 +1,4 @@
-/** Commands on the bits of a string, the highest bit of the first byte being number 0. */
+/** Commands on the bits of a string. Bit 0 is the most significant bit of the first byte. */
 
 import type { Command } from '../command.ts';
 import { optionOf, syntaxError, type Words } from '../command-words.ts';
@@ -10,20 +10,20 @@ import { rangeOf } from './editing-commands.ts';
 import { bytesIn, checkLength } from './string-cell.ts';
 import { integerIn } from '../../values/whole-number.ts';
 
-/** As many as a string of 512 MiB has, the longest in Redis. */
+/** The bits of a 512 MiB string, the maximum in Redis. */
 const bitsMax = 2 ** 32;
 
 export const bitCommands: readonly Command[] = [
   defineCommand(
     'setbit key offset value',
     'string write 2.2.0 denyoom @bitmap',
-    'Sets a bit of a value and answers the old one.',
+    'Sets a bit of a value. Returns the old bit.',
     setBit,
   ),
   defineCommand(
     'getbit key offset',
     'string readonly fast 2.2.0 @bitmap',
-    'A bit of a value; 0 beyond its end.',
+    'Returns a bit of a value; 0 beyond its end.',
     (cell, words) => {
       const offset = bitOffsetOf(words[2]);
       return integerReply(bitAt(bytesIn(cell), offset));
@@ -32,13 +32,13 @@ export const bitCommands: readonly Command[] = [
   defineCommand(
     'bitcount key [start end [BYTE | BIT]]',
     'string readonly 2.6.0 @bitmap',
-    'How many bits of a value, or of a part of it, are 1.',
+    'Counts the set bits in a value, or in a range of it.',
     countBits,
   ),
   defineCommand(
     'bitpos key bit [start [end [BYTE | BIT]]]',
     'string readonly 2.8.7 @bitmap',
-    'The position of the first bit that is 1, or 0, in a value or in a part of it.',
+    'Returns the position of the first set or clear bit in a value, or in a range of it.',
     findBit,
   ),
 ];
@@ -96,7 +96,7 @@ function firstBit(
 ): number | undefined {
   const others = bit === 1 ? 0 : 0xff;
   for (let at = from; at < to; at++) {
-    // Whole bytes of the other bit are passed over.
+    // Skip whole bytes that lack the wanted bit.
     while ((at & 7) === 0 && at + 8 <= to && bytes[at >>> 3] === others) at += 8;
     if (at < to && bitAt(bytes, at) === bit) return at;
   }
@@ -113,7 +113,7 @@ export function bitAt(bytes: Uint8Array, offset: number): number {
   return ((bytes[offset >>> 3] ?? 0) >>> (7 - (offset & 7))) & 1;
 }
 
-/** A byte in which the bit with this position in a string is set or cleared. */
+/** Sets or clears a bit in `byte`. `offset` is the bit's position in the whole string. */
 export function withBit(byte: number, offset: number, isOne: boolean): number {
   const mask = 0x80 >>> (offset & 7);
   return isOne ? byte | mask : byte & ~mask;

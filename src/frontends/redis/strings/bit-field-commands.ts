@@ -1,4 +1,4 @@
-/** `BITFIELD`: numbers of any width in a string, the highest bit of the first byte being number 0. */
+/** `BITFIELD`: integers of any width within a string. Bit 0 is the most significant bit of the first byte. */
 
 import type { Command } from '../command.ts';
 import { optionOf, syntaxError, type Words } from '../command-words.ts';
@@ -27,13 +27,13 @@ export const bitFieldCommands: readonly Command[] = [
   defineCommand(
     'bitfield key [GET encoding offset | [OVERFLOW <WRAP | SAT | FAIL>] SET encoding offset value | INCRBY encoding offset increment ...]',
     'string write 3.2.0 denyoom @bitmap',
-    'Reads, sets and adds to numbers of some bits, such as `u8` or `i5`, in a value.',
+    'Reads, sets and increments bit fields, such as `u8` or `i5`, in a value.',
     { event: 'setbit', onKey: (cell, words) => carryOut(cell, operationsIn(words)) },
   ),
   defineCommand(
     'bitfield_ro key [GET encoding offset [GET encoding offset ...]]',
     'string readonly fast 6.0.0 @bitmap',
-    'Reads numbers of some bits in a value.',
+    'Reads bit fields in a value.',
     (cell, words) => {
       const operations = operationsIn(words);
       if (operations.some(({ name }) => name !== 'get')) {

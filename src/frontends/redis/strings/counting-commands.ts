@@ -1,4 +1,4 @@
-/** `PFADD` and its kin: how many different elements there were, about, in a string of at most 12 KiB. */
+/** The HyperLogLog commands `PFADD`, `PFCOUNT` and `PFMERGE`: approximate counts of distinct elements, in a string of at most 12 KiB. */
 
 import type { Words } from '../command-words.ts';
 import type { Command } from '../command.ts';
@@ -11,7 +11,7 @@ export const countingCommands: readonly Command[] = [
   defineCommand(
     'pfadd key [element ...]',
     'string write fast 2.8.9 denyoom @hyperloglog',
-    'Adds elements to a HyperLogLog; answers whether its estimate may be another now.',
+    'Adds elements to a HyperLogLog. Returns 1 if its estimate may have changed.',
     (cell, words) => {
       const held = cell.as('string')?.bytes;
       const registers = registersIn(held);
@@ -24,13 +24,13 @@ export const countingCommands: readonly Command[] = [
   defineCommand(
     'pfcount key [key ...]',
     'string readonly 2.8.9 @hyperloglog',
-    'About how many different elements one or several HyperLogLogs were given.',
+    'Estimates the number of distinct elements in the union of one or more HyperLogLogs.',
     { isAlone: () => false, onKey: (cell, words) => integerReply(estimateOf(joined(cell, words))) },
   ),
   defineCommand(
     'pfmerge destkey [sourcekey ...]',
     'string write 2.8.9 denyoom @hyperloglog',
-    'Joins several HyperLogLogs in the first, which is made if there is none.',
+    'Merges HyperLogLogs into the first key, which is created if it is missing.',
     {
       event: 'pfadd',
       onKey: (cell, words) => {
@@ -41,7 +41,7 @@ export const countingCommands: readonly Command[] = [
   ),
 ];
 
-/** The longest run of each register over all the named keys. */
+/** The union of the named keys: the maximum of each register. */
 function joined(cell: KeyCell, words: Words): Registers {
   const all = words.slice(1).map((key) => registersIn(cell.beside(key).as('string')?.bytes));
   return all.reduce((sum, registers) => sum.map((run, index) => Math.max(run, registers[index] ?? 0)));

@@ -1,6 +1,6 @@
 /**
- * Commands that change a part of a string, or read one: `INCR`, `APPEND`, `SETRANGE`, `GETRANGE` and others. The
- * changed string keeps its expiry and its content type.
+ * Commands that modify a string or read a part of it: `INCR`, `APPEND`, `SETRANGE`, `GETRANGE` and others. A modified string keeps its
+ * expiry and its content type.
  */
 
 import type { Words } from '../command-words.ts';
@@ -16,16 +16,18 @@ const zero = Buffer.from('0');
 const none: Buffer = Buffer.alloc(0);
 
 export const editingCommands: readonly Command[] = [
-  counting('incr key', 'Adds one to a whole number; a missing key counts as 0.', () => 1),
-  counting('decr key', 'Subtracts one from a whole number.', () => -1),
-  counting('incrby key increment', 'Adds to a whole number.', (words) => wholeNumberOf(words[2])),
-  counting('decrby key decrement', 'Subtracts from a whole number.', (words) =>
+  counting('incr key', 'Increments an integer by one. A missing key counts as 0.', () => 1),
+  counting('decr key', 'Decrements an integer by one.', () => -1),
+  counting('incrby key increment', 'Increments an integer by the given amount.', (words) =>
+    wholeNumberOf(words[2]),
+  ),
+  counting('decrby key decrement', 'Decrements an integer by the given amount.', (words) =>
     minusOf(wholeNumberOf(words[2])),
   ),
   defineCommand(
     'incrbyfloat key increment',
     'string write fast 2.6.0 denyoom',
-    'Adds to a number with digits behind the point.',
+    'Increments a number by a decimal amount.',
     (cell, words) => {
       const sum = addFloats(cell.as('string')?.bytes ?? zero, words[2] ?? none);
       cell.putBytes(Buffer.from(sum));
@@ -35,22 +37,22 @@ export const editingCommands: readonly Command[] = [
   defineCommand(
     'append key value',
     'string write fast 2.0.0 denyoom',
-    'Adds bytes at the end of a value; answers its length.',
+    'Appends bytes to a value. Returns the new length.',
     (cell, words) => writeAt(cell, bytesIn(cell).length, words[2] ?? none),
   ),
   defineCommand(
     'setrange key offset value',
     'string write 2.2.0 denyoom',
-    'Writes over a part of a value, behind zero bytes where it is shorter; answers its length.',
+    'Overwrites a part of a value, and pads a shorter value with zero bytes. Returns the new length.',
     (cell, words) => {
       const [offset, bytes = none] = [integerOf(words[2]), words[3]];
       if (offset < 0) throw new CommandError('ERR offset is out of range');
       return bytes.length === 0 ? integerReply(bytesIn(cell).length) : writeAt(cell, offset, bytes);
     },
   ),
-  ranging('getrange', 'A part of a value; negative positions count from its end.', '2.4.0'),
-  ranging('substr', 'The same as GETRANGE.', '1.0.0'),
-  defineCommand('strlen key', 'string readonly fast 2.2.0', 'The length of a value.', (cell) =>
+  ranging('getrange', 'Returns a substring of a value. Negative positions count from the end.', '2.4.0'),
+  ranging('substr', 'An alias of GETRANGE.', '1.0.0'),
+  defineCommand('strlen key', 'string readonly fast 2.2.0', 'Returns the length of a value.', (cell) =>
     integerReply(bytesIn(cell).length),
   ),
 ];
@@ -86,10 +88,10 @@ function ranging(name: string, summary: string, since: Version): Command {
   });
 }
 
-/** The beginning and the end (excluded) of a range with positions as in Redis. */
+/** Converts inclusive Redis positions to a start and an exclusive end. */
 export function rangeOf({ start, end }: { start: number; end: number }, length: number): [number, number] {
   const from = Math.max(0, start < 0 ? length + start : start);
-  // An end before the beginning of the value is its first byte, unless the range itself is the wrong way round.
+  // An end before the start of the value is clamped to the first byte, unless the range itself is reversed.
   const to = Math.max(0, end < 0 ? length + end : end) + 1;
   return start < 0 && end < 0 && start > end ? [0, 0] : [from, Math.max(from, Math.min(to, length))];
 }

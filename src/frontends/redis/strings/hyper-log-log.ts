@@ -1,26 +1,26 @@
 /**
- * HyperLogLogs: estimates of how many different elements were added, in the bytes that Redis keeps, so that `DUMP`,
- * `RESTORE` and `GET` of them fit. An element is hashed; 14 bits choose one of 16,384 registers, which holds the longest
- * run of zeros that followed. https://github.com/redis/redis/blob/7.0/src/hyperloglog.c
+ * HyperLogLog, which estimates the number of distinct elements. It uses the byte format of Redis, so that `DUMP`, `RESTORE` and `GET` are
+ * compatible. Each element is hashed; 14 bits choose one of 16,384 registers, which holds the longest run of zeros seen in the remaining
+ * bits. https://github.com/redis/redis/blob/7.0/src/hyperloglog.c
  */
 
 import { CommandError } from '../reply.ts';
 
 const registerCount = 2 ** 14;
-/** The longest run there can be, and one more. */
+/** The maximum value of a register: the longest possible run, plus one. */
 const runMax = 64 - 14 + 1;
 const headerBytes = 16;
 const denseBytes = headerBytes + (registerCount * 6) / 8;
-/** As `hll-sparse-max-bytes` of Redis: longer values take the dense form, with 6 bits for each register. */
+/** Like `hll-sparse-max-bytes` of Redis: larger values use the dense encoding, with 6 bits per register. */
 const sparseBytesMax = 3_000;
-/** In the header: the count that Redis keeps there is out of date. */
+/** A header flag: the count that Redis caches in the header is stale. */
 const staleCount = 0x80;
 const factor = 0xc6a4a7935bd1e995n;
 
 /** The longest run of each register. */
 export type Registers = Uint8Array;
 
-/** Throws `CommandError` for bytes that are no HyperLogLog. */
+/** Throws `CommandError` if the bytes are not a HyperLogLog. */
 export function registersIn(bytes: Uint8Array | undefined): Registers {
   if (bytes === undefined) return new Uint8Array(registerCount);
   const isSparse = bytes[4] === 1;
@@ -51,7 +51,7 @@ export function addElement(registers: Registers, element: Uint8Array): boolean {
   return true;
 }
 
-/** How many different elements there were, by Otmar Ertl's estimate (arXiv:1702.01284), within about 0.8 %. */
+/** The number of distinct elements, by Otmar Ertl's estimator (arXiv:1702.01284), within about 0.8 %. */
 export function estimateOf(registers: Registers): number {
   const withRun = new Array<number>(64).fill(0);
   for (const run of registers) withRun[run] = (withRun[run] ?? 0) + 1;
@@ -102,7 +102,10 @@ function denseBody(registers: Registers): Uint8Array {
   return body;
 }
 
-/** Runs of equal registers: `00nnnnnn` and `01nnnnnn nnnnnnnn` of zeros, `1vvvvvnn` of a value; each is less by one. */
+/**
+ * The sparse encoding has runs of equal registers: `00nnnnnn` and `01nnnnnn nnnnnnnn` for zeros, `1vvvvvnn` for a value. Lengths and values
+ * are stored minus one.
+ */
 function sparseRegisters(bytes: Uint8Array): Registers {
   const registers = new Uint8Array(registerCount);
   let index = 0;

@@ -1,8 +1,7 @@
 /**
- * `SET` and its options, and `MSETEX`, which has most of them.
+ * `SET` and its options, and `MSETEX`, which has most of these options.
  *
- * `SET` is a plain write unless it depends on the old value. With a condition, `GET` or `KEEPTTL` it is a
- * change that the owners of the key agree on.
+ * `SET` is a plain write unless it depends on the old value. With a condition, `GET` or `KEEPTTL` it is an atomic update under consensus.
  */
 
 import { hasPassed } from '../../../core/time-bounds.ts';
@@ -22,7 +21,7 @@ import { CommandError, integerReply, nullReply, okReply, type Reply } from '../r
 import { setString, stringReply } from './string-cell.ts';
 
 interface SetOptions {
-  /** With the value that `ifeq` and `ifne` compare with. */
+  /** `value` is the operand of `ifeq` and `ifne`. */
   condition?: { readonly name: string; readonly value: Buffer };
   expiry?: { readonly option: ExpiryOption; readonly amount: Buffer };
   wantsOld: boolean;
@@ -48,7 +47,7 @@ export const setManyCommand: Command = defineCommand(
   'msetex numkeys key value [key value ...] [NX | XX] ' +
     '[EX seconds | PX milliseconds | EXAT unix-seconds | PXAT unix-milliseconds | KEEPTTL]',
   'string write 8.4.0 denyoom request_policy:multi_shard response_policy:all_succeeded',
-  'Sets several keys with one expiry, atomically: 1, or 0 if one of them fails the condition.',
+  'Atomically sets several keys with one expiry. Returns 1, or 0 if any key fails the condition.',
   { keys: { first: 2, last: 2, step: 2, countedAt: 1 }, event: '', onKey: setMany },
 );
 
@@ -60,7 +59,7 @@ function setMany(cell: KeyCell, words: Words): Reply {
   if (wantsOld || condition?.name.startsWith('if') === true) throw syntaxError();
   const expiresAtMs =
     expiry && expiryOf(expiry.option, expiry.amount, { time: cell.time, command: 'msetex' });
-  // Throws if the clocks can't judge the expiry, before any key has changed.
+  // Throws if the clocks leave it uncertain whether the expiry has passed, before any key has changed.
   if (expiresAtMs !== undefined) hasPassed(expiresAtMs, cell.time);
   const cells = keysOf(setManyCommand, words).map((key) => cell.beside(key));
   if (condition !== undefined && !cells.every((each) => isMet(condition, each))) return integerReply(0);
@@ -102,7 +101,7 @@ function optionsOf(words: Words, first = 3): SetOptions {
   const options: SetOptions = { wantsOld: false, keepsExpiry: false };
   for (let index = first; index < words.length; index++) {
     const name = optionOf(words[index]);
-    // An option may come twice, and the last one counts.
+    // An option may be repeated, and the last occurrence wins.
     const isTimed = options.keepsExpiry || (options.expiry?.option ?? name) !== name;
     const mayDecide = (options.condition?.name ?? name) === name;
     if (name === 'get') {
@@ -112,7 +111,7 @@ function optionsOf(words: Words, first = 3): SetOptions {
     } else if (/^(?:nx|xx)$/.test(name) && mayDecide) {
       options.condition = { name, value: none };
     } else {
-      // All other options are followed by a word.
+      // All other options take an argument.
       const value = words[++index];
       if (value === undefined) throw syntaxError();
       if (isExpiryOption(name) && !isTimed) options.expiry = { option: name, amount: value };

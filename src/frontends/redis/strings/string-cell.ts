@@ -1,16 +1,16 @@
-/** The string of a key as commands read and change it. */
+/** Reads and writes the string value of a cell. */
 
 import type { KeyCell } from '../key-cell.ts';
 import { CommandError, nullReply, type Reply } from '../reply.ts';
 
 const none = new Uint8Array(0);
 
-/** The bytes; none where there is no key. Throws `WRONGTYPE` for a value that is no string. */
+/** The bytes of the string; empty for a missing key. Throws `WRONGTYPE` for a value that is not a string. */
 export function bytesIn(cell: KeyCell): Uint8Array {
   return cell.as('string')?.bytes ?? none;
 }
 
-/** The string as a reply, null where there is no key. */
+/** The string as a reply; null for a missing key. */
 export function stringReply(cell: KeyCell): Reply {
   const held = cell.as('string');
   return held === undefined ? nullReply : { kind: 'bulk', value: held.bytes };
@@ -22,7 +22,7 @@ export function setString(cell: KeyCell, bytes: Uint8Array = none, expiresAtMs =
   cell.expireAt(expiresAtMs);
 }
 
-/** Refuses a string that would be too long, before it takes memory. */
+/** Refuses a string that would be too large, before memory is allocated for it. */
 export function checkLength(cell: KeyCell, bytes: number): void {
   if (bytes > cell.valueBytesMax) {
     throw new CommandError(

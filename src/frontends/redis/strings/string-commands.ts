@@ -1,4 +1,4 @@
-/** Commands on whole values, beside `SET`: `GET`, `SETNX`, `GETDEL`, `MGET` and others. */
+/** Commands on whole strings, other than `SET`: `GET`, `SETNX`, `GETDEL`, `MGET` and others. */
 
 import { type Command } from '../command.ts';
 import {
@@ -18,17 +18,22 @@ import { setString, stringReply } from './string-cell.ts';
 const none: Buffer = Buffer.alloc(0);
 
 export const stringCommands: readonly Command[] = [
-  defineCommand('get key', 'string readonly fast 1.0.0', 'The value of a key, by R replicas.', {
-    plainWords: 2,
-    onKey: stringReply,
-  }),
+  defineCommand(
+    'get key',
+    'string readonly fast 1.0.0',
+    'Returns the value of a key, read from R replicas.',
+    {
+      plainWords: 2,
+      onKey: stringReply,
+    },
+  ),
   setCommand,
   expiringSet('setex', 'ex', 'seconds', '2.0.0'),
   expiringSet('psetex', 'px', 'milliseconds', '2.6.0'),
   defineCommand(
     'setnx key value',
     'string write fast 1.0.0 denyoom',
-    'Sets a value where there is no key; 1 if it did.',
+    'Sets a key only if it does not exist. Returns 1 if it was set.',
     {
       event: 'set',
       onKey: (cell, words) => {
@@ -41,7 +46,7 @@ export const stringCommands: readonly Command[] = [
   defineCommand(
     'getset key value',
     'string write fast 1.0.0 denyoom',
-    'Sets a value and answers the old one.',
+    'Sets a value and returns the old value.',
     {
       event: 'set',
       isAlone: () => true,
@@ -52,7 +57,7 @@ export const stringCommands: readonly Command[] = [
       },
     },
   ),
-  defineCommand('getdel key', 'string write fast 6.2.0', 'Deletes a key and answers its value.', {
+  defineCommand('getdel key', 'string write fast 6.2.0', 'Deletes a key and returns its value.', {
     event: 'del',
     isAlone: () => true,
     onKey: (cell) => {
@@ -64,38 +69,33 @@ export const stringCommands: readonly Command[] = [
   defineCommand(
     'getex key [EX seconds | PX milliseconds | EXAT unix-seconds | PXAT unix-milliseconds | PERSIST]',
     'string write fast 6.2.0',
-    'The value of a key, whose expiry is set or removed.',
+    'Returns the value of a key, and sets or removes its expiry.',
     { event: 'expire', isAlone: () => true, keepsValue: true, onKey: getAndExpire },
   ),
   defineCommand(
     'delex key [IFEQ value | IFNE value]',
     'string write fast 8.4.0',
-    'Deletes a key if it holds this value, or another one; 1 if it did.',
+    'Deletes a key if its value equals (IFEQ) or differs from (IFNE) the given value. Returns 1 if it was deleted.',
     { event: 'del', onKey: deleteIf },
   ),
-  defineCommand(
-    'delifeq key value',
-    'string write fast 9.0.0',
-    'The same as DELEX with IFEQ, as Valkey calls it.',
-    {
-      event: 'del',
-      onKey: (cell, [, , value = none]) => {
-        const isMet = holds(cell, value);
-        if (isMet) cell.delete();
-        return integerReply(Number(isMet));
-      },
+  defineCommand('delifeq key value', 'string write fast 9.0.0', 'The Valkey name for DELEX with IFEQ.', {
+    event: 'del',
+    onKey: (cell, [, , value = none]) => {
+      const isMet = holds(cell, value);
+      if (isMet) cell.delete();
+      return integerReply(Number(isMet));
     },
-  ),
+  }),
   defineCommand(
     'mget key [key ...]',
     'string readonly fast 1.0.0 request_policy:multi_shard',
-    'The values of several keys, at one moment if they are of one group.',
+    'Returns the values of several keys. Atomic if the keys share a key group.',
     { byKey: 'list', onKey: getSeveral },
   ),
   defineCommand(
     'mset key value [key value ...]',
     'string write 1.0.1 denyoom request_policy:multi_shard response_policy:all_succeeded',
-    'Sets several keys, in one step if they are of one group. Otherwise others may see some of them before the rest.',
+    'Sets several keys. Atomic if the keys share a key group; otherwise other clients may see a partial result.',
     { event: 'set', isBlind: () => true, byKey: 'all', onKey: setSeveral },
   ),
   setManyCommand,
@@ -105,7 +105,7 @@ function expiringSet(name: string, option: 'ex' | 'px', argument: string, since:
   return defineCommand(
     `${name} key ${argument} value`,
     `string write ${since} denyoom`,
-    `Sets a value that expires after some ${argument}.`,
+    `Sets a value with a TTL in ${argument}.`,
     {
       event: 'set',
       isBlind: () => true,

@@ -1,7 +1,7 @@
 /**
- * Commands that give a value another name, or put it beside another one: `RENAME`, `COPY`, `MOVE`, `MSETNX`, `SMOVE`.
+ * Commands that move, copy or set values across keys: `RENAME`, `COPY`, `MOVE`, `MSETNX`, `SMOVE`.
  *
- * Both keys change in one step. Within a group a long collection keeps its pages.
+ * All keys change atomically. Within a key group, a large collection keeps its pages.
  */
 
 import { MemberSet } from '../../values/collections/member-set.ts';
@@ -18,14 +18,14 @@ import { setString } from '../strings/string-cell.ts';
 const none = Buffer.alloc(0);
 
 export const movingCommands: readonly Command[] = [
-  defineCommand('rename key newkey', 'generic write 1.0.0', 'Gives a key another name.', (cell, words) => {
+  defineCommand('rename key newkey', 'generic write 1.0.0', 'Renames a key.', (cell, words) => {
     rename(cell, words);
     return okReply;
   }),
   defineCommand(
     'renamenx key newkey',
     'generic write fast 1.0.0',
-    'The same if no key has that name: 1 or 0.',
+    'Renames a key only if the new name does not exist. Returns 1 or 0.',
     (cell, words) => {
       if (cell.isThere && cell.beside(words[2] ?? none).isThere) return integerReply(0);
       rename(cell, words);
@@ -35,13 +35,13 @@ export const movingCommands: readonly Command[] = [
   defineCommand(
     'copy source destination [DB destination-db] [REPLACE]',
     'generic write 6.2.0 denyoom',
-    'Copies a value to another key; 0 if there is one, unless it is to be replaced.',
+    'Copies a value to another key. Returns 0 if the destination exists, unless REPLACE is given.',
     copy,
   ),
   defineCommand(
     'move key db',
     'generic write fast 1.0.0',
-    'Moves a key to another database; 0 if that has such a key, or this one has none.',
+    'Moves a key to another database. Returns 0 if the key is missing, or already exists there.',
     {
       isAlone: () => true,
       onKey: (cell, words) => {
@@ -58,7 +58,7 @@ export const movingCommands: readonly Command[] = [
   defineCommand(
     'msetnx key value [key value ...]',
     'string write 1.0.1 denyoom request_policy:multi_shard response_policy:agg_min',
-    'Sets several keys if none of them is there: 1, or 0.',
+    'Sets several keys only if none of them exists. Returns 1 or 0.',
     (cell, words) => {
       if (words.length % 2 === 0) throw wrongArguments('msetnx');
       const keys = words.slice(1).filter((_, index) => index % 2 === 0);
@@ -73,7 +73,7 @@ export const movingCommands: readonly Command[] = [
   defineCommand(
     'smove source destination member',
     'set write fast 1.0.0',
-    'Moves a member from one set to another: 1, or 0 if it is not there.',
+    'Moves a member from one set to another. Returns 1, or 0 if it is not in the source set.',
     moveMember,
   ),
 ];
@@ -119,7 +119,7 @@ function copy(cell: KeyCell, words: Words): Reply {
   return integerReply(1);
 }
 
-/** Commands change collections in place, so two keys can't have the same one. */
+/** Commands modify collections in place, so two keys must not share one object. */
 function copyOf(value: KeyValue, treesFromBytes: number): KeyValue {
   const stored = storedOf(value, treesFromBytes);
   return 'trees' in stored ? longValueOf(stored) : decodeValue(stored);

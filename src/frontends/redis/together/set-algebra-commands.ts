@@ -14,19 +14,19 @@ import { membersOf } from '../collections/set-commands.ts';
 
 type Combine = (sets: readonly MemberSet[]) => Set<BinaryText>;
 
-/** Members that are looked for in a long set at once, so that their pages come together. */
+/** The batch size for member lookups in a large set, so that their pages are fetched together. */
 const lookedForAtOnce = 1_024;
 
 export const setAlgebraCommands: readonly Command[] = [
-  ...combining('sinter', 'The members that are in all of several sets.', common),
-  ...combining('sunion', 'The members that are in any of several sets.', (sets) => {
+  ...combining('sinter', 'Returns the intersection of sets.', common),
+  ...combining('sunion', 'Returns the union of sets.', (sets) => {
     const all = new Set<BinaryText>();
     for (const members of sets) for (const member of members.keys()) all.add(member);
     return all;
   }),
   ...combining(
     'sdiff',
-    'The members of the first of several sets that are in no other.',
+    'Returns the members of the first set that are in none of the other sets.',
     ([first, ...others]) => {
       let left = new Set(first?.keys());
       for (const members of others) left = new Set(without([...left], members));
@@ -36,7 +36,7 @@ export const setAlgebraCommands: readonly Command[] = [
   defineCommand(
     'sintercard numkeys key [key ...] [LIMIT limit]',
     'set readonly 7.0.0',
-    'How many members are in all of several sets, up to a limit.',
+    'Returns the size of the intersection of sets, up to a limit.',
     (cell, words) => {
       const { keys, limit } = withLimit(countedKeysOf(words, 1));
       return integerReply(Math.min(common(keys.map((key) => membersOf(cell.beside(key)))).size, limit));
@@ -60,7 +60,7 @@ function combining(name: string, summary: string, combine: Combine): readonly Co
     defineCommand(
       `${name}store destination key [key ...]`,
       'set write 1.0.0 denyoom',
-      `The same as ${name.toUpperCase()}, stored in the place of another key; answers how many.`,
+      `Like ${name.toUpperCase()}, but stores the result in a key. Returns the number of members.`,
       (cell, words) => {
         const members = combine(setsOf(cell, words.slice(2)));
         cell.during(`${name}store`, () => replaceValue(cell, MemberSet.of(members)));
@@ -106,7 +106,7 @@ export function withLimit({ keys, rest }: CountedKeys): { readonly keys: Words; 
   return { keys, limit: limit || Infinity };
 }
 
-/** The keys of a call that tells their number first, and the words behind them. */
+/** The keys of a call with a `numkeys` argument, and the words after the keys. */
 export interface CountedKeys {
   readonly keys: Words;
   readonly rest: Words;

@@ -1,7 +1,6 @@
 /**
- * `SORT`: the elements of a list, a set or a sorted set in order, also by the values of other keys. It reads all of
- * these keys, and stores its result, in one step. The keys need a common group only in a cluster whose level has no
- * steps across groups.
+ * `SORT`: sorts the elements of a list, a set or a sorted set, optionally by the values of other keys. It reads all of these keys and
+ * stores its result atomically. The keys need a common key group only at a compatibility level without transactions across groups.
  */
 
 import { List } from '../../values/collections/list.ts';
@@ -34,7 +33,7 @@ const storedKeys: CommandKeys = {
   step: 1,
   among: (words) => [
     ...words.slice(1, 2),
-    // The last one counts.
+    // The last `STORE` wins.
     ...words.filter((_, index) => index > 2 && optionOf(words[index - 1]) === 'store').slice(-1),
   ],
 };
@@ -43,13 +42,13 @@ export const sortCommands: readonly Command[] = [
   defineCommand(
     `sort ${line} [STORE destination]`,
     'generic write 1.0.0 denyoom @set @sortedset @list @dangerous',
-    'The elements of a list or a set in order.',
+    'Sorts the elements of a list, set or sorted set, and returns or stores them.',
     { keys: storedKeys, onKey: sort },
   ),
   defineCommand(
     `sort_ro ${line}`,
     'generic readonly 7.0.0 @set @sortedset @list @dangerous',
-    'The same, and never stores it.',
+    'Like SORT, without STORE.',
     {
       keys: storedKeys,
       onKey: (cell, words) => {
@@ -80,7 +79,7 @@ function sort(cell: KeyCell, words: Words): Reply {
   return integerReply(items.length);
 }
 
-/** A pattern without a place for the element sorts nothing. */
+/** A `BY` pattern without `*` disables sorting. */
 function isSorting(by: Buffer | undefined): boolean {
   return by?.includes('*') !== false;
 }
@@ -127,7 +126,7 @@ function numberOf(text: BinaryText): number {
   throw new CommandError("ERR One or more scores can't be converted into double");
 }
 
-/** The value of the key that a pattern makes of an element; with `->`, a field of it. `#` is the element itself. */
+/** The value of the key named by substituting an element into a pattern; with `->`, a field of that key. `#` is the element itself. */
 function valueFor(cell: KeyCell, pattern: Buffer, element: BinaryText): BinaryText | undefined {
   const text = pattern.toString('latin1');
   if (text === '#') return element;

@@ -35,21 +35,17 @@ const storedKeys: CommandKeys = {
   among: (words) => [...words.slice(1, 2), ...words.slice(3, 3 + Number(words[2]?.toString('latin1')))],
 };
 const aggregates: ReadonlyMap<string, Aggregate> = new Map([
-  // Infinities of both signs make zero, as in Redis.
+  // The sum of +inf and -inf is zero, as in Redis.
   ['sum', (left: number, right: number) => numberOr0(left + right)],
   ['min', Math.min],
   ['max', Math.max],
 ]);
 
 export const sortedSetAlgebraCommands: readonly Command[] = [
-  ...combining(
-    'zunion',
-    'The members that are in any of several sorted sets; their scores are added.',
-    unionOf,
-  ),
+  ...combining('zunion', 'Returns the union of sorted sets. By default, scores are added.', unionOf),
   ...combining(
     'zinter',
-    'The members that are in all of several sorted sets; their scores are added.',
+    'Returns the intersection of sorted sets. By default, scores are added.',
     (sets, aggregate) => {
       const [first = new Map<BinaryText, number>(), ...others] = sets.toSorted(
         (left, right) => left.size - right.size,
@@ -61,14 +57,14 @@ export const sortedSetAlgebraCommands: readonly Command[] = [
   ),
   ...combining(
     'zdiff',
-    'The members of the first of several sorted sets that are in no other.',
+    'Returns the members of the first sorted set that are in none of the other sorted sets.',
     ([first, ...others]) =>
       new Map([...(first ?? [])].filter(([member]) => !others.some((scores) => scores.has(member)))),
   ),
   defineCommand(
     'zintercard numkeys key [key ...] [LIMIT limit]',
     'sorted-set readonly 7.0.0',
-    'How many members are in all of several sorted sets, up to a limit.',
+    'Returns the size of the intersection of sorted sets, up to a limit.',
     (cell, words) => {
       const { keys, limit } = withLimit(inputKeysOf(words, 1));
       const [first = new Map<BinaryText, number>(), ...others] = keys.map((key) =>
@@ -81,7 +77,7 @@ export const sortedSetAlgebraCommands: readonly Command[] = [
   defineCommand(
     'zrangestore dst src min max [BYSCORE | BYLEX] [REV] [LIMIT offset count]',
     'sorted-set write 6.2.0 denyoom',
-    'Stores a range of a sorted set, as ZRANGE gives it, in the place of another key; answers how many.',
+    'Like ZRANGE, but stores the result in a key. Returns the number of members.',
     (cell, words) => {
       const range = [...words.slice(0, 1), ...words.slice(2)];
       const { members, withScores } = selectedIn(cell.beside(words[2] ?? none), range, {});
@@ -112,7 +108,7 @@ function combining(name: string, summary: string, combine: Combine): readonly Co
     defineCommand(
       `${name}store destination numkeys key [key ...]${options}`,
       'sorted-set write 2.0.0 denyoom',
-      `The same as ${name.toUpperCase()}, stored in the place of another key; answers how many.`,
+      `Like ${name.toUpperCase()}, but stores the result in a key. Returns the number of members.`,
       {
         keys: storedKeys,
         onKey: (cell, words) => {

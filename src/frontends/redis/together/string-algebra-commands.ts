@@ -9,20 +9,20 @@ import { arrayReply, CommandError, integerReply, mapReply, type Reply } from '..
 import { bytesIn, setString } from '../strings/string-cell.ts';
 
 const none = Buffer.alloc(0);
-/** The lengths of two compared strings multiplied: a table of 64 MiB, which takes a tenth of a second to fill. */
+/** The limit on the product of the lengths that `LCS` compares: a table of 64 MiB, which takes about 100 ms to fill. */
 const comparedMax = 2 ** 24;
 
 export const stringAlgebraCommands: readonly Command[] = [
   defineCommand(
     'bitop <AND | OR | XOR | NOT> destkey key [key ...]',
     'string write 2.6.0 denyoom @bitmap',
-    'Combines the bits of several strings, and stores them in the place of another key; answers their length.',
+    'Combines strings bitwise, and stores the result in a key. Returns its length.',
     combineBits,
   ),
   defineCommand(
     'lcs key1 key2 [LEN] [IDX] [MINMATCHLEN min-match-len] [WITHMATCHLEN]',
     'string readonly 7.0.0',
-    'The longest common subsequence of two strings.',
+    'Returns the longest common subsequence of two strings.',
     compare,
   ),
 ];
@@ -52,7 +52,7 @@ function combineBits(cell: KeyCell, words: Words): Reply {
   return integerReply(length);
 }
 
-/** A part that both strings have: where it begins in each, and its length. */
+/** A common substring: its start in each string, and its length. */
 interface Match {
   readonly left: number;
   readonly right: number;

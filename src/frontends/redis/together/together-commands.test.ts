@@ -7,7 +7,7 @@ import { playOnGroups } from '../../../../test/support/redis/grouped-redis.ts';
 
 type Exchange = readonly [request: string, reply: unknown];
 
-/** Sends each request to another node, and fails at the first other reply. */
+/** Sends each request to the next node in rotation, and fails at the first unexpected reply. */
 function plays(exchanges: readonly Exchange[]): () => Promise<void> {
   return () =>
     playOnGroups(async ({ connect }) => {
@@ -23,7 +23,7 @@ function plays(exchanges: readonly Exchange[]): () => Promise<void> {
 const sameObject = '-ERR source and destination objects are the same';
 
 test(
-  'a key gets another name, with its expiry, and replaces what was there',
+  'a renamed key keeps its expiry, and replaces the destination',
   plays([
     ['SET {a}1 one PX 100000', 'OK'],
     ['SADD {a}2 x y', 2],
@@ -47,7 +47,7 @@ test(
 );
 
 test(
-  'a value is copied, also to another database, and each copy changes by itself',
+  'a value is copied, also to another database, and the copies are independent',
   plays([
     ['RPUSH {a}1 x y', 2],
     ['COPY {a}1 {a}2', 1],
@@ -189,7 +189,7 @@ test(
 );
 
 test(
-  'elements are sorted, also by what other keys hold, and stored',
+  'elements are sorted, also by the values of other keys, and stored',
   plays([
     ['RPUSH {q}list 3 1 2', 3],
     ['SORT {q}list', ['1', '2', '3']],
@@ -248,7 +248,7 @@ test('a transaction watches keys of any names', () =>
   }));
 
 test(
-  'an item goes from one list to another in one step, and lists are looked at in their order',
+  'an item moves atomically from one list to another, and lists are tried in order',
   plays([
     ['RPUSH {l}wait a b c', 3],
     ['LMOVE {l}wait {l}active LEFT RIGHT', 'a'],
@@ -278,7 +278,7 @@ test(
   ]),
 );
 
-test('a client that waits for an item gets it in one step, through whichever node it came', () =>
+test('a blocked client gets an item by an atomic move, whichever node the item was pushed through', () =>
   playOnGroups(async ({ stage, connect }) => {
     const [worker, other] = [connect(1), connect(2)];
     const waiting = worker.ask('BLMOVE {q}wait {q}active LEFT RIGHT 0');
@@ -292,7 +292,7 @@ test('a client that waits for an item gets it in one step, through whichever nod
   }));
 
 test(
-  'what is found within a radius is stored in the place of another key, by place or by distance',
+  'the result of a radius search is stored in another key, scored by position or by distance',
   plays([
     ['GEOADD {a}1 13.361389 38.115556 Palermo 15.087269 37.502669 Catania 2.35 48.85 Paris', 3],
     ['GEORADIUS {a}1 15 37 200 km STORE {a}2', 2],
@@ -307,7 +307,7 @@ test(
 );
 
 test(
-  'a set that is sorted by nothing comes in the order of its members',
+  'a set with BY nosort is returned in lexicographical order',
   plays([
     ['SADD {a}1 pear apple fig', 3],
     ['SORT {a}1 BY nosort', ['apple', 'fig', 'pear']],
@@ -318,7 +318,7 @@ test(
 );
 
 test(
-  'a wrong number of sorted sets is refused in the words of Redis',
+  'an invalid number of sorted sets is refused with the error message of Redis',
   plays([
     ['ZUNIONSTORE {a}2 0 {a}1', "-ERR at least 1 input key is needed for 'zunionstore' command"],
     ['ZDIFFSTORE {a}2 -1 {a}1', "-ERR at least 1 input key is needed for 'zdiffstore' command"],

@@ -6,7 +6,7 @@ import { usersWith } from '../../../../test/support/access/known-users.ts';
 import { pushedTo, SimulatedRedis } from '../../../../test/support/redis/simulated-redis.ts';
 import { playOnStage, second } from '../../../../test/support/replica/stage-harness-contract.ts';
 
-test('a client hears of each key that it has read once that changes, through whichever node', () =>
+test('a client gets an invalidation when a key that it has read changes through any node', () =>
   playOnStage({}, async (stage) => {
     const redis = new SimulatedRedis(stage.world);
     const [reader, writer] = [1, 2].map((node) => redis.connect(stage.machine(node)));
@@ -37,7 +37,7 @@ test('a client hears of each key that it has read once that changes, through whi
     await reader.ask('GET single');
     stage.machine(2).crash({ kind: 'killed', unsynced: 'lose' });
     await stage.world.sleep(5 * second);
-    // It may have told something before it ended.
+    // The failed node may have sent notifications that were lost.
     assert.deepEqual(await told(), [null]);
     await reader.ask('CLIENT TRACKING OFF');
     await reader.ask('GET single');
@@ -45,7 +45,7 @@ test('a client hears of each key that it has read once that changes, through whi
     assert.deepEqual(await told(), []);
   }));
 
-test('with BCAST a client hears of all keys that it may read, and of its own changes unless it says NOLOOP', () =>
+test('with BCAST a client gets invalidations for all readable keys, and for its own writes unless it sets NOLOOP', () =>
   playOnStage({}, async (stage) => {
     const redis = new SimulatedRedis(stage.world);
     const [reader, writer] = [1, 2].map((node) => redis.connect(stage.machine(node)));
@@ -69,7 +69,7 @@ test('with BCAST a client hears of all keys that it may read, and of its own cha
     assert.deepEqual(await toldOf(reader), []);
   }));
 
-test('a user who is removed hears no more of the keys that it has read', () =>
+test('a removed user gets no more invalidations', () =>
   playOnStage({}, async (stage) => {
     const redis = new SimulatedRedis(stage.world);
     const [reader, writer] = [1, 2].map((node) => redis.connect(stage.machine(node)));

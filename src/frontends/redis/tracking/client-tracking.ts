@@ -1,10 +1,9 @@
 /**
- * `CLIENT TRACKING`: tells clients which values in their own caches are out of date.
+ * Client-side caching (`CLIENT TRACKING`): sends invalidations to clients whose cached values are stale.
  *
- * The node remembers which client has read which key, and hears of every change at any node. A key is noted
- * before it is read, so that no change comes in between. If something may have been missed, since another
- * node could not be heard, clients are told to forget everything. Like Redis, it tells of a key once, until
- * the client reads it again.
+ * The node remembers which client has read which key, and is notified of every write on any node. A key is registered before it is read, so
+ * that no write is missed in between. If notifications from another node may have been lost, clients are told to flush their whole cache.
+ * As in Redis, a key is invalidated once, until the client reads it again.
  */
 
 import { keyBytes, keyText } from '../../../core/record/key-bytes.ts';
@@ -42,7 +41,7 @@ export interface TrackingSettings {
   readonly prefixes: readonly Buffer[];
   /** Leaves out the client's own changes. */
   readonly isNoLoop: boolean;
-  /** The id of the connection that is told, at any node; 0 for the client's own connection. */
+  /** The id of the connection that receives the invalidations, on any node; 0 for the client's own connection. */
   readonly redirect: number;
 }
 
@@ -52,9 +51,9 @@ interface Tracked extends TrackingSettings {
   isRedirectBroken: boolean;
   /** The commands since `MULTI`. */
   queued: TrackedCall[];
-  /** Keys that the client changes now. */
+  /** Keys that the client is writing now. */
   readonly changing: string[];
-  /** Names that are told together at the end of the turn. */
+  /** Key names to invalidate together at the end of the tick. */
   due: Buffer[];
 }
 
@@ -89,17 +88,14 @@ const fieldTimerMsMax = 600_000;
 export class ClientTracking implements KeyNewsListener {
   readonly #server: Server;
   readonly #clients = new Map<TrackedClient, Tracked>();
-  /**
-   * The readers of each key, by its name in the store, each with its own name for the key. The oldest key
-   * comes first.
-   */
+  /** For each stored key, its readers and the name that each reader uses for the key. The oldest key comes first. */
   readonly #readers = new Map<string, Map<TrackedClient, Buffer>>();
   /** When keys are invalidated because a field expires. */
   readonly #fieldTimers = new Map<string, number>();
-  /** Set while this node is told of changes. */
+  /** Set while this node receives change notifications. */
   #listening: Promise<void> | undefined;
 
-  /** How many clients there are. */
+  /** The number of tracking clients. */
   size = 0;
 
   constructor(server: Server) {
@@ -115,7 +111,7 @@ export class ClientTracking implements KeyNewsListener {
     });
   }
 
-  /** Whether any client wants to hear of keys that it has not read. */
+  /** Whether any client is in `BCAST` mode. */
   get isBroadcasting(): boolean {
     return [...this.#clients.values()].some(({ mode }) => mode === 'bcast');
   }
@@ -156,7 +152,7 @@ export class ClientTracking implements KeyNewsListener {
     if (tracked !== undefined) tracked.caching = caching;
   }
 
-  /** Keeps a call that waits for `EXEC`. */
+  /** Records a call that is queued for `EXEC`. */
   queue(client: TrackedClient, call: TrackedCall): void {
     this.#clients.get(client)?.queued.push(call);
   }
@@ -204,13 +200,13 @@ export class ClientTracking implements KeyNewsListener {
   #note(client: TrackedClient, key: Buffer): void {
     const stored = nameOf(client.storedKeyOf(key));
     const readers = this.#readers.get(stored) ?? new Map<TrackedClient, Buffer>();
-    // The bytes are part of a request that does not outlive its answer.
+    // Copy the key: it is a view into a request, which does not outlive its reply.
     this.#readers.set(stored, readers.set(client, Buffer.from(key)));
     const [oldest = ''] = this.#readers.keys();
     if (this.#readers.size > keysMax) this.#invalidate(oldest);
   }
 
-  /** Tells of the key also when it expires, or a field that it had at `readAtMs`. */
+  /** Schedules an invalidation for when the key expires, or when a field expires that was live at `readAtMs`. */
   async #expect(key: Uint8Array, readAtMs: number): Promise<void> {
     const read = await this.#server.node.get({ key });
     const expiresAtMs = read.kind === 'found' ? read.version.expiresAtMs : 0;
@@ -258,7 +254,7 @@ export class ClientTracking implements KeyNewsListener {
     }
   }
 
-  /** Checks the present rights: a client that has read a key may have lost the right to it since. */
+  /** Checks the current permissions: a client may have lost access to a key since it read the key. */
   #mayHearOf(client: TrackedClient, key: Uint8Array): boolean {
     const { users } = this.#server.access;
     return users === undefined || client.userOf(users)?.mayRead(key) === true;
@@ -280,7 +276,7 @@ export class ClientTracking implements KeyNewsListener {
     if (this.#clients.get(client) === tracked) this.#send(client, tracked, names);
   }
 
-  /** Tells of some keys, or of all there are. */
+  /** Sends an invalidation for `names`, or for all keys if undefined. */
   #send(client: TrackedClient, tracked: Tracked, names: readonly Buffer[] | undefined): void {
     const { redirect } = tracked;
     if (redirect === 0) {
@@ -303,7 +299,7 @@ export class ClientTracking implements KeyNewsListener {
   #redirect(to: number, names: readonly Buffer[] | undefined): boolean {
     const target = [...this.#server.sessions].find(({ id }) => id === to);
     if (target?.protocol === 3) target.push(invalidation(names));
-    // In RESP2 only a subscriber can tell this from a reply.
+    // In RESP2 only a subscriber can distinguish a push from a reply.
     else if (target !== undefined && target.subscriptions.total > 0) {
       const items = [textReply('message'), textReply('__redis__:invalidate'), keysReply(names)];
       target.push({ kind: 'push', items });

@@ -1,7 +1,4 @@
-/**
- * The parts that tell clients about keys: keyspace notifications, and the tracking of keys that they have
- * read.
- */
+/** Wires up the components that notify clients about keys: keyspace notifications, expiry detection and client tracking. */
 
 import { databases, nameIn } from '../database.ts';
 import { evictedKeys } from '../messages/evicted-keys.ts';

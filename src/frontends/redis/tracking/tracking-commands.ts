@@ -17,7 +17,7 @@ import type { TrackedCall, TrackingSettings } from './client-tracking.ts';
 
 type Mode = TrackingSettings['mode'];
 
-/** The facts of a call that tracking needs. */
+/** The properties of a call that tracking needs. */
 export function trackedCallOf({ command, words }: Call): TrackedCall {
   const [flag] = command.flags;
   const access = flag === 'readonly' ? 'read' : flag === 'write' ? 'write' : undefined;
@@ -53,7 +53,7 @@ export async function track(session: Session, words: Words): Promise<Reply> {
   return okReply;
 }
 
-/** Whether there is a client with this number, at any node. */
+/** Whether a client with this id is connected to any node. */
 async function isConnected({ server }: Session, id: number): Promise<boolean> {
   if ([...server.sessions].some((other) => other.id === id)) return true;
   const lines = await server.clientsOfNodes.askOthers(
@@ -103,7 +103,7 @@ function otherMode(mode: string): CommandError {
   );
 }
 
-/** A key must have one prefix at most, or its client would be told twice. */
+/** A key must match at most one prefix, or its client would get two invalidations. */
 function checkOverlaps(prefixes: Words, known: Words): void {
   const overlaps = (one: Buffer, other: Buffer): boolean => {
     const length = Math.min(one.length, other.length);
@@ -128,7 +128,7 @@ function checkOverlaps(prefixes: Words, known: Words): void {
   }
 }
 
-/** Says of the next command whether its keys are tracked. */
+/** `CLIENT CACHING`: sets whether the keys of the next command are tracked. */
 export function setCaching(session: Session, words: Words): Reply {
   const { tracking } = session.server;
   const mode = tracking.of(session)?.mode;
@@ -167,7 +167,7 @@ export function trackingInfo(session: Session): Reply {
   });
 }
 
-/** The connection that is told in place of this one; 0 for none, and -1 without tracking. */
+/** The id of the connection that receives this client's invalidations; 0 without a redirect, and -1 without tracking. */
 export function redirectOf(session: Session): number {
   return session.server.tracking.of(session)?.redirect ?? -1;
 }

@@ -1,4 +1,4 @@
-/** Scripts and transactions of several connections on one group, which share a batch. */
+/** Scripts and transactions of several connections on one key group, which share a batch. */
 
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
@@ -8,7 +8,7 @@ import { valueOfReply, wordsOf } from '../../../../test/support/redis/command-ke
 import { ask, multibulk, startRedisHarness } from '../../../../test/support/redis/test-harness.ts';
 import { openPromise } from '../../../core/open-promise.ts';
 
-/** Sends the requests of each connection while the store is held up. Returns the last replies, and the number of updates. */
+/** Sends the requests of each connection while the store is blocked. Returns the last replies, and the number of updates. */
 async function atOnce(
   context: TestContext,
   connections: readonly (readonly [user: string, ...requests: readonly string[]])[],
@@ -47,7 +47,7 @@ async function atOnce(
 
 const counting = ['MULTI', 'INCR {g}a', 'INCR {g}b', 'EXEC'];
 
-test('scripts and transactions of all connections on a group are one update, in their order', async (context) => {
+test('scripts and transactions of all connections on a key group run as one update, in order', async (context) => {
   const { replies, updates } = await atOnce(context, [
     ['ops', ...counting],
     ['ops', `EVAL "return redis.call('INCR', KEYS[1])" 1 {g}b`],
@@ -60,7 +60,7 @@ test('scripts and transactions of all connections on a group are one update, in 
   assert.equal(updates, 1);
 });
 
-test('each user has a batch of its own, with its own rights', async (context) => {
+test('each user has a separate batch, with its own permissions', async (context) => {
   const { replies, updates } = await atOnce(context, [
     ['shop', 'MULTI', 'INCR {g}shop1', 'INCR {g}shop2', 'EXEC'],
     ['ops', ...counting],

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { SimulatedRedis } from '../../../../test/support/redis/simulated-redis.ts';
 import { playOnStage, second } from '../../../../test/support/replica/stage-harness-contract.ts';
 
-test('a request whose client gave up during a stall is dropped, also in a batch with a client that waits', () =>
+test('a request whose client gave up during a stall is dropped, even in a batch with a client that still waits', () =>
   playOnStage({ groups: ['{}'] }, async (stage) => {
     const redis = new SimulatedRedis(stage.world);
     const [gone, waiting, other] = [1, 1, 2].map((node) => redis.connect(stage.machine(node)));

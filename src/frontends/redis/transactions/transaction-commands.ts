@@ -13,7 +13,7 @@ export const transactionCommands: readonly Command[] = [
   defineCommand(
     'multi',
     'transactions fast loading stale 1.2.0 noscript allow_busy needs:user',
-    'Begins a transaction: what follows waits for EXEC.',
+    'Starts a transaction. Later commands are queued until EXEC.',
     {
       runsInTransaction: true,
       run: (session) => {
@@ -26,7 +26,7 @@ export const transactionCommands: readonly Command[] = [
   defineCommand(
     'exec',
     'transactions fast loading stale 1.2.0 noscript skip_slowlog needs:user',
-    'Runs a transaction in one step.',
+    'Runs the queued commands of a transaction atomically.',
     {
       runsInTransaction: true,
       run: (session) => {
@@ -40,7 +40,7 @@ export const transactionCommands: readonly Command[] = [
   defineCommand(
     'discard',
     'transactions fast loading stale 2.0.0 noscript allow_busy needs:user',
-    'Ends a transaction without running it.',
+    'Discards a transaction without running it.',
     {
       runsInTransaction: true,
       run: (session) => {
@@ -52,7 +52,7 @@ export const transactionCommands: readonly Command[] = [
   defineCommand(
     'watch key [key ...]',
     'transactions fast loading stale 2.2.0 noscript allow_busy needs:read',
-    'Lets the next EXEC answer null, and change nothing, if one of these keys has changed by then.',
+    'Watches keys. If any of them changes before the next EXEC, that EXEC returns null and changes nothing.',
     { isAlone: () => true, runsInTransaction: true, run: watch },
   ),
   defineCommand(
@@ -83,7 +83,7 @@ async function watch(session: Session, words: readonly Buffer[]): Promise<Reply>
   const keys = distinct([...watched.map(({ key }) => key), ...words.slice(1)]);
   const refusal = refusalOfWatch(session, keys);
   if (refusal !== undefined) {
-    // The next `EXEC` fails too, for clients that send it without a look at this answer.
+    // The next `EXEC` fails too, for clients that send it without checking this reply.
     session.watched = refusal;
     throw refusal;
   }
@@ -102,7 +102,7 @@ async function watch(session: Session, words: readonly Buffer[]): Promise<Reply>
 
 function refusalOfWatch(session: Session, keys: readonly Buffer[]): CommandError | undefined {
   if (keys.some((key) => session.keepsSiblings(key))) {
-    return new CommandError('ERR this key keeps siblings, so it has no one value to watch');
+    return new CommandError('ERR this key keeps siblings, so it cannot be watched');
   }
   return session.areTogether(keys) ? undefined : notTogether(keys);
 }

@@ -20,7 +20,7 @@ async function transact(harness: RedisHarness, ...calls: readonly string[]): Pro
   return replies.at(-1) ?? '';
 }
 
-test('"one-key" refuses batches, and leaves transactions on one key and single commands', async (context) => {
+test('"one-key" refuses multi-key transactions, and allows single-key transactions and single commands', async (context) => {
   const harness = await startRedisHarness(context, { transactions: 'one-key' });
   assert.match(
     await transact(harness, 'SET a 1', 'SET b 1'),
@@ -30,7 +30,7 @@ test('"one-key" refuses batches, and leaves transactions on one key and single c
   assert.equal(await transact(harness, 'MSET a 1 b 1'), '*1\r\n+OK\r\n');
 });
 
-test('plain commands on several keys are one step, or a batch if the nodes file says so', async (context) => {
+test('a transaction of plain commands on several keys is atomic, unless the nodes file says "batch"', async (context) => {
   for (const transactions of ['all', 'batch'] as const) {
     const harness = await startRedisHarness(context, { transactions });
     assert.equal(await transact(harness, 'SET a 1', 'SET b 1'), '*2\r\n+OK\r\n+OK\r\n');
@@ -39,7 +39,7 @@ test('plain commands on several keys are one step, or a batch if the nodes file 
   }
 });
 
-test('scripts that name none of their keys are one step too', async (context) => {
+test('a transaction of scripts that declare no keys is atomic too', async (context) => {
   const harness = await startRedisHarness(context);
   const client = await harness.connect();
   const scripts = ['return 1', `return redis.call('INCR', 'a')`, `return redis.call('INCR', 'b')`];
@@ -51,25 +51,25 @@ test('scripts that name none of their keys are one step too', async (context) =>
   assert.deepEqual(first, second);
 });
 
-test('while a node of an older version is a member, what decides on several keys is refused', async (context) => {
+test('while a node of an older version is a member, transactions that depend on several keys are refused', async (context) => {
   const harness = await startRedisHarness(context);
   harness.node.takesSteps = false;
   const ada = await harness.connect();
   assert.equal(await transact(harness, 'SET a 1', 'SET b 1'), '*2\r\n+OK\r\n+OK\r\n');
   assert.match(
     await transact(harness, 'INCR a', 'INCR b'),
-    /^-CROSSSLOT .* INCR depends on what its key holds/,
+    /^-CROSSSLOT .* INCR depends on the value of its key/,
   );
   for (const call of [
     ...['RENAME a b', 'SINTER a b', 'MSETNX a 1 b 2', 'WATCH a b'],
     ...['EVAL return(redis.call("GET","b")) 1 a', 'EVAL_RO return(redis.call("GET","b")) 1 a'],
   ]) {
     ada.send(multibulk(...call.split(' ')));
-    assert.match(String(await ada.replies(1)), /CROSSSLOT .*"a" and "\w+" are in no common group/, call);
+    assert.match(String(await ada.replies(1)), /CROSSSLOT .*"a" and "\w+" share no key group/, call);
   }
 });
 
-test('the commands of a transaction have together at most the bytes of a request', async (context) => {
+test('the commands of a transaction are limited to the size of one request in total', async (context) => {
   const harness = await startRedisHarness(context, { limits: { requestBytesMax: 1_000 } });
   const calls = Array.from({ length: 5 }, () => 'SET a 1');
   assert.match(await transact(harness, ...calls), /^\*5/);
@@ -78,7 +78,7 @@ test('the commands of a transaction have together at most the bytes of a request
   assert.equal(harness.frontend.figures.requestBytes, 0);
 });
 
-test('a transaction with too many bytes of replies, or that takes too long, changes nothing', async (context) => {
+test('a transaction whose replies are too large, or that takes too long, changes nothing', async (context) => {
   const harness = await startRedisHarness(context);
   const { node } = harness;
   await node.put({ key: Buffer.from('long'), value: Buffer.alloc(1 << 20, 'x') });
@@ -93,7 +93,7 @@ test('a transaction with too many bytes of replies, or that takes too long, chan
   Object.defineProperty(node, 'wallMs', { get: () => startMs + reads++ });
   hurryProcessorTime(context);
   const increments = Array.from({ length: 400 }, () => 'INCR n');
-  assert.match(await transact(harness, ...increments), /^-ERR .* may take 30 s of processor time/);
+  assert.match(await transact(harness, ...increments), /^-ERR .* may take 30 s of CPU time/);
   assert.equal(await harness.ask('GET', 'n'), '$-1\r\n');
   assert.equal(await harness.ask('STRLEN', 'long'), ':1048576\r\n');
 });
@@ -117,7 +117,7 @@ test('other clients are answered while a long transaction runs', async (context)
   assert.equal(await harness.ask('GET', 'n'), '$4\r\n2000\r\n');
 });
 
-test('a batch reads no further once its replies are long, and still writes', async (context) => {
+test('a batch stops reading once its replies are too large, but still writes', async (context) => {
   const harness = await startRedisHarness(context, { transactions: 'batch' });
   const { node } = harness;
   await node.put({ key: Buffer.from('a'), value: Buffer.alloc(clientLimits.clientOutputBytesMax / 2 + 1) });
@@ -134,14 +134,14 @@ test('a batch reads no further once its replies are long, and still writes', asy
   assert.equal(node.gets.length, 2);
 });
 
-test('a transaction that only reads sees all keys of the group that its scripts want', async (context) => {
+test('a read-only transaction sees all keys of the key group that its scripts access', async (context) => {
   const harness = await startRedisHarness(context, { groups: ['{}'] });
   await harness.ask('MSET', '{a}1', 'one', '{a}2', 'two');
   const script = 'EVAL_RO return(redis.call("GET","{a}2")) 1 {a}1';
   assert.equal(await transact(harness, script, 'GET {a}1'), '*2\r\n$3\r\ntwo\r\n$3\r\none\r\n');
 });
 
-test('a message of a transaction is sent only if the change of its one key takes effect', async (context) => {
+test('a single-key transaction publishes only if its update takes effect', async (context) => {
   const harness = await startRedisHarness(context);
   const reader = await harness.connect();
   await ask(reader, 'SUBSCRIBE news');
@@ -152,7 +152,7 @@ test('a message of a transaction is sent only if the change of its one key takes
   assert.deepEqual(await next(reader), ['message', 'news', 'told']);
 });
 
-test('SORT has the order of a sorted set that changed in the same step', async (context) => {
+test('SORT sees the order of a sorted set that changed in the same transaction', async (context) => {
   const harness = await startRedisHarness(context);
   const calls = ['ZADD z 2 b 1 c', 'SORT z BY nosort', 'SORT z BY nosort DESC'];
   assert.equal(
@@ -161,7 +161,7 @@ test('SORT has the order of a sorted set that changed in the same step', async (
   );
 });
 
-test('an error that shows before a command changes anything is its reply, and the others run', async (context) => {
+test('an error that occurs before a command changes anything is its reply, and the other commands run', async (context) => {
   const harness = await startRedisHarness(context);
   const scores = Array.from({ length: 5_000 }, (_, member) => `1 ${member}`).join(' ');
   const wrong = ['SET b 1 NX XX', 'SET b 1 EX', 'EVAL syntax( 0', 'EVAL #!unknown 0', `ZADD b ${scores} x y`];
@@ -178,7 +178,7 @@ test('a subcommand that is unknown, or has a wrong number of arguments, aborts i
   assert.equal(await harness.ask('EXISTS', 'a'), ':0\r\n');
 });
 
-test('XREADGROUP takes nothing from one stream if it fails for another', async (context) => {
+test('XREADGROUP consumes nothing from one stream if it fails on another', async (context) => {
   const harness = await startRedisHarness(context);
   harness.node.treesFromBytes = 8_192;
   await transact(

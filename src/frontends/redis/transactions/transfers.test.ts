@@ -28,7 +28,7 @@ const transfers: readonly Transfer[] = [
       `SET ${to} ${Number(other) + amount}`,
     ]);
   },
-  // Both names change places.
+  // The two keys swap their names.
   (client, from, to) => {
     const exchange = [`RENAME ${from} {third}name`, `RENAME ${to} ${from}`, `RENAME {third}name ${to}`];
     return transact(client, exchange);
@@ -41,11 +41,11 @@ const look: readonly ((client: SimulatedRedisClient) => Promise<unknown>)[] = [
       client,
       accounts.map((account) => `GET ${account}`),
     ),
-  // It finds the other keys by its pattern.
+  // SORT finds the other keys by its pattern.
   (client) => client.ask('SORT_RO names BY nosort GET *'),
 ];
 
-test('amounts move between keys of any names in one step, and nobody sees half of it, while nodes are killed', () =>
+test('transfers between keys of any names are atomic and isolated, while nodes are killed', () =>
   playOnGroups(async ({ stage, connect }) => {
     const { world } = stage;
     const random = world.random.fork('transfers');

@@ -1,4 +1,4 @@
-/** Takes for a client from keys of no common group, in a step for each key, and has it wait if none has anything. */
+/** Pops or reads from keys of no common key group, in one operation per key, and blocks the client if no key has data. */
 
 import { CommandError, type Reply } from '../reply.ts';
 import type { Session } from '../session.ts';
@@ -7,15 +7,15 @@ import { notTogether, type StepWay } from '../step-cells.ts';
 import { runStep } from '../step.ts';
 import { nothingTaken, replyOfTaken, type Want } from './want.ts';
 
-/** Resolves once one of the keys had something for the client, or its time is over. Throws `CommandError`. */
+/** Resolves once one of the keys has had data for the client, or the timeout has expired. Throws `CommandError`. */
 export async function takeOrWait(session: Session, keys: readonly Buffer[], want: Want): Promise<Reply> {
   if (want.timeoutMs === undefined) return await takeAtOnce(session, want);
   if (want.isReading !== true && keys.some((key) => session.keepsSiblings(key))) {
-    throw new CommandError('ERR this key keeps siblings, so it has no one value to take from');
+    throw new CommandError('ERR this key keeps siblings, so elements cannot be popped from it');
   }
-  // An item that moves changes both its keys.
+  // Moving an item changes both the source and the destination key.
   if (keys.length > want.keys.length && !session.areTogether(keys)) throw notTogether(keys);
-  // A client that has waited gets the part of one key only.
+  // Try all keys first, since a client that has blocked gets the data of only one key.
   const reply = want.join !== undefined && keys.length > 1 ? await takeAtOnce(session, want) : nothingTaken;
   return reply === nothingTaken ? await session.server.waitingClients.take(session, want) : reply;
 }
@@ -29,7 +29,7 @@ export async function takeAtOnce(session: Session, want: Want): Promise<Reply> {
     });
   let places = [...want.keys.entries()];
   if (want.join !== undefined) {
-    // An error at any key shows before another key has changed, and an empty key is not changed at all.
+    // Read all keys first, so that an error on any key shows before another key has changed, and empty keys are not written.
     const found = await forEachKey(places, (place) =>
       take(want.isReading === true ? 'plain read' : 'look', place),
     );
@@ -41,7 +41,7 @@ export async function takeAtOnce(session: Session, want: Want): Promise<Reply> {
   const replies: Reply[] = [];
   for (const place of places) {
     const reply = await take('change', place);
-    // After an error, the parts of other keys still belong to this client.
+    // After an error, the data already taken from other keys must still reach this client.
     if (reply.kind === 'error' && replies.length === 0) return reply;
     if (reply.kind !== 'error' && reply !== nothingTaken) replies.push(reply);
     if (replies.length > 0 && want.join === undefined) break;

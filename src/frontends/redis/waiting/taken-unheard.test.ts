@@ -1,13 +1,11 @@
-/**
- * Elements that are taken for a waiting client, while its node does not hear whether the owners have agreed.
- */
+/** Elements that are popped for a blocked client, while its node does not learn the outcome of the Paxos round. */
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SimulatedRedis } from '../../../../test/support/redis/simulated-redis.ts';
 import { playOnStage, second } from '../../../../test/support/replica/stage-harness-contract.ts';
 
-test('a node that stands still, or is cut off, while it takes something for a client gives it to that client afterwards', () =>
+test('a node that stalls or is cut off while it pops an element for a client delivers that element afterwards', () =>
   playOnStage({}, async (stage) => {
     const redis = new SimulatedRedis(stage.world);
     const ask = (number: number, request: string): Promise<unknown> | undefined =>
@@ -19,7 +17,7 @@ test('a node that stands still, or is cut off, while it takes something for a cl
       [() => scope?.pause(), () => scope?.resume()],
       [() => network.partition([id], others), () => network.heal()],
     ] as const;
-    // Some of these moments are between the change and its answer.
+    // Some of these moments fall between the update and its reply.
     for (let micros = 1_750; micros <= 2_750; micros += 250) {
       for (const [begin, end] of faults) {
         const waiting = ask(1, 'BLPOP jobs 0');

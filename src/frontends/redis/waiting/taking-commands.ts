@@ -1,9 +1,7 @@
 /**
- * Commands that take from the first of several keys that has something: `LMPOP`, `ZMPOP`, and the commands
- * that wait until a key has something.
+ * Commands that pop from the first non-empty of several keys: `LMPOP`, `ZMPOP`, and the blocking pops and moves.
  *
- * The keys are looked at one after the other, and one of them changes. Commands that move an item change two keys in
- * one step.
+ * The keys are tried in order, and only one of them changes. Commands that move an item change two keys atomically.
  */
 
 import type { Command } from '../command.ts';
@@ -24,25 +22,25 @@ export const takingCommands: readonly Command[] = [
   taking(
     'lmpop numkeys key [key ...] <LEFT | RIGHT> [COUNT count]',
     'list write 7.0.0',
-    'Removes items from the first of several lists that has some.',
+    'Pops elements from the first non-empty list.',
     (words) => someItems(words, 1),
   ),
   taking(
     'blpop key [key ...] timeout',
     'list write 2.0.0 noscript blocking',
-    'Removes the first item of the first list that has one, or waits for one.',
+    'Pops the first element of the first non-empty list, or blocks until there is one.',
     () => oneItem('head'),
   ),
   taking(
     'brpop key [key ...] timeout',
     'list write 2.0.0 noscript blocking',
-    'The same with the last item.',
+    'Pops the last element of the first non-empty list, or blocks until there is one.',
     () => oneItem('tail'),
   ),
   taking(
     'blmpop timeout numkeys key [key ...] <LEFT | RIGHT> [COUNT count]',
     'list write 7.0.0 blocking',
-    'The same as LMPOP, but waits for items.',
+    'Like LMPOP, but blocks until there are elements.',
     (words) => someItems(words, 2),
   ),
   turning('lmove source destination <LEFT | RIGHT> <LEFT | RIGHT>', 'list write 6.2.0 denyoom', (words) => [
@@ -53,42 +51,45 @@ export const takingCommands: readonly Command[] = [
   taking(
     'blmove source destination <LEFT | RIGHT> <LEFT | RIGHT> timeout',
     'list write 6.2.0 denyoom noscript blocking',
-    'The same as LMOVE, but waits for an item.',
+    'Like LMOVE, but blocks until there is an element.',
     (words) => turn(words, endOf(words[3]), endOf(words[4])),
   ),
   taking(
     'brpoplpush source destination timeout',
     'list write 2.2.0 denyoom noscript blocking',
-    'The same as RPOPLPUSH, but waits for an item.',
+    'Like RPOPLPUSH, but blocks until there is an element.',
     (words) => turn(words, 'tail', 'head'),
   ),
   taking(
     'zmpop numkeys key [key ...] <MIN | MAX> [COUNT count]',
     'sorted-set write 7.0.0',
-    'Removes members from the first of several sorted sets that has some.',
+    'Pops members from the first non-empty sorted set.',
     (words) => someMembers(words, 1),
   ),
   taking(
     'bzpopmin key [key ...] timeout',
     'sorted-set write fast 5.0.0 noscript blocking',
-    'Removes the member with the lowest score from the first sorted set that has one, or waits for one.',
+    'Pops the member with the lowest score from the first non-empty sorted set, or blocks until there is one.',
     () => oneMember('min'),
   ),
   taking(
     'bzpopmax key [key ...] timeout',
     'sorted-set write fast 5.0.0 noscript blocking',
-    'The same with the highest score.',
+    'Pops the member with the highest score from the first non-empty sorted set, or blocks until there is one.',
     () => oneMember('max'),
   ),
   taking(
     'bzmpop timeout numkeys key [key ...] <MIN | MAX> [COUNT count]',
     'sorted-set write 7.0.0 blocking',
-    'The same as ZMPOP, but waits for members.',
+    'Like ZMPOP, but blocks until there are members.',
     (words) => someMembers(words, 2),
   ),
 ];
 
-/** A command that waits if its line names a timeout. `takeOf` reads the words of a call, and throws `CommandError` for wrong ones. */
+/**
+ * Defines a popping command, which blocks if its syntax has a timeout. `takeOf` parses the arguments, and throws `CommandError` if they are
+ * invalid.
+ */
 function taking(call: string, traits: Traits, summary: string, takeOf: (words: Words) => Take): Command {
   const timeoutAt = call.endsWith(' timeout') ? -1 : call.includes(' timeout ') ? 1 : undefined;
   return defineCommand(call, traits, summary, {
@@ -108,7 +109,7 @@ function turning(
   endsOf: (words: Words) => readonly [from: End, to: End],
 ): Command {
   const summary =
-    'Moves an item from one end of a list to an end of another, or of the same, and answers it.';
+    'Pops an element from one list, pushes it to another list or the same list, and returns it.';
   return defineCommand(
     call,
     traits,
@@ -171,7 +172,7 @@ function turn([, , destination = Buffer.alloc(0)]: Words, from: End, to: End): T
     const putBack = (source: KeyCell): void => {
       const list = source.beside(destination);
       const items = list.as('list');
-      // Within one list the item is still there. From another list a client may have taken it since.
+      // If both lists are the same, the item is still there. From a different list, a client may have popped it since.
       if (list === source || items?.at(to === 'head' ? 0 : items.size - 1) !== taken[0]) return;
       takeItems(list, 1, to);
       addItems(source, taken, from);
@@ -201,7 +202,7 @@ function someMembers(words: Words, countedAt: number): Take {
   };
 }
 
-/** A member that has come again meanwhile keeps its new score. */
+/** Puts popped members back. A member that was added again in the meantime keeps its new score. */
 function membersBack(taken: ReturnType<typeof takeMembers>): (cell: KeyCell) => void {
   return (cell) => {
     const scores = scoresOf(cell);
@@ -214,7 +215,7 @@ function named({ name }: KeyCell): Reply {
   return { kind: 'bulk', value: Buffer.from(name) };
 }
 
-/** The words behind the keys: the end to take from, and how many. Throws `CommandError`, also for too few keys. */
+/** Parses the words after the keys: the end to pop from, and the count. Throws `CommandError`, also for too few keys. */
 function placeAndCountOf(words: Words, countedAt: number): readonly [place: Buffer, count: number] {
   const keys = positiveOf(words[countedAt], 'numkeys');
   const [place, option, count, ...others] = words.slice(countedAt + 1 + keys);
@@ -237,7 +238,7 @@ function endOf(word: Buffer | undefined): End {
   return end;
 }
 
-/** Seconds with a fraction as milliseconds. */
+/** Converts a timeout in fractional seconds to milliseconds. */
 function timeoutMsOf(word: Buffer | undefined): number {
   const timeoutMs = Math.ceil(doubleOf(word, 'timeout is not a float or out of range') * 1_000);
   if (timeoutMs < 0) throw new CommandError('ERR timeout is negative');

@@ -1,4 +1,4 @@
-/** Clients that wait for a key at the nodes of a simulated cluster, under faults. */
+/** Clients that block on a key on a simulated cluster, under faults. */
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -30,7 +30,7 @@ function clientsOf(
   };
 }
 
-/** The time that a wait takes from now on, and what it brings. */
+/** How long a blocked call takes from now, and its reply. */
 async function timed(
   stage: Stage,
   waiting: Promise<unknown>,
@@ -40,7 +40,7 @@ async function timed(
   return { reply, ms: (stage.world.scheduler.nowMicros - startMicros) / 1_000 };
 }
 
-test('a push through any node wakes who waits at any node, also while another node is down', () =>
+test('a push through any node wakes a client that is blocked at any node, also while another node is down', () =>
   playOnStage({ nodes: 5 }, async (stage) => {
     const connect = clientsOf(stage);
     for (const [at, from] of [
@@ -66,7 +66,7 @@ test('a push through any node wakes who waits at any node, also while another no
     assert.ok(ms < 2_000, `${ms} ms`);
   }));
 
-test('a wait outlasts a majority that is down, and is told of it only when its time is over', () =>
+test('a blocked client keeps waiting while a majority is down, and gets an error only at its timeout', () =>
   playOnStage({}, async (stage) => {
     const connect = clientsOf(stage);
     const [forEver, brief] = [connect(1).ask('BLPOP jobs 0'), connect(1).ask('BLPOP jobs 2')];
@@ -80,7 +80,7 @@ test('a wait outlasts a majority that is down, and is told of it only when its t
     assert.deepEqual(await forEver, ['jobs', '1']);
   }));
 
-/** Faults that end nodes, and with them answers; or links that are slow and break, on which no job may get lost. */
+/** Two fault plans: one stops nodes, and so loses replies; the other only slows and breaks links, and must lose no job. */
 const [ending, slowing]: readonly [SwarmPlan, SwarmPlan] = [
   { kills: true, partitions: true, pauses: true, gracefulRestarts: true },
   {},
@@ -91,11 +91,11 @@ const [ending, slowing]: readonly [SwarmPlan, SwarmPlan] = [
 })) as [SwarmPlan, SwarmPlan];
 const [producers, consumers, jobsOfProducer] = [3, 8, 40];
 
-/** The fate of the jobs of one run. */
+/** The outcomes of the jobs of one run. */
 interface Jobs {
   readonly added: Set<string>;
   readonly done: string[];
-  /** Waits whose answer no client has heard, or that may have taken something. */
+  /** Blocking calls whose reply no client received, or whose outcome is unknown. */
   unheard: number;
 }
 
@@ -130,7 +130,7 @@ async function workUnderFaults(world: World, plan: SwarmPlan): Promise<void> {
     for (let count = 0; count < jobsOfProducer; count++) {
       await world.sleep(own.skewed(0, 600_000));
       const job = `${name}.${count}`;
-      // Just then some leave without a word.
+      // Around the same time, some clients disconnect abruptly.
       world.scheduler.after(own.between(1, 8_000), () => {
         for (const client of waiting) if (own.below(4) === 0) client.close();
       });
@@ -160,7 +160,7 @@ async function assertAllDone(
   assert.deepEqual(new Set(left), new Set([0]), 'nobody waits while there is a job');
   const missing = [...added].filter((job) => !done.includes(job));
   assert.ok(missing.length <= unheard, `${missing.join(' ')} have gone, and ${unheard} answers`);
-  // Once the cluster is at rest, a waiting client is woken at once.
+  // Once the cluster is stable, a blocked client is woken at once.
   const waiting = nodes.map((node) => redis.connect(node)?.ask('BLPOP jobs 0'));
   await world.sleep(2 * second);
   for (const node of nodes) assert.equal(typeof (await redis.connect(node)?.ask('RPUSH jobs x')), 'number');
@@ -172,7 +172,7 @@ async function assertAllDone(
 const firstSeed = 10;
 const seeds = 2;
 
-test('no job is done twice, left behind or lost, whatever happens to nodes and to those who wait', async () => {
+test('no job is done twice, left behind or lost, whatever happens to nodes and blocked clients', async () => {
   for (let seed = firstSeed; seed < firstSeed + seeds; seed++) {
     try {
       const plan = seed % 2 === 0 ? ending : slowing;

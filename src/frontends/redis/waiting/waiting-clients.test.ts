@@ -1,4 +1,4 @@
-/** Clients that wait for a key at one node. `waiting-at-nodes.test.ts` has several nodes, and their faults. */
+/** Clients that block on a key at one node. `waiting-at-nodes.test.ts` covers several nodes under faults. */
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -15,7 +15,7 @@ import {
 import { wordsOf } from '../../../../test/support/redis/command-keys.ts';
 import { accessWith } from '../../../../test/support/access/known-users.ts';
 
-/** Connects clients that send a command each, one after the other, and resolves once all of them wait. */
+/** Connects clients that each send one command, in order, and resolves once all of them are blocked. */
 async function waitingFor(harness: RedisHarness, ...requests: readonly string[]): Promise<RawRedisClient[]> {
   const clients: RawRedisClient[] = [];
   const admin = await harness.connect();
@@ -24,7 +24,7 @@ async function waitingFor(harness: RedisHarness, ...requests: readonly string[])
     clients.push(client);
     client.send(multibulk(...wordsOf(request)));
     while (!String(await ask(admin, 'INFO clients')).includes(`blocked_clients:${clients.length}\r\n`));
-    // The line has looked once it follows the key.
+    // The wait queue has read the key once it watches the key.
     const key = wordsOf(request)[/MPOP/.test(request) ? 3 : 1]?.toString('latin1');
     while (![...harness.node.watchers].some(({ name }) => name === key)) await ask(admin, 'PING');
   }
@@ -32,7 +32,7 @@ async function waitingFor(harness: RedisHarness, ...requests: readonly string[])
   return clients;
 }
 
-test('whoever came first gets what comes first, and nothing is written for the others', async (context) => {
+test('blocked clients are served in order of arrival, and those that keep waiting cause no writes', async (context) => {
   const harness = await startRedisHarness(context);
   const requests = [
     'BLPOP jobs 0',
@@ -53,7 +53,7 @@ test('whoever came first gets what comes first, and nothing is written for the o
   assert.equal(await ask(writer, 'EXISTS jobs'), 0);
 });
 
-test('what moves an item takes it from its first key alone, while it waits and at once', async (context) => {
+test('a move pops only from its source key, whether or not it blocks', async (context) => {
   const harness = await startRedisHarness(context, { groups: ['{}'] });
   const client = await harness.connect();
   await ask(client, 'RPUSH {q}active job');
@@ -65,7 +65,7 @@ test('what moves an item takes it from its first key alone, while it waits and a
   assert.deepEqual(await ask(client, 'LRANGE {q}active 0 -1'), ['job']);
 });
 
-test('sorted sets are waited for too, and a key of another type by nobody who waits for them', async (context) => {
+test('clients also block on sorted sets, and a key of another type does not wake a blocked client', async (context) => {
   const harness = await startRedisHarness(context);
   const [list, lowest, highest] = await waitingFor(
     harness,
@@ -83,7 +83,7 @@ test('sorted sets are waited for too, and a key of another type by nobody who wa
   assert.deepEqual(await next(list), ['key', 'x']);
 });
 
-test('a client that waits in vain is told so in time, after a last look', async (context) => {
+test('a blocked client gets null at its timeout, after a final read', async (context) => {
   const harness = await startRedisHarness(context);
   const client = await harness.connect();
   assert.equal(await ask(client, 'BLPOP a b 0.01'), null);
@@ -100,7 +100,7 @@ test('a client that waits in vain is told so in time, after a last look', async 
   assert.equal(await ask(client, 'BLPOP a 0'), '-KEY_TOO_LARGE No.');
 });
 
-test('an operator ends a wait, by null or by an error', async (context) => {
+test('an operator unblocks a client, with null or with an error', async (context) => {
   const harness = await startRedisHarness(context);
   const [one, other] = await waitingFor(harness, 'BLPOP a 0', 'BLPOP a 0');
   const admin = await harness.connect();
@@ -114,7 +114,7 @@ test('an operator ends a wait, by null or by an error', async (context) => {
   assert.equal(await next(other), '-UNBLOCKED client unblocked via CLIENT UNBLOCK');
 });
 
-test('nothing is taken for a client that has gone, and it leaves nothing behind', async (context) => {
+test('nothing is popped for a disconnected client, and no state of it remains', async (context) => {
   const harness = await startRedisHarness(context);
   const [gone, half, there] = await waitingFor(harness, 'BLPOP a b 0', 'BLPOP a b 0', 'BLPOP a 0');
   const closed = new Promise((resolve) => harness.sockets[1]?.once('close', resolve));
@@ -128,7 +128,7 @@ test('nothing is taken for a client that has gone, and it leaves nothing behind'
   assert.equal(harness.node.watchers.size, 0);
 });
 
-test('a client that has left by the time its command begins does not wait', async (context) => {
+test('a client that has disconnected by the time its command starts does not block', async (context) => {
   const harness = await startRedisHarness(context);
   const client = await harness.connect();
   client.socket.end(
@@ -140,7 +140,7 @@ test('a client that has left by the time its command begins does not wait', asyn
   assert.equal(harness.node.watchers.size, 0);
 });
 
-test('what was being taken for a client when it left is put back in its place', async (context) => {
+test('elements popped for a client that disconnects meanwhile are put back in their place', async (context) => {
   const harness = await startRedisHarness(context);
   const writer = await harness.connect();
   for (const [request, push, read, held] of [
@@ -158,14 +158,14 @@ test('what was being taken for a client when it left is put back in its place', 
   assert.equal(await ask(writer, 'TTL d'), 100, 'also if nothing was left of the key');
 });
 
-test('a node that stops lets go of clients that wait, so that they ask another one', async (context) => {
+test('a stopping node disconnects blocked clients, so that they retry at another node', async (context) => {
   const harness = await startRedisHarness(context);
   const [client] = await waitingFor(harness, 'BLPOP a 0');
   void harness.frontend.stop();
   assert.equal(await client?.ended(), '');
 });
 
-test('a user that loses a key while it waits gets nothing of it', async (context) => {
+test('a user who loses access to a key while blocked receives nothing from it', async (context) => {
   const { access } = accessWith({ ada: { write: ['a'] }, ops: { isAdmin: true } });
   const harness = await startRedisHarness(context, { access });
   const client = await harness.connect();
@@ -180,7 +180,7 @@ test('a user that loses a key while it waits gets nothing of it', async (context
   assert.deepEqual(await ask(writer, 'LRANGE a 0 -1'), ['x']);
 });
 
-test('those who wait for a list need no right to the keys to which others move its items', async (context) => {
+test('a client blocked on a list needs no access to the keys to which other clients move its items', async (context) => {
   const { access } = accessWith({
     ann: { write: ['{q}'] },
     bob: { read: ['{q}'], write: ['{q}in'] },
@@ -208,7 +208,7 @@ test('those who wait for a list need no right to the keys to which others move i
   assert.deepEqual(await ask(writer, 'LRANGE {q}out 0 -1'), ['1', '3']);
 });
 
-test('a client that waits to move an item is told if its other key can take none, and the next one gets it', async (context) => {
+test('a blocked move gets an error if its destination has the wrong type, and the next client gets the item', async (context) => {
   const harness = await startRedisHarness(context, { groups: ['{}'] });
   const writer = await harness.connect();
   const clients: RawRedisClient[] = [];

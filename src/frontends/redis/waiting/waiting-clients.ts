@@ -1,13 +1,12 @@
 /**
- * Clients that wait until a key has something for them (`BLPOP` and its kin).
+ * Blocking commands, such as `BLPOP`: clients that wait until a key has data for them.
  *
- * Clients wait at their own node, in one line for each key. A line follows the versions of its key at the
- * owners, and reads the key at news. If there is something, one change serves as many clients as the value
- * lasts for, in the order in which they came. So an empty key causes no writes, however many clients wait.
- * Lines at other nodes compete, and the owners decide.
+ * Clients wait at their own node, in one queue per key (`Line`). A queue watches its key on the replicas, and reads the key when its
+ * version changes. If the key has data, one atomic update serves as many clients as possible, in order of arrival. So an empty key causes
+ * no writes, however many clients wait. Queues on different nodes compete, and consensus decides between them.
  *
- * An element that was taken for a client that has gone meanwhile is put back. A client is told that its keys
- * are empty only after a read has confirmed it.
+ * An element that was popped for a client that has since disconnected is put back. A client is told that its keys are empty only after a
+ * read has confirmed it.
  */
 
 import { formatDot } from '../../../core/record/dot.ts';
@@ -25,28 +24,28 @@ import { nothingTaken, WaitIsOver, type Taken, type Want } from './want.ts';
 import { newestOf } from '../../../replica/requests/request-outcomes.ts';
 
 /**
- * The client has left before its wait was over. If it still listens, it sees its connection end, and may wait
- * on a new connection.
+ * The empty reply for a client that closed its side while blocked. If it still reads, it sees the connection close, and may retry on a new
+ * connection.
  */
 export const leftWaiting: Reply = { kind: 'several', replies: [] };
 
 const noPermission = errorReply('NOPERM No permissions to access a key');
-/** The longest time that a timer takes. */
+/** The maximum delay of a timer. */
 const timerMsMax = 2 ** 31 - 1;
 
 export class Waiter implements SessionWaiter {
   readonly session: Session;
   readonly want: Want;
   readonly span: Span | undefined;
-  /** Its lines, with the places of their keys in its want. */
+  /** The queues that the client is in, each with the index of its key in `want.keys`. */
   readonly lines = new Map<Line, number>();
-  /** A line is taking something for this client, and other lines skip the client. */
+  /** A queue is popping for this client, so other queues skip the client. */
   isBusy = false;
   readonly passedOver = new Set<Line>();
   cancelTimer: () => void = () => undefined;
   readonly #settle: (reply: Reply) => void;
   #isAnswered = false;
-  /** Ends the wait if a line takes nothing for the client after all. */
+  /** Unblocks the client if the pop in flight finds nothing for it. */
   #last: (() => void) | undefined;
 
   constructor(session: Session, want: Want, settle: (reply: Reply) => void) {
@@ -60,7 +59,7 @@ export class Waiter implements SessionWaiter {
     return this.#isAnswered;
   }
 
-  /** Whether something may be taken for this client. */
+  /** Whether an element may be popped for this client. */
   get isOpen(): boolean {
     return !this.#isAnswered && this.#last === undefined && !this.session.isGone;
   }
@@ -74,17 +73,17 @@ export class Waiter implements SessionWaiter {
     this.#settle(reply);
   }
 
-  /** Ends the wait with this answer, unless something is being taken for the client now. */
+  /** Unblocks the client with this reply, unless a pop for the client is in flight. */
   end(reply: Reply): void {
     this.#endBy(() => this.answer(reply));
   }
 
-  /** The client has gone. */
+  /** Called when the client has disconnected. */
   leave(): void {
     this.end(leftWaiting);
   }
 
-  /** Ends the wait by closing the connection: its client then asks another node. */
+  /** Unblocks the client by closing its connection, so that the client retries at another node. */
   hangUp(): void {
     this.#endBy(() => this.session.hangUp('waits_elsewhere'));
   }
@@ -94,7 +93,7 @@ export class Waiter implements SessionWaiter {
     if (!this.isBusy) this.#last();
   }
 
-  /** A line has taken nothing for this client. */
+  /** Called when a queue's update has popped nothing for this client. */
   release(): void {
     this.isBusy = false;
     this.#last?.();
@@ -103,15 +102,15 @@ export class Waiter implements SessionWaiter {
   }
 }
 
-/** The result of a look at a key. */
+/** The result of reading a key for its blocked clients. */
 interface Found {
-  /** Clients that are answered without a change. */
+  /** Clients that get a reply without an update. */
   readonly answers: ReadonlyMap<Waiter, Reply>;
-  /** The first clients for whom a change would take something. */
+  /** The next batch: the first clients for which an update would pop an element. */
   readonly turn: readonly Waiter[];
 }
 
-/** The things that one run of a change takes, and the expiry of the key before it. */
+/** The elements that one run of an update pops, and the key's expiry before the update. */
 interface Given {
   readonly taken: ReadonlyMap<Waiter, Taken>;
   readonly expiresAtMs: number;
@@ -119,21 +118,21 @@ interface Given {
 
 const nothingGiven: Given = { taken: new Map(), expiresAtMs: 0 };
 
-/** The clients that wait for one key. */
+/** The queue of clients that are blocked on one key. */
 class Line {
   readonly key: Buffer;
-  /** Why the last look failed. */
+  /** Why the last read failed. */
   problem: Reply | undefined;
   readonly #server: ServerView;
   readonly #onEmpty: () => void;
   readonly #waiters = new Set<Waiter>();
-  /** The version that was seen last; only new clients have yet to try it. */
+  /** The version that was read last. Only new clients still have to be checked against it. */
   #seen: string | undefined;
-  /** New clients that came after the last look began. Its read may lack a write that they have seen acknowledged. */
+  /** New clients that arrived after the last read started. That read may miss a write that they have seen acknowledged. */
   readonly #arrived = new Set<Waiter>();
-  /** New clients at their first look: only then is a key of another type an error. */
+  /** New clients at their first read. Only for them is a key of another type an error. */
   readonly #entering = new Set<Waiter>();
-  /** The look that is under way or was the last one, and the one that follows. */
+  /** The current or most recent read, and the read that is queued after it. */
   #current = Promise.resolve();
   #next: Promise<void> | undefined;
   #endWatch: (() => void) | undefined;
@@ -145,7 +144,7 @@ class Line {
     this.#onEmpty = onEmpty;
   }
 
-  /** Takes a new client, and looks at the key for it. */
+  /** Adds a new client, and reads the key for it. */
   join(waiter: Waiter, at: number): Promise<void> {
     this.#waiters.add(waiter);
     this.#arrived.add(waiter);
@@ -162,15 +161,13 @@ class Line {
     this.#onEmpty();
   }
 
-  /** Looks at the key for all clients, even if the version is the same. */
+  /** Reads the key and checks all clients, even if the version is unchanged. */
   lookAnew(): Promise<void> {
     this.#seen = undefined;
     return this.look();
   }
 
-  /**
-   * Resolves after a look at the key that began after this call, and has served the clients that it could.
-   */
+  /** Resolves once a read of the key has started after this call, and has served the clients that it could. */
   look(): Promise<void> {
     this.#next ??= this.#current.then(() => {
       this.#next = undefined;
@@ -209,7 +206,7 @@ class Line {
     if ('kind' in found) return this.#fail(found, isTemporary(found));
     this.problem = undefined;
     for (const [waiter, reply] of found.answers) waiter.end(reply);
-    // Another line may have been quicker.
+    // The queue of another key may have been faster.
     const turn = found.turn.filter((waiter) => this.#isFree(waiter));
     if (turn.length > 0) await this.#give(turn);
     this.#entering.clear();
@@ -229,11 +226,11 @@ class Line {
   /** Finds the clients that would get an element or an error. */
   #findIn(cell: KeyCell, asking: readonly Waiter[]): Found {
     const answers = new Map<Waiter, Reply>();
-    /** The result for the first client of each kind. */
+    /** The cached result for each set of equivalent clients (`Want.alike`). */
     const known = new Map<string, Taken | undefined>();
     const tryFor = (waiter: Waiter): Taken | undefined => {
       const name = waiter.want.alike(waiter.lines.get(this) ?? 0);
-      // Only a new client is told of a key of another type.
+      // Only a new client gets an error for a key of another type.
       if (this.#entering.has(waiter) || name === undefined) return this.#takeFor(waiter, cell);
       if (!known.has(name)) known.set(name, this.#takeFor(waiter, cell));
       return known.get(name);
@@ -257,10 +254,7 @@ class Line {
     return { answers, turn: this.#ofOneUser(allowed) };
   }
 
-  /**
-   * The leading waiters of one user: every client in a change needs the right to all keys that the change
-   * writes.
-   */
+  /** The leading waiters with the same user: every client in a batch needs permission for all keys that the batch writes. */
   #ofOneUser(waiters: readonly Waiter[]): readonly Waiter[] {
     const { users } = this.#server.access;
     if (users === undefined) return waiters;
@@ -275,16 +269,16 @@ class Line {
       return waiter.want.take(cell, waiter.lines.get(this) ?? 0, isNew ? 'first' : 'later');
     } catch (error) {
       if (!(error instanceof CommandError)) throw error;
-      // A client that waits already goes on until the key is of the right type.
+      // A client that is already blocked keeps waiting until the key has the right type.
       return isNew || error instanceof WaitIsOver ? { reply: error.reply } : undefined;
     }
   }
 
-  /** Takes for as many clients as the value lasts for, in one change. */
+  /** Pops for as many clients as the value has elements for, in one atomic update. */
   async #give(turn: readonly Waiter[]): Promise<void> {
     const server = this.#server;
     for (const waiter of turn) waiter.isBusy = true;
-    /** The clients for whom some run of the change has taken something. Only the last run counts. */
+    /** The clients for which any run of the update has popped an element. Only the last run counts. */
     const tried = new Set<Waiter>();
     const give: Repeated<Given> = (cell) => {
       const { expiresAtMs } = cell;
@@ -316,11 +310,11 @@ class Line {
     }
     if (lost.length > 0) await this.#putBack(lost, expiresAtMs);
     if (problem !== undefined) this.#fail(problem, isUnknown || isTemporary(problem));
-    // There may be something left for others.
+    // Elements may be left for other clients.
     else if (taken.size > 0 || turn.every(({ isAnswered }) => isAnswered)) void this.lookAnew();
   }
 
-  /** Runs a change with extra patience, so that a taken element is never lost while its client is there. */
+  /** Runs an atomic update with an extended timeout, so that a popped element is never lost while its client is connected. */
   #change<Answer>(
     sessions: readonly Session[],
     wanted: Pick<WantedStep<Answer>, 'work' | 'span'>,
@@ -330,8 +324,7 @@ class Line {
   }
 
   /**
-   * Puts things back that were taken for clients that have gone, the last one first. A key that this
-   * recreates gets its old expiry.
+   * Puts back the elements that were popped for disconnected clients, in reverse order. If this recreates the key, it gets its old expiry.
    */
   async #putBack(lost: readonly Taken[], expiresAtMs: number): Promise<void> {
     const work = (cell: KeyCell): Reply => {
@@ -345,7 +338,7 @@ class Line {
     this.#server.after(clientLimits.redisWaitRetryMs, () => void this.#putBack(lost, expiresAtMs));
   }
 
-  /** Looks again later if that may help. Otherwise all waiting clients get the error. */
+  /** Retries the read later if the error is temporary. Otherwise all blocked clients get the error. */
   #fail(problem: Reply, mayPass: boolean): void {
     this.problem = problem;
     this.#seen = undefined;
@@ -357,15 +350,15 @@ class Line {
 }
 
 export class WaitingClients {
-  /** By the bytes of their keys. */
+  /** The queues by key. */
   readonly #lines = new Map<string, Line>();
 
-  /** Resolves once one of the keys had something for the client, or its time is over. */
+  /** Resolves once one of the keys has had data for the client, or the client's timeout has expired. */
   take(session: Session, want: Want): Promise<Reply> {
     return new Promise((settle) => {
       const waiter = new Waiter(session, want, settle);
       session.waiter = waiter;
-      // The client may have left while an earlier command was under way.
+      // The client may have disconnected while an earlier command was in flight.
       if (session.isGone) waiter.leave();
       else void this.#wait(waiter);
     });
@@ -405,7 +398,7 @@ export class WaitingClients {
     const name = key.toString('latin1');
     const known = this.#lines.get(name);
     if (known !== undefined) return known;
-    // The word is part of a longer request, which would stay in memory.
+    // Copy the key: it is a view into a larger request, which would otherwise stay in memory.
     const line: Line = new Line(server, Buffer.from(key), () => this.#lines.delete(name));
     this.#lines.set(name, line);
     return line;

@@ -1,47 +1,50 @@
 /**
- * The body of a command that takes from keys that have something, such as `BLPOP` and `XREAD`. The same description serves a
- * client that waits (`waiting-clients.ts`), one that wants its answer at once, and a transaction or script.
+ * Describes what a command such as `BLPOP` or `XREAD` takes (pops or reads) from keys that have data. The same description serves a blocked
+ * client (`waiting-clients.ts`), a non-blocking call, and a transaction or script.
  */
 
 import type { KeyCell } from '../key-cell.ts';
 import { CommandError, type Reply } from '../reply.ts';
 
-/** Something that was taken from a key for a client. */
+/** The data that was taken from a key for a client. */
 export interface Taken {
   readonly reply: Reply;
-  /** Puts the taken elements back into the key's value as it is by then. */
+  /** Puts the taken elements back into the key's current value. */
   readonly putBack?: (cell: KeyCell) => void;
 }
 
 export interface Want {
-  /** The first key that has something counts, unless there is `join`. */
+  /** The first key with data is used, unless `join` is set. */
   readonly keys: readonly Buffer[];
   /**
-   * Takes from the key at a place in `keys`; undefined if it has nothing. `look` tells whether the client has waited
-   * already. Throws `CommandError` for a key of another type, and `WaitIsOver` if there will never be anything.
+   * Takes from the key at index `at` of `keys`; undefined if the key has no data. `look` is `later` if the client has already blocked.
+   * Throws `CommandError` for a key of another type, and `WaitIsOver` if there will never be data.
    */
   readonly take: (cell: KeyCell, at: number, look: 'first' | 'later') => Taken | undefined;
-  /** Throws what `take` would throw at its first look. For calls that change several keys, of which none may fail alone. */
+  /** Throws the error that a first `take` would throw. For multi-key calls, which must not fail after changing some of their keys. */
   readonly check?: (cell: KeyCell, at: number) => void;
-  /** Given if every key that has something gives its part. Makes one reply of theirs. */
+  /** Set if every key with data contributes to the reply. Merges the replies of these keys. */
   readonly join?: (replies: readonly Reply[]) => Reply;
-  /** The answer, without a wait, where no key has anything; by default `nothingTaken`. */
+  /** The reply of a non-blocking call if no key has data; by default `nothingTaken`. */
   readonly none?: Reply;
-  /** Clients with the same text are alike: if one finds nothing in a key, so do the others. Undefined for one like no other. */
+  /**
+   * Clients with the same string are equivalent: if one finds nothing in a key, neither do the others. Undefined if no client is
+   * equivalent.
+   */
   readonly alike: (at: number) => string | undefined;
-  /** The client only reads, so all clients that are alike get the same reply. */
+  /** The client only reads, so all equivalent clients get the same reply. */
   readonly isReading?: boolean;
-  /** 0 for ever; undefined for a call that does not wait. */
+  /** 0 means forever; undefined for a call that does not block. */
   readonly timeoutMs: number | undefined;
 }
 
-/** The answer to a client that waited in vain. */
+/** The reply to a client whose timeout has expired. */
 export const nothingTaken: Reply = { kind: 'null-array' };
 
-/** An error that ends a client's wait, even after its first look. */
+/** An error that unblocks a client, even after its first read. */
 export class WaitIsOver extends CommandError {}
 
-/** Runs a check whose failure no change of the key would mend: its error ends the wait, however late it shows. */
+/** Runs a check whose failure no later write could fix. Its error unblocks the client, whenever it occurs. */
 export function orEndWait<Result>(look: () => Result): Result {
   try {
     return look();
@@ -50,7 +53,7 @@ export function orEndWait<Result>(look: () => Result): Result {
   }
 }
 
-/** Takes within a step that has all the keys. `cell` is any of them. */
+/** Takes within an operation that covers all the keys. `cell` is the cell of any of these keys. */
 export function takeInStep(cell: KeyCell, want: Want): Reply {
   for (const [at, key] of want.keys.entries()) want.check?.(cell.beside(key), at);
   const replies: Reply[] = [];
@@ -61,7 +64,7 @@ export function takeInStep(cell: KeyCell, want: Want): Reply {
   return replyOfTaken(want, replies);
 }
 
-/** The answer to a call, from the replies of the keys that had something. */
+/** The reply to a call, built from the replies of the keys that had data. */
 export function replyOfTaken({ join, none = nothingTaken }: Want, replies: readonly Reply[]): Reply {
   const [first] = replies;
   return first === undefined ? none : (join?.(replies) ?? first);
