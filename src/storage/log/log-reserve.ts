@@ -15,6 +15,8 @@ const path = `${logDirectory}/${fileName}`;
 /** Room for deletes until compaction has freed more, as a share of a segment: at first, and for a long log. */
 const deletesOfSegment = { atFirst: 1 / 64, most: 1 / 8 };
 const deletesOfLog = 1 / 64;
+/** The share of a short reserve that compaction keeps. It is large, because many deletes free nothing on this node. */
+const keptShare = 7 / 8;
 
 /** Gives some bytes of the reserve to another file, whether a store is open or not. Returns false if there are none. */
 export async function cutLogReserve(disk: Disk, bytes: number): Promise<boolean> {
@@ -73,8 +75,9 @@ export class LogReserve {
           await file.write([zeros.subarray(0, wanted - at)], at);
         }
       } catch (error) {
-        // Compaction has work only after deletes, so they get half of the room.
-        this.#forCompaction = (await file.size()) / 2;
+        // Only a reserve that is too short for compaction is divided again: doing so at every failure would leave compaction nothing.
+        const bytes = await file.size();
+        if (this.#forCompaction === 0 || bytes < this.#forCompaction) this.#forCompaction = bytes * keptShare;
         throw error;
       }
       this.#forCompaction = forCompaction;
@@ -90,6 +93,11 @@ export class LogReserve {
       if (leftBytes < bytes) return false;
       return await this.#cut(file, Math.max(bytes, Math.ceil(leftBytes / 8)));
     });
+  }
+
+  /** Gives deletes a part of what is left. Call it when compaction has found no work that fits: only more deletes can make some. */
+  shareWithDeletes(): void {
+    this.#forCompaction = Math.min(this.#forCompaction, this.#bytes * keptShare);
   }
 
   /** Gives all room to a compaction. Returns false if there was none. */

@@ -179,7 +179,7 @@ export class Maintenance {
    * `seal` finishes the last segment if much of it is dead.
    */
   async makeRoom(seal: () => Promise<void>): Promise<boolean> {
-    const { clock, spares } = this.#options;
+    const { clock, spares, reserve } = this.#options;
     if (clock.monotonicNow() < this.#nextRoomMs) return false;
     const [before, wasHolding] = [this.#compactions, this.#replaced.length > 0];
     await this.#attempt('compaction of a full disk', async () => {
@@ -190,7 +190,9 @@ export class Maintenance {
         throw error;
       }
     });
-    return this.#compactions > before || (wasHolding && this.#replaced.length === 0);
+    const hasFreed = this.#compactions > before || (wasHolding && this.#replaced.length === 0);
+    if (!hasFreed && reserve.isLent) reserve.shareWithDeletes();
+    return hasFreed;
   }
 
   async #freeAll(seal: () => Promise<void>): Promise<void> {
