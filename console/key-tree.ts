@@ -1,13 +1,13 @@
 /**
- * The keys as branches, as far as they were opened. The node never tells all: a page looks at some thousand keys, and
- * says what share of all that is. So the counts of branches are estimates until all has been looked at.
+ * The key tree, loaded as far as the user has expanded it. The node returns pages: each scans a few thousand keys and reports its
+ * share of all keys. So the key counts of branches are estimates until the scan is complete.
  */
 
 import type { TreePage } from '../src/frontends/http/console-answers.ts';
 import { escaped, nameOf } from './key-names.ts';
 import { ask, messageOf } from './node.ts';
 
-/** A row of the tree. `more` goes on with the search where it has stopped. */
+/** A row of the tree. A `more` row continues the scan where it stopped. */
 export type Row =
   | {
       readonly kind: 'branch';
@@ -23,12 +23,12 @@ export type Row =
 const order = new Intl.Collator('en', { numeric: true });
 /** Keys of a branch that are shown at first. */
 const keysAtOnce = 200;
-/** Pages with few keys after which a search stops. */
+/** The maximum number of pages that one search reads before it pauses. */
 const pagesAtOnceMax = 40;
 /** The pages of a short listing, which is read whole and renewed at each refresh. A busy node ends its pages early, so this is more than one. */
 const shortPagesMax = 3;
 
-/** The part of a tree below a prefix, or what a search finds. */
+/** The keys under one prefix, or the results of a search. */
 class Listing {
   readonly query: string;
   readonly keys = new Set<string>();
@@ -54,7 +54,7 @@ class Listing {
     this.query = query;
   }
 
-  /** Reads until there is something new for a screen. Calls `onPage` after each page. */
+  /** Reads pages until there are enough new rows for a screen. Calls `onPage` after each page. */
   async read(onPage: () => void, pagesMax = pagesAtOnceMax): Promise<void> {
     if (this.isReading || this.cursor === null) return;
     this.isReading = true;
@@ -80,7 +80,7 @@ class Listing {
     onPage();
   }
 
-  /** A new listing of as large a share of the keys; undefined if none is due, or this one was read further meanwhile. */
+  /** Reads a fresh listing that covers the same share of the keys; undefined if no refresh is due, or this listing has grown meanwhile. */
   async renewedIfDue(): Promise<Listing | undefined> {
     const { pages, share, cursor } = this;
     const isShort = cursor === null && pages <= shortPagesMax;
@@ -160,7 +160,7 @@ export class KeyTree {
     this.#onChange();
   }
 
-  /** Takes a deleted key out at once: long listings are read again only after a while. */
+  /** Removes a deleted key at once, since long listings are refreshed only slowly. */
   forget(name: string): void {
     for (const listing of [this.#found, ...this.#open.values()]) {
       listing?.keys.delete(name);
@@ -169,7 +169,7 @@ export class KeyTree {
     this.#onChange();
   }
 
-  /** Looks for keys by a pattern such as `*cart*`, or by how they begin, and by their type. Ends the search if both are empty. */
+  /** Searches by a pattern such as `*cart*` or by prefix, and by type. Clears the search if both arguments are empty. */
   search(text: string, type: string): void {
     this.#found?.end();
     this.#found = undefined;

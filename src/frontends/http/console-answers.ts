@@ -1,14 +1,14 @@
 /**
- * The answers that the console shows, as schemas. Routes answer by their types, and the console takes its own from here, so this
- * file imports nothing that needs Node.
+ * Schemas of the responses that the console shows. The routes and the console share these types, so this file imports nothing that
+ * needs Node.
  */
 
 import * as z from 'zod';
 
-/** A key that is no text is in base64. */
+/** A key that is not UTF-8 is in base64. */
 const keyFields = { key: z.string().exactOptional(), key_base64: z.string().exactOptional() };
 
-/** Text and JSON are told apart by what their writers called them. */
+/** Text and JSON are distinguished by their content type. */
 export const knownTypes = ['text', 'json', 'hash', 'list', 'set', 'zset', 'stream'] as const;
 export type ShownType = (typeof knownTypes)[number];
 
@@ -97,7 +97,7 @@ export const requestsSchema = z.object({
 });
 export type RequestsPage = z.infer<typeof requestsSchema>;
 
-/** Nodes of earlier versions have no caches. */
+/** Older releases have no caches. */
 export const cachesSchema = z.object({
   caches: z
     .array(
@@ -114,12 +114,12 @@ export type CachesPage = z.infer<typeof cachesSchema>;
 
 export const figuresSchema = z.object({
   id: z.string(),
-  /** The version of its program; nodes of earlier releases don't tell. */
+  /** The node's release; older releases omit it. */
   program: z.string().optional(),
-  /** Client requests for keys that were answered since the start, and the time since then. */
+  /** Client requests for keys served since the start, and the uptime. */
   operations: z.number(),
   running_ms: z.number(),
-  /** Of the last minutes; nodes of earlier releases tell none. */
+  /** The load of the last minutes; older releases omit it. */
   recent: z
     .object({
       every_ms: z.number(),
@@ -129,7 +129,7 @@ export const figuresSchema = z.object({
     })
     .optional(),
   keys: z.number(),
-  /** The number of hints for each absent owner. */
+  /** The number of hints for each target replica. */
   hints: z.record(z.string(), z.number()),
   level: z.string(),
   floor: z.string(),
@@ -137,7 +137,7 @@ export const figuresSchema = z.object({
   remarks: z.array(z.string()),
 });
 
-/** A member that is silent or down has no figures. */
+/** A member that is silent or down has no statistics. */
 const memberSchema = figuresSchema
   .omit({ remarks: true })
   .partial()

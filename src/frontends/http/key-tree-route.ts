@@ -1,5 +1,5 @@
 /**
- * `GET /keys/tree`: the keys below a prefix as people look for them: branches by `/` and `:`, a pattern, a type.
+ * `GET /keys/tree`: browses the keys under a prefix, as branches split at `/` and `:`, or filtered by pattern and type.
  *
  * Keys are listed in the order of their hashes, so any stretch of them is a fair sample. A page looks at some thousand keys and
  * says which `share` of all that is. What it counts in a branch, divided by the share, is about what the branch holds. So the
@@ -30,10 +30,10 @@ import { cursorOf, placeOfCursor } from './keys-route.ts';
 import { queryFields } from './query-fields.ts';
 import { json, route, type Route } from './route.ts';
 
-/** A page ends once it has looked at so many keys, or after so long. */
+/** A page stops after `lookedMax` keys or `pageMs`. */
 const lookedMax = 5_000;
 const pageMs = 150;
-/** So many of the keys that it names are enough for a screen. */
+/** Enough listed keys for a screen. */
 const namedMax = 200;
 const stepMax = 1_000;
 const readAtOnce = 50;
@@ -159,7 +159,7 @@ async function addKeys(
   }
 }
 
-/** Behind the first separator after the prefix, if more follows. */
+/** The position after the first separator that follows the prefix; undefined if the key ends there or has none. */
 function branchEndOf(key: Uint8Array, from: number): number | undefined {
   const end = segmentEnd(keyBytes(key), from);
   return end > 0 && end < key.length ? end : undefined;

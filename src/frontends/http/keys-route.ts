@@ -1,10 +1,10 @@
 /**
  * `GET /keys`: the keys of the cluster, a page at a time, in no useful order.
  *
- * Like a read, a page relies on R owners of its partitions. Its `cursor` is the token at which the next
- * page begins, and within a group the last key that was listed, so it is valid at every node and never expires. A key that
- * exists throughout the walk is listed once. With a prefix pages may be empty. For a user who may read only some keys a
- * page ends at one of these, see `readable-keys.ts`.
+ * Like a read, a page needs R replicas of its partitions. Its `cursor` is the token at which the next page begins, and within a key
+ * group the last listed key, so it is valid on every node and never expires. A key that exists throughout the scan is listed once.
+ * With a prefix, many pages may be empty. For a user who may read only some keys, a page ends at a readable key; see
+ * `readable-keys.ts`.
  */
 
 import { equalBytes } from '../../core/bytes.ts';
@@ -41,7 +41,7 @@ export function keysRoute(node: NodeApi): Route {
     return json({
       keys: page.entries.filter(isShown).map(({ key }) => keyFieldsOf(key)),
       cursor: page.next === undefined ? null : cursorOf(page.next),
-      // A copying program would take them for all keys.
+      // Without this flag, a tool that copies keys would assume that it has seen all keys.
       ...(user?.mayRead(prefix) === false ? { partial: true } : {}),
     });
   });
@@ -52,7 +52,7 @@ export function cursorOf(place: ScanPlace): string {
   return textOfToken(place) + (behind === undefined ? '' : `.${Buffer.from(behind).toString('hex')}`);
 }
 
-/** Undefined for a text that is no cursor. */
+/** Undefined for an invalid cursor. */
 export function placeOfCursor(cursor: string): ScanPlace | undefined {
   if (!/^[0-9a-f]{16}(?:\.(?:[0-9a-f]{2})+)?$/i.test(cursor)) return undefined;
   const [token = '', key] = cursor.split('.');
@@ -79,7 +79,7 @@ function keysQueryOf(query: string): KeysQuery {
     ) {
       limit = Number(value);
     } else if (name === 'prefix') {
-      // Forms and most libraries write a blank as a plus.
+      // Forms and most libraries encode a space as a plus.
       prefix = percentDecode(value.replaceAll('+', ' '));
     } else {
       throw badRequest(

@@ -1,7 +1,7 @@
 /**
  * The metrics of `/metrics`: the name, type and meaning of each metric, and where its value comes from.
  *
- * `docs/monitoring.md#metrics` explains them, too. Names are promises: dashboards and alerts rest on them.
+ * `docs/monitoring.md#metrics` explains them, too. The names are stable: dashboards and alerts depend on them.
  */
 
 import type { Durations } from '../../core/durations.ts';
@@ -9,7 +9,7 @@ import type { CacheStatus } from '../../replica/caches/caches-api.ts';
 import type { RegionLag } from '../../protocol/messages.ts';
 import type { NodeApi } from '../../replica/node-api.ts';
 
-/** Figures of the process and its machine. */
+/** Statistics of the process and its machine. */
 export interface ProcessFigures {
   readonly version: string;
   readonly runtimeVersion: string;
@@ -20,7 +20,7 @@ export interface ProcessFigures {
   readonly externalBytes: number;
   /** The longest delay of the event loop in each second. */
   readonly eventLoopDelays: Durations;
-  /** The file system of the data; undefined if it does not answer. */
+  /** The file system of the data; undefined if it cannot be queried. */
   readonly disk: { readonly sizeBytes: number; readonly freeBytes: number } | undefined;
   /** Open connections, those of peers included. */
   readonly connections: number;
@@ -58,7 +58,7 @@ const load: readonly Metric[] = [
   {
     name: 'mini_dynamo_request_duration_seconds',
     type: 'histogram',
-    help: 'Time of client requests by operation (read, write, change) and outcome, of about one read and write in seven and all agreed changes.',
+    help: 'Latency of client requests by operation (read, write, change) and outcome. Samples about 1 in 7 reads and writes, and all atomic updates.',
     read: ({ node }) =>
       Object.entries(node.durations).flatMap(([operation, outcomes]) =>
         Object.entries(outcomes).map(([outcome, durations]) => [{ operation, outcome }, durations] as const),
@@ -77,37 +77,37 @@ const load: readonly Metric[] = [
   {
     name: 'mini_dynamo_overload_refusals_total',
     type: 'counter',
-    help: 'Client requests refused because too many others waited.',
+    help: 'Client requests refused by admission control because the node was overloaded.',
     read: (sources) => counted(sources, 'admission.refused.late', 'admission.refused.full'),
   },
   {
     name: 'mini_dynamo_admission_limit',
     type: 'gauge',
-    help: 'Client requests that may be under way.',
+    help: 'Current limit on client requests in flight.',
     read: ({ node }) => node.admission().limit,
   },
   {
     name: 'mini_dynamo_admission_in_flight',
     type: 'gauge',
-    help: 'Client requests under way.',
+    help: 'Client requests in flight.',
     read: ({ node }) => node.admission().inFlight,
   },
   {
     name: 'mini_dynamo_admission_queued',
     type: 'gauge',
-    help: 'Client requests that wait for their turn.',
+    help: 'Client requests queued for admission.',
     read: ({ node }) => node.admission().queued,
   },
   {
     name: 'mini_dynamo_admission_queue_age_seconds',
     type: 'gauge',
-    help: 'How long the oldest of them has waited.',
+    help: 'How long the oldest queued request has waited.',
     read: ({ node }) => seconds(node.admission().oldestMs),
   },
   {
     name: 'mini_dynamo_admission_latency_seconds',
     type: 'gauge',
-    help: 'What client requests took on average in the latest window.',
+    help: 'Average latency of client requests in the latest window.',
     read: ({ node }) => seconds(node.admission().averageMs),
   },
   {
@@ -152,7 +152,7 @@ const replication: readonly Metric[] = [
   {
     name: 'mini_dynamo_peers_up',
     type: 'gauge',
-    help: 'Other members that this node hears.',
+    help: 'Other members that this node considers up.',
     read: ({ node }) => node.peers().filter(({ up }) => up).length,
   },
   {
@@ -164,13 +164,13 @@ const replication: readonly Metric[] = [
   {
     name: 'mini_dynamo_hint_bytes',
     type: 'gauge',
-    help: 'Bytes of these hints, by target.',
+    help: 'Bytes of stored hints, by target.',
     read: ({ node }) => node.hints().targets.map(({ target, bytes }) => [{ target }, bytes]),
   },
   {
     name: 'mini_dynamo_hint_age_seconds',
     type: 'gauge',
-    help: 'Age of the oldest of these hints, by target.',
+    help: 'Age of the oldest stored hint, by target.',
     read: ({ node }) =>
       node
         .hints()
@@ -179,19 +179,19 @@ const replication: readonly Metric[] = [
   {
     name: 'mini_dynamo_owners_different',
     type: 'gauge',
-    help: 'Other owners that lack versions of this node, or the other way round, writes under way aside.',
+    help: 'Other replicas that are out of sync with this node, not counting writes in flight.',
     read: ({ node }) => node.antiEntropy().owners.filter(({ lacksVersions }) => lacksVersions).length,
   },
   {
     name: 'mini_dynamo_unreadable_keys',
     type: 'gauge',
-    help: 'Keys damaged here that no other owner could give back.',
+    help: 'Keys that are corrupt on this node and that no other replica could restore.',
     read: ({ node }) => node.antiEntropy().unreadable.length,
   },
   {
     name: 'mini_dynamo_floor_lag_seconds',
     type: 'gauge',
-    help: 'How far behind now deletes are forgotten, in the partition furthest behind. One that never was counts from the start of the node.',
+    help: 'Age of the oldest tombstone floor among the partitions. A partition without a floor counts from the start of the node.',
     read: floorLag,
   },
   {
@@ -222,25 +222,25 @@ const replication: readonly Metric[] = [
   {
     name: 'mini_dynamo_agreement_rounds_total',
     type: 'counter',
-    help: 'Rounds of changes for which this node had to claim their keys first.',
+    help: 'Consensus rounds of this node that needed a prepare phase.',
     read: (sources) => counted(sources, 'agreement.rounds'),
   },
   {
     name: 'mini_dynamo_agreement_claims_refused_total',
     type: 'counter',
-    help: 'Rounds that ended because too few owners granted the claim in time.',
+    help: 'Consensus rounds that failed because too few replicas promised in time.',
     read: (sources) => counted(sources, 'agreement.claims-refused'),
   },
   {
     name: 'mini_dynamo_peer_certificate_expires_timestamp_seconds',
     type: 'gauge',
-    help: "When peers begin to refuse this node's certificate, as it or its authority ends; absent without TLS.",
+    help: "When this node's peer certificate or its CA expires; absent without TLS.",
     read: ({ certificateExpiresMs }) => seconds(certificateExpiresMs),
   },
   {
     name: 'mini_dynamo_client_certificate_expires_timestamp_seconds',
     type: 'gauge',
-    help: "When clients begin to refuse this node's certificate, as it or its authority ends; absent without TLS.",
+    help: "When this node's certificate for clients or its CA expires; absent without TLS.",
     read: ({ clientCertificateExpiresMs }) => seconds(clientCertificateExpiresMs),
   },
 ];
@@ -249,7 +249,7 @@ const regions: readonly Metric[] = [
   {
     name: 'mini_dynamo_region_reached',
     type: 'gauge',
-    help: '1 while this node exchanges records with the other region, else 0; like the next two absent without one.',
+    help: '1 while this node exchanges records with the other region, else 0; absent without another region.',
     read: ({ node }) =>
       node.members.regions
         .status()
@@ -258,13 +258,13 @@ const regions: readonly Metric[] = [
   {
     name: 'mini_dynamo_region_behind_seconds',
     type: 'gauge',
-    help: 'How far each region may be behind the other one; +Inf while it is filled.',
+    help: 'Upper bound of the replication lag of each region; +Inf during its initial sync.',
     read: ({ node }) => lagsOf(node).map(([region, { ms }]) => [{ region }, ms / 1_000]),
   },
   {
     name: 'mini_dynamo_region_behind_partitions',
     type: 'gauge',
-    help: 'Partitions in which that is more than a few seconds.',
+    help: 'Partitions whose replication lag is more than a few seconds, by region.',
     read: ({ node }) => lagsOf(node).map(([region, { partitions }]) => [{ region }, partitions]),
   },
 ];
@@ -273,7 +273,7 @@ const machine: readonly Metric[] = [
   {
     name: 'mini_dynamo_log_commit_duration_seconds',
     type: 'histogram',
-    help: 'Time to write a batch to the log and sync it (without a sync if durability is not "always").',
+    help: 'Time to write a batch to the log and fsync it (without fsync if durability is not "always").',
     read: ({ node }) => node.storage().commits,
   },
   {
@@ -291,13 +291,13 @@ const machine: readonly Metric[] = [
   {
     name: 'mini_dynamo_cache_limit_bytes',
     type: 'gauge',
-    help: 'Room for the keys and values of each cache, by the beginning of its keys; the same at all nodes.',
+    help: 'Size limit for the keys and values of each cache, by key prefix; the same at all nodes.',
     read: ({ node }) => cachesIn(node).map(({ prefix, bytes }) => [{ prefix }, bytes]),
   },
   {
     name: 'mini_dynamo_cache_used_bytes',
     type: 'gauge',
-    help: 'What they take in the whole cluster, each key once; the same at all nodes.',
+    help: 'Cluster-wide size of each cache, counting each key once; the same at all nodes.',
     read: ({ node }) =>
       cachesIn(node).flatMap(({ prefix, usedBytes }) =>
         usedBytes === undefined ? [] : [[{ prefix }, usedBytes] as const],
@@ -306,7 +306,7 @@ const machine: readonly Metric[] = [
   {
     name: 'mini_dynamo_evicted_keys_total',
     type: 'counter',
-    help: 'Keys that had to make room in their cache; each is counted at one node.',
+    help: 'Keys evicted from caches; each is counted at one node.',
     read: ({ node }) => node.caches?.status().ownGoneKeys ?? 0,
   },
   {
@@ -318,7 +318,7 @@ const machine: readonly Metric[] = [
   {
     name: 'mini_dynamo_disk_size_bytes',
     type: 'gauge',
-    help: 'Size of that file system.',
+    help: 'Size of the file system of the data.',
     read: ({ process }) => process?.disk?.sizeBytes,
   },
   {
@@ -345,7 +345,7 @@ const machine: readonly Metric[] = [
   {
     name: 'nodejs_heap_size_used_bytes',
     type: 'gauge',
-    help: 'JavaScript objects in it.',
+    help: 'Used size of the JavaScript heap.',
     read: ({ process }) => process?.heapBytes,
   },
   {
@@ -357,7 +357,7 @@ const machine: readonly Metric[] = [
   {
     name: 'process_cpu_seconds_total',
     type: 'counter',
-    help: 'Processor time used.',
+    help: 'CPU time used.',
     read: ({ process }) => process?.cpuSeconds,
   },
   {
@@ -371,7 +371,7 @@ const machine: readonly Metric[] = [
 const events: Metric = {
   name: 'mini_dynamo_events_total',
   type: 'counter',
-  help: 'What has happened since the start, by event; one appears once it has happened.',
+  help: 'Internal events since the start, by name; an event appears after its first occurrence.',
   read: ({ node, partsCounters }) =>
     Object.entries({ ...partsCounters, ...node.counters() })
       .sort(([left], [right]) => (left < right ? -1 : 1))
@@ -380,7 +380,7 @@ const events: Metric = {
 
 export const metrics: readonly Metric[] = [...load, ...replication, ...regions, ...machine, events];
 
-/** How far each region is behind the other one, as far as its nodes have said it. */
+/** The replication lag of each region, as far as its nodes have reported it. */
 function lagsOf({ members }: NodeApi): readonly (readonly [region: string, lag: RegionLag])[] {
   const { here = '' } = members.regions.regions ?? {};
   return members.regions
