@@ -21,7 +21,7 @@ test('a command takes strings, numbers and bytes, and replies as Redis does', as
   assert.ok(inner instanceof StoreError && inner.code === 'OWN');
   await assert.rejects(db.command('LPUSH', 'board', 1), { code: 'WRONGTYPE', outcome: 'not-applied' });
   await assert.rejects(db.command('GET', 'board'), { code: 'WRONGTYPE', outcome: undefined });
-  await assert.rejects(db.command('MULTI'), { code: 'ERR', message: /about a connection/ });
+  await assert.rejects(db.command('MULTI'), { code: 'ERR', message: /needs a Redis connection/ });
   for (const bad of [undefined, null, NaN, true, [1], { apples: 1 }, 'a\uD83D'])
     await assert.rejects(db.command('RPUSH', 'list', 'a', bad as CommandArgument), TypeError);
   assert.equal(await db.has('list'), false);

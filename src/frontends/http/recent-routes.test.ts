@@ -189,7 +189,7 @@ test('commands by HTTP are answered as JSON, with the permissions of their user'
     { error: string },
   ];
   assert.equal(none, null);
-  assert.match(monitor.error, /about a connection/);
+  assert.match(monitor.error, /needs a Redis connection/);
   assert.equal((await command('ops', { commands: [[]] })).status, 400);
 });
 

@@ -153,7 +153,7 @@ function callOf(session: Session, words: readonly Buffer[]): Call {
     command.runsInTransaction === true;
   if (isAboutConnection) {
     throw new CommandError(
-      `ERR ${name.toUpperCase()} is about a connection, which commands by HTTP have not; use redis-cli`,
+      `ERR ${name.toUpperCase()} needs a Redis connection and is not available over HTTP; use redis-cli`,
     );
   }
   const refusal = refusalOfCall(session, { command, words });
