@@ -1,8 +1,8 @@
 /**
- * Changes that come while another of their key is under way share the next step, in their order. So a busy key is decoded
- * and written once for all of them, and a pipeline need not wait for a round of the owners between its commands.
+ * Per-key queues. Updates that arrive while another update of their key is in flight run as the next batch, in order. So a hot key is
+ * decoded and written once per batch, and a pipeline does not pay for one Paxos round per command.
  *
- * A change that has not begun after `limits.queueWaitMsMax` is refused.
+ * An update that has not started after `limits.queueWaitMsMax` is refused.
  */
 
 import { limits } from '../../core/limits.ts';
@@ -17,12 +17,12 @@ import type { ServerView, Session } from './session.ts';
 import { runInOrder, runStep, type WantedStep } from './step.ts';
 import { isTemporary, replyOfThrown } from './store-replies.ts';
 
-/** A client's part in a step that several may share. */
+/** One client's request in a batch. */
 interface Part extends Pick<WantedStep, 'keys' | 'work'> {
   readonly session: Session;
   readonly span: Span | undefined;
   readonly settle: (reply: Reply) => void;
-  /** The line's `ageMs` when it came. */
+  /** The queue's `ageMs` when the request arrived. */
   readonly queuedAtMs: number;
 }
 
@@ -33,18 +33,18 @@ const leftBehind = errorReply(
 const waitedTooLong = errorReply(
   `BUSY waited ${limits.queueWaitMsMax} ms behind other commands on its keys; nothing was changed`,
 );
-/** A busy line measures its age by a timer, so that no command has to read a clock. */
+/** A busy queue measures its age by a timer, so that no command has to read a clock. */
 const tickMs = 1_000;
 
-/** The lines of each database of a frontend, by their names. */
+/** The queues of each database, by name. */
 const linesOf = new WeakMap<ServerView, RenewedMap<string, Line>>();
 
-/** Whether changes of a line are under way. */
+/** Whether a queue has updates in flight. */
 export function isBusy(server: ServerView, line: string): boolean {
   return linesOf.get(server)?.has(line) === true;
 }
 
-/** Changes keys together with all that has come to a line until its step is decided. Later arrivals are the next step. */
+/** Queues an update. It runs in one batch with all updates that join the queue before the batch is evaluated. */
 export function changeInLine(
   session: Session,
   name: string,
@@ -65,11 +65,11 @@ export function changeInLine(
 
 class Line {
   readonly waiting: Part[] = [];
-  /** Time since a second part came. */
+  /** Time since a second request arrived. */
   ageMs = 0;
   #cancelTick: (() => void) | undefined;
   readonly #server: ServerView;
-  /** The clients of the present step. Their parts are the first that wait. */
+  /** The clients of the current batch. Their requests are at the head of `waiting`. */
   #sessions: Session[] = [];
   #joinUntilMs = 0;
 
@@ -77,7 +77,7 @@ class Line {
     this.#server = server;
   }
 
-  /** Leaves the lines in the same turn as its last look, or a part that comes in between would wait for ever. */
+  /** Drains the queue, and removes it in the same tick as the last check. Otherwise a request that arrived in between would never run. */
   async run(lines: RenewedMap<string, Line>, name: string): Promise<void> {
     lines.set(name, this);
     while (this.waiting.length > 0) {
@@ -98,7 +98,7 @@ class Line {
     });
   }
 
-  /** The parts of the present step stay: they may have run. */
+  /** Refuses requests that have waited too long, except those of the current batch, which may have run. */
   #refuseLate(): void {
     const from = this.#sessions.length;
     let end = from;
@@ -124,17 +124,17 @@ class Line {
       keys: waiting.flatMap(({ keys }, at) => (at === 0 ? keys : keys.slice(1))),
       work: (cell) => this.#runAll(cell),
       join: () => this.#join(),
-      // Their common work belongs to the trace of one of them.
+      // The batch is recorded in the trace of one of its requests.
       span: waiting.find((part) => part.span !== undefined)?.span,
     }).catch(replyOfThrown);
     if (!('kind' in answer)) {
-      // Parts that had no time left come first in the next step.
+      // Requests that did not fit into the time slice come first in the next batch.
       for (const reply of answer) waiting.shift()?.settle(reply);
       return;
     }
     const failed = waiting.splice(0, this.#sessions.length);
     this.#sessions = [];
-    // One part may have failed the batch: its script was stopped, it exceeded a limit, or its user lost a right.
+    // A single request may have failed the batch: its script was stopped, it exceeded a limit, or its user lost a permission.
     const mayBeOfOne = failed.length > 1 && !isTemporary(answer) && !answer.text.startsWith('UNKNOWN ');
     for (const part of failed) part.settle(mayBeOfOne ? await this.#runAlone(part) : answer);
   }
@@ -144,30 +144,30 @@ class Line {
     if (sessions.length > 0 && this.#server.wallNow() > this.#joinUntilMs) return;
     const isBegun = sessions.length > 0;
     for (const { session } of this.waiting.slice(sessions.length)) {
-      // After a stall a batch waits until closed connections show. A request that joins later would skip that wait.
+      // After a stall, a batch waits until closed connections are detected. A request that joined later would skip that wait.
       const { sentAfterStalls } = session;
       if (isBegun && this.#server.node.isLeftBehind({ isGone: true, sentAfterStalls })) return;
       sessions.push(session);
     }
   }
 
-  /** Runs as many of the parts as there is time for. */
+  /** Runs as many requests as fit into the time slice. */
   #runAll(cell: KeyCell): MaybeParts<readonly Reply[]> {
     const parts = this.waiting.slice(0, this.#sessions.length);
     const first = parts[0];
-    // The error of a lone part ends its step, so that it leaves nothing behind.
+    // If the batch has only one request, an error aborts the whole operation, so that nothing is changed.
     if (first !== undefined && parts.length === 1) return afterParts(first.work(cell), (reply) => [reply]);
     const { wallNow, node } = this.#server;
     const endMs = wallNow() + turnMsMax;
     return runInOrder(
       parts,
-      // The node itself drops a batch only if all its clients have gone.
+      // The node itself drops a batch only if all its clients have disconnected.
       (part) => (node.isLeftBehind(part.session) ? leftBehind : part.work(cell)),
       () => (wallNow() > endMs ? 'end' : 'go on'),
     );
   }
 
-  /** A part that fails with others may succeed alone. */
+  /** A request that failed in a batch may succeed alone. */
   #runAlone(part: Part): Promise<Reply> {
     if (this.#isLate(part)) return Promise.resolve(this.#timeOut());
     return runStep(this.#server, [part.session], { ...part, way: 'change' }).catch(replyOfThrown);

@@ -1,4 +1,4 @@
-/** Reads the keys of the cluster page by page, as a client sees them. Like a read, each page relies on R replicas. */
+/** Lists the keys of the cluster page by page, as a client sees them. Like a read, each page needs a quorum of R replicas. */
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { literalStartOf, matchesGlob } from '../../../core/glob.ts';
@@ -24,7 +24,7 @@ const firstToken: Token = { high: 0, low: 0 };
 /** Bytes of a pattern that narrow a listing. */
 const patternBytesMax = 1_024;
 
-/** Lists the keys that a script asks for, of the client's whole database. Throws `CommandError`. */
+/** Lists a page of keys for a script, from the client's whole database. Throws `CommandError`. */
 export async function listKeys(session: Session, { cursor, pattern, count }: KeyQuery): Promise<KeyListing> {
   const { scanPlaces } = session.server;
   const start = scanPlaces.placeOf(cursor);
@@ -48,7 +48,7 @@ export async function listKeys(session: Session, { cursor, pattern, count }: Key
 /** The prefix of all stored keys that match a pattern; undefined if it has no literal start. */
 export function prefixOf({ server }: Session, pattern: Buffer | undefined): Uint8Array | undefined {
   const start = pattern && literalStartOf(pattern.subarray(0, patternBytesMax));
-  // A backslash at the cut may escape the next byte.
+  // A backslash at the truncation point may escape the next byte.
   const certain = pattern !== undefined && pattern.length > patternBytesMax ? start?.subarray(0, -1) : start;
   return certain === undefined || certain.length === 0 ? undefined : storedKeyOf(server.database, certain);
 }
@@ -72,9 +72,8 @@ function ownOf({ server }: Session, entries: readonly KeyEntry[]): readonly KeyE
 }
 
 /**
- * The keys that the client may read, a page at a time. `of` chooses this node's share of the client's
- * database, the whole database, or the whole store with keys as they are stored. Other clients get their turn
- * between two pages.
+ * The keys that the client may read, one page at a time. `of` selects this node's share of the client's database, the whole database, or
+ * the whole store with stored key names. Other clients are served between two pages.
  */
 export async function* pagesOf(
   session: Session,

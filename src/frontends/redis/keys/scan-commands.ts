@@ -1,11 +1,11 @@
 /**
  * Lists keys: `SCAN`, `KEYS`, `DBSIZE`.
  *
- * All three ask the owners of every partition and, like a read, rely on R of them. A cursor is a
- * position in the order of tokens (`scan-cursor.ts`), so it is valid at every node, never expires, and
- * any number of scans can run. A key that exists during the whole scan is returned exactly once.
+ * All three query the replicas of every partition and, like a read, need a quorum of R. A cursor is a position in token order
+ * (`scan-cursor.ts`), so it is valid at every node, never expires, and any number of scans can run. A key that exists during the whole scan
+ * is returned exactly once.
  *
- * Clients in cluster mode ask every node, and get the share of each.
+ * Cluster-mode clients query every node, and get each node's share.
  */
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
@@ -31,7 +31,7 @@ import { forEachKey } from '../several-keys.ts';
 import { runStep } from '../step.ts';
 
 const defaultCount = 10;
-/** A script runs again for each page that it lists, so its pages are longer. */
+/** A script runs again for each page that it lists, so its pages are larger. */
 const scriptCountMin = 100;
 
 const scanLine = 'scan cursor [MATCH pattern] [COUNT count] [TYPE type]';
@@ -39,10 +39,10 @@ const noKeys = { first: 0, last: 0, step: 0, among: () => [] };
 const scanInScripts = defineCommand(
   scanLine,
   'generic readonly 2.8.0',
-  'One page of the keys in the group of a script, or of all keys for a script without a group.',
+  'Returns one page of the key group of a script, or of all keys if the script has no key group.',
   { keys: noKeys, onKey: scanInScript },
 );
-const keysInScripts = defineCommand('keys pattern', 'generic readonly 1.0.0', 'All keys that match.', {
+const keysInScripts = defineCommand('keys pattern', 'generic readonly 1.0.0', 'Returns all matching keys.', {
   keys: noKeys,
   onKey: (cell, [, pattern]) => {
     const { keys: found } = listed(cell, {
@@ -59,19 +59,19 @@ export const scanCommands: readonly Command[] = [
   defineCommand(
     scanLine,
     'generic readonly 2.8.0 request_policy:special response_policy:special nondeterministic_output needs:user',
-    'One page of the keys: about COUNT are looked at, 1,000 at most, and those that match returned.',
+    'Examines about COUNT keys, at most 1,000, and returns those that match with the next cursor.',
     { run: scan, inScripts: scanInScripts },
   ),
   defineCommand(
     'keys pattern',
     'generic readonly 1.0.0 @dangerous request_policy:all_shards nondeterministic_output_order needs:user',
-    'All keys that match; refused where there are many.',
+    'Returns all matching keys. Refused if there are too many.',
     { effort: 'It reads all keys. SCAN lists them in parts', run: keys, inScripts: keysInScripts },
   ),
   defineCommand(
     'randomkey',
     'generic readonly 1.0.0 request_policy:all_shards response_policy:special nondeterministic_output needs:user',
-    'Some key, or null where there is none.',
+    'Returns a random key, or null if there are no keys.',
     {
       run: randomKey,
     },
@@ -79,7 +79,7 @@ export const scanCommands: readonly Command[] = [
   defineCommand(
     'dbsize',
     'server readonly fast 1.0.0 @keyspace request_policy:all_shards response_policy:agg_sum needs:user',
-    'How many keys there are; where there are many, how many this node holds, kept tombstones included.',
+    'Returns the number of keys. In a large store, returns the number that this node holds, including tombstones.',
     { run: async (session) => integerReply((await countLiving(session)).keys) },
   ),
 ];
@@ -87,7 +87,7 @@ export const scanCommands: readonly Command[] = [
 interface ScanOptions {
   readonly pattern: Buffer | undefined;
   readonly count: number;
-  /** As `TYPE` answers it. */
+  /** A type name as `TYPE` returns it. */
   readonly type: string | undefined;
 }
 
@@ -122,7 +122,7 @@ function scanInScript(cell: KeyCell, words: Words): Reply {
 }
 
 function listed({ step }: KeyCell, query: KeyQuery): KeyListing {
-  if (step.listKeys === undefined) throw new CommandError('ERR keys can not be listed here');
+  if (step.listKeys === undefined) throw new CommandError('ERR keys cannot be listed in this context');
   return step.listKeys(query);
 }
 
@@ -155,10 +155,7 @@ function readableFrom(
   };
 }
 
-/**
- * A page with about `count` keys that are not deleted, up to a limit. It must not end at its own cursor, or the scan
- * would never advance.
- */
+/** A page with about `count` live keys, up to a limit. It must not end at its own cursor, or the scan would never advance. */
 async function pageOfLiving(
   session: Session,
   options: Pick<ScanRequest, 'from' | 'prefix'> & { readonly count: number; readonly cutsGroups: boolean },
@@ -181,7 +178,7 @@ async function pageOfLiving(
     living += liveKeys(session, shownOf(session, page.entries), undefined).length;
     const isLongEnough =
       living >= count ||
-      // Groups without the prefix have no entries, but reading them is work too.
+      // Key groups without the prefix have no entries, but reading them is work too.
       (prefix !== undefined && limit >= clientLimits.keysPageMax) ||
       entries.length >= clientLimits.keysPageMax ||
       pages >= clientLimits.redisScanPagesMax;
@@ -231,7 +228,7 @@ function tooManyKeys(): CommandError {
   );
 }
 
-/** The first key behind a random place in the order of tokens, and within a group behind a random one of its keys. */
+/** The first key after a random position in token order. Within a key group, it starts at a random key. */
 async function randomKey(session: Session): Promise<Reply> {
   const { random } = session.server;
   const startInGroup = (keys: number): number => random.below(keys);
@@ -246,24 +243,24 @@ async function randomKey(session: Session): Promise<Reply> {
 }
 
 /**
- * Counts the keys of the cluster that the client may read. When there are many, it returns the number on
- * this node, and none as expiring. Throws `CommandError` for a client that may not read them all.
+ * Counts the keys of the cluster that the client may read. If there are too many to count, returns this node's number of keys and reports
+ * no expiries, or throws `CommandError` if the client may not read all keys or is not in database 0.
  */
 async function countLiving(session: Session): Promise<LivingKeys> {
   const held = session.node.storage().keys;
   if (held > clientLimits.redisKeysCountedMax) {
     if (session.mayReadAll && session.server.database.index === 0) {
       const isShared = session.server.clusterClients.shareOf(session) !== undefined;
-      // Each key lies on N nodes.
+      // Each key is stored on N nodes.
       const copies = isShared ? session.node.ring().quorum.n : 1;
       return new LivingKeys(Math.round(held / copies));
     }
     throw new CommandError(
-      'ERR there are too many keys to count those that you may read, or those of a database; page through them with SCAN',
+      'ERR there are too many keys to count them per user or per database; page through them with SCAN',
     );
   }
   const living = new LivingKeys();
-  // Clients ask for this as they connect, and a long group takes seconds to list.
+  // Clients request this count as they connect, and a large key group takes seconds to list.
   const seesWholeGroups = session.mayReadAll && session.server.database.index === 0;
   const countsGroupsAbove = seesWholeGroups ? clientLimits.keysPageMax : Infinity;
   for await (const entries of pagesOf(session, { countsGroupsAbove })) {
@@ -273,7 +270,7 @@ async function countLiving(session: Session): Promise<LivingKeys> {
   return living;
 }
 
-/** `countLiving` for each database that has keys, by its number. Undefined where there are too many to count. */
+/** `countLiving` for each database that has keys, by index. Undefined if there are too many keys to count. */
 export async function countDatabases(session: Session): Promise<ReadonlyMap<number, LivingKeys> | undefined> {
   const { node, server, mayReadAll } = session;
   if (node.storage().keys > clientLimits.redisKeysCountedMax) return undefined;
@@ -289,7 +286,7 @@ export async function countDatabases(session: Session): Promise<ReadonlyMap<numb
   return counts;
 }
 
-/** A list of keys has no types, so each value is read. */
+/** Filters keys by type. A key listing has no types, so each value is read. */
 async function keysOfType(
   session: Session,
   keys: readonly Uint8Array[],
