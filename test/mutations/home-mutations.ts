@@ -18,8 +18,8 @@ export const homeMutations: readonly Mutation[] = [
     name: 'home-lost-answer-is-unknown',
     promise: 'nobody is told that nothing was changed when an answer was lost',
     file: 'src/replica/regions/home-requests.ts',
-    find: "return { kind: 'unknown', message: `the answer",
-    replace: "return { kind: 'refused', code: 'HOME_AWAY', message: `the answer",
+    find: "return { kind: 'unknown', message: `the request was forwarded",
+    replace: "return { kind: 'refused', code: 'HOME_AWAY', message: `the request was forwarded",
     tests: scenario,
   },
   {

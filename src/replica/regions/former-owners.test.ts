@@ -6,7 +6,7 @@ import { FormerOwners } from './former-owners.ts';
 
 const [e1, e2, e3] = ['e1', 'e2', 'e3'] as [NodeId, NodeId, NodeId];
 
-test('a new home asks as many owners of each partition as a claim needs, and each once', () => {
+test('a new home region asks a prepare quorum of each partition, and each replica once', () => {
   const former = new FormerOwners([0, 1], { n: 3, r: 2, w: 2 });
   assert.equal(former.next(0, [e1, e2, e3]), e1);
   for (const partition of [0, 1]) former.compared(partition, e1);

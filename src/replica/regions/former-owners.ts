@@ -1,6 +1,6 @@
 /**
- * Counts the owners of a former home with which this node has compared itself after they stopped. The last versions
- * that they agreed on are on most of them, but perhaps not on the first one that was asked.
+ * When keys move here from another home region, tracks how many replicas of the former home this node has synced with since they stopped.
+ * The last chosen versions are on a majority of those replicas, but perhaps not on the first one asked.
  */
 
 import type { NodeId, QuorumSettings } from '../../core/config.ts';
@@ -20,14 +20,14 @@ export class FormerOwners {
     this.#compared.get(partition)?.add(owner);
   }
 
-  /** The next owner to ask about a partition; undefined if enough were asked, or if no other one is up. */
+  /** The next replica to ask about a partition; undefined if enough were asked, or no other replica is up. */
   next(partition: number, up: readonly NodeId[]): NodeId | undefined {
     const compared = this.#compared.get(partition);
     if (compared === undefined || compared.size >= this.#needed) return undefined;
     return up.find((owner) => !compared.has(owner));
   }
 
-  /** Whether this node has all versions that were agreed on. */
+  /** Whether this node has all chosen versions. */
   get areEnough(): boolean {
     return [...this.#compared.values()].every(({ size }) => size >= this.#needed);
   }

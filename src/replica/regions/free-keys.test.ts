@@ -1,4 +1,4 @@
-/** Keys that each region writes by itself. */
+/** Active-active keys, which every region writes independently. */
 
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
@@ -21,8 +21,8 @@ async function freeSessions(
   await until(() => areFree(eu) && areFree(us));
 }
 
-describe('free keys', () => {
-  test('are written in both regions, also while these are cut off, and the later value wins', () =>
+describe('active-active keys', () => {
+  test('are written in both regions, even during a network partition, and the later value wins', () =>
     playInRegions({}, async (regions) => {
       const { eu, us, until, world } = regions;
       assert.equal((await first(eu).put({ key: session, value: bytes('from before') })).kind, 'stored');
@@ -40,7 +40,7 @@ describe('free keys', () => {
       assert.equal(textOf(await first(eu).get({ key: session })), 'in us');
     }));
 
-  test('take over the values that their home had agreed on, and refuse agreed changes from then on', () =>
+  test('keep the consensus values of their former home region, and refuse atomic updates from then on', () =>
     playInRegions({}, async (regions) => {
       const { eu, us, until } = regions;
       const add = (cluster: SimCluster): ReturnType<ReturnType<typeof first>['change']> =>
@@ -75,7 +75,7 @@ describe('free keys', () => {
       assert.equal((await first(us).get({ key: session })).kind, 'missing');
     }));
 
-  test('that keep siblings keep what both regions have written at the same time', () =>
+  test('that keep siblings keep the concurrent writes of both regions', () =>
     playInRegions({}, async (regions) => {
       const { eu, us, until, world } = regions;
       await first(eu).members.set({ siblings: [{ prefix: 'cart:', redis: 'refuse' }] });
@@ -100,7 +100,7 @@ describe('free keys', () => {
       }
     }));
 
-  test('are in the other region within a trip, which a client may wait for', () =>
+  test('reach the other region within a round trip, which a client may wait for', () =>
     playInRegions({}, async (regions) => {
       const { eu, us, until, world } = regions;
       await regions.join();

@@ -1,4 +1,4 @@
-/** Regions that lose each other: one is given up, or has got other nodes when they meet again. */
+/** Regions that lose contact: one is removed, or has different nodes when they reconnect. */
 
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
@@ -16,7 +16,7 @@ import {
   type TwoRegions,
 } from '../../../test/support/sim/two-regions.ts';
 
-/** `us` takes the writes from a home that it can't hear. */
+/** `us` takes over from an unreachable home region. */
 async function takeOver({ eu, us, until }: TwoRegions): Promise<void> {
   const { regions } = first(us).members;
   await until(() => regions.status()[0]?.up.length === 0);
@@ -48,8 +48,8 @@ async function replaceAll(cluster: SimCluster, { until }: Pick<TwoRegions, 'unti
   for (const id of former) cluster.forget(id);
 }
 
-describe('a region that another one has given up', () => {
-  test('ends when its nodes start again', () =>
+describe('a region that another region has removed', () => {
+  test('exits when its nodes start again', () =>
     playInRegions({}, async (regions) => {
       const { eu, us, until } = regions;
       await regions.join();
@@ -60,7 +60,7 @@ describe('a region that another one has given up', () => {
       assert.equal((await first(us).put({ key: keyOf(1), value: bytes('us') })).kind, 'stored');
     }));
 
-  test('ends as a whole when one of its nodes is heard again by one of the other region', () =>
+  test('exits as a whole when one of its nodes reaches a node of the other region', () =>
     playInRegions({}, async (regions) => {
       const { eu, us, until, world } = regions;
       await regions.join();
@@ -75,7 +75,7 @@ describe('a region that another one has given up', () => {
       await until(() => haveEnded(eu), 40);
     }));
 
-  test('follows again on empty disks, and free keys are free as before', () =>
+  test('can be added again on empty disks, and active-active keys stay so', () =>
     playInRegions({}, async (regions) => {
       const { eu, us, until } = regions;
       await regions.join();
@@ -87,7 +87,10 @@ describe('a region that another one has given up', () => {
       for (const node of eu.nodes) node.replaceDisk();
       await takeOver(regions);
       assert.ok(isFree(us));
-      await assert.rejects(first(us).members.set({ groups: ['cart:'] }), /"cart:" are free, and stay so/);
+      await assert.rejects(
+        first(us).members.set({ groups: ['cart:'] }),
+        /"cart:" are permanently active-active/,
+      );
       assert.ok(await eu.startAll(10 * second));
       await until(() => eu.isConnected && eu.nodes.every(({ store }) => store?.status().doubt === false));
       await regions.world.sleep(second);
@@ -101,7 +104,7 @@ describe('a region that another one has given up', () => {
     }));
 });
 
-test('regions meet again after all nodes of one were replaced while they were apart', () =>
+test('regions reconnect after all nodes of one were replaced while they were apart', () =>
   playInRegions({}, async (regions) => {
     const { eu, us, until } = regions;
     await writeAll(first(eu));

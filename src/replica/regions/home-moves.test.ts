@@ -32,7 +32,7 @@ interface Told {
   readonly nowMs?: number;
 }
 
-/** The homes after the step that is due; undefined if there is none. */
+/** The home regions after the next stage of a move; undefined if none is due. */
 function nextHomes(
   record: ClusterRecord,
   { conditions = {}, down = [], records = [], nowMs = 1_000 }: Told = {},
@@ -47,7 +47,7 @@ function nextHomes(
   return moves.dueEdit(record)?.(record).regions?.homes;
 }
 
-test('a home is given away only once enough owners have ended what they had begun, and know that it is over', () => {
+test('a home region releases its keys only once enough replicas have finished their updates and stopped', () => {
   assert.equal(nextHomes(met), undefined);
   assert.equal(nextHomes(giving, { conditions: { e2: { isMovingHomes: true } } }), undefined);
   assert.equal(nextHomes(giving, { conditions: { e3: { epoch: 1 } } }), undefined);
@@ -58,7 +58,7 @@ test('a home is given away only once enough owners have ended what they had begu
   assert.deepEqual([open[0]?.state, open[0]?.sinceMs], ['open', 1_301]);
 });
 
-test('another region follows once the former home has stopped, and its own clocks have come so far', () => {
+test('the new home region takes over once the former has stopped, and its own clocks have reached that time', () => {
   const [entry] = giving.regions?.homes ?? [];
   assert.ok(entry);
   const here = withRegions(met, { ...regions, here: 'us' });
@@ -71,7 +71,7 @@ test('another region follows once the former home has stopped, and its own clock
   assert.equal(nextHomes(here, told('open', 1_500))?.[0]?.state, 'open');
 });
 
-test('what is written after a move is stamped later than all that was before', () => {
+test('writes after a move get later timestamps than all earlier writes', () => {
   const [entry] = giving.regions?.homes ?? [];
   assert.ok(entry);
   const clock = new NodeClock({

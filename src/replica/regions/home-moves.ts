@@ -1,12 +1,12 @@
 /**
- * Takes the steps by which keys get another home (core/ring/prefix-homes.ts). Each is a version of the record of one
- * region, and the other one follows. Meanwhile the regions exchange no records, because their terms differ.
+ * Moves keys to another home region (core/ring/prefix-homes.ts). Each stage is a new version of one region's cluster record, which the
+ * other region then copies. In between, the regions exchange no records, because their settings differ.
  *
- * 1. The former home ends the changes that were begun, so that no open version is left.
- * 2. It stops: an owner that serves this record grants no claim on such keys. Once as many owners do so as a claim
- *    needs, nothing can be agreed on there, and their clocks are past all earlier changes.
- * 3. The new home fetches the records that it lacks, from as many owners of the former one as a claim needs
- *    (region-healing.ts). It opens once as many of its own owners have them as a write needs.
+ * 1. The former home finishes the updates in flight, so that no intent is left.
+ * 2. The former home stops: a replica that serves this cluster record makes no promise for the keys. Once a prepare quorum has stopped,
+ *    nothing can be chosen there, and its clocks are past all earlier updates.
+ * 3. The new home fetches the records that it lacks from a prepare quorum of the former home (region-healing.ts). It starts to serve the
+ *    keys once an accept quorum of its own replicas has them.
  */
 
 import type { NodeConfig, NodeId } from '../../core/config.ts';
@@ -35,9 +35,9 @@ export class HomeMoves {
     this.#options = options;
   }
 
-  /** The next change of the record that is due because of other regions; undefined if there is none. */
+  /** The next edit of the cluster record that another region makes necessary; undefined if there is none. */
   dueEdit(record: ClusterRecord): RecordEdit | undefined {
-    // The moves of homes continue while owners change.
+    // Home regions keep moving even during a membership change.
     return this.#nextMove(record) ?? this.#options.peers.dueEdit(record);
   }
 
@@ -47,20 +47,20 @@ export class HomeMoves {
     const { homes = [], here } = regions;
     const { peers, nodeClock, config } = this.#options;
     const told = peers.records.flatMap((other) => other.regions?.homes ?? []);
-    // Stamps here continue from `sinceMs`, so it may be ahead of the clock only by as much as clocks may differ.
+    // Timestamps here continue from `sinceMs`, so it may be ahead of the clock by at most the allowed skew.
     const latestMs = nodeClock.wallNow + config.timing.clockSkewMsMax;
     const known = told.filter((entry) => !isBeingGiven(entry) && entry.sinceMs <= latestMs);
     const later = laterOf(homes, known);
     if (JSON.stringify(later) !== JSON.stringify(homes)) return (present) => withHomes(present, later);
     if (!homes.some((entry) => isDueIn(entry, here)) || !this.#isKnown(record)) return undefined;
-    // Later than every stamp that this node knows.
+    // Later than every timestamp that this node knows.
     const next = movedOn(regions, nodeClock.last.wallMs + 1);
     return (present) => withHomes(present, next);
   }
 
   /**
-   * Whether all members that are up serve this record, and have ended and fetched all that it asks for. Enough owners
-   * of each partition must be among them.
+   * Whether all live members serve this cluster record and have finished its stage of the move. They must include a quorum of each
+   * partition.
    */
   #isKnown({ version, members, owners }: ClusterRecord): boolean {
     const { isUp, conditionOf, config } = this.#options;
@@ -77,7 +77,7 @@ export class HomeMoves {
   }
 }
 
-/** Applies the homes of a record. Later writes here get later stamps than all changes of the former homes. */
+/** Applies the home regions of a cluster record. Later writes here get timestamps above all updates in the former homes. */
 export function followHomes(
   record: ClusterRecord,
   homes: Pick<Homes, 'follow'>,

@@ -1,11 +1,11 @@
 /**
- * Sends requests of clients to the home of their keys, and carries out the requests that other regions send here.
+ * Forwards client requests to the home region of their keys, and serves the requests that other regions forward here.
  *
- * A request crosses whole, in the form that its frontend knows, and the same frontend carries it out at the other end.
- * So it takes one trip, and reads all values near by. It is sent once. The node that gets it ignores a second copy, and
- * never sends it on: if the home of its keys has moved meanwhile, nothing is changed.
+ * A request is forwarded whole, in its frontend's own encoding, and the same frontend runs it in the home region. So it takes one round
+ * trip between regions, and reads all values locally. It is sent at most once. The receiving node ignores duplicates, and never forwards it
+ * again: if the keys have moved to another region meanwhile, nothing is changed.
  *
- * When a node falls silent, the outcome of requests to it is unknown, and requests from it end if they still wait.
+ * When a node becomes unreachable, the outcome of requests to it is unknown, and its own requests are cancelled if they still wait.
  */
 
 import type { NodeId } from '../../core/config.ts';
@@ -23,23 +23,23 @@ import type { WaitingClient } from '../requests/admission-gate.ts';
 import type { Refusal } from '../requests/version-check.ts';
 import { regionLimits } from './region-limits.ts';
 
-/** A client of another region, for as long as its request is under way. */
+/** A client in another region, while its request is in flight. */
 export interface DistantClient extends WaitingClient {
-  /** Called once when the client has gone, or its node can't be reached. */
+  /** Called once when the client has disconnected, or its node can't be reached. */
   onGone: () => void;
 }
 
-/** Carries out a request. Resolves to the answer in the form that both ends of the service know. */
+/** Runs a forwarded request. Resolves to the reply, in the service's own encoding. */
 export type HomeService = (content: Uint8Array, client: DistantClient) => Promise<Uint8Array>;
 
 export interface HomeRequest {
   readonly service: string;
-  /** Any key of the request. A node that owns it is asked first. */
+  /** Any key of the request. Its replicas are asked first. */
   readonly key: Uint8Array;
   readonly content: Uint8Array;
-  /** How long the answer may take. The default is enough for all requests except those that wait for news. */
+  /** The default is long enough for all requests except blocking ones. */
   readonly timeoutMs?: number | undefined;
-  /** Aborts when the client has gone. */
+  /** Aborts when the client disconnects. */
   readonly signal?: AbortSignal | undefined;
 }
 
@@ -49,20 +49,20 @@ export type HomeAnswer =
   | { readonly kind: 'answered'; readonly content: Uint8Array }
   /** Nothing was changed. */
   | Refused
-  /** It may have been carried out, or may be yet. */
+  /** The request may have run, or may still run. */
   | { readonly kind: 'unknown'; readonly message: string };
 
-/** Requests to the home of keys, for frontends. */
+/** The frontends' interface for forwarding requests to the home region. */
 export interface HomeApi {
-  /** Whether another region decides on some keys. Read for every request. */
+  /** Whether some keys have another region as their home. Read for every request. */
   readonly isAway: boolean;
-  /** The region that decides on a key, or on the record of its group; undefined if that is this one, or none. */
+  /** The home region of a key, or of its group's record; undefined if that is this region, or the key is active-active. */
   awayOf(record: Uint8Array): string | undefined;
-  /** The region that decides on all keys without a home of their own, if that is another one. */
+  /** The default home region, if it is not this region. */
   readonly usual: string | undefined;
-  /** Has a request carried out in that region, once at most. Never rejects. */
+  /** Runs a request in that region, at most once. Never rejects. */
   send(region: string, request: HomeRequest): Promise<HomeAnswer>;
-  /** Sets the function that carries out requests of other regions for a service. */
+  /** Registers the handler for a service's requests from other regions. */
   serve(service: string, carryOut: HomeService): void;
 }
 
@@ -70,10 +70,7 @@ export type LifeOfPeer = Pick<PeerIdentity, 'id' | 'incarnation'>;
 
 /** Requests to nodes of other regions. */
 export interface RegionWays {
-  /**
-   * The nodes of a region that are up, owners of the key first. After a start of this node it waits a moment for the
-   * first one.
-   */
+  /** The live nodes of a region, replicas of the key first. Just after this node has started, waits briefly for a first contact. */
   nodesFor(region: string, key: Uint8Array): Promise<readonly NodeId[]>;
   ask(peer: NodeId, request: ForwardRequest | ForwardEnd, timeoutMs: number, onResult: OnResult): void;
 }
@@ -84,7 +81,7 @@ export class HomeRequests implements HomeApi {
   readonly #observer: Observer;
   readonly #homes = new Homes();
   readonly #services = new Map<string, HomeService>();
-  /** How many requests each peer was sent in this life. */
+  /** The number of requests sent to each peer since this node started. */
   readonly #sent = new Map<NodeId, number>();
   readonly #arrivals = new Map<NodeId, Arrivals>();
   #bytesHere = 0;
@@ -116,10 +113,10 @@ export class HomeRequests implements HomeApi {
   async send(region: string, request: HomeRequest): Promise<HomeAnswer> {
     const { length } = request.content;
     if (length > regionLimits.homeContentBytesMax) {
-      const tooLong = `a request of ${length} bytes is too long to go to region ${region}, which decides on its keys`;
+      const tooLong = `a request of ${length} bytes is too large to forward to the home region of its keys, ${region}`;
       return { kind: 'refused', code: 'LIMIT_EXCEEDED', message: tooLong };
     }
-    const message = `no node of region ${region} can be reached, which decides on changes of this key`;
+    const message = `the home region of this key, ${region}, is unreachable`;
     let refusal: Refused = { kind: 'refused', code: 'HOME_AWAY', message };
     const nodes = await this.#ways.nodesFor(region, request.key);
     for (const peer of nodes.slice(0, regionLimits.homeNodesTried)) {
@@ -127,7 +124,7 @@ export class HomeRequests implements HomeApi {
       if (answer === 'not sent') continue;
       this.#observer.count(`home.${answer.kind}`);
       if (answer.kind !== 'refused') return answer;
-      // This node has changed nothing, so another one may try.
+      // That peer has changed nothing, so it is safe to try another.
       refusal = answer;
     }
     if (refusal.code === 'HOME_AWAY') this.#observer.count('home.away');
@@ -155,7 +152,7 @@ export class HomeRequests implements HomeApi {
           return;
         }
         const answer = answerOf(peer, result);
-        // The node may only have been stalled. It should drop the request if that has not begun.
+        // The peer may only have stalled. Tell it to drop the request if that has not started.
         if (answer.kind === 'unknown') end();
         resolve(answer);
       });
@@ -166,7 +163,7 @@ export class HomeRequests implements HomeApi {
     });
   }
 
-  /** Answers a peer of another region; undefined for a request that came before. Never rejects. */
+  /** Serves a peer of another region. Returns undefined for a duplicate request. Never rejects. */
   answer(from: PeerIdentity, request: ForwardRequest | ForwardEnd): Promise<Reply> | undefined {
     const arrivals = this.#arrivalsFrom(from);
     if (request.kind === 'forward-end') {
@@ -183,7 +180,9 @@ export class HomeRequests implements HomeApi {
     }
     const { length } = request.content;
     if (this.#bytesHere > 0 && this.#bytesHere + length > regionLimits.homeRequestBytesMax) {
-      return Promise.resolve(refused('OVERLOADED', 'other regions have sent too many bytes of requests'));
+      return Promise.resolve(
+        refused('OVERLOADED', 'too many bytes of requests from other regions are in flight'),
+      );
     }
     return this.#carryOut(request, { carryOut, arrivals });
   }
@@ -207,7 +206,7 @@ export class HomeRequests implements HomeApi {
       this.#observer.log(
         'error',
         'home.failed',
-        `a request of another region failed: ${errorMessageOf(error)}`,
+        `a request from another region failed: ${errorMessageOf(error)}`,
       );
       return nothing;
     } finally {
@@ -223,7 +222,7 @@ export class HomeRequests implements HomeApi {
     for (const client of arrivals.clients.values()) client.leave();
   }
 
-  /** The requests of a peer in its present life; undefined if this one comes from an earlier life. */
+  /** The requests of a peer's current incarnation; undefined if the given incarnation is an earlier one. */
   #arrivalsFrom({ id, incarnation }: PeerIdentity): Arrivals | undefined {
     const known = this.#arrivals.get(id);
     if (known !== undefined && known.incarnation >= incarnation) {
@@ -247,10 +246,10 @@ class ClientFarAway implements DistantClient {
   }
 }
 
-/** The requests of one life of a peer. */
+/** The requests from one incarnation of a peer. */
 class Arrivals {
   readonly incarnation: number;
-  /** The clients of requests that are under way, by number. */
+  /** The clients of the requests in flight, by request number. */
   readonly clients = new Map<number, ClientFarAway>();
   /** All requests up to this number have arrived, or would be too late. */
   #upTo = 0;
@@ -260,7 +259,7 @@ class Arrivals {
     this.incarnation = incarnation;
   }
 
-  /** Whether a request comes for the first time. */
+  /** False for a duplicate. */
   isNew(number: number): boolean {
     if (number <= this.#upTo || this.#ahead.has(number)) return false;
     this.#ahead.add(number);
@@ -278,7 +277,7 @@ function answerOf(peer: NodeId, result: CallResult): HomeAnswer {
   if (result.kind === 'forwarded' && result.content.length > 0) {
     return { kind: 'answered', content: result.content };
   }
-  return { kind: 'unknown', message: `the answer of ${peer} was lost, to which this request went` };
+  return { kind: 'unknown', message: `the request was forwarded to ${peer}, but its reply was lost` };
 }
 
 function refused(code: ErrorCode, message: string): Reply {

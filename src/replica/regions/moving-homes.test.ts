@@ -1,4 +1,4 @@
-/** Keys that get another home, in peace and by force. */
+/** Keys that move to another home region, by a planned move or by a forced failover. */
 
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
@@ -29,7 +29,7 @@ async function sumIn(cluster: SimCluster, key = order): Promise<number | string>
   return outcome.kind === 'done' ? outcome.answer : outcome.kind === 'refused' ? outcome.code : outcome.kind;
 }
 
-/** Adds ten to several keys in one step. */
+/** Adds ten to several keys atomically. */
 async function move(cluster: SimCluster, [key = order, ...keys]: readonly Uint8Array[]): Promise<string> {
   const outcome = await first(cluster).changeTogether({
     key,
@@ -54,8 +54,8 @@ function homeIn({ nodes }: SimCluster, prefix: string): string | undefined {
   return homes.every((each) => each?.state === 'open' && each.home === home?.home) ? home?.home : undefined;
 }
 
-describe('a home', () => {
-  test('moves with all that its owners have agreed on, there and back', () =>
+describe('a home region', () => {
+  test('moves with all its chosen versions, there and back', () =>
     playInRegions({}, async (regions) => {
       const { eu, us, until, world } = regions;
       await regions.join();
@@ -73,7 +73,7 @@ describe('a home', () => {
         api.giveKeys(new Map([['order:', 'eu']])),
         /us is the home region of keys under "order:"/,
       );
-      // It looks first whether the other one lacks nothing.
+      // It first checks that the other region lacks nothing.
       await world.sleep(5 * second);
       await first(us).members.regions.giveKeys(new Map([['order:', 'eu']]));
       await until(() => homeIn(us, 'order:') === 'eu' && homeIn(eu, 'order:') === 'eu', 15);
@@ -81,7 +81,7 @@ describe('a home', () => {
       await until(() => areLevel(regions));
     }));
 
-  test('that is lost is replaced by force, and what it had not sent is taken in where nothing has changed', () =>
+  test('that is lost is replaced by force, and its unreplicated writes are adopted for keys that have not changed', () =>
     playInRegions({}, async (regions) => {
       const { eu, us, until, world } = regions;
       await regions.join();
@@ -90,12 +90,12 @@ describe('a home', () => {
       await until(() => areLevel(regions));
       const { regions: api } = first(us).members;
       const taken = new Map([['order:', 'us']]);
-      await assert.rejects(api.giveKeys(taken, { acceptLoss: true }), /eu can be heard/);
+      await assert.rejects(api.giveKeys(taken, { acceptLoss: true }), /eu is reachable/);
       regions.cut();
       await until(() => api.status()[0]?.up.length === 0);
       await api.giveKeys(taken, { acceptLoss: true });
       await until(() => homeIn(us, 'order:') === 'us');
-      // The former home has not heard of that, and goes on.
+      // The former home region has not learned of the failover, and continues.
       for (const key of [changed, unchanged]) assert.equal(await sumIn(eu, key), 2);
       for (const sum of [2, 3, 4]) assert.equal(await sumIn(us, changed), sum);
       await world.sleep(5 * second);
@@ -107,7 +107,7 @@ describe('a home', () => {
       assert.equal(await sumIn(eu), 'HOME_AWAY');
     }));
 
-  test('that is lost leaves no half of what it has done to several keys at once', () =>
+  test('that is lost leaves no partial transaction', () =>
     playInRegions({}, async (regions) => {
       const { eu, us, until, world } = regions;
       await regions.join();
@@ -140,7 +140,7 @@ describe('a home', () => {
       assert.deepEqual(await Promise.all(keys.map((key) => sumIn(us, key))), [13, 2, 3, 13, 1]);
     }));
 
-  test('that is lost replaces nothing, also by a node that has joined it since', () =>
+  test('that is lost overwrites nothing, even through a node that has joined it since', () =>
     playInRegions({}, async (regions) => {
       const { eu, us, until, world } = regions;
       await regions.join();

@@ -1,4 +1,4 @@
-/** Connects the parts of a node that hear and answer nodes of other regions. */
+/** Wires up the components of a node that communicate with other regions. */
 
 import { errorCodeOf, errorMessageOf } from '../../core/errors.ts';
 import type { Clock } from '../../ports/clock.ts';
@@ -10,7 +10,7 @@ import type { NodeClock } from '../peers/node-clock.ts';
 import type { Tenure } from '../tenure.ts';
 import { RegionPeers } from './region-peers.ts';
 
-/** Parts that are made later. The tenure changes with the record. */
+/** Components that are created later. The tenure is replaced with each cluster record. */
 export interface PresentParts {
   readonly membership: Pick<Membership, 'answer' | 'givenUpBy'>;
   readonly tenure: Pick<Tenure, 'answerRegion'>;

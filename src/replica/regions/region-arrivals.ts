@@ -1,13 +1,13 @@
 /**
- * Stores records from another region on all owners here. The node that gets a record passes it on to the other owners,
- * so that only one copy crosses between regions.
+ * Stores records from another region on all their replicas here. The receiving node passes each record on to the other replicas, so that
+ * only one copy crosses between regions.
  *
- * After keys have moved here, another region may still write them until it hears of the move. Such late writes are not
- * merged: the owners here agree on them. If a late write is part of a step over several keys, it is dropped, because
- * some of these keys may have changed here.
+ * After keys have moved here, the other region may still write them until it learns of the move. Such late writes are not merged, but
+ * adopted by a consensus round. A late write that is part of a multi-key transaction is dropped, because some of the transaction's keys may
+ * have changed here.
  *
- * Open versions don't cross. A ledger tells which record of one counts, and it may arrive earlier or later, so a key
- * could go back in time. Until the step has ended, its keys have their former values here.
+ * Intents are not stored. Their transaction record may arrive earlier or later, so a key could go back in time. Until an intent is
+ * resolved, its key has the before image here.
  */
 
 import type { NodeId } from '../../core/config.ts';
@@ -20,14 +20,14 @@ import { partitionOf } from '../../core/ring/token.ts';
 import type { PutRequest, RefusedRecord, StoredReply } from '../../protocol/messages.ts';
 import { sendRecords, type NodeContext } from '../node-context.ts';
 
-/** A record at one of its owners, and its place among all that have arrived. */
+/** A record for one of its replicas, and its index among the records that arrived. */
 interface Share {
   readonly index: number;
   readonly record: StoredRecord;
 }
 
 interface Stored {
-  /** How many owners hold each record. */
+  /** How many replicas hold each record. */
   readonly holders: readonly number[];
   /** Records that this node refused. */
   readonly refusals: readonly RefusedRecord[];
@@ -37,33 +37,33 @@ export class RegionArrivals {
   readonly #nodeContext: NodeContext;
   readonly #onStored: (records: readonly StoredRecord[]) => void;
 
-  /** `onStored` gets all records that were passed to owners here. */
+  /** `onStored` gets all records that were passed to replicas here. */
   constructor(nodeContext: NodeContext, onStored: (records: readonly StoredRecord[]) => void) {
     this.#nodeContext = nodeContext;
     this.#onStored = onStored;
   }
 
   /**
-   * Stores records that this node has fetched. Resolves to the records that it refused itself; other owners fetch
-   * theirs from it later.
+   * Stores records that this node has fetched. Resolves to the records that this node refused. Other replicas that miss a record fetch it
+   * from this node later.
    */
   async keep(fetched: readonly StoredRecord[], from: NodeId): Promise<readonly RefusedRecord[]> {
     return (await this.#store(fetched, from)).refusals;
   }
 
-  /** Stores records that another region has sent, and refuses those that fewer than W owners hold. */
+  /** Stores records that another region has sent. Reports a record as refused if fewer than W replicas hold it. */
   async answer({ run: { records, pages } }: Pick<PutRequest, 'run'>, from: NodeId): Promise<StoredReply> {
     const { w } = this.#nodeContext.config.quorum;
     const { holders } = await this.#store(records, from, pages);
     const refusals = holders.flatMap((count, index): RefusedRecord | readonly [] =>
-      count >= w ? [] : { index, code: 'QUORUM_NOT_MET', message: `${count} owners hold it, and ${w} must` },
+      count >= w ? [] : { index, code: 'QUORUM_NOT_MET', message: `${count} of ${w} replicas have it` },
     );
     return { kind: 'stored', count: records.length, refusals };
   }
 
   /**
-   * Resolves once every owner that is up has answered. Late writes do not count as refused, since this region is
-   * complete without them: each comparison finds them again until the owners agree on them.
+   * Resolves once every live replica has replied. Late writes do not count as refused, since this region is complete without them: each
+   * comparison finds them again until a round has dealt with them.
    */
   async #store(arrived: readonly StoredRecord[], from: NodeId, pages?: readonly RunPage[]): Promise<Stored> {
     const { homes, siblingKeys, observer } = this.#nodeContext;
@@ -84,11 +84,11 @@ export class RegionArrivals {
     };
   }
 
-  /** Has the owners agree on a late write. Resolves to whether enough of them hold the result. */
+  /** Adopts or overrides a late write by consensus. Resolves to whether an accept quorum holds the result. */
   async #agreeOn(record: StoredRecord, { sinceMs, isPartOfStep }: LateVersion): Promise<boolean> {
     const { agreement, nodeClock, config } = this.#nodeContext;
     if (!isPartOfStep) return await agreement.adopt(record, sinceMs);
-    // The present value is written again, and must win over the late write.
+    // Rewrite the current value with a ballot above the late write.
     if (!nodeClock.observe(record)) return false;
     const place = { ...keyBytes(record.key.slice()), token: record.token };
     return (await agreement.settle(place, config.timing.requestTimeoutMs)) !== undefined;
@@ -111,7 +111,7 @@ export class RegionArrivals {
         if (!refused.has(at)) holders[index] = (holders[index] ?? 0) + 1;
       }
     };
-    // The others fetch from this node the pages that they lack.
+    // Store locally first: the other replicas fetch missing pages from this node.
     const own = shares.get(config.id) ?? [];
     const refusals = own.length === 0 ? [] : await this.#keepOwn(own, from, pages);
     count(own, refusals);
@@ -136,7 +136,7 @@ export class RegionArrivals {
     return await replica.put(runOf(recordsOf(share), checksum, pages), { origin });
   }
 
-  /** Resolves to the records that the owner refused. */
+  /** Resolves to the records that the replica refused. */
   #sendTo(owner: NodeId, share: readonly Share[]): Promise<readonly RefusedRecord[]> {
     const { checksum, config } = this.#nodeContext;
     return new Promise((resolve) => {

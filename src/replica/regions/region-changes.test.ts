@@ -1,4 +1,4 @@
-/** Changes while one region follows another: several keys at once, members, and the region that takes the writes. */
+/** Changes while one region follows another: transactions, membership changes, and failover. */
 
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
@@ -10,7 +10,7 @@ import { bytes, keyOf, someValue, textOf } from '../../../test/support/replica/s
 import { areLevel, first, playInRegions, second, writeAll } from '../../../test/support/sim/two-regions.ts';
 
 describe('a region that follows, while things change', () => {
-  test('has no half of a change of several keys, and learns who joins its home', () =>
+  test('never shows a partial transaction, and learns of nodes that join its home region', () =>
     playInRegions({}, async (regions) => {
       const { eu, us, until, world } = regions;
       await writeAll(first(eu));
@@ -20,7 +20,7 @@ describe('a region that follows, while things change', () => {
         return held.some((record) => record?.isOpen === true);
       };
       const [coordinator] = eu.nodes;
-      // Ends it somewhere between the first open version and the last one.
+      // Stops it somewhere between the first intent and the last.
       for (let operations = 8; !(await isOpen(eu)); operations += 3) {
         assert.ok(operations < 80, 'a step is left open');
         assert.ok(await eu.startAll(10 * second));
@@ -49,7 +49,7 @@ describe('a region that follows, while things change', () => {
       await until(() => first(us).members.regions.status()[0]?.up.includes(joining.id) === true);
     }));
 
-  test('takes the writes once its home is given up, and fills that when it begins anew', () =>
+  test('takes the writes once its home region is removed, and fills that region when it is re-created', () =>
     playInRegions({}, async (regions) => {
       const { eu, us, until } = regions;
       await writeAll(first(eu));
@@ -63,7 +63,7 @@ describe('a region that follows, while things change', () => {
       assert.equal((await first(us).delete({ key: keyOf(4) })).kind, 'stored');
       assert.ok(await eu.startAll(10 * second));
       await until(() => eu.isConnected && eu.nodes.every(({ store }) => store?.status().doubt === false));
-      // By then they have told each other that they have all.
+      // By then they have reported to each other that they are in sync.
       await regions.world.sleep(second);
       await meet(us, eu, ['us', 'eu']);
       await regions.filled(eu);

@@ -1,13 +1,12 @@
 /**
- * Keeps this region equal to the others: fetches records that their owners hold and this region lacks.
+ * Anti-entropy between regions (see healing-session.ts): fetches the records that the other region has and this region lacks.
  *
- * It is anti-entropy between clusters (healing-session.ts). One owner of each partition fetches for all, and passes the
- * records on to its fellows, so that one copy crosses between regions. This is the first owner that is up and complete,
- * reaches the other region, and can store records. An owner that vouches for nothing yet begins once the owners before
- * it are complete, and then has little left to fetch.
+ * One replica of each partition fetches for all, and passes the records on, so that one copy crosses between regions. It is the first
+ * replica that is up, vouches for its data, reaches the other region, and can store records. A replica that is being rebuilt starts once it
+ * needs nothing more from the replicas before it, and then has little left to fetch.
  *
- * Before keys get their home here, each owner compares itself with as many owners of the former home as a claim needs.
- * So each of them has the last versions that were agreed on there.
+ * Before keys move here, each replica syncs with a prepare quorum of their former home region. So each has the last versions that were
+ * chosen there.
  */
 
 import type { NodeId } from '../../core/config.ts';
@@ -41,7 +40,7 @@ export interface RegionHealingOptions {
   readonly arrivals: Pick<RegionArrivals, 'keep'>;
 }
 
-/** The partitions of this node by the owner of another region with which it compares them. */
+/** This node's partitions, grouped by the remote replica with which they are compared. */
 type Rounds = Map<NodeId, number[]>;
 
 export class RegionHealing {
@@ -50,11 +49,11 @@ export class RegionHealing {
   readonly #owned: readonly number[];
   readonly #pace: HealingPace;
   /**
-   * When this node last had everything that the other region has in a partition, in monotonic time. There is only one
-   * other region (regionsMax).
+   * When this node last had everything that the other region has in a partition, in monotonic time. There is at most one other region
+   * (`regionsMax`).
    */
   readonly #comparedAtMs = new Map<number, number>();
-  /** Asked before keys get their home here. */
+  /** The replicas of the former home region, which are asked before keys move here. */
   readonly #formerOwners: FormerOwners;
 
   constructor(options: RegionHealingOptions) {
@@ -81,10 +80,10 @@ export class RegionHealing {
     return this.#options.nodeContext.homes;
   }
 
-  /** How far the partitions are behind that this node compares with the other region; undefined if there are none. */
+  /** The replication lag of the partitions that this node compares with the other region; undefined if there are none. */
   get lag(): RegionLag | undefined {
     const { nodeContext, regions } = this.#options;
-    // Records that are stamped ahead of the clock here are not taken yet.
+    // Records with timestamps ahead of the local clock are not fetched yet.
     const nowMs = nodeContext.clock.monotonicNow() + Math.max(0, regions.clockAheadMs);
     const ages = [...this.#lookedFor()].map(
       (partition) => nowMs - (this.#comparedAtMs.get(partition) ?? -Infinity),
@@ -108,7 +107,7 @@ export class RegionHealing {
     if (this.#homes?.hasToFetch === true && this.#formerOwners.areEnough) this.#homes.hasFetched();
   }
 
-  /** Chooses an owner to ask for each partition that needs it. */
+  /** Chooses a remote replica for each partition that needs a comparison. */
   #roundsWith(region: HeardRegion): Rounds {
     const { vouching, regions } = this.#options;
     const rounds: Rounds = new Map();
@@ -118,14 +117,14 @@ export class RegionHealing {
       const up = region.ownersOf(partition).filter((owner) => regions.isUp(owner));
       const former = comesHere ? this.#formerOwners.next(partition, up) : undefined;
       if (former === undefined && !lookedFor.has(partition)) continue;
-      // To vouch again, this node needs the answers of several.
+      // To vouch again, this node needs replies from several replicas.
       const peer = former ?? up.find((owner) => vouching.needs(partition, owner)) ?? up[0];
       if (peer !== undefined) rounds.set(peer, [...(rounds.get(peer) ?? []), partition]);
     }
     return rounds;
   }
 
-  /** The partitions that this node compares with other regions, on behalf of all owners here. */
+  /** The partitions that this node compares with other regions, on behalf of all replicas here. */
   #lookedFor(): ReadonlySet<number> {
     const { nodeContext, vouching, health, condition } = this.#options;
     const { config, placement, isUp } = nodeContext;
@@ -139,7 +138,7 @@ export class RegionHealing {
       const isWhole = (owner: NodeId): boolean =>
         owner === config.id ? vouching.vouchesFor(partition) : health.conditionOf(owner)?.vouches !== false;
       const takers = presentOwners(placement, partition).filter(takesRecords);
-      // While the regions are cut off from each other, one owner still tells how far it is behind.
+      // During a network partition between the regions, one replica must still report the lag.
       const able = takers.some(reachesRegion) ? takers.filter(reachesRegion) : takers;
       const order = [...able.filter(isWhole), ...able.filter((owner) => !isWhole(owner))];
       const place = order.indexOf(config.id);
@@ -177,7 +176,7 @@ export class RegionHealing {
         onPartition: ({ partition, kind, theirs }) => {
           if (kind === 'failed') return;
           if (isForHome && theirs === 'yes') this.#formerOwners.compared(partition, peer);
-          // Younger differences were left out.
+          // The comparison excluded versions younger than `settleMs`.
           this.#comparedAtMs.set(partition, beganAtMs - settleMs);
         },
         onFetched: (records) => observer.count('regions.fetched', records),

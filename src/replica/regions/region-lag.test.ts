@@ -10,8 +10,8 @@ function told({ nodes }: SimCluster): readonly FollowedRegion[] {
   return nodes.flatMap(({ api }) => api?.members.regions.status() ?? []);
 }
 
-describe('how far a region is behind', () => {
-  test('is known in both, also while keys are written again and again, and while the way is cut', () =>
+describe('the replication lag of a region', () => {
+  test('is known in both regions, even under continuous writes and during a network partition', () =>
     playInRegions({}, async (regions) => {
       const { eu, us, until, world } = regions;
       await regions.join();
@@ -39,7 +39,7 @@ describe('how far a region is behind', () => {
       await until(() => [...told(eu), ...told(us)].every(({ lag }) => lag !== undefined && lag.ms < 4_000));
     }));
 
-  test('follows from its clocks, if these are hours behind, and it gets no keys for that reason', () =>
+  test('reflects clocks that are hours behind, and then no keys can move to that region', () =>
     playInRegions({}, async (regions) => {
       const { eu, us, until, world } = regions;
       await regions.join();
@@ -54,7 +54,7 @@ describe('how far a region is behind', () => {
       assert.equal(us.nodes[0]?.store?.status().keys, 0);
       await assert.rejects(
         first(eu).members.regions.giveKeys(new Map([['order:', 'us']])),
-        /us can't get keys from here yet: its clocks are [12] h behind those here/,
+        /us can't take over keys from this region yet: its clocks are [12] h behind this region's/,
       );
     }));
 });

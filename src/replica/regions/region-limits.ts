@@ -5,31 +5,30 @@ import { storageLimits } from '../../storage/storage-limits.ts';
 
 export const regionLimits = {
   /**
-   * How long a request to the home of its keys may wait for its answer: longer than any request takes there. A home
-   * that can't be reached is noticed much earlier.
+   * The timeout of a forwarded request: longer than any request takes in the home region. An unreachable region is noticed much earlier.
    */
   homeAnswerMsMax: 90_000,
-  /** The pause between two looks of a node that has just started and has met no region yet. */
+  /** The polling interval of a node that has just started and has not reached another region yet. */
   firstContactLookMs: 50,
-  /** Attempts to send an answer while the queue to its asker is full, and the pause between them. */
+  /** Attempts to send a reply while the queue to the requester is full, and the delay between them. */
   homeAnswerTries: 50,
   homeAnswerPauseMs: 100,
-  /** Nodes of the home that are asked one after the other, while each refuses. */
+  /** How many nodes of the home region are tried, one after the other, if they refuse. */
   homeNodesTried: 3,
-  /** Later requests of a node that may arrive before a missing one counts as lost. */
+  /** How many later requests from a node may arrive before a missing request counts as lost. */
   homeRequestsAhead: 1_024,
-  /** Longest request or answer that crosses: the longest value with its key fits into one message. */
+  /** The maximum size of a forwarded request or reply: the largest value and its key fit in one frame. */
   homeContentBytesMax: storageLimits.valueBytesCeiling + limits.frameOverheadBytes - 1_024,
-  /** Requests of other regions in the memory of a node, in bytes: some of the longest. */
+  /** The maximum bytes of forwarded requests in a node's memory: enough for several of the largest. */
   homeRequestBytesMax: 256 * 1024 * 1024,
-  /** How long this node rests between two looks while keys wait for it to become their home. */
+  /** The anti-entropy interval while keys wait to move to this region. */
   homePauseMs: 100,
-  /** Keys move only to a region that is less than this behind. */
+  /** Keys move only to a region whose replication lag is below this. */
   lagMsMax: 5_000,
-  /** Clocks of two regions that differ by less count as equal: heartbeats show the difference to about a second. */
+  /** Clocks of two regions that differ by less count as equal: heartbeats measure the difference only to about a second. */
   clocksApartMsMin: 2_000,
-  /** Bytes of records on their way to another region: as much as a good line carries within one round trip. */
+  /** The maximum bytes of records in flight to another region: about the bandwidth-delay product of a good link. */
   sendingBytesMax: 4 * 1024 * 1024,
-  /** Messages on their way there. Further records wait, and share the next ones. */
+  /** The maximum RPCs in flight to another region. Further records wait, and are batched into the next RPCs. */
   sendingMessagesMax: 4,
 } as const;

@@ -64,7 +64,7 @@ async function answerTo(request: Request, epoch: number): Promise<Reply | undefi
 
 const question = { kind: 'range-sums', timeoutMs: 9, upToMs: undefined, ranges: [] } as const;
 
-test('a question that rests on another record of this region gets no answer', async () => {
+test('a request under another cluster record of this region is refused', async () => {
   assert.equal((await answerTo(question, exchangeMark(record)))?.kind, 'range-sums');
   const stale = await answerTo(question, exchangeMark({ ...record, version: record.version - 1 }));
   assert.equal(stale?.kind === 'refused' && stale.code, 'PLACEMENT_MISMATCH');
@@ -98,7 +98,7 @@ test('a node asks for the record of another region again if its own has changed 
   assert.deepEqual(asked, ['record', 'record']);
 });
 
-test('a region that another one has given up since they met ends by its next record', () => {
+test('a region that another region has removed since they connected shuts down by its next record', () => {
   const told: string[] = [];
   const peers = peersOf(
     () => undefined,

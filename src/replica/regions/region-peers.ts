@@ -1,10 +1,9 @@
 /**
- * The nodes of other regions, as this node sees them: peers, but no members. Placement, quorums, hints, votes and the
- * clocks of members never see them.
+ * The nodes of other regions. They are peers but not members: they have no part in placement, quorums, hints, votes or clock checks.
  *
- * Each region is asked for its cluster record, which names the owners there. Questions to these carry the mark of that
- * record as their epoch (core/ring/regions.ts), so each is answered under the terms that its asker knows, or refused.
- * Heartbeats and questions about the record belong to no epoch.
+ * Each region is asked for its cluster record, which lists its replicas. Requests to those replicas carry a mark of that record as their
+ * epoch (core/ring/regions.ts), so a request is either served under the settings that its sender knows, or refused. Heartbeats and requests
+ * for the cluster record have no epoch.
  */
 
 import type { NodeConfig, NodeId } from '../../core/config.ts';
@@ -44,10 +43,7 @@ import { lagOf } from './region-lag.ts';
 import { regionLimits } from './region-limits.ts';
 import type { RegionStatus } from './regions-api.ts';
 
-/**
- * Requests that owners answer for other regions: questions, and records, which they take as from an owner that was
- * away.
- */
+/** The requests that replicas serve for other regions: queries, and records, which are stored like a handoff. */
 export type RegionRequest =
   | PutRequest
   | TreeRequest
@@ -65,16 +61,16 @@ export interface RegionPeersOptions {
   readonly onPeerLog: OnPeerLog;
   readonly condition: () => NodeCondition;
   readonly answerRecord: (request: RecordRequest) => Promise<Reply>;
-  /** Answers as the present owner. Never rejects. */
+  /** Serves a request under the current placement. Never rejects. */
   readonly answer: (request: RegionRequest, from: NodeId) => Promise<Reply>;
-  /** Called at each heartbeat while a region is known to have given up this one. */
+  /** Called at each heartbeat while another region is known to have removed this region. */
   readonly onGivenUp: (by: string) => void;
 }
 
 /** A region with which records are exchanged now. */
 export interface HeardRegion {
   readonly name: string;
-  /** All nodes that may bring records there: its present and removed members. */
+  /** All nodes that may write records there: its current and removed members. */
   readonly nodes: readonly NodeId[];
   readonly ownersOf: (partition: number) => readonly NodeId[];
   readonly calls: RemoteCalls;
@@ -85,7 +81,7 @@ interface KnownRegion {
   record?: ClusterRecord;
   heard?: HeardRegion;
   isAsked?: boolean;
-  /** From this version of its record on, it takes the nodes here for strangers. It has told this to one of them. */
+  /** The version of its cluster record from which that region rejects this region's nodes as unknown, as it reported to one of them. */
   strangerSince?: number;
 }
 
@@ -95,15 +91,15 @@ export class RegionPeers {
   /** Requests that clients of one region send to another. */
   readonly homeRequests: HomeRequests;
   readonly #health: PeerHealth;
-  /** For heartbeats, questions about the record, and requests of clients. */
+  /** For heartbeats, requests for the cluster record, and forwarded client requests. */
   readonly #talk: RemoteCalls;
   readonly #regionOf = new Map<NodeId, KnownRegion>();
-  /** Connected nodes of other regions that the record here does not name yet, with the identities of their clusters. */
+  /** Connected nodes of other regions that this region's cluster record does not list yet, with the identities of their clusters. */
   readonly #unnamed = new Map<NodeId, number>();
   #known: readonly KnownRegion[] = [];
   #own: ClusterRecord | undefined;
   #ownLag: RegionLag | undefined;
-  /** The epoch of questions that this node answers; undefined while its owners change. */
+  /** The epoch of the requests that this node serves; undefined while it switches to a new cluster record. */
   #mark: number | undefined;
 
   constructor(options: RegionPeersOptions) {
@@ -147,7 +143,7 @@ export class RegionPeers {
     return this.#health.silentMs(peer, this.#options.clock.monotonicNow());
   }
 
-  /** All other regions, as long as records are exchanged with each; undefined while one of them is missing. */
+  /** All other regions, if records are being exchanged with every one of them; otherwise undefined. */
   get all(): readonly HeardRegion[] | undefined {
     const heard = this.heard;
     return heard.length === this.#known.length ? heard : undefined;
@@ -166,7 +162,7 @@ export class RegionPeers {
     return this.#known.flatMap(({ heard }) => heard ?? []);
   }
 
-  /** The records of the other regions that know this one. */
+  /** The cluster records of the other regions that know this region. */
   get records(): readonly ClusterRecord[] {
     return this.#known.flatMap(({ record }) =>
       record !== undefined && this.#isKnownTo(record) ? record : [],
@@ -194,7 +190,7 @@ export class RegionPeers {
     });
   }
 
-  /** The lag that its nodes have told. While none is heard, the time of silence is added. */
+  /** The lag that a region's nodes have reported. While all of them are down, the time since the last contact is added. */
   #lagOf({ region, record }: KnownRegion): RegionLag | undefined {
     const ids = (record?.members ?? region.nodes).map(({ id }) => id);
     const up = ids.filter((id) => this.isUp(id));
@@ -219,14 +215,14 @@ export class RegionPeers {
     return Math.abs(least) > regionLimits.clocksApartMsMin ? least : 0;
   }
 
-  /** Other regions get no answers while the owners of this one change, and questions to them end. */
+  /** Stops serving other regions, and cancels requests to them, while this node switches to a new cluster record. */
   pause(): void {
     this.#mark = undefined;
     this.#own = undefined;
     for (const known of this.#known) this.#listen(known);
   }
 
-  /** Applies a record of this region. */
+  /** Applies a cluster record of this region. */
   follow(record: ClusterRecord): void {
     const { regions } = record;
     this.#own = record;
@@ -237,7 +233,7 @@ export class RegionPeers {
       const known = before.find(({ region: { id = region.id, founding } }) => {
         return founding === region.founding && id === region.id;
       });
-      // A question that is under way belongs to the former object, so the new one may ask again.
+      // A request in flight belongs to the old object, so the new object may ask again.
       return { ...known, region, isAsked: false };
     });
     this.#regionOf.clear();
@@ -249,7 +245,7 @@ export class RegionPeers {
     this.homeRequests.follow(regions);
   }
 
-  /** Nodes that have joined another region are asked for its record, which names them. */
+  /** Assigns newly joined nodes to their region, so that they can be asked for its cluster record, which lists them. */
   #lookUnnamed(): void {
     for (const [id, founding] of this.#unnamed) {
       const known = this.#known.find(({ region }) => region.founding === founding);
@@ -258,7 +254,7 @@ export class RegionPeers {
     this.#health.setPeers([...this.#regionOf.keys()]);
   }
 
-  /** The nodes of a region that are up, owners of the key first. */
+  /** The live nodes of a region, replicas of the key first. */
   #nodesFor(name: string, key: Uint8Array): readonly NodeId[] {
     const known = this.#known.find(({ region }) => region.name === name);
     const { record, heard } = known ?? {};
@@ -267,15 +263,15 @@ export class RegionPeers {
     return [...owners.filter((id) => up.includes(id)), ...up.filter((id) => !owners.includes(id))];
   }
 
-  /** The usual home of keys, if it is another region and all its nodes are down. */
+  /** The default home region, if it is another region and all its nodes are down. */
   get missingHome(): string | undefined {
     const { usual } = this.homeRequests;
     return usual === undefined || this.#nodesFor(usual, new Uint8Array(0)).length > 0 ? undefined : usual;
   }
 
   /**
-   * The next edit of this region's record, due if another region has given it up, has other nodes than the record
-   * names, or has got its id.
+   * The next edit of this region's cluster record. One is due if another region has removed this region, has changed its nodes, or has been
+   * assigned an id.
    */
   dueEdit(record: ClusterRecord): RecordEdit | undefined {
     const by = this.#givenUpBy;
@@ -297,7 +293,7 @@ export class RegionPeers {
     return (present) => withRegions(present, { ...regions, others });
   }
 
-  /** Called at each heartbeat, with how far this node is behind the other region. */
+  /** Called at each heartbeat, with this node's replication lag. */
   beat(ownLag?: RegionLag): void {
     this.#ownLag = ownLag;
     if (this.#known.length === 0) return;
@@ -318,8 +314,8 @@ export class RegionPeers {
   }
 
   /**
-   * Notes that a node takes this one for a stranger from that version of its record on. Returns false for a node of
-   * this region.
+   * Records that a peer rejects this node as unknown, from version `since` of its cluster record on. Returns false for a peer in this
+   * region.
    */
   unknownTo(peer: NodeId, since: number): boolean {
     const known = this.#regionOf.get(peer);
@@ -331,7 +327,7 @@ export class RegionPeers {
     return this.#options.clock.wallNow();
   }
 
-  /** The region that has given up this one since the two met; undefined if there is none. */
+  /** The region that has removed this region since the two were connected; undefined if there is none. */
   get #givenUpBy(): string | undefined {
     const by = this.#known.find(({ region: { metAt = 0 }, record, strangerSince = 0 }) => {
       const former = record?.regions?.former?.find(({ founding }) => founding === this.#own?.founding);
@@ -357,7 +353,7 @@ export class RegionPeers {
     this.heardWith(peer.id)?.calls.onDisconnected(peer);
   }
 
-  /** Ends all requests that wait for a node that has fallen silent. */
+  /** Cancels all requests to and from a node that has become unreachable. */
   #endRequests(peer: LifeOfPeer): void {
     this.#talk.onDisconnected(peer);
     this.homeRequests.lost(peer);
@@ -393,7 +389,7 @@ export class RegionPeers {
     const frame = encodeReply({ epoch, incarnation, sequence, sentTick, clock: clockReading() }, reply);
     for (let tries = 1; !transport.send(from.id, frame, longTailOf(reply)); tries++) {
       observer.count('replies.dropped');
-      // Clients' requests cross only once, so their answers are sent again. All other questions are repeated.
+      // Client requests are forwarded only once, so sending their replies is retried. Other requests are retried by their senders.
       if (reply.kind !== 'forwarded' || tries === regionLimits.homeAnswerTries) return;
       await sleep(clock, regionLimits.homeAnswerPauseMs);
     }
@@ -408,10 +404,10 @@ export class RegionPeers {
     if (request.kind === 'forward' || request.kind === 'forward-end') {
       return await this.homeRequests.answer(from, request);
     }
-    // Votes are for members alone.
+    // Only members may vote on the cluster record, so other regions may only read it.
     if (request.kind === 'record' && request.step === 'ask') return await answerRecord(request);
     if (!isForRegions(request)) return refused('BAD_REQUEST', `a ${request.kind} from another region`);
-    if (epoch !== this.#mark) return refused('PLACEMENT_MISMATCH', 'this region serves another record');
+    if (epoch !== this.#mark) return refused('PLACEMENT_MISMATCH', 'this region has another cluster record');
     return await answer(request, from.id);
   }
 
@@ -423,7 +419,7 @@ export class RegionPeers {
     known.isAsked = false;
     const theirs = reply.kind === 'record' ? reply.record : undefined;
     if (theirs?.founding !== known.region.founding || !this.#isNews(theirs, known)) return;
-    // This region may serve another record by now.
+    // This region may have switched to another cluster record meanwhile.
     const present = this.#regionOf.get(peer);
     if (present === undefined) return;
     present.record = theirs;
@@ -434,11 +430,11 @@ export class RegionPeers {
     return regions?.others.some(({ founding }) => founding === this.#own?.founding) === true;
   }
 
-  /** Whether a region serves this record now, and another one is known here. */
+  /** Whether `theirs` is the region's current cluster record, and differs from the cached record. */
   #isNews(theirs: ClusterRecord, { region, record }: KnownRegion): boolean {
     if (record === undefined || theirs.version > record.version) return true;
-    // A region that was lost may have begun anew, with an earlier version. A node that merely lags has an earlier
-    // version than its fellows.
+    // A lost region may have been re-created, with a lower version. A node that merely lags has a lower version than the other nodes of its
+    // region.
     const up = region.nodes.map(({ id }) => id).filter((id) => this.isUp(id));
     const isLatest = up.every((id) => (this.conditionOf(id)?.epoch ?? 0) <= theirs.version);
     return isLatest && recordText(theirs) !== recordText(record);
@@ -447,14 +443,14 @@ export class RegionPeers {
   /** Why no records are exchanged with a region; undefined if they are. */
   #problemWith({ region, record }: KnownRegion): string | undefined {
     const own = this.#own;
-    if (own === undefined) return 'the owners here change';
-    if (record === undefined) return 'not heard yet';
+    if (own === undefined) return 'this region is applying a cluster change';
+    if (record === undefined) return 'not reached yet';
     if (!this.#isKnownTo(record)) return `${region.name} does not know this region`;
     const isSame = record.owners.length === own.owners.length && sharedTerms(record) === sharedTerms(own);
-    return isSame ? undefined : 'its settings are others';
+    return isSame ? undefined : 'its settings differ';
   }
 
-  /** Begins to exchange records with a region on the present terms, or ends that. */
+  /** Starts or stops exchanging records with a region, according to the current cluster records. */
   #listen(known: KnownRegion): void {
     known.heard?.calls.stop();
     delete known.heard;
@@ -483,12 +479,12 @@ export class RegionPeers {
   }
 }
 
-/** The nodes of a region as others name them. */
+/** The nodes of a region, as other regions list them. */
 export function nodesOf({ members, removed = [] }: ClusterRecord): readonly RegionNode[] {
   return [...members, ...removed].map(({ id, address }) => ({ id, address }));
 }
 
-/** The id of another region, if it has one and the level of this region's record allows the field. */
+/** The id of another region, if it has one and this region's compatibility level allows the field. */
 export function idOfRegion(
   { level }: ClusterRecord,
   { id }: Pick<OtherRegion, 'id'>,

@@ -1,8 +1,8 @@
 /**
- * Answers operators about regions, and makes the changes that they ask for.
+ * Serves operators' requests about regions: status, connecting and removing regions, and moving keys between them.
  *
- * Two clusters become regions of one another by one change in each: first in the empty cluster, which then waits to
- * be filled. They exchange records once both have changed.
+ * Two clusters are connected as regions by one change of the cluster record in each, first in the empty cluster, which then waits to be
+ * filled. They exchange records once both have changed.
  */
 
 import type { NodeConfig, NodeId } from '../../core/config.ts';
@@ -90,7 +90,7 @@ export class RegionRequests implements RegionsApi {
   async meet({ here, home, other, isEmpty }: Meeting): Promise<ClusterRecord> {
     const { membership } = this.#options;
     const { name, founding, nodes, version: metAt } = other;
-    if (here === name) throw badRequest(`both regions would be called ${name}`);
+    if (here === name) throw badRequest(`both regions would be named ${name}`);
     if ([here, name].includes(anyRegion)) throw badRequest(`no region can be called ${anyRegion}`);
     if (home !== here && home !== name) throw badRequest(`there is no region ${home}`);
     const isKnown = ({ regions }: ClusterRecord): boolean =>
@@ -108,7 +108,7 @@ export class RegionRequests implements RegionsApi {
     if (groups.some((group) => !wholeGroups.includes(group))) {
       throw new StoreError(
         'BAD_REQUEST',
-        'keys from before are still taken into their groups: wait for that',
+        'existing keys are still being migrated into their key groups: wait until that has finished',
         {
           retryable: true,
         },
@@ -119,7 +119,9 @@ export class RegionRequests implements RegionsApi {
       const known = record.regions?.others ?? [];
       if (known.length + 1 >= regionsMax) {
         const names = known.map((region) => region.name).join(', ');
-        throw badRequest(`this region knows ${names} already, and there are at most ${regionsMax}`);
+        throw badRequest(
+          `this region is already connected to ${names}, and the limit is ${regionsMax} regions`,
+        );
       }
       const others = [...known, { name, ...idOfRegion(record, other), founding, nodes, metAt }];
       const { homes, former } = knownRegions(record) ?? {};
@@ -156,22 +158,22 @@ export class RegionRequests implements RegionsApi {
   #taken(regions: Regions, wanted: ReadonlyMap<string, string>): ReturnType<typeof takenByForce> {
     const heard = this.#options.peers.status().find(({ up }) => up.length > 0);
     if (heard !== undefined) {
-      const message = `${heard.name} can be heard: let it give its keys away, and nothing is lost. Stop its nodes if they can't`;
+      const message = `${heard.name} is reachable: move the keys from there, which loses nothing. If that fails, stop its nodes first`;
       throw badRequest(message);
     }
     const { membership, isUp, conditionOf } = this.#options;
     const lacking = membership.record.members.find(({ id }) => isUp(id) && conditionOf(id)?.vouches !== true);
     if (lacking !== undefined) {
-      const message = `${lacking.id} has not got all that it owns, and waits for the other region: remove that instead`;
+      const message = `${lacking.id} is not in sync yet, and waits for the other region: remove that region instead`;
       throw badRequest(message);
     }
     const other = [...wanted.values()].find((home) => home !== regions.here);
     if (other !== undefined)
-      throw badRequest(`this is ${regions.here}: only ${other} can take keys by itself`);
+      throw badRequest(`this is ${regions.here}: to take over keys for ${other}, run the command there`);
     return takenByForce(regions, [...wanted.keys()], this.#hadUpToMs);
   }
 
-  /** This region has all changes that the other one had stamped up to this time (wall milliseconds). */
+  /** This region has all updates of the other region with timestamps up to this time (wall milliseconds). */
   get #hadUpToMs(): number {
     const { lagMsMax, clocksApartMsMin } = regionLimits;
     const [other] = this.status();
@@ -179,16 +181,20 @@ export class RegionRequests implements RegionsApi {
     return Math.max(0, Math.floor(this.#options.peers.wallNow - agoMs));
   }
 
-  /** Keys can't be changed while they move, so the new home must be ready to take them soon. */
+  /** Keys can't be written while they move, so the new home region must be ready to take them soon. */
   #checkNewHomes(given: readonly PrefixHome[]): void {
     this.#checkMembers();
     for (const region of this.#options.peers.status()) {
       if (!given.some(({ home }) => home === region.name)) continue;
       const reason = whyNoKeysGoTo(region);
       if (reason === undefined) continue;
-      throw new StoreError('BAD_REQUEST', `${region.name} can't get keys from here yet: ${reason}`, {
-        retryable: true,
-      });
+      throw new StoreError(
+        'BAD_REQUEST',
+        `${region.name} can't take over keys from this region yet: ${reason}`,
+        {
+          retryable: true,
+        },
+      );
     }
   }
 
@@ -199,8 +205,8 @@ export class RegionRequests implements RegionsApi {
       if (regions === undefined || !isKnown) throw badRequest(`there is no other region ${name}`);
       if (isHomeOfSome(regions, name) && !acceptLoss) {
         throw badRequest(
-          `${name} takes the writes, and ${regions.here} may lack the last of them. To lose these, and take the writes here from ` +
-            'now on, accept the loss; stop the nodes there for good first',
+          `${name} is the home region of some keys, and ${regions.here} may lack its latest writes. To fail over to this region, ` +
+            'stop the nodes there permanently, and accept the loss of those writes',
         );
       }
       return withoutRegions(record, withoutRegion(regions, name, record.version + 1));
@@ -208,15 +214,15 @@ export class RegionRequests implements RegionsApi {
   }
 
   /**
-   * A member that is down may have keys that no other node has. A member that does not vouch yet would wait for the
-   * other region from then on, which may wait for this one.
+   * Requires all members to be up and in sync. A member that is down may have keys that no other node has. A member that does not vouch yet
+   * would then wait for the other region, which may be waiting for this region.
    */
   #checkMembers(): void {
     const { membership, isUp, conditionOf } = this.#options;
     const ids = membership.record.members.map(({ id }) => id);
     const lacking = ids.filter((id) => !isUp(id) || conditionOf(id)?.vouches !== true);
     if (lacking.length === 0) return;
-    const message = `all nodes must be up for that, and have all that they own, unlike ${lacking.join(', ')}`;
+    const message = `all nodes must be up and in sync, but these are not: ${lacking.join(', ')}`;
     throw new StoreError('BAD_REQUEST', message, { retryable: true });
   }
 
@@ -227,7 +233,7 @@ export class RegionRequests implements RegionsApi {
       if (found.kind === 'unavailable') throw new StoreError(found.code, found.message, { retryable: true });
       if (found.entries.length > 0) {
         throw badRequest(
-          `${here} has keys, or deletes that it has not forgotten yet, and a new region must be empty: start its nodes on ` +
+          `${here} has keys, or tombstones that are not purged yet, but a new region must be empty: start its nodes on ` +
             'empty data directories',
         );
       }
@@ -236,7 +242,7 @@ export class RegionRequests implements RegionsApi {
   }
 }
 
-/** Two regions that know each other meet again: all nodes of the other one may have been replaced, or have begun anew. */
+/** Reconnects a known region, all of whose nodes may have been replaced or re-created. */
 function metAgain(record: ClusterRecord, offer: RegionOffer): ClusterRecord {
   const { founding, nodes, version } = offer;
   const { regions } = record;
@@ -254,12 +260,12 @@ function metAgain(record: ClusterRecord, offer: RegionOffer): ClusterRecord {
 function whyNoKeysGoTo({ problem, isWhole, up, nodes, lag, clockAheadMs }: RegionStatus): string | undefined {
   const down = nodes.map(({ id }) => id).filter((id) => !up.includes(id));
   if (down.length > 0) return `${down.join(', ')} can't be reached`;
-  if (problem !== '') return `nothing is exchanged with it: ${problem}`;
-  if (!isWhole) return 'its nodes have not got all that they own';
+  if (problem !== '') return `replication with it is stopped: ${problem}`;
+  if (!isWhole) return 'its nodes are not in sync yet';
   const { ms = 0 } = lag ?? {};
   if (ms < regionLimits.lagMsMax) return undefined;
   if (clockAheadMs < 0) {
-    return `its clocks are ${durationText(-clockAheadMs)} behind those here, and it takes each write only once its time has come there`;
+    return `its clocks are ${durationText(-clockAheadMs)} behind this region's, and it accepts a write only once its clocks have reached the write's timestamp`;
   }
-  return `it is ${ms === Infinity ? 'being filled' : `${durationText(ms)} behind`}, and only ${durationText(regionLimits.lagMsMax)} are allowed`;
+  return `it is ${ms === Infinity ? 'being filled' : `${durationText(ms)} behind`}, and the maximum lag is ${durationText(regionLimits.lagMsMax)}`;
 }

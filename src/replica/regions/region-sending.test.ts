@@ -43,7 +43,7 @@ function sendingToOne(): {
   return { clock, asked, sending };
 }
 
-test('a silent region delays no write, and little waits for it', () => {
+test('a silent region delays no write, and its queue is bounded', () => {
   const { clock, asked, sending } = sendingToOne();
   const record = recordOf({ key: 'a', wallMs: 5, value: new Uint8Array(100_000) });
   for (let sent = 0; sent < 1_000; sent++) {
@@ -62,7 +62,7 @@ test('a silent region delays no write, and little waits for it', () => {
   assert.equal(asked.at(-1)?.records, 1, 'there is room again');
 });
 
-test('even the longest value goes at once, if nothing else is on its way', () => {
+test('even the largest value is sent immediately if nothing else is in flight', () => {
   const { clock, asked, sending } = sendingToOne();
   const value = new Uint8Array(regionLimits.sendingBytesMax);
   for (const key of ['a', 'b']) sending.send(recordOf({ key, wallMs: 5, value }));

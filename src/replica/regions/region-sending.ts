@@ -1,8 +1,8 @@
 /**
- * Sends each record to the other regions as soon as enough owners here hold it. A moment later it can be read there.
+ * Asynchronous replication to other regions: sends each record as soon as a write quorum here holds it.
  *
- * Clients don't wait for that. The queue is short, and there are no hints: while a region is slow or away, records are
- * left out, and healing finds them (region-healing.ts).
+ * Clients don't wait for it. The queue is short, and there are no hints: while a region is slow or unreachable, records are dropped, and
+ * anti-entropy delivers them later (region-healing.ts).
  */
 
 import { countWithin } from '../../core/bytes.ts';
@@ -20,15 +20,15 @@ import type { HeardRegion, RegionPeers } from './region-peers.ts';
 
 interface Sent {
   readonly record: StoredRecord;
-  /** Pages that the record adds to its tree, if it is one. The region fetches the others. */
+  /** The pages that the record adds, if it is a tree. The other region fetches any other pages that it lacks. */
   readonly pages: readonly RunPage[];
   readonly bytes: number;
 }
 
-/** The records on their way to one region. */
+/** The send queue for one region. */
 interface Way {
   waiting: Sent[];
-  /** Bytes of all records that wait, or were sent and have no answer yet. */
+  /** The bytes of all records that are queued or in flight. */
   bytes: number;
   messages: number;
 }
@@ -47,14 +47,14 @@ export class RegionSending {
     this.#options = options;
   }
 
-  /** Sends a record that W owners here hold. Its bytes must stay as they are. */
+  /** Sends a record that W replicas here hold. The caller must not modify its bytes. */
   send(record: StoredRecord, pages: readonly RunPage[] = []): void {
     const { regions, nodeContext } = this.#options;
     const bytes = pages.reduce((sum, page) => sum + page.record.length, record.length);
     for (const { name } of regions.heard) {
       const way = this.#ways.get(name) ?? { waiting: [], bytes: 0, messages: 0 };
       this.#ways.set(name, way);
-      // Even the longest value may go alone.
+      // A single record may exceed the limit.
       if (way.bytes > 0 && way.bytes + bytes > regionLimits.sendingBytesMax) {
         nodeContext.observer.count('regions.left-out');
         continue;
@@ -71,8 +71,8 @@ export class RegionSending {
   }
 
   /**
-   * Resolves once W owners of another region hold the present version of a key, or a later one; to the reason if none
-   * has confirmed that in time.
+   * Waits until W replicas in another region hold the current version of a key, or a later version. Resolves to a refusal if no region has
+   * confirmed that in time.
    */
   async reach(
     reads: Pick<ClientRequests, 'get'>,
@@ -82,14 +82,13 @@ export class RegionSending {
     const untilMs = clock.monotonicNow() + (timeoutMs ?? config.timing.requestTimeoutMs);
     const read = await readOnce(reads, { key, ofRecord: true });
     if (read.kind === 'unavailable') return read;
-    // A delete is only forgotten once all regions have it.
+    // A tombstone is purged only once all regions have it, so an absent key needs no confirmation.
     if (read.record === undefined || (await this.#confirm(read.record, untilMs))) return undefined;
-    return { code: 'QUORUM_NOT_MET', message: 'no other region has confirmed that it has this, too' };
+    return { code: 'QUORUM_NOT_MET', message: 'no other region has confirmed the write' };
   }
 
   /**
-   * Sends the record to its owners in other regions, one after the other, until one confirms that W of them hold it.
-   * False if the time is up.
+   * Sends the record to its replicas in other regions, one after the other, until one confirms that W of them hold it. False on timeout.
    */
   async #confirm(record: StoredRecord, untilMs: number): Promise<boolean> {
     const { nodeContext, regions } = this.#options;
@@ -107,7 +106,7 @@ export class RegionSending {
     return (await Promise.all(regions.heard.map(confirmIn))).includes(true);
   }
 
-  /** Sends the records that wait for a region, while few enough messages are on their way. */
+  /** Sends a region's queued records, up to the limit of RPCs in flight. */
   #flush(region: HeardRegion): void {
     const way = this.#ways.get(region.name);
     while (way !== undefined && way.waiting.length > 0 && way.messages < regionLimits.sendingMessagesMax) {
@@ -120,7 +119,7 @@ export class RegionSending {
     }
   }
 
-  /** How many of these go in one message; at least one. */
+  /** How many of these records fit in one RPC; at least one. */
   #countTogether(waiting: readonly Sent[]): number {
     const { valueBytesMax } = this.#options.nodeContext.config;
     const bytesMax = Math.min(replicaLimits.hintReplayFrameBytes, valueBytesMax);

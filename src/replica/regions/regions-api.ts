@@ -1,4 +1,4 @@
-/** Requests of frontends about other regions (core/ring/regions.ts), and their answers. */
+/** The frontends' interface for managing regions (core/ring/regions.ts). */
 
 import type { NodeId } from '../../core/config.ts';
 import type { ClusterRecord } from '../../core/ring/cluster-record.ts';
@@ -9,13 +9,13 @@ import type { HomeApi } from './home-requests.ts';
 /** The state of another region, for operators. */
 export interface RegionStatus extends OtherRegion {
   readonly up: readonly NodeId[];
-  /** Milliseconds since any of its nodes was heard; undefined if never. */
+  /** Milliseconds since the last contact with any of its nodes; undefined if there was none. */
   readonly silentMs: number | undefined;
   /** Why no records are exchanged with it; empty if they are. */
   readonly problem: string;
-  /** Whether all of its nodes that are up have everything that they own. */
+  /** Whether all its live nodes are in sync, which means that they vouch for their partitions. */
   readonly isWhole: boolean;
-  /** How far it is behind this region; undefined before it has said so. */
+  /** How far it lags behind this region; undefined until it has reported that. */
   readonly lag: RegionLag | undefined;
   /**
    * How far its clocks are ahead of this region's, in milliseconds. Negative if they are behind, and 0 if they differ
@@ -25,40 +25,40 @@ export interface RegionStatus extends OtherRegion {
 }
 
 export interface FollowedRegion extends RegionStatus {
-  /** How far this region is behind that one. */
+  /** How far this region lags behind the other region. */
   readonly ownLag: RegionLag | undefined;
 }
 
-/** Two clusters that become regions of one another. */
+/** A request to connect two clusters as regions. */
 export interface Meeting {
   readonly here: string;
   readonly home: string;
   readonly other: { readonly name: string } & RegionOffer;
-  /** This cluster must be empty, and is filled from the other one. */
+  /** If true, this cluster must be empty, and is filled from the other cluster. */
   readonly isEmpty: boolean;
 }
 
 export interface RegionsApi {
   readonly regions: Regions | undefined;
-  /** Sends requests that change keys of another region. */
+  /** Forwards requests for keys whose home is another region. */
   readonly home: HomeApi;
   /** Describes this cluster to a cluster that is to become another region. */
   offer(): RegionOffer;
   status(): readonly FollowedRegion[];
-  /** Adds another region to the record. Changes nothing if it is there already. */
+  /** Adds another region to the cluster record. Changes nothing if it is already listed. */
   meet(meeting: Meeting): Promise<ClusterRecord>;
   /**
-   * Moves keys to another home. `homes` maps beginnings of keys to a region, or to `any` for free keys. Resolves once
-   * this region has begun to end the changes under way for them. With `acceptLoss` it takes keys from a region that is
-   * lost. Changes that the lost region had not sent are lost too.
+   * Moves keys to another home region. `homes` maps key prefixes to a region, or to `any` for active-active keys. Resolves once this region
+   * has started to finish their updates in flight. With `acceptLoss` it takes over keys from an unreachable region, and writes that this
+   * region has not received are lost.
    */
   giveKeys(
     homes: ReadonlyMap<string, string>,
     options?: { readonly acceptLoss: boolean },
   ): Promise<ClusterRecord>;
   /**
-   * Gives up another region, whose nodes then end. If that region took the writes, this one takes them from then on,
-   * and the changes that it lacks are lost.
+   * Removes another region, whose nodes then exit. If that region was a home region, this region takes over its keys, and writes that it
+   * has not received are lost.
    */
   part(options: { readonly name: string; readonly acceptLoss: boolean }): Promise<ClusterRecord>;
 }

@@ -18,7 +18,7 @@ import {
 const quickFloors = { requestTimeoutMs: 500, floorMs: 1_000, floorLagMs: 3_000 };
 
 describe('a region that follows', () => {
-  test('has what the other one had before and writes later, and takes no writes itself', () =>
+  test('gets the earlier and later writes of its home region, and takes no writes itself', () =>
     playInRegions({}, async (regions) => {
       const { eu, us, until } = regions;
       await writeAll(first(eu));
@@ -40,7 +40,7 @@ describe('a region that follows', () => {
       }
     }));
 
-  test('serves its reads while it is cut off, keeps what is deleted meanwhile, and then follows', () =>
+  test('serves reads while it is cut off, keeps keys that are deleted meanwhile, and then catches up', () =>
     playInRegions({ timing: quickFloors }, async (regions) => {
       const { eu, us, until, world } = regions;
       await writeAll(first(eu));
