@@ -322,7 +322,7 @@ export const replicaMutations: readonly Mutation[] = [
     name: 'past-life-saves-nothing',
     promise: 'a life that is over does not write its state over that of the next',
     file: 'src/replica/peers/node-identity.ts',
-    find: `if (this.#isOver) throw new StoreError('STOPPING', 'this life of the node is over');`,
+    find: `if (this.#isOver) throw new StoreError('STOPPING', 'this incarnation of the node has stopped');`,
     replace: '',
     tests: ['src/replica/peers/node-identity.test.ts'],
   },

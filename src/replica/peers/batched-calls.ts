@@ -1,9 +1,9 @@
 /**
- * Sends one message to each peer, whatever the replica sets of the keys in it.
+ * Batches RPCs, so that each peer gets one message whatever the replica sets of the keys.
  *
- * Quorums, hints and hedging are counted for one replica set at a time, and nine nodes have 84 of these. So the calls that are made
- * within `together` are joined by peer when it returns (joined-request.ts), and each caller gets its share of the reply. Nothing
- * waits for more calls to come. A call that shares no message is encoded once for all its peers.
+ * Quorums, hints and hedging are tracked per replica set, and nine nodes have 84 replica sets. So the calls made within `together` are
+ * joined by peer when it returns (joined-request.ts), and each caller gets its share of the reply. Nothing waits for more calls to arrive.
+ * A call that shares no message is encoded once for all its peers.
  */
 
 import type { NodeId } from '../../core/config.ts';
@@ -13,7 +13,7 @@ import type { CallResult, OnLateReply, OnResult, RemoteCalls } from './remote-ca
 
 type DirectCalls = Pick<RemoteCalls, 'ask' | 'askOne' | 'flushAfter' | 'isOver' | 'isBehind'>;
 
-/** The calls with which the parts of a node ask peers. */
+/** The RPC interface that a node's components use. */
 export interface PeerCalls extends DirectCalls {
   /** Runs `work`. The reads, writes and prepares that it sends to one peer share a message. */
   together(work: () => void): void;
@@ -79,7 +79,7 @@ export class BatchedCalls implements PeerCalls {
     }
   }
 
-  /** A message leaves in the place of its first call, so each peer gets the calls in their order. */
+  /** A joined message is sent at the position of its first call, so each peer gets the calls in order. */
   #sendByPeer(calls: readonly Call[]): void {
     const ofPeers = new Map<NodeId, Batch[]>();
     const begun = calls.map((call) => call.peers.flatMap((peer) => this.#addTo(ofPeers, peer, call)));

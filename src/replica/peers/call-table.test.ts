@@ -34,7 +34,7 @@ test('a call is found by its number alone, from when it was added until it is de
   );
 });
 
-test('a long call keeps its place while thousands of others come and go', () => {
+test('a slow call keeps its slot while thousands of others start and finish', () => {
   const table = new CallTable<NumberedCall>();
   const long = { sequence: table.nextSequence() };
   table.add(long);

@@ -1,11 +1,10 @@
 /**
- * Calls under way, by the sequence number that their replies carry.
+ * The table of RPCs in flight, by the sequence number that their replies carry.
  *
- * A number gives the call's place in a ring, and is skipped while a longer call has that place. A `Map` would
- * work, but burdens the garbage collector. With tens of thousands of entries that come and go, its hash table
- * is rebuilt all the time. Each old table leads to the next, so once one of them reaches the old generation,
- * every past call survives until the next full collection. Measured on a busy node: a third of all allocated
- * memory was copied twice for nothing.
+ * A sequence number gives the call's slot in a ring buffer, and is skipped while an older call occupies that slot. A `Map` would work, but
+ * burdens the garbage collector. With tens of thousands of short-lived entries, its hash table is rebuilt constantly. Each old table
+ * references the next, so once one of them reaches the old generation, every past call survives until the next full collection. Measured on
+ * a busy node: a third of all allocated memory was copied twice for nothing.
  */
 
 const placesMin = 64;
@@ -15,10 +14,7 @@ export class CallTable<Call extends { readonly sequence: number }> {
   #count = 0;
   #sequence = 0;
 
-  /**
-   * Returns a number that is free among the calls under way. `add` may follow before the next number is
-   * taken.
-   */
+  /** Returns a sequence number that no call in flight uses. If it is used, `add` must be called before the next number is taken. */
   nextSequence(): number {
     if (2 * this.#count >= this.#places.length) this.#grow();
     const mask = this.#places.length - 1;

@@ -47,7 +47,7 @@ async function restart(stage: Stage, ...numbers: readonly number[]): Promise<voi
   await until(stage, () => machines.every(({ isServing }) => isServing));
 }
 
-test('a member that joins a lone founder stamps above its versions, also after a restart', () =>
+test('a member that joins a lone founder mints timestamps above its versions, also after a restart', () =>
   playSetBack(alone, async (stage, old) => {
     await join(stage, 2);
     assert.ok(compareDots(await write(stage, 1, 'of the founder'), old) > 0);
@@ -99,7 +99,7 @@ test('a timestamp that one node took from its own clock alone is passed on to no
 test('a node that restarts with a wrong clock and hears no peer takes writes once the clock is right', () =>
   playOnStage({ timing: { floorMs: 1_000 } }, async (stage) => {
     const { network } = stage.cluster;
-    // A promise that no round has used is ended by a round of this node.
+    // A promise that no round has used is cleared by a round of this node.
     stage.slowDown(2, 400);
     void stage
       .node(2)

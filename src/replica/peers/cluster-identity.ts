@@ -1,17 +1,19 @@
 /**
  * The cluster id that this node presents to its peers (`core/ring/cluster-id.ts`).
  *
- * Members connect only if their ids are equal. So a node whose cluster record has no id (its disk is empty or restored, or it
- * missed the version that brought the id) must adopt the id first. The answer of a peer is no proof that the id is the right one,
+ * Members connect only if their ids are equal. So a node whose cluster record has no id (its disk is empty or restored, or it missed the
+ * version that introduced the id) must adopt the id first. A peer's reply does not prove that its id is the right one, since addresses are
+ * reused. The node adopts a member's id in two cases:
  * since addresses are reused. The node adopts the id of a member on one of two grounds:
  *
- * - The two have met before: one remembers the disk of the other. Generations of disks are random, too.
- * - This node has never met that member, and each has reached the other at the address that it has for it. A stale address
- *   leads one way only.
+ * - The two nodes have met before: one remembers the disk generation of the other. Generations are random, like cluster ids.
+ * - This node has never met that member, and each has reached the other at its configured address. A stale address works in one direction
+ *   only.
  *
- * A node that knows the member with another disk, and is not known to it, has data of another cluster, and stays out.
+ * If this node remembers another disk for that member, and the member does not know this node, then this node has data of another cluster,
+ * and does not join.
  *
- * An adopted id is not stored. The record that has it follows, and after a crash the node adopts it again.
+ * An adopted id is not stored. The cluster record that contains it arrives later, and after a crash the node adopts it again.
  */
 
 import type { NodeId } from '../../core/config.ts';
@@ -38,7 +40,7 @@ export class ClusterIdentity implements ClusterAdmission {
     return this.#id;
   }
 
-  /** Takes the id of the record that this node serves. An adopted id outlasts records without one. */
+  /** Takes the id from the current cluster record. A record without an id does not clear an adopted id. */
   follow({ id }: Pick<ClusterRecord, 'id'>): void {
     this.#id = id ?? this.#id;
   }
@@ -61,7 +63,7 @@ export class ClusterIdentity implements ClusterAdmission {
       if (this.#offered.inbound.get(peer) !== this.#offered.outbound.get(peer)) return false;
     }
     this.#id = clusterId;
-    this.#observer.log('info', 'cluster-id.adopted', `adopts the cluster id ${clusterId} from ${peer}`, {
+    this.#observer.log('info', 'cluster-id.adopted', `adopted the cluster id ${clusterId} from ${peer}`, {
       peer,
     });
     return true;

@@ -1,6 +1,6 @@
 /**
- * Probes peers, as probe-schedule.ts decides. Each answer shows that the peer is alive, and carries its clock, its condition and the
- * sum of the partitions that both own.
+ * Probes peers, as probe-schedule.ts decides. Each reply shows that the peer is alive, and carries its clock, its condition and the sum of
+ * the partitions that both nodes own.
  */
 
 import type { NodeId, Timing } from '../../core/config.ts';
@@ -18,7 +18,7 @@ export interface HeartbeatOptions {
   readonly timing: Pick<Timing, 'heartbeatMs' | 'peerDownAfterMs' | 'clockSkewMsMax'>;
   readonly clock: Pick<Clock, 'monotonicNow'>;
   readonly health: PeerHealth;
-  /** Those of the present epoch. */
+  /** The RPCs of the current epoch. */
   readonly calls: () => Pick<RemoteCalls, 'ask'>;
   readonly pingFor: (peer: NodeId) => Ping;
   readonly condition: () => NodeCondition;
@@ -29,7 +29,7 @@ export interface HeartbeatOptions {
 export class Heartbeat {
   readonly #options: HeartbeatOptions;
   readonly #schedule: ProbeSchedule;
-  /** This node's condition as it was last announced, and how far its wall clock was from its monotonic one. */
+  /** This node's condition as last announced, and the offset of its wall clock from its monotonic clock at that time. */
   #announced: { readonly state: string; readonly offsetMs: number } | undefined;
 
   constructor(options: HeartbeatOptions) {
@@ -53,7 +53,7 @@ export class Heartbeat {
     for (const peer of peers) this.probe(peer, rumours);
   }
 
-  /** Makes all peers that are up probe this node now. Needs a level with rumours. */
+  /** Makes all live peers probe this node now. Needs a compatibility level with rumours. */
   announce(): void {
     const { self, health, clock } = this.#options;
     const nowMs = clock.monotonicNow();
@@ -78,8 +78,8 @@ export class Heartbeat {
   }
 
   /**
-   * For how long a peer has been silent; `Infinity` for one that is down. A healthy peer may be quiet for seconds. So this probes a
-   * quiet one, whose silence counts only once that probe is overdue.
+   * How long a peer has been silent; `Infinity` if it is down. A healthy peer may be quiet for seconds, so this call probes a quiet peer,
+   * and its silence counts only once that probe is overdue.
    */
   stalledMs(peer: NodeId): number {
     const { health, clock } = this.#options;

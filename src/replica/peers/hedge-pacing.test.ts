@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { replicaLimits } from '../replica-limits.ts';
 import { HedgePacing } from './hedge-pacing.ts';
 
-test('a read hedges after what answers usually need, within a floor and the configured ceiling', () => {
+test('a read is hedged after the usual reply latency, between a minimum and the configured maximum', () => {
   let usualMs = 0;
   const pacing = new HedgePacing({ delayMsMax: 50, usualMsMax: () => usualMs });
   assert.equal(pacing.startRead(), replicaLimits.hedgeAfterMsMin);
@@ -13,7 +13,7 @@ test('a read hedges after what answers usually need, within a floor and the conf
   assert.equal(pacing.startRead(), 50);
 });
 
-test('beyond a burst no more than five of a hundred reads hedge', () => {
+test('beyond a burst, at most five of a hundred reads are hedged', () => {
   const pacing = new HedgePacing({ delayMsMax: 50, usualMsMax: () => 5 });
   let hedges = 0;
   for (let read = 0; read < 10_000; read++) {

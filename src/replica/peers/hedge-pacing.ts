@@ -1,11 +1,9 @@
 /**
- * Decides when a read asks one more replica, and how often it may ("The Tail at Scale", Dean and Barroso
- * 2013).
+ * Decides when and how often a read is hedged by asking one more replica ("The Tail at Scale", Dean and Barroso 2013).
  *
- * A read hedges after the time that nearly all answers need, so normally two reads in a hundred do. At most
- * `hedgeShare` of all reads may hedge; otherwise a cluster that is slow as a whole would slow itself down
- * further. Replacing a suspect does not count as a hedge: new reads avoid suspects, so only reads that were
- * already under way replace one.
+ * A read is hedged after the 98th percentile of reply latency. At most `hedgeShare` of all reads may be hedged; otherwise a cluster that is
+ * slow as a whole would slow itself down further. Replacing a suspect node does not count as a hedge: new reads avoid suspects, so only
+ * reads already in flight replace one.
  */
 
 import { replicaLimits } from '../replica-limits.ts';
@@ -21,20 +19,20 @@ export class HedgePacing {
   constructor(options: {
     /** Config `hedgeAfterMs`. */
     readonly delayMsMax: number;
-    /** The time within which nearly all answers come. */
+    /** The time within which nearly all replies arrive. */
     readonly usualMsMax: () => number;
   }) {
     this.#delayMsMax = options.delayMsMax;
     this.#usualMsMax = options.usualMsMax;
   }
 
-  /** Called for every read; returns the time after which the read looks for missing answers. */
+  /** Called for every read. Returns the delay after which the read checks for missing replies. */
   startRead(): number {
     this.#allowance = Math.min(replicaLimits.hedgeBurst, this.#allowance + hedgeShare);
     return Math.min(this.#delayMsMax, Math.max(replicaLimits.hedgeAfterMsMin, this.#usualMsMax()));
   }
 
-  /** Milliseconds from one look to the next. */
+  /** Milliseconds between two checks. */
   get nextLookMs(): number {
     return Math.min(this.#delayMsMax, replicaLimits.suspectAfterMsMin);
   }

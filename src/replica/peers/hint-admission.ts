@@ -1,9 +1,9 @@
 /**
- * Limits the hints that are kept for an owner that is up: one token bucket per owner.
+ * Rate-limits hints for a replica that is up, with one token bucket per replica.
  *
- * Hints are for owners that are away: every write that such an owner misses gets one. An owner that is up but
- * overloaded would get its whole load a second time, as hints for writes that it may have stored after all.
- * Beyond `replicaLimits.hintsPerSecondWhileUp` such writes are therefore left to anti-entropy.
+ * A replica that is down gets a hint for every write that it misses. A replica that is up but overloaded would get its whole load a second
+ * time, as hints for writes that it may have stored after all. So beyond `replicaLimits.hintsPerSecondWhileUp` such writes are left to
+ * anti-entropy.
  */
 
 import type { NodeId } from '../../core/config.ts';
@@ -17,7 +17,7 @@ interface Bucket {
 export class HintAdmission {
   readonly #buckets = new Map<NodeId, Bucket>();
 
-  /** Returns true if one more hint may be kept now for an owner that is up. */
+  /** Returns true if one more hint may be stored now for a replica that is up. */
   admit(owner: NodeId, nowMs: number): boolean {
     const bucket = this.#bucketOf(owner, nowMs);
     const refill = ((nowMs - bucket.filledAtMs) * replicaLimits.hintsPerSecondWhileUp) / 1000;

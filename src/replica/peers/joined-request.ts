@@ -1,6 +1,6 @@
 /**
- * Joins requests for one peer into one, and splits the reply into the replies that each would have got. A replica judges each key
- * of a request by itself, so joining changes no answer.
+ * Joins several requests for one peer into one request, and splits the reply into the replies that each would have got. A replica handles
+ * each key of a request independently, so joining changes no result.
  */
 
 import type { Checksum } from '../../core/crc32.ts';
@@ -32,10 +32,10 @@ export interface JoiningTerms {
   readonly level: number;
 }
 
-/** Requests that are made in one go read the clock one after the other, so their times may differ by this much. */
+/** Requests that are created together read the clock one after the other, so their times may differ by this much. */
 const sameMs = 2;
 
-/** A traced request has a span, and so a message, of its own. */
+/** A traced request has its own span, so it is never joined. */
 export function isJoinable(request: Request & Traced): request is JoinableRequest {
   const { kind } = request;
   const isOfKeys = kind === 'put' || kind === 'claim' || kind === 'get' || kind === 'get-fingerprints';
@@ -71,7 +71,7 @@ export class JoinedRequest {
     return first.kind === request.kind || (areReads && this.#terms.level >= levelFor.mixedReads);
   }
 
-  /** Adds a like request; false if the message has no room for it. */
+  /** Adds a request for which `isLike` is true. Returns false if the message would be too large. */
   add(request: JoinableRequest): boolean {
     const keys = this.#keys + countKeys(request);
     const bytes = this.#bytes + countBytes(request);
@@ -140,7 +140,7 @@ function countBytes(request: JoinableRequest): number {
     : request.run.end - request.run.start;
 }
 
-/** Undefined for a result that is not about single keys. */
+/** The number of per-key results in a reply; undefined if it has none. */
 function countAnswers(result: CallResult): number | undefined {
   if (result.kind === 'stored') return result.count;
   if (result.kind === 'claimed' || result.kind === 'got') return result.records.length;

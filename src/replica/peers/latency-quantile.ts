@@ -20,7 +20,7 @@ export class LatencyQuantile {
     this.#estimateMs = initialMs;
   }
 
-  /** Milliseconds that all but two of a hundred recent samples stayed below. */
+  /** The estimated 98th percentile of recent samples, in milliseconds. */
   get valueMs(): number {
     return this.#estimateMs;
   }

@@ -35,8 +35,8 @@ class Stage {
   }
 }
 
-describe('the lives of peers', () => {
-  test('are judged by their remembered lives', () => {
+describe('the incarnations of peers', () => {
+  test('are checked against the remembered ones', () => {
     const { admission, remembered } = new Stage();
     const claimed = { id: n2, incarnation: 3, life: 1, log };
     assert.equal(
@@ -65,7 +65,7 @@ describe('the lives of peers', () => {
     );
   });
 
-  test('are remembered with how far their log has come', () => {
+  test('are remembered with the length of their log', () => {
     const stage = new Stage();
     stage.nowMs = 70;
     stage.admission.logReached({ id: n2, incarnation: 3, life: 1 }, 9);
@@ -75,7 +75,7 @@ describe('the lives of peers', () => {
     assert.equal(refusal?.code, 'ROLLED_BACK');
   });
 
-  test('are remembered for as long as it lasts when there is no other memory', () => {
+  test('are remembered in memory if there is no file for them', () => {
     const admission = new LifeAdmission();
     void admission.remember({ id: n2, incarnation: 3, life: 1, log });
     assert.equal(admission.judge({ id: n2, incarnation: 2, life: 1, log }, () => false)?.code, 'ROLLED_BACK');
@@ -84,7 +84,7 @@ describe('the lives of peers', () => {
 });
 
 describe('this node', () => {
-  test('was rolled back when a peer that never admitted it knows another life; told once', () => {
+  test('was rolled back if a peer that never admitted it knows another incarnation, which is reported once', () => {
     const stage = new Stage();
     stage.admission.welcomedBy(n3);
     stage.refused(n2, 'ROLLED_BACK');
@@ -93,7 +93,7 @@ describe('this node', () => {
     assert.deepEqual(stage.told, ['rolled back: n2 knows 9']);
   });
 
-  test('has a twin when a peer that admitted it has met another life; the message names both', () => {
+  test('has a duplicate if a peer that admitted it has seen another incarnation; the message names both', () => {
     for (const code of ['ROLLED_BACK', 'ID_IN_USE'] as const) {
       const stage = new Stage();
       stage.admission.welcomedBy(n2);
@@ -106,7 +106,7 @@ describe('this node', () => {
     }
   });
 
-  test('has a twin when its id stays in use for longer than a dead process seems alive', () => {
+  test('has a duplicate if its id stays in use for longer than a dead process seems alive', () => {
     const stage = new Stage();
     stage.refused(n2, 'ID_IN_USE');
     stage.nowMs += replicaLimits.idInUseGraceMs - 1;
@@ -118,7 +118,7 @@ describe('this node', () => {
     assert.match(stage.told.join(), /another process runs as n1/);
   });
 
-  test('has none when a refusal for its former life arrives late', () => {
+  test('has no duplicate if a refusal for its former incarnation arrives late', () => {
     const stage = new Stage();
     stage.admission.welcomedBy(n2);
     stage.refused(n2, 'ID_IN_USE', own.incarnation - 1);
@@ -127,7 +127,7 @@ describe('this node', () => {
     assert.equal(stage.told.length, 1, 'a copy that began with the same count is another life');
   });
 
-  test('has none when its id was in use only until its former process was seen to be dead', () => {
+  test('has no duplicate if its id was in use only until its former process was seen to be dead', () => {
     const stage = new Stage();
     stage.refused(n2, 'ID_IN_USE');
     stage.nowMs += limits.peerPresentMs;

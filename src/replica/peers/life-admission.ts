@@ -1,17 +1,16 @@
 /**
- * Admits peers, and finds out whether this node's own disk was lost, set back or copied.
+ * Admits peers, and detects that this node's own disk was lost, rolled back or copied. A life is one incarnation of a node, from a start to
+ * its exit (`core/node-life.ts`).
  *
- * - A peer is judged by the latest life that this node remembers of it, and by the greatest length that the
- *   log of that life was heard to have (`core/node-life.ts`).
- * - If a peer refuses this life and never admitted it, the peer knows a life that this disk does not: the
- *   disk was rolled back. The node must begin another life as a new actor that vouches for nothing (`onRolledBack`).
- * - If a peer refuses this life after admitting it, the peer has met another one: a second process has taken
- *   this node's id. The same holds if the other life stays present for longer than a dead process could. Two
- *   such processes would refuse each other for ever, so the refused one ends (`onIdInUse`).
+ * - A peer is checked against the latest life that this node remembers of it, and against the maximum log length reported for that life.
+ * - If a peer refuses this life and never admitted it, the peer knows a life that this disk does not: the disk was rolled back. The node
+ *   must start another life, as a new actor that vouches for nothing (`onRolledBack`).
+ * - If a peer refuses this life after admitting it, a second process has taken this node's id. The same holds if the other life stays
+ *   present for longer than a dead process could. Two such processes would refuse each other for ever, so the refused process exits
+ *   (`onIdInUse`).
  *
- * This can't loop. The life that a node begins has a greater incarnation than its own and the known one,
- * under a new generation, so peers no longer hold its former log against it. If peers know different lives,
- * the node passes each once.
+ * This can't loop. A new life has a higher incarnation than both the node's previous life and the life that the peer knows, and a new disk
+ * generation, so peers no longer compare it with the former log. If peers know different lives, the node skips past each of them once.
  */
 
 import type { NodeId } from '../../core/config.ts';
@@ -42,7 +41,7 @@ export interface LifeMemory {
 
 /** At most one of these callbacks is called, and only once. */
 interface OwnLifeEvents {
-  /** `known` is the life that the peer knows; this node's next life must come after it. */
+  /** `known` is the life that the peer knows. This node's next life must come after it. */
   onRolledBack(by: NodeId, known: NodeLife): void;
   onIdInUse(reason: string): void;
 }
@@ -83,7 +82,7 @@ export class LifeAdmission implements Admission {
     return this.#memory.remember(peer.id, peer);
   }
 
-  /** A heartbeat tells the number of durable entries in a peer's log. */
+  /** Records the number of durable entries in a peer's log, from a heartbeat. */
   logReached(peer: PeerIdentity, entries: number): void {
     this.#memory.logReached(peer, entries, this.#options?.monotonicNow() ?? 0);
   }
@@ -96,8 +95,7 @@ export class LifeAdmission implements Admission {
   refusedBy(peer: NodeId, { code, known }: LifeRefusal): void {
     if (this.#options === undefined || this.#hasTold) return;
     const { events, self } = this.#options;
-    // A peer that still hears this node's former life may report the id as in use, even after it has let this
-    // life in.
+    // A peer that still sees this node's former life may report the id as in use, even after it has admitted this life.
     const isOfFormerLife = code === 'ID_IN_USE' && known.incarnation < self.incarnation;
     const hasMetAnother = this.#welcomedBy.has(peer) && !isOfFormerLife;
     const isTaken = hasMetAnother || (code === 'ID_IN_USE' && this.#isInUseForLong(peer));
@@ -115,10 +113,7 @@ export class LifeAdmission implements Admission {
     }
   }
 
-  /**
-   * Peers see a dead process for a few seconds more. If they refuse a life for longer, another process with
-   * this id is running.
-   */
+  /** Peers consider a dead process present for a few seconds. If they refuse a life for longer, another process with this id is running. */
   #isInUseForLong(peer: NodeId): boolean {
     const nowMs = this.#options?.monotonicNow() ?? 0;
     const sinceMs = this.#inUseSinceMs.get(peer) ?? nowMs;

@@ -169,7 +169,7 @@ test('a TTL counts from before a step back for as long as other nodes may trust 
   assert.equal(latestOffsetMs(2 * heartbeatMs + peerDownAfterMs, 5_000), 5_000);
 });
 
-test('old readings of a clock that was set back since end no lease', () =>
+test('old readings of a clock that has since been set back do not expire a lease', () =>
   play([400, 400, 0], {}, async (stage, ask) => {
     stage.cluster.network.partition([id(1)], [id(2)]);
     stage.machine(2).hardware.setOffset(0);

@@ -1,14 +1,13 @@
 /**
- * Bounds the time that a majority of the clocks shows (`core/time-bounds.ts`), from the readings that heartbeats bring anyway.
+ * Computes bounds on the time that a majority of the clocks shows (`core/time-bounds.ts`), from the readings in heartbeats. It does no I/O.
  *
- * A decider. The clocks that count are those of the members that own partitions: a join changes nothing, and every node
- * derives the same set from the cluster record. The owners from before a move still count for a while, since majorities
- * of two sets need not share a clock.
+ * Only the clocks of members that own partitions count, so a join changes nothing, and every node derives the same set from the cluster
+ * record. The owners from before a move still count for a while, since majorities of two different sets need not share a clock.
  *
- * A reading stays an upper bound of its clock unless that steps forward, so old readings serve for `latestMs`. As a lower
- * bound it fails when its clock is set back. So `earliestMs` rests on fresh readings, and `latestMs` follows a step back only
- * when no fresh reading can be from before the step. A node that hears no majority any more keeps its old readings,
- * widened by the drift, but never past a clock that it still hears.
+ * A reading remains an upper bound of its clock unless that clock steps forward, so `latestMs` can use old readings. It stops being a lower
+ * bound if the clock is set back. So `earliestMs` uses fresh readings, and `latestMs` follows a step back only once no fresh reading can
+ * predate the step. A node that no longer reaches a majority keeps its old readings, widened by the drift, but its lower bound never passes
+ * a clock that it still reaches.
  */
 
 import type { NodeId, Timing } from '../../core/config.ts';
@@ -21,7 +20,7 @@ export const formerOwnersMs = 60_000;
 /** The clocks of this node at one moment. */
 export interface OwnClocks {
   readonly machineMs: number;
-  /** The time that the members agree on, by which this node reads. */
+  /** The cluster time (member-clocks.ts), which this node uses for reads. */
   readonly agreedMs: number;
   readonly monotonicMs: number;
 }
@@ -42,9 +41,9 @@ export class MajorityClock {
   readonly #differences = new Map<NodeId, ClockDifference>();
   #owners: Owners = { peers: [], hasSelf: true };
   #former: { readonly owners: Owners; readonly untilMs: number }[] = [];
-  /** Recent upper bounds as offsets from the monotonic time, the greatest and oldest first. */
+  /** Recent upper bounds as offsets from the monotonic time, the highest and oldest first. */
   readonly #recent: { readonly offsetMs: number; readonly untilMs: number }[] = [];
-  /** The bounds of the present millisecond. */
+  /** The bounds for the current millisecond. */
   #cached: { readonly own: OwnClocks; readonly bounds: TimeBounds } | undefined;
 
   constructor(timing: ClockTiming) {
@@ -68,7 +67,7 @@ export class MajorityClock {
 
   /** Takes the latest reading of a peer's clock. */
   told(peer: NodeId, difference: ClockDifference): void {
-    // The bounds so far lacked this clock, and may be far too high for that.
+    // The earlier bounds lacked this clock, and so may be far too high.
     if (!this.#differences.has(peer)) this.#recent.length = 0;
     this.#differences.set(peer, difference);
     this.#cached = undefined;
@@ -126,7 +125,7 @@ export class MajorityClock {
     return this.#timing.peerDownAfterMs + (this.beatsPerReading - 1) * this.#timing.heartbeatMs;
   }
 
-  /** The greatest upper bound of the time for which a reading stays fresh, and one heartbeat before. */
+  /** The maximum upper bound over the period for which a reading stays fresh, plus one heartbeat. */
   #greatestRecent(mostMs: number, { monotonicMs }: OwnClocks): number {
     const recent = this.#recent;
     const offsetMs = mostMs - monotonicMs;

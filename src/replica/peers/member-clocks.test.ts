@@ -49,7 +49,7 @@ test('the clock reading of a peer stays valid while it is away', () => {
   assert.equal(clocks.agreedMs(4_600_000, 3_600_000), 4_600_000);
 });
 
-test('a slow answer proves no clock wrong, and a quick one narrows the bounds', () => {
+test('a slow reply proves no clock wrong, and a fast one narrows the bounds', () => {
   const clocks = clocksOf([], 3);
   const [p0, p1] = ['p0' as NodeId, 'p1' as NodeId];
   for (const peer of [p0, p1]) clocks.told(peer, 1_000_000, { askedAtMs: 0, nowMs: 2_000 });
@@ -60,13 +60,13 @@ test('a slow answer proves no clock wrong, and a quick one narrows the bounds', 
   assert.equal(clocks.agreedMs(1_000_000, 2_010), 1_002_000);
 });
 
-test('a peer whose clock is set is believed anew', () => {
+test('a peer whose clock is set gets new bounds', () => {
   const clocks = clocksOf([1_000_000, 1_000_000]);
   for (const peer of ['p0', 'p1']) clocks.told(peer as NodeId, 5_000_000, { askedAtMs: 0, nowMs: 1 });
   assert.equal(clocks.agreedMs(1_000_000, 1), 5_000_000);
 });
 
-test('a time ahead holds once a majority of clocks has shown it, or two members have stamped it', () => {
+test('a future time is accepted once a majority of clocks has shown it, or two members have used it as a timestamp', () => {
   const clocks = clocksOf([], 5);
   clocks.hasReached('p0' as NodeId, 8_000);
   assert.equal(clocks.reachedMs(9_000, 9_000), 0, 'two wrong clocks of five are outvoted');

@@ -1,16 +1,14 @@
 /**
- * The time that the members agree on: the latest time that a majority of their clocks show. A single wrong
- * clock is outvoted. Its node stamps and judges by the others, and no member believes its readings.
+ * The cluster time: the latest time that a majority of the members' clocks has reached. A single wrong clock is outvoted. Its node uses the
+ * other clocks for timestamps and checks, and no member trusts its readings. This class does no I/O.
  *
- * A decider. Each answer to a heartbeat tells the peer's wall clock. The peer read it between the question
- * and the answer, so its difference to this node's monotonic time lies between two bounds, which further
- * answers narrow (Marzullo and Owicki 1983). The difference stays valid while the peer is away. This node's
- * own clock counts as it is, unless it lies outside the range that the others allow.
+ * Each heartbeat reply carries the peer's wall clock. The peer read it between the request and the reply, so its offset from this node's
+ * monotonic time lies between two bounds, which further replies narrow (Marzullo and Owicki 1983). The offset stays valid while the peer is
+ * down. This node's own clock is used unchanged, unless it lies outside the range that the other clocks allow.
  *
- * All clocks may also have been wrong together, and have stamped versions that later ones must follow. So
- * each member's greatest reading is remembered if it lies ahead. That reading is accepted, although it lies
- * in the future, if a majority of clocks has shown it, or if two members have stamped or accepted it: owners
- * of a key may be the only members that still know of that time.
+ * All clocks may also have been ahead together, and have issued timestamps that later versions must exceed. So each member's maximum
+ * reading is remembered if it is in the future. Such a reading is accepted if a majority of clocks has shown it, or if two members have
+ * issued or accepted it as a timestamp: the replicas of a key may be the only members that still know of that time.
  */
 
 import type { Clock } from '../../ports/clock.ts';
@@ -20,7 +18,7 @@ import type { NodeId } from '../../core/config.ts';
 export interface ClockDifference {
   readonly leastMs: number;
   readonly mostMs: number;
-  /** When the last question was asked, and when it was answered. */
+  /** When the last heartbeat was sent, and when its reply arrived. */
   readonly askedAtMs: number;
   readonly atMs: number;
 }
@@ -49,7 +47,7 @@ export class MemberClocks {
     this.#setSize(options.members);
   }
 
-  /** Sets the members other than this node. Stamps of former members still count: their versions may be here. */
+  /** Sets the members other than this node. Timestamps of former members still count, because their versions may be stored here. */
   setPeers(peers: readonly NodeId[]): void {
     for (const known of [this.#differences, this.#reached]) {
       for (const id of [...known.keys()]) if (!peers.includes(id)) known.delete(id);
@@ -62,14 +60,14 @@ export class MemberClocks {
     this.#judge();
   }
 
-  /** A peer answered with a reading of its wall clock. Both `times` are of this node's monotonic clock. */
+  /** Records a peer's reading of its wall clock. Both `times` are from this node's monotonic clock. */
   told(
     peer: NodeId,
     wallMs: number,
     times: { readonly askedAtMs: number; readonly nowMs: number },
   ): ClockDifference {
     const { askedAtMs, nowMs } = times;
-    // A wall clock tells whole milliseconds.
+    // A wall clock reading is truncated to whole milliseconds.
     let leastMs = wallMs - nowMs;
     let mostMs = wallMs + 1 - askedAtMs;
     const before = this.#differences.get(peer);
@@ -108,7 +106,7 @@ export class MemberClocks {
     return this.#differences.size > 0 || this.#majority === 1;
   }
 
-  /** The members' time in whole milliseconds, from the readings of this node's own clocks. */
+  /** The cluster time in whole milliseconds, given the readings of this node's own clocks. */
   agreedMs(wallMs: number, monotonicMs: number): number {
     const highMs = monotonicMs + this.#highMs;
     if (wallMs > highMs + this.#toleranceMs) return Math.floor(highMs);
@@ -117,22 +115,20 @@ export class MemberClocks {
     return wallMs;
   }
 
-  /** A peer has a clock reading that lies ahead of the members' time. */
+  /** Records that a peer's clock has shown a time ahead of the cluster time. */
   hasReached(peer: NodeId, wallMs: number): void {
     if (wallMs <= (this.#reached.get(peer) ?? 0)) return;
     this.#reached.set(peer, wallMs);
     this.#judge();
   }
 
-  /** A peer has stamped or accepted a version of a time that lies ahead. */
+  /** Records that a peer has issued or accepted a timestamp ahead of the cluster time. */
   hasStamped(peer: NodeId, wallMs: number): void {
     this.hasReached(peer, wallMs);
     if (wallMs > (this.#stamped.get(peer) ?? 0)) this.#stamped.set(peer, wallMs);
   }
 
-  /**
-   * The greatest reading ahead that is accepted. This node itself has shown `ownMs` and stamped `stampedMs`.
-   */
+  /** The highest future reading that is accepted. This node's own clock has shown `ownMs`, and its highest timestamp is `stampedMs`. */
   reachedMs(ownMs: number, stampedMs = 0): number {
     const byClocks = Math.max(this.#reachedLowMs, Math.min(ownMs, this.#reachedHighMs));
     if (this.#stamped.size === 0) return byClocks;
@@ -144,7 +140,7 @@ function latestFirst(times: number[]): number[] {
   return times.sort((left, right) => right - left);
 }
 
-/** The clock of a node's parts: its wall time is the one that the members agree on. */
+/** The `Clock` that a node's components use: its wall time is the cluster time. */
 export function agreedClock(clock: Clock, agreed: { readonly wallNow: number }): Clock {
   return {
     wallNow: () => agreed.wallNow,

@@ -25,7 +25,7 @@ function nodeClock(
   return { node, saved };
 }
 
-test('no reading is minted that does not lie below the bound on disk', async () => {
+test('every minted timestamp is below the bound on disk', async () => {
   const clock = new ManualClock();
   const { node, saved } = nodeClock(clock);
   await node.start();
@@ -38,7 +38,7 @@ test('no reading is minted that does not lie below the bound on disk', async () 
   assert.ok(saved.length < 40, 'the bound is moved a good part of a second at a time');
 });
 
-test('a stamp is promised in memory only below a time on disk, which stays behind when nothing is promised', async () => {
+test('a ballot is promised in memory only below a bound on disk, which does not advance without promises', async () => {
   const clock = new ManualClock();
   const saved: (readonly number[])[] = [];
   const saveBound = (...bounds: readonly number[]): Promise<void> => {
@@ -63,7 +63,7 @@ test('a stamp is promised in memory only below a time on disk, which stays behin
   assert.equal(await mint(true), true);
 });
 
-test('a restart with the wall clock set back goes on after the readings of the life before', async () => {
+test('after a restart with the wall clock set back, timestamps continue above the earlier ones', async () => {
   const clock = new ManualClock();
   const { node, saved } = nodeClock(clock);
   await node.start();
@@ -78,7 +78,7 @@ test('a restart with the wall clock set back goes on after the readings of the l
   assert.ok(before !== undefined && after !== undefined && compareTimes(after, before) > 0);
 });
 
-test('a node that stands alone goes on stamping when its clock is set back by an hour, and later than before', async () => {
+test('a single node keeps minting increasing timestamps when its clock is set back by an hour', async () => {
   const clock = new ManualClock(10_000_000);
   const { node } = nodeClock(clock, 10_000_000 + 3_600_000);
   await node.start();
@@ -87,7 +87,7 @@ test('a node that stands alone goes on stamping when its clock is set back by an
   assert.equal(node.problem, undefined);
 });
 
-test('a time that no clock shows any more holds up one member alone, and nobody once another has reached it', async () => {
+test('a future time that no clock shows any more blocks a lone member, and none once a second member has reached it', async () => {
   const [n2, n3] = ['n2' as NodeId, 'n3' as NodeId];
   const clock = new ManualClock(10_000_000);
   const { node } = nodeClock(clock, 13_600_000, 3);
@@ -117,7 +117,7 @@ test('a clock that was ahead leaves no trace once it is right again', async () =
   assert.ok((saved.at(-1) ?? 0) < 10_002_000, 'a restart begins from the time of the others');
 });
 
-test('a write waits for a slow disk once, and no more, also after a pause', async () => {
+test('a write waits for a slow disk only once, even after a pause', async () => {
   const clock = new ManualClock();
   let saveMs = 3_000;
   let saves = 0;
@@ -136,7 +136,7 @@ test('a write waits for a slow disk once, and no more, also after a pause', asyn
     for (let passed = 0; passed < ms; passed += 100) {
       clock.advance(100);
       each();
-      // The end of a save is known a few turns later.
+      // The completion of a save is known a few ticks later.
       for (let turn = 0; turn < 8; turn++) await Promise.resolve();
     }
   };
@@ -156,7 +156,7 @@ test('a write waits for a slow disk once, and no more, also after a pause', asyn
   assert.equal(saves, before, 'a quick disk has no such work');
 });
 
-test('a bound that cannot be saved refuses the mint once the room below the old one is used up', async () => {
+test('if the bound cannot be saved, minting is refused once the old bound is reached', async () => {
   const clock = new ManualClock();
   let isFull = false;
   const node = new NodeClock({
@@ -186,7 +186,7 @@ test('a clean stop leaves a bound that the next start need not wait for', async 
   assert.equal(saved.at(-1), (last?.wallMs ?? 0) + 1);
 });
 
-test('a reading that is given while the node stops lies below the bound of the next start, too', async () => {
+test('a timestamp that is minted while the node stops is also below the bound of the next start', async () => {
   const clock = new ManualClock();
   const { node, saved } = nodeClock(clock);
   await node.start();

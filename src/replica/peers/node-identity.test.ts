@@ -32,7 +32,7 @@ test('an incarnation is durable before its use, so the next one is greater after
   assert.equal(second.actor, first.actor);
 });
 
-test('a bound of the clock that was saved is where the next life starts', async () => {
+test('the next incarnation starts from the saved clock bound', async () => {
   const disk = new SimDisk();
   const first = await open(disk);
   await first.saveClockBound(5_000_000);
@@ -84,7 +84,7 @@ test('a log belongs to a generation, which outlasts restarts and ends with the n
   assert.equal(restarted.incarnation, 4);
 });
 
-test('a past life saves nothing over the state of the next', async () => {
+test('a past incarnation does not overwrite the state of the next', async () => {
   const disk = new SimDisk();
   const first = await open(disk);
   const early = first.saveClockBound(1_000);

@@ -1,15 +1,14 @@
 /**
  * The identity of this process in the cluster. It has three parts:
  * - The node's id.
- * - Its life: an incarnation and a random number (`core/node-life.ts`). The incarnation is new at every
- *   start, and on disk before it is used, so replies to a past life are void.
- * - Its actor, the name in its dots: the id and the generation of its disk. A node that lost its disk gets a
- *   new generation, so it never mints an existing dot again.
+ * - Its life: an incarnation and a random number (`core/node-life.ts`). The incarnation increases at every start, and is on disk before it
+ *   is used, so replies to an earlier incarnation are ignored.
+ * - Its actor, the name in its dots: the id and the generation of its disk. A node that lost its disk gets a new generation, so it never
+ *   mints an existing dot again.
  *
- * Peers also judge how far the log has come since the generation began: a disk that was set back has a
- * shorter one. The incarnation is a plain count, without help from a clock. A node that comes back with an
- * old or an empty disk therefore has no greater incarnation than its peers have met, and they notice. Such a
- * node begins its `nextLife` after the one that they know, under a new generation.
+ * Peers also check the length of the log within a generation: a disk that was rolled back has a shorter log. The incarnation is a plain
+ * counter, not derived from a clock. So a node that returns with an old or empty disk has no higher incarnation than its peers have seen,
+ * and they notice. Such a node starts its `nextLife` after the incarnation that they know, under a new generation.
  */
 
 import type { NodeConfig, NodeId } from '../../core/config.ts';
@@ -34,9 +33,9 @@ export class NodeIdentity {
   readonly self: Introduction;
   /** The actor of every dot minted here. */
   readonly actor: string;
-  /** Every clock reading used before this start lies below it. */
+  /** Every timestamp used before this start is below this bound. */
   readonly clockBoundAtStartMs: number;
-  /** No earlier life has promised a stamp above this time in memory. */
+  /** No earlier incarnation has promised a ballot above this time in memory. */
   readonly promisedUntilMs: number;
   readonly #disk: Disk;
   readonly #random: Random;
@@ -103,10 +102,9 @@ export class NodeIdentity {
   }
 
   /**
-   * Begins the life after one that a peer knows and this disk does not. It gets a greater incarnation, and a
-   * new actor, since the old actor may have minted dots that this disk has no record of. Peers will ask it
-   * only for the log that it has now, `logEntries` long. Durable when it resolves. From the call on, this
-   * identity saves nothing more.
+   * Starts a new life after a life that a peer knows and this disk does not. It gets a higher incarnation, and a new actor, since the old
+   * actor may have minted dots that this disk has no record of. Peers will expect only the current log, of `logEntries` entries. Durable
+   * when it resolves. After the call, this identity saves nothing more.
    */
   async nextLife(known: NodeLife, logEntries: number): Promise<NodeIdentity> {
     this.#isOver = true;
@@ -123,8 +121,8 @@ export class NodeIdentity {
   }
 
   /**
-   * Makes it durable that clock readings below `wallMs` may have been used, and that stamps up to `promisedUntilWallMs` may
-   * have been promised in memory. `confirmedWallMs` is the latest confirmed reading.
+   * Saves that timestamps below `wallMs` may have been used, and that ballots up to `promisedUntilWallMs` may have been promised in memory.
+   * `confirmedWallMs` is the latest confirmed timestamp.
    */
   saveClockBound(
     wallMs: number,
@@ -132,7 +130,7 @@ export class NodeIdentity {
     confirmedWallMs = this.#state.confirmedWallMs ?? 0,
   ): Promise<void> {
     const save = async (): Promise<void> => {
-      if (this.#isOver) throw new StoreError('STOPPING', 'this life of the node is over');
+      if (this.#isOver) throw new StoreError('STOPPING', 'this incarnation of the node has stopped');
       const state = { ...this.#state, clockBoundWallMs: wallMs, promisedUntilWallMs, confirmedWallMs };
       await saveNodeState(this.#disk, state);
       this.#state = state;

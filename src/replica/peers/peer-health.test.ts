@@ -26,7 +26,7 @@ test('a quiet peer is up until it has left a probe unanswered', () => {
   assert.deepEqual([deciding.isUp(peer, 9_099), deciding.isUp(peer, 9_100)], [true, false]);
 });
 
-test('a connection that ends takes the peer down at once', () => {
+test('a closed connection marks the peer down immediately', () => {
   const deciding = health();
   deciding.connected({ id: peer, incarnation: 1, life: 1 }, 0);
   deciding.probed(peer, 0);
@@ -34,14 +34,14 @@ test('a connection that ends takes the peer down at once', () => {
   assert.equal(deciding.isUp(peer, 1), false);
 });
 
-test('the end of a connection of a past incarnation says nothing about the present one', () => {
+test('a closed connection of a past incarnation says nothing about the current one', () => {
   const deciding = health();
   deciding.connected({ id: peer, incarnation: 2, life: 1 }, 0);
   deciding.disconnected({ id: peer, incarnation: 1, life: 1 });
   assert.equal(deciding.isUp(peer, 1), true);
 });
 
-test('a node that stood still itself does not hold the silence against its peers', () => {
+test('a node that stalled does not count that silence against its peers', () => {
   const deciding = health();
   deciding.connected({ id: peer, incarnation: 1, life: 1 }, 0);
   deciding.probed(peer, 0);
@@ -53,7 +53,7 @@ test('a node that stood still itself does not hold the silence against its peers
   assert.equal(deciding.isUp(peer, 12_000), false);
 });
 
-test('its peers are up as soon as it goes on, before it has read what they sent', () => {
+test('after a stall its peers are up immediately, before it has read their messages', () => {
   const deciding = health();
   deciding.connected({ id: peer, incarnation: 1, life: 1 }, 0);
   deciding.probed(peer, 0);

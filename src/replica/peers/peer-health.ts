@@ -1,11 +1,11 @@
 /**
- * Tells which peers count as up. This only guides routing: liveness never changes who owns a key.
+ * The failure detector: decides which peers count as up. It only guides routing; liveness never changes who owns a key. It does no I/O, and
+ * takes `nowMs` as an argument.
  *
- * A decider that takes `nowMs` as an argument. A peer is up while it is connected, and has not been silent for `peerDownAfterMs`.
- * Every frame counts as a sign of life. Silence counts from one heartbeat before an unanswered probe at the earliest: in a large
- * cluster two healthy nodes may have nothing to say for seconds. A node whose own event loop stood still suspects
- * itself first: silence during that time is not held against its peers (cf. Lifeguard, Dadgar et al. 2017). Their
- * messages may have arrived, and wait to be read.
+ * A peer is up while it is connected and has not been silent for `peerDownAfterMs`. Every frame counts as a sign of life. Silence counts at
+ * the earliest from one heartbeat before an unanswered probe, because in a large cluster two healthy nodes may exchange nothing for
+ * seconds. A node whose own event loop has stalled does not count that time against its peers (cf. Lifeguard, Dadgar et al. 2017): their
+ * messages may have arrived and be waiting unread.
  */
 
 import type { NodeId } from '../../core/config.ts';
@@ -38,7 +38,7 @@ export class PeerHealth {
     this.setPeers(options.peers);
   }
 
-  /** Forgets peers that are gone; the others keep their state. */
+  /** Forgets removed peers. The remaining peers keep their state. */
   setPeers(peers: readonly NodeId[]): void {
     for (const id of [...this.#peers.keys()]) if (!peers.includes(id)) this.#peers.delete(id);
     for (const id of peers) {
@@ -102,7 +102,7 @@ export class PeerHealth {
     return this.#peers.get(peer)?.condition;
   }
 
-  /** Called every `heartbeatMs`. A late call shows that this node itself stood still. */
+  /** Called every `heartbeatMs`. A late call shows that this node itself has stalled. */
   tick(nowMs: number): void {
     const lateMs = this.#lastTickMs === undefined ? 0 : nowMs - this.#lastTickMs - this.#heartbeatMs;
     this.#lastTickMs = nowMs;
@@ -114,7 +114,7 @@ export class PeerHealth {
     }
   }
 
-  /** Whether this node has stalled since the last heartbeat but one. Messages from that time may still be unread. */
+  /** Whether this node has stalled since the second-to-last heartbeat. Messages from that time may still be unread. */
   wasStalled(nowMs: number): boolean {
     return this.#silenceUntil(nowMs) < nowMs || nowMs - this.#stalledUntilMs < this.#heartbeatMs;
   }
@@ -127,7 +127,7 @@ export class PeerHealth {
     return this.#silenceUntil(nowMs) - silentSinceMs < this.#peerDownAfterMs;
   }
 
-  /** The time up to which silence counts. If `tick` is overdue, this node may stand still: later silence proves nothing. */
+  /** The time up to which silence counts. If `tick` is overdue, this node may be stalling, so later silence proves nothing. */
   #silenceUntil(nowMs: number): number {
     return this.#lastTickMs === undefined ? nowMs : Math.min(nowMs, this.#lastTickMs + 2 * this.#heartbeatMs);
   }

@@ -42,7 +42,7 @@ test('three slow answers make a peer suspect and put it last', () => {
   assert.deepEqual([suspicion.rank(n2), suspicion.rank(n3)], [0, 2]);
 });
 
-test('a peer that answers nothing is suspect before any request to it has ended', () => {
+test('a peer that does not reply is suspect before any request to it has timed out', () => {
   const { suspicion, warmUp } = stage();
   const startMs = warmUp();
   for (let waitedMs = 0; waitedMs <= 60; waitedMs += 10) {
@@ -67,7 +67,7 @@ test('three timeouts make a peer suspect, one or two with a quick answer in betw
   assert.deepEqual(changes, ['n3 suspect']);
 });
 
-test('all requests under way during a single pause of a peer count as one sign', () => {
+test('all requests in flight during a single pause of a peer count as one strike', () => {
   const { suspicion, changes, warmUp } = stage();
   const sentAtMs = warmUp();
   for (let index = 0; index < 100; index++) {
@@ -77,7 +77,7 @@ test('all requests under way during a single pause of a peer count as one sign',
   assert.deepEqual(changes, []);
 });
 
-test('two quick answers in a row take the suspicion back', () => {
+test('two consecutive fast replies clear the suspicion', () => {
   const { suspicion, changes, warmUp } = stage();
   let nowMs = warmUp();
   for (let index = 0; index < 3; index++, nowMs += 500) {
@@ -92,7 +92,7 @@ test('two quick answers in a row take the suspicion back', () => {
   assert.equal(suspicion.rank(n3), 0);
 });
 
-test('a node that stood still blames no peer for the requests under way by then', () => {
+test('a node that stalled blames no peer for the requests that were in flight', () => {
   const { suspicion, changes, warmUp } = stage();
   const sentAtMs = warmUp();
   const wokeAtMs = sentAtMs + 3_000;
@@ -121,7 +121,7 @@ test('peers that are all slow are compared with each other, and none is suspect'
   assert.equal(changes.filter((change) => change.endsWith('suspect')).length, 0, changes.join());
 });
 
-test('a peer far away is asked after the near ones, and is no suspect', () => {
+test('a distant peer is asked after the near ones, and is not suspect', () => {
   const { suspicion, changes } = stage();
   suspicion.connected(n3);
   for (let nowMs = 0; nowMs < 5_000; nowMs += 100) {
@@ -140,7 +140,7 @@ test('one slow answer among quick ones demotes no peer', () => {
   assert.equal(suspicion.anyDemoted, false);
 });
 
-test('a suspect is probed at most once in a while, others never', () => {
+test('a suspect is probed at most once per interval, and other peers never', () => {
   const { suspicion, warmUp } = stage();
   const startMs = warmUp();
   for (let index = 1; index <= 3; index++) {

@@ -1,17 +1,15 @@
 /**
- * Ranks peers by how well they answer, for the order in which reads ask them. It never affects ownership, nor
- * the targets of writes.
+ * Ranks peers by responsiveness, for the order in which reads ask them. It never affects ownership or the targets of writes. It does no
+ * I/O, and takes `nowMs` as an argument.
  *
- * A decider that takes `nowMs` as an argument. A peer becomes *suspect* after `strikesMax` signs of slowness
- * in a row. A sign is a request that timed out, or that takes far longer than the other peers and the way to
- * this one explain. Signs within `strikeSpacingMs` count as one, because a single pause hits all requests
- * under way together. Reads ask a suspect last, so it costs a few slow requests and no more. Heartbeats and
- * probes go on, and two quick answers in a row end the suspicion.
+ * A peer becomes *suspect* after `strikesMax` consecutive strikes. A strike is a request that timed out, or that takes far longer than both
+ * the other peers' latency and this peer's best latency. Strikes within `strikeSpacingMs` count as one, because a single pause hits all
+ * requests in flight. Reads ask a suspect last, so it costs only a few slow requests. Heartbeats and probes continue, and two consecutive
+ * fast replies clear the suspicion.
  *
- * A node that stood still suspects itself first (Lifeguard, Dadgar et al. 2017): a timer that fires late
- * shows it, and requests that were under way by then are not held against any peer. Latency is an
- * exponentially weighted average over short replies to reads and heartbeats; the time of a disk's sync would
- * not show how quickly a peer reads.
+ * A node that has stalled suspects itself first (Lifeguard, Dadgar et al. 2017): a late timer reveals the stall, and requests that were in
+ * flight then do not count against any peer. Latency is an exponentially weighted average over small replies to reads and heartbeats.
+ * Writes are excluded, because fsync time does not show how fast a peer reads.
  */
 
 import type { NodeId } from '../../core/config.ts';
@@ -24,13 +22,13 @@ export interface RequestTimes {
   readonly nowMs: number;
 }
 
-/** 0 is asked first, 1 is clearly slower than the quickest peer, 2 is suspect and asked last. */
+/** 0 is asked first, 1 is clearly slower than the fastest peer, 2 is suspect and asked last. */
 export type PeerRank = 0 | 1 | 2;
 
 interface PeerRecord {
-  /** Undefined until the first answer of this connection. */
+  /** Undefined until the first reply on this connection. */
   averageMs: number | undefined;
-  /** The quickest answer of this connection: the time that the way to the peer takes. */
+  /** The fastest reply on this connection, which approximates the network round trip. */
   quickestMs: number;
   strikes: number;
   lastStrikeMs: number;
@@ -43,18 +41,18 @@ interface PeerRecord {
 const strikesMax = 3;
 const strikeSpacingMs = 10;
 const quickAnswersToTrust = 2;
-/** A peer that gets quicker is believed sooner than one that gets slower. */
+/** The average follows an improvement faster than a slowdown. */
 const averageWeight = { up: 0.2, down: 0.5 };
 /** How often ranks are computed from the averages. */
 const rankEveryMs = 10;
 /**
- * An answer is slow if it takes at least `replicaLimits.suspectAfterMsMin`, and this many times as long as
- * both an answer of the quickest other peer and this peer's best answer.
+ * A reply is slow if it takes at least `replicaLimits.suspectAfterMsMin`, and this many times as long as both the average of the fastest
+ * other peer and this peer's best reply.
  */
 const slowFactor = 4;
 /**
- * A peer counts as clearly slower if its average exceeds the quickest one times `slowerFactor` plus
- * `slowerByMs`. That is distinct enough not to follow the noise of a busy machine.
+ * A peer counts as clearly slower if its average exceeds `slowerFactor` times the fastest average, plus `slowerByMs`. The margin keeps
+ * ranks from following the noise of a busy machine.
  */
 const slowerFactor = 3;
 const slowerByMs = 2;
@@ -80,14 +78,14 @@ export class PeerSuspicion {
     this.setPeers(options.peers);
   }
 
-  /** Forgets peers that are gone; the others keep their state. */
+  /** Forgets removed peers. The remaining peers keep their state. */
   setPeers(peers: readonly NodeId[]): void {
     for (const id of [...this.#peers.keys()]) if (!peers.includes(id)) this.#peers.delete(id);
     for (const id of peers) if (!this.#peers.has(id)) this.#peers.set(id, newRecord());
     this.#rankAll(Number.NEGATIVE_INFINITY);
   }
 
-  /** A new connection is a new way to the peer, and often a new process. */
+  /** Resets a peer's statistics: a new connection may take another route, and often leads to a new process. */
   connected(peer: NodeId): void {
     if (!this.#peers.has(peer)) return;
     this.#peers.set(peer, newRecord());
@@ -119,13 +117,13 @@ export class PeerSuspicion {
     if (times.nowMs - times.sentAtMs > this.#slowMs(record)) this.#strike(peer, record, times);
   }
 
-  /** A request of any kind ended without an answer. */
+  /** A request of any kind has timed out. */
   timedOut(peer: NodeId, times: RequestTimes): void {
     const record = this.#peers.get(peer);
     if (record !== undefined) this.#strike(peer, record, times);
   }
 
-  /** Called when a timer fires; returns true if it fired so late that this node itself stood still. */
+  /** Called when a timer fires. Returns true if it fired so late that this node itself must have stalled. */
   timerFired({ dueAtMs, nowMs }: { readonly dueAtMs: number; readonly nowMs: number }): boolean {
     if (nowMs - dueAtMs < replicaLimits.suspectAfterMsMin) return false;
     this.#stoodStillUntilMs = nowMs;
@@ -169,10 +167,7 @@ export class PeerSuspicion {
     return this.#quantile.valueMs;
   }
 
-  /**
-   * The latency from which an answer of this peer is slow. An answer can be slow only if there is another
-   * peer to compare with.
-   */
+  /** The latency above which a reply of this peer is slow. A reply can be slow only if there is another peer to compare with. */
   #slowMs(record: PeerRecord): number {
     const quickestOtherMs = record === this.#quickest ? this.#secondMs : this.#quickestMs;
     const atItsBestMs = record.averageMs === undefined ? 0 : record.quickestMs;
@@ -202,7 +197,7 @@ export class PeerSuspicion {
     this.#onChange(peer, true);
   }
 
-  /** A request that was under way while this node stood still tells nothing about its peer. */
+  /** A request that was in flight while this node stalled says nothing about its peer. */
   #isExcused(sentAtMs: number): boolean {
     return sentAtMs <= this.#stoodStillUntilMs;
   }

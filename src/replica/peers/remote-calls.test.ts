@@ -52,7 +52,7 @@ function headerSent(sent: readonly [NodeId, MessageHeader][]): MessageHeader {
   return header;
 }
 
-test('a reply of the incarnation that was asked ends the call and its timer', () => {
+test('a reply from the incarnation that was asked finishes the call and cancels its timer', () => {
   const { clock, remote, sent } = calls();
   const results: CallResult[] = [];
   remote.ask([n2], { kind: 'ping', logEntries: 7 }, 100, (_, result) => results.push(result));
@@ -63,7 +63,7 @@ test('a reply of the incarnation that was asked ends the call and its timer', ()
   assert.equal(clock.timers, 0);
 });
 
-test('a long record goes to each peer from where it lies', () => {
+test('a large record is sent to each peer without a copy', () => {
   const { remote, tails } = calls();
   const fields = { key: Uint8Array.of(1), dot: { wallMs: 1, counter: 0, actor: 'n1.abc123' } };
   const long = encodeRecord({ ...fields, value: new Uint8Array(limits.peerPieceBytes) }, crc32);
@@ -81,7 +81,7 @@ test('a long record goes to each peer from where it lies', () => {
   assert.deepEqual(tails.slice(2), [undefined, undefined]);
 });
 
-test('replies to a past life, from a past life, or from a node not asked match nothing', () => {
+test('replies to or from a past incarnation, or from a node that was not asked, are ignored', () => {
   const { remote, sent } = calls();
   const results: CallResult[] = [];
   remote.ask([n2], { kind: 'ping', logEntries: 7 }, 100, (_, result) => results.push(result));
@@ -92,7 +92,7 @@ test('replies to a past life, from a past life, or from a node not asked match n
   assert.deepEqual(results, []);
 });
 
-test('a peer that stays silent ends as a timeout, one that is not reached as unreachable', () => {
+test('a silent peer results in a timeout, and an unconnected peer in unreachable', () => {
   const { clock, remote } = calls();
   const results = new Map<NodeId, string>();
   remote.ask([n2, n3], { kind: 'ping', logEntries: 7 }, 100, (peer, result) =>
@@ -103,7 +103,7 @@ test('a peer that stays silent ends as a timeout, one that is not reached as unr
   assert.equal(results.get(n2), 'timeout');
 });
 
-test("the end of a connection ends that peer's calls at once", () => {
+test('a closed connection fails the calls to that peer immediately', () => {
   const { clock, remote } = calls();
   const results: CallResult[] = [];
   remote.ask([n2], { kind: 'ping', logEntries: 7 }, 100, (_, result) => results.push(result));
@@ -124,7 +124,7 @@ test('a peer that never answers holds no more than its limit of requests', () =>
   assert.equal(sent.length, replicaLimits.peerRequestsInFlightMax);
 });
 
-test('a reply that comes after the timeout reaches an asker that still cares, once', () => {
+test('a reply after the timeout reaches a caller that asked for late replies, once', () => {
   const { clock, remote, sent } = calls();
   const results: string[] = [];
   const late: string[] = [];
@@ -145,7 +145,7 @@ test('a reply that comes after the timeout reaches an asker that still cares, on
   assert.equal(clock.timers, 0);
 });
 
-test('late replies are awaited for the same time again, and for a bounded number of calls', () => {
+test('late replies are awaited for a second timeout period, and for a bounded number of calls', () => {
   const { clock, remote, sent } = calls();
   const late: number[] = [];
   for (let index = 0; index <= replicaLimits.lateRepliesMax; index++) {
@@ -166,7 +166,7 @@ test('late replies are awaited for the same time again, and for a bounded number
   assert.equal(clock.timers, 0);
 });
 
-test('the failure detector hears of quick answers, of timeouts, and of timers that fire late', () => {
+test('the failure detector is notified of fast replies, timeouts and late timers', () => {
   const told: string[] = [];
   const { clock, remote, sent } = calls({
     answered: (peer, { sentAtMs, nowMs }) => told.push(`${peer} answered in ${nowMs - sentAtMs}`),

@@ -1,10 +1,10 @@
 /**
- * Sends requests to peers, matches their replies, and ends the requests that can't be answered.
+ * RPCs to peers: sends requests, matches their replies, and fails the requests that get none.
  *
- * Every request ends in exactly one result per peer: the reply, `timeout`, or `unreachable` (not sent, or the
- * connection ended). The last two leave open whether the peer carried the request out. A reply counts only if
- * it comes from the incarnation that was asked. Doubled replies match nothing, and a late reply reaches only
- * a caller that gave `onLateReply`. The failure detector learns how calls end.
+ * Every request has exactly one result per peer: the reply, `timeout`, or `unreachable` (not sent, or the connection closed). After the
+ * last two, the peer may or may not have executed the request. A reply counts only if it comes from the incarnation that was asked.
+ * Duplicate replies are ignored, and a late reply reaches only a caller that passed `onLateReply`. The failure detector is notified of
+ * replies and timeouts.
  */
 
 import type { NodeId } from '../../core/config.ts';
@@ -26,7 +26,7 @@ export type CallResult = Reply | { readonly kind: 'timeout' } | { readonly kind:
 /** Called once for each peer that was asked. */
 export type OnResult = (peer: NodeId, result: CallResult) => void;
 
-/** Called for a peer whose result was `timeout`, if its reply still arrives within the same time again. */
+/** Called for a peer whose result was `timeout`, if its reply arrives within a second timeout period. */
 export type OnLateReply = (peer: NodeId, reply: Reply) => void;
 
 interface Call {
@@ -46,7 +46,7 @@ interface Call {
 
 interface AskedPeer {
   readonly id: NodeId;
-  /** The incarnation of the life that was asked. */
+  /** The incarnation that was asked. */
   readonly incarnation: number;
 }
 
@@ -79,7 +79,7 @@ export class RemoteCalls {
     readonly incarnation: number;
     readonly clockReading: () => HlcTime;
     readonly peerIncarnation: (peer: NodeId) => number | undefined;
-    /** Learns how calls end. */
+    /** Is notified of replies and timeouts. */
     readonly suspicion?: Pick<PeerSuspicion, 'answered' | 'timedOut' | 'timerFired'>;
     /** A peer refuses requests of this epoch, because it serves a later one. */
     readonly onBehind?: (peer: NodeId) => void;
@@ -93,7 +93,7 @@ export class RemoteCalls {
     this.#onBehind = options.onBehind;
   }
 
-  /** True after `stop`: the answers to all calls are void. */
+  /** True after `stop`: the replies to all calls must be ignored. */
   get isOver(): boolean {
     return this.#isOver;
   }
@@ -183,14 +183,14 @@ export class RemoteCalls {
     this.#finish(call, from.id, reply);
   }
 
-  /** The connection to a peer ended: its open requests will not be answered. */
+  /** Fails the pending requests to a peer whose connection has closed. */
   onDisconnected(peer: Pick<PeerIdentity, 'id' | 'incarnation'>): void {
     for (const call of this.#calls.all()) {
       if (isAwaited(call.waiting, peer)) this.#finish(call, peer.id, { kind: 'unreachable' });
     }
   }
 
-  /** Ends all calls under way as unreachable, and all later ones. */
+  /** Fails all calls in flight, and all later calls, as `unreachable`. */
   stop(): void {
     this.#isOver = true;
     for (const call of this.#calls.all()) {
@@ -271,7 +271,7 @@ export function askUntilAborted(
   });
 }
 
-/** True if the call still waits for exactly this life of the peer. */
+/** True if the call still waits for exactly this incarnation of the peer. */
 function isAwaited(waiting: readonly AskedPeer[], peer: AskedPeer): boolean {
   for (const { id, incarnation } of waiting) if (id === peer.id) return incarnation === peer.incarnation;
   return false;

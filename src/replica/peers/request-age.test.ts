@@ -3,12 +3,12 @@ import { test } from 'node:test';
 import fc from 'fast-check';
 import { RequestAge, tickMs, tickOf } from './request-age.ts';
 
-/** An asker whose clock has nothing in common with the receiver's. */
+/** A sender whose clock is unrelated to the receiver's. */
 function asker(clockOffsetMs: number, incarnation = 1) {
   return (sentMs: number) => ({ incarnation, sentTick: tickOf(sentMs + clockOffsetMs) });
 }
 
-test('a message as quick as ever has not waited', () => {
+test('a message with the usual transit time has no delay', () => {
   const age = new RequestAge();
   const sent = asker(123_456_789);
   for (let atMs = 0; atMs < 1_000_000; atMs += 10_007) {
@@ -16,7 +16,7 @@ test('a message as quick as ever has not waited', () => {
   }
 });
 
-test('a message has waited for as long as it is later than others, for any two clocks', () => {
+test('the delay of a message is its excess over other messages, for any two clocks', () => {
   fc.assert(
     fc.property(
       fc.record({
@@ -36,7 +36,7 @@ test('a message has waited for as long as it is later than others, for any two c
   );
 });
 
-test('one late message does not make those after it look early, nor the way look longer', () => {
+test('one late message does not change the measured delay of later messages', () => {
   const age = new RequestAge();
   const sent = asker(0);
   age.of('n2', sent(0), 5);
@@ -45,7 +45,7 @@ test('one late message does not make those after it look early, nor the way look
   assert.ok(age.of('n2', sent(5_000), 7_005) >= 1_900);
 });
 
-test('a new life of the asker starts anew', () => {
+test('a new incarnation of the sender resets the measurement', () => {
   const age = new RequestAge();
   age.of('n2', asker(0, 1)(0), 5);
   assert.equal(age.of('n2', asker(-400_000, 2)(1_000), 1_005), 0);
@@ -59,7 +59,7 @@ test('clocks that drift apart by a hundred parts in a million are no delay', () 
   }
 });
 
-test('the ways to different peers have nothing to do with each other', () => {
+test('different peers are measured independently', () => {
   const age = new RequestAge();
   age.of('n2', asker(0)(0), 5);
   assert.equal(age.of('n3', asker(0)(0), 3_000), 0);

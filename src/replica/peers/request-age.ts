@@ -1,14 +1,13 @@
 /**
- * Measures how long ago a peer sent a message, although the clocks of two nodes have nothing in common.
+ * Measures how long ago a peer sent a message, without synchronized clocks. It does no I/O.
  *
- * Every message carries its sender's monotonic time. Its difference to the receiver's time is a constant plus
- * the time on the way. The smallest recent difference stands for a message that never waited. Any excess over it is
- * time that a message has waited: in the sender's queue, in the network, or in this process while it stood still
- * (one-way delay variation, as in LEDBAT, RFC 6817). So a request whose asker has given up is recognised without any
- * agreement on time.
+ * Every message carries its sender's monotonic time. The difference to the receiver's time is a constant plus the transit time. The
+ * smallest recent difference is taken as that of a message that never waited. Any excess is queueing delay: in the sender's queue, in the
+ * network, or in this process while it stalled (one-way delay variation, as in LEDBAT, RFC 6817). So a node can recognise a request whose
+ * sender has already timed out.
  *
- * A decider. The smallest difference is taken over this minute and the one before, so clocks may drift apart.
- * Ages up to 524 s can be told apart; an older message looks young, and is served as usual.
+ * The smallest difference is taken over this minute and the previous one, which tolerates clock drift. Ages up to 524 s can be measured; an
+ * older message looks recent, and is served as usual.
  */
 
 /** Messages carry monotonic time as a 16-bit number of such ticks. */
@@ -24,7 +23,7 @@ export function tickOf(monotonicMs: number): number {
 }
 
 interface Way {
-  /** The asker's life; the next life has another clock. */
+  /** The sender's incarnation. The next incarnation has a different monotonic clock. */
   readonly incarnation: number;
   /** The smallest difference in ticks, in this window and in the one before. */
   least: number;
@@ -35,7 +34,7 @@ interface Way {
 export class RequestAge {
   readonly #ways = new Map<string, Way>();
 
-  /** Milliseconds that a message has waited on its way; 0 for the first message of a life. */
+  /** The queueing delay of a message in milliseconds; 0 for the first message of an incarnation. */
   of(
     asker: string,
     message: { readonly incarnation: number; readonly sentTick: number },

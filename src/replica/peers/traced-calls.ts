@@ -1,4 +1,4 @@
-/** Puts the calls to peers that serve a client's request into the trace of that request. */
+/** Tracing of RPCs: adds the calls to peers to the trace of the client request that caused them. */
 
 import type { Span } from '../../ports/tracing.ts';
 import type { PeerCalls } from './batched-calls.ts';
@@ -38,7 +38,7 @@ export function tracedCalls(calls: PeerCalls, request: Span): PeerCalls {
   };
 }
 
-/** Why a question was not answered; undefined if it was. */
+/** Why an RPC failed; undefined if it succeeded. */
 export function problemIn(result: CallResult): string | undefined {
   if (result.kind === 'refused') return `${result.code}: ${result.message}`;
   return result.kind === 'timeout' || result.kind === 'unreachable' ? result.kind : undefined;

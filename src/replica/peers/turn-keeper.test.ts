@@ -10,7 +10,7 @@ import { TurnKeeper } from './turn-keeper.ts';
 const [n1, n2, n3] = ['n1', 'n2', 'n3'] as NodeId[] as [NodeId, NodeId, NodeId];
 const key = keyBytes(new TextEncoder().encode('queue'));
 
-test('turns follow one another, and one that is not ended runs out', async () => {
+test('leases are granted in order, and a lease that is not released expires', async () => {
   const clock = new ManualClock();
   const turns = new TurnKeeper(clock, defaultTiming);
   assert.equal(await turns.take(key, n1), 'at once');
@@ -21,7 +21,7 @@ test('turns follow one another, and one that is not ended runs out', async () =>
   assert.equal(await third, 'after others');
 });
 
-test('a node that waits for one step while it ends another one is told to ask again', async () => {
+test('a node that waits for a lease for one transaction while it releases it for another is told to ask again', async () => {
   const turns = new TurnKeeper(new ManualClock(), defaultTiming);
   await turns.take(key, n1);
   const waiting = turns.take(key, n2);
@@ -29,7 +29,7 @@ test('a node that waits for one step while it ends another one is told to ask ag
   assert.equal(await waiting, 'none');
 });
 
-test('a node that asks again keeps its turn, and those who wait are told to do so too', async () => {
+test('a node that asks again extends its lease, and waiting nodes are told to ask again', async () => {
   const clock = new ManualClock();
   const turns = new TurnKeeper(clock, defaultTiming);
   await turns.take(key, n1);
@@ -45,7 +45,7 @@ test('a node that asks again keeps its turn, and those who wait are told to do s
   assert.equal(await next, 'after others');
 });
 
-test('nobody waits for the turns of a node that is down or silent', async () => {
+test('no node waits for the lease of a node that is down or silent', async () => {
   const clock = new ManualClock();
   const turns = new TurnKeeper(clock, defaultTiming, (node) => (node === n3 ? replicaLimits.turnMsMax : 0));
   await turns.take(key, n1);

@@ -1,12 +1,11 @@
 /**
- * Decides which node may change a key next, if several nodes want to.
+ * Grants advisory leases on contended keys, which decide the node that runs the next round.
  *
- * Nodes that claim a key at the same time keep refusing each other. So once a node has met another one at a
- * key, it asks the first owner that is up for a turn before it claims. Turns only save time. The claims alone
- * keep the key correct, even if a turn is lost, given twice or left unused.
+ * Proposers that prepare the same key at the same time keep refusing each other. So once a node has seen contention on a key, it asks the
+ * first live replica for a lease before it prepares. Leases are only an optimization. Paxos alone keeps the key correct, even if a lease is
+ * lost, granted twice or left unused.
  *
- * A node whose change takes long to decide asks again during its turn, and so keeps it. Waiting nodes are
- * told that the turn goes on.
+ * A node with a slow change function asks again during its lease, which extends it. Waiting nodes are notified that the lease continues.
  */
 
 import type { NodeId } from '../../core/config.ts';
@@ -14,7 +13,7 @@ import { keyText, type KeyBytes } from '../../core/record/key-bytes.ts';
 import type { CancelTimer, Clock } from '../../ports/clock.ts';
 import { replicaLimits } from '../replica-limits.ts';
 
-/** When a node got its turn. `none`: it got no turn, and may ask again. */
+/** When a node got its lease. `none`: it got no lease, and may ask again. */
 export type TurnGiven = 'at once' | 'after others' | 'none';
 
 interface WaitingNode {
@@ -22,9 +21,9 @@ interface WaitingNode {
   readonly tell: (given: TurnGiven) => void;
 }
 
-/** A kept turn lasts this many times as long as a first one. Its node asks again well within that time. */
+/** An extended lease lasts this many times as long as a new lease. Its holder asks again well within that time. */
 const keptFactor = 4;
-/** A node that waits for the end of a kept turn gets an answer after this time, which shows that this node is alive. */
+/** A node that waits for an extended lease gets a reply after this time, which shows that this node is alive. */
 const toldAfterMs = 100;
 
 interface KeyTurn {
@@ -37,10 +36,10 @@ interface KeyTurn {
 
 export class TurnKeeper {
   readonly #clock: Clock;
-  /** Keys for which some node has a turn. */
+  /** The current leases, by key. */
   readonly #turns = new Map<string, KeyTurn>();
 
-  /** Peers that left this node's request for a turn unanswered, and until when they are not asked again (monotonic time). */
+  /** Peers that did not answer this node's lease request, and until when they are skipped (monotonic time). */
   readonly silentPeers = new Map<NodeId, number>();
   readonly #turnMsMax: number;
   readonly #silentMs: (node: NodeId) => number;
@@ -52,11 +51,11 @@ export class TurnKeeper {
   ) {
     this.#clock = clock;
     this.#silentMs = silentMs;
-    // If a node goes away during its turn, the next one must still be in time.
+    // If a node fails during its lease, the next node must still be able to finish within its timeout.
     this.#turnMsMax = Math.min(replicaLimits.turnMsMax, requestTimeoutMs / 4);
   }
 
-  /** Resolves when the node has its turn, or when it is to ask again. */
+  /** Resolves when the node has the lease, or when it should ask again. */
   take(key: KeyBytes, node: NodeId): Promise<TurnGiven> {
     const name = keyText(key);
     const turn = this.#turns.get(name);
@@ -83,8 +82,8 @@ export class TurnKeeper {
   }
 
   /**
-   * Ends a node's turn, unless its time has already run out. A node that still waits for its turn is told `none`: it has
-   * gone on without a turn, or asks again for another step.
+   * Releases a node's lease, unless that has expired. If the node is still waiting for the lease, it gets `none`: it has continued without
+   * a lease, or will ask again for another transaction.
    */
   end(key: KeyBytes, node: NodeId): void {
     const name = keyText(key);
@@ -94,7 +93,7 @@ export class TurnKeeper {
     if (place >= 0) turn?.waiting.splice(place, 1)[0]?.tell('none');
   }
 
-  /** Ends the turns of a node that is down. */
+  /** Releases the leases of a node that is down. */
   onDown(node: NodeId): void {
     for (const [name, turn] of [...this.#turns]) if (turn.node === node) this.#next(name);
   }
@@ -104,7 +103,7 @@ export class TurnKeeper {
     if (turn === undefined) return;
     turn.cancelEnd();
     this.#turns.delete(name);
-    // A node that has fallen silent would let each of its turns run out.
+    // Skip silent nodes, which would hold each lease until it expires.
     let next = turn.waiting.shift();
     while (next !== undefined && this.#silentMs(next.node) >= this.#turnMsMax) {
       next.tell('none');
