@@ -1,7 +1,4 @@
-/**
- * Changes of members that failed in other stores. Each test names the public report, and is titled by what must hold
- * here.
- */
+/** Membership changes that failed in other stores. Each test cites the public report, and its title states what must hold here. */
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -29,7 +26,7 @@ import {
 const killed = { kind: 'killed', unsynced: 'lose' } as const;
 const powerLost = { kind: 'powerLost', unsynced: 'lose' } as const;
 
-/** Begins the present plan, and returns while its owners still fetch. */
+/** Starts the current plan, and returns while the new owners are still fetching. */
 async function begin(stage: Stage, through = 1): Promise<void> {
   const { members } = stage.node(through);
   const record = await members.apply({ version: members.plan().version, acceptLoss: false });
@@ -108,7 +105,7 @@ test('a node whose first attempt to join failed joins with the next one', () =>
   }));
 
 // scylladb/scylladb#17380
-test('a healthy node whose removal is cancelled goes on as a member', () =>
+test('a healthy node whose removal is cancelled remains a member', () =>
   playWritten({ nodes: 4 }, async (stage) => {
     const { network } = stage.cluster;
     network.partition([id(4)], [1, 2, 3].map(id));
@@ -127,7 +124,7 @@ test('a healthy node whose removal is cancelled goes on as a member', () =>
   }));
 
 // scylladb/scylladb#3818
-test('a joining node that restarts is no rival of itself, and goes on fetching', () =>
+test('a joining node that restarts does not conflict with itself, and continues fetching', () =>
   playJoined({}, async (stage) => {
     await begin(stage);
     for (const manner of [killed, powerLost]) {
@@ -156,7 +153,7 @@ test('a joining node may leave before it has everything', () =>
   }));
 
 // basho/riak_core#996
-test('a node that asks to join during a move waits, and the move goes on', () =>
+test('a node that asks to join during a move waits, and the move continues', () =>
   playJoined({}, async (stage) => {
     await begin(stage);
     await assert.rejects(
@@ -206,7 +203,7 @@ test('a node that leaves under a new address is no member under the old one', ()
   }));
 
 // Deuxfleurs/garage#841
-test('a node that missed many changes goes on under the newest', () =>
+test('a node that missed many changes continues under the newest record', () =>
   playWritten({}, async (stage) => {
     stage.machine(3).crash(killed);
     for (const number of [4, 5]) {
@@ -286,7 +283,7 @@ test('a node that lost its disk has a vote again before the next one dies', () =
   }));
 
 // CorfuDB/CorfuDB#1708
-test('former owners forget nothing that a new owner lacks, through restarts and with one away', () =>
+test('former owners delete nothing that a new owner lacks, across restarts and with one node down', () =>
   playJoined({}, async (stage) => {
     await apply(stage);
     stage.cluster.powerLoss('lose');

@@ -1,4 +1,4 @@
-/** The level of a cluster rises while it runs, and its nodes file may still change the members. */
+/** The compatibility level of a cluster rises while it runs, and its nodes file may still change the members. */
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -25,7 +25,7 @@ function haveAll(stage: Stage, head: string): () => boolean {
   return () => heads(stage).every((each) => each === head);
 }
 
-test('the members of a cluster that has only risen can still be changed in its nodes file', () =>
+test('after a rise of the level alone, the nodes file can still change the members', () =>
   playOnStage({ foundingLevel: firstLevel }, async (stage) => {
     const { cluster } = stage;
     await until(stage, haveAll(stage, `2 at level ${latestLevel}`));

@@ -1,14 +1,13 @@
 /**
- * Decides when the level of the cluster may rise (`core/ring/cluster-level.ts`).
+ * Decides when to raise the cluster's compatibility level (`core/ring/cluster-level.ts`).
  *
- * The level rises by itself once every member speaks a later one; each connection tells which level a member
- * speaks. With `"upgrade": "manual"` in the nodes file of any member, the rise waits for the operator, who
- * can go back to the earlier release until then.
+ * The level rises automatically once every member supports a higher one; each member reports its level when it connects. With `"upgrade":
+ * "manual"` in the nodes file of any member, the rise waits for the operator, who can roll back to the earlier release until then.
  *
- * A new cluster has no earlier release to go back to. So it waits only a moment for members that have never started, and
- * its groups begin with the level, before any of their keys is written.
+ * A new cluster has no earlier release to roll back to. So it waits only briefly for members that have never started, and its key groups
+ * are enabled together with the level, before any of their keys is written.
  *
- * The cluster gets its id (`core/ring/cluster-id.ts`) with the rise, or later, once the members that were missing have started.
+ * The cluster gets its id (`core/ring/cluster-id.ts`) with the rise, or later, once the missing members have started.
  */
 
 import type { NodeConfig, NodeId } from '../../core/config.ts';
@@ -35,21 +34,18 @@ export interface LevelRiseOptions {
   readonly observer: Observer;
   /** The cluster id that this node has from a peer, although its record has none. */
   readonly adoptedId: () => string | undefined;
-  /** The latest level that both a member and this node speak; undefined while the member is silent. */
+  /** The highest level that both a member and this node support; undefined while the member is unreachable. */
   readonly spokenBy: (member: NodeId) => number | undefined;
-  /**
-   * True if a member began on an empty disk with this release or a later one; undefined while the member is
-   * silent.
-   */
+  /** True if a member first started on an empty disk with this release or a later one; undefined while the member is unreachable. */
   readonly isNew: (member: NodeId) => boolean | undefined;
   /** The groups of a new cluster. */
   readonly groups?: readonly string[] | undefined;
-  /** Asks each other member that is up to describe itself; an entry is undefined without an answer. */
+  /** Asks each live peer for its state. An entry is undefined if the peer did not reply. */
   readonly askAll: () => Promise<ReadonlyMap<NodeId, RecordReply | undefined>>;
   readonly change: (edit: (record: ClusterRecord) => ClusterRecord) => Promise<ClusterRecord>;
 }
 
-/** If a member leaves the rise to the operator, all members are asked again after this time. */
+/** If a member is set to manual upgrades, all members are asked again after this time. */
 const retryMs = 60_000;
 /** How long a new cluster waits for members that have not started yet. */
 const foundersWaitMs = 1_000;
@@ -83,12 +79,12 @@ export class LevelRise {
       return;
     }
     this.#triesAgainAtMs = clock.monotonicNow() + retryMs;
-    const message = `every member speaks a later level, and ${waiting.join(', ')} leaves the rise to the operator`;
+    const message = `every member supports a higher compatibility level, but ${waiting.join(', ')} is set to manual upgrades`;
     observer.log('info', 'members.level-waits', message);
   }
 
   /**
-   * Raises the level as far as all members speak it; does nothing if this node speaks no later one. Rejects with
+   * Raises the level to the highest that all members support. Does nothing if this node supports no higher level. Rejects with
    * `BAD_REQUEST` if another member is behind.
    */
   async now(): Promise<ClusterRecord> {
@@ -102,7 +98,7 @@ export class LevelRise {
       if (behind.includes(config.id)) return record;
       throw new StoreError(
         'BAD_REQUEST',
-        `the level can't rise while ${behind.join(', ')} runs an earlier version, or can't be heard: install this one ` +
+        `the compatibility level can't rise while ${behind.join(', ')} runs an earlier version or is unreachable: install this version ` +
           'there first',
         { retryable: true },
       );
@@ -126,7 +122,7 @@ export class LevelRise {
     return { ...next, id: adoptedId() ?? newClusterId((bound) => random.below(bound)) };
   }
 
-  /** Members that speak at most the present level, as far as this node knows. */
+  /** The members that support at most the current level, as far as this node knows. */
   #membersBehind(record: ClusterRecord): readonly NodeId[] {
     const { clock, spokenBy } = this.#options;
     const { members, level } = record;
@@ -135,7 +131,7 @@ export class LevelRise {
     return members.map(({ id }) => id).filter((id) => (spokenBy(id) ?? unheard) <= level);
   }
 
-  /** True if the members that can be heard begin a new cluster, and are enough to decide on it. */
+  /** True if the reachable members are founding a new cluster, and form a majority. */
   #isFounding(record: ClusterRecord): boolean {
     const { isNew } = this.#options;
     const { version, members } = record;

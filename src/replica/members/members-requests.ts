@@ -1,4 +1,4 @@
-/** Operators' requests about members: status, plans and changes. Each change is checked before the members vote on it. */
+/** Serves operators' membership requests: status, plans and changes. Each change is validated before the members vote on it. */
 
 import type { NodeConfig, NodeId, SharedSettings } from '../../core/config.ts';
 import { badRequest, StoreError } from '../../core/errors.ts';
@@ -34,12 +34,12 @@ export interface MembersRequestsOptions {
   readonly membership: Membership;
   /** The version of this program. */
   readonly program: string | undefined;
-  /** The latest level that both a member and this node speak. */
+  /** The highest compatibility level that both a member and this node support. */
   readonly spokenBy: (node: NodeId) => number | undefined;
   readonly isUp: (node: NodeId) => boolean;
   readonly silentMs: (node: NodeId) => number | undefined;
   readonly conditionOf: (node: NodeId) => NodeCondition | undefined;
-  /** The latest stamp that this node knows of, in wall milliseconds. */
+  /** The latest timestamp that this node knows of, in wall milliseconds. */
   readonly stampedMs: () => number;
   readonly regions: Pick<RegionRequestsOptions, 'peers' | 'scan'>;
 }
@@ -65,7 +65,7 @@ export class MembersRequests implements MembersApi {
     const { config, membership, program, spokenBy, isUp, silentMs, conditionOf } = this.#options;
     const told = await membership.askAll();
     const { version, members, owners } = this.record;
-    // A report from a former version is about other partitions.
+    // A report for an earlier cluster record refers to other partitions.
     const toFetch = (id: NodeId): number | undefined => {
       const condition = conditionOf(id);
       return condition?.epoch === version ? condition.toFetch : undefined;
@@ -111,7 +111,7 @@ export class MembersRequests implements MembersApi {
         if (known === undefined || known.address === address || !isUp(id)) continue;
         throw new StoreError(
           'ID_IN_USE',
-          `${id} is a member already, at ${known.address}: choose another id`,
+          `${id} is already a member, at ${known.address}: choose another id`,
         );
       }
       return joined(record, members);
@@ -124,11 +124,13 @@ export class MembersRequests implements MembersApi {
     for (const { member, isUp, heardBy } of status) {
       if (!removed.includes(member.id) || (!isUp && heardBy.length === 0)) continue;
       const by = isUp ? this.#options.config.id : heardBy.join(', ');
-      throw badRequest(`${member.id} is alive, ${by} hears it: let it leave, and it hands over what it has`);
+      throw badRequest(
+        `${member.id} is alive (reachable from ${by}): let it leave instead, so that it hands over its data`,
+      );
     }
     const back = this.removed().find(({ member, isUp }) => isUp && removed.includes(member.id));
     if (back !== undefined) {
-      throw badRequest(`${back.member.id} is back, and ends once it has handed over what it has`);
+      throw badRequest(`${back.member.id} is back, and exits once it has handed over its data`);
     }
     const { membership, config } = this.#options;
     return await membership.change((record) => wished(record, wishes, config.quorum));
@@ -144,7 +146,7 @@ export class MembersRequests implements MembersApi {
         const silent = voters.filter((id) => !isUp(id)).join(', ');
         throw new StoreError(
           'NO_MAJORITY',
-          `${voters.join(', ')} would own everything, and could decide nothing without ${silent}: start it, or ` +
+          `${voters.join(', ')} would own all partitions, and would have no majority without ${silent}: start it, or ` +
             'remove it with this change',
           { retryable: true },
         );
@@ -153,15 +155,15 @@ export class MembersRequests implements MembersApi {
       if (absent.length > 0) {
         throw new StoreError(
           'BAD_REQUEST',
-          `${absent.join(', ')} would get partitions, and can't be heard: start it, or remove it with this change`,
+          `${absent.join(', ')} would get partitions, but is unreachable: start it, or remove it with this change`,
           { retryable: true },
         );
       }
       const lost = plan.endangered;
       if (lost.length === 0 || options.acceptLoss) return next;
       throw badRequest(
-        `writes may be lost in partitions ${namedPartitions(lost)}: too few of their owners ` +
-          'can hand over what they have. Start the missing nodes, or accept the loss',
+        `writes may be lost in partitions ${namedPartitions(lost)}: too few of their replicas ` +
+          'can hand over their data. Start the missing nodes, or accept the loss',
       );
     });
   }
@@ -185,20 +187,22 @@ export class MembersRequests implements MembersApi {
   ): Promise<ClusterRecord> {
     const { membership, stampedMs } = this.#options;
     if (membership.record.regions !== undefined) {
-      throw badRequest("these settings are those of all regions, and can't change while there are several");
+      throw badRequest(
+        "these settings are shared by all regions, and can't change while there is more than one region",
+      );
     }
-    // This time separates the versions stamped so far from later ones.
+    // This time separates all existing timestamps from later ones.
     const nowMs = stampedMs() + 1;
     return await membership.change((record) => {
       if (from !== undefined && JSON.stringify(from.settings) !== JSON.stringify(record.settings))
         return record;
       const before = this.#settingsIn(record);
       const problem = groups && (problemWithNames(groups) ?? problemWithChange(before.groups, groups));
-      if (problem !== undefined) throw badRequest(`the list of groups can't be this one: ${problem}`);
+      if (problem !== undefined) throw badRequest(`invalid list of key groups: ${problem}`);
       const free = groups && freeKeysIn(knownRegions(record), groups);
       if (free !== undefined) {
         throw badRequest(
-          `keys under ${JSON.stringify(free)} are free, and stay so: they can't be in a group`,
+          `keys under ${JSON.stringify(free)} are permanently active-active, so they can't be in a key group`,
         );
       }
       return withSettings(record, {
@@ -218,15 +222,15 @@ export class MembersRequests implements MembersApi {
     const alive = (await this.status())
       .filter(({ member, isUp, heardBy }) => lost.includes(member.id) && (isUp || heardBy.length > 0))
       .map(({ member }) => member.id);
-    if (alive.length > 0) throw badRequest(`${alive.join(', ')} can still be heard`);
-    if (lost.includes(config.id)) throw badRequest(`${config.id} itself can't be given up`);
+    if (alive.length > 0) throw badRequest(`${alive.join(', ')} is still reachable`);
+    if (lost.includes(config.id)) throw badRequest(`${config.id} can't declare itself lost`);
     return await membership.impose(withoutLost(this.record, lost, config.quorum.n));
   }
 }
 
 /**
- * The settings with other sibling prefixes. `wholeGroups` becomes empty, since keys that stop keeping siblings may lie
- * outside of their groups.
+ * The settings with new sibling prefixes. `wholeGroups` is reset, since keys that stop keeping siblings may be stored outside of their
+ * groups.
  */
 function siblingsWith(
   nowMs: number,
@@ -239,8 +243,8 @@ function siblingsWith(
   const narrower = before.siblings.find(isNarrower);
   if (narrower !== undefined) {
     const message =
-      `keys under ${JSON.stringify(narrower.prefix)} keep siblings already, and others of a shorter beginning may be in ` +
-      'groups: name beginnings of keys that have nothing to do with it';
+      `keys under ${JSON.stringify(narrower.prefix)} already keep siblings, and other keys under the shorter prefix may be in ` +
+      'key groups: choose prefixes that do not overlap with it';
     throw badRequest(message);
   }
   return { siblings: beginningAt(nowMs, siblings, before.siblings, before.groups), wholeGroups: [] };

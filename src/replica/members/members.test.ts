@@ -95,14 +95,14 @@ test('a change that would leave the members without a majority waits for those t
     await members.wish(new Map([3, 4].map((number) => [id(number), { go: 'leave' }])));
     const change = (): Promise<unknown> =>
       members.apply({ version: members.plan().version, acceptLoss: false });
-    await assert.rejects(change(), /n1, n2 would own everything, and could decide nothing without n1/);
+    await assert.rejects(change(), /n1, n2 would own all partitions, and would have no majority without n1/);
     stage.cluster.start(stage.machine(1));
     await stage.world.sleep(4 * second);
     await change();
     await until(stage, () => members.record.members.length === 2);
   }));
 
-test('a change does not end before the new owners have a majority', () =>
+test('a rebalance does not finish before the new owners have a majority', () =>
   playJoined({}, async (stage) => {
     const { members } = stage.node(2);
     // n4 gets everything that n2 and n3 have, and n1 lacks nothing.
@@ -131,13 +131,13 @@ test('a node that has left joins again under its name with an empty disk', () =>
     }
   }));
 
-test('a member that never came gets nothing', () =>
+test('a member that never started gets no partitions', () =>
   playOnStage({}, async (stage) => {
     const { members } = stage.node(1);
     await members.join([newMember(4)]);
     const change = (): Promise<unknown> =>
       members.apply({ version: members.plan().version, acceptLoss: false });
-    await assert.rejects(change(), /n4 would get partitions, and can't be heard/);
+    await assert.rejects(change(), /n4 would get partitions, but is unreachable/);
     await members.wish(new Map([[id(4), { go: 'remove' }]]));
     await change();
     await until(stage, () => members.record.members.length === 3);
@@ -167,7 +167,7 @@ function noting(merges: Map<Store | undefined, Merging>): (store: Store, clock: 
   };
 }
 
-test('a write that is under way when the owners change is stored before, and sent again', () => {
+test('a write in flight during a placement change is stored first, and sent again', () => {
   const merges = new Map<Store | undefined, Merging>();
   return playOnStage({ aroundStore: noting(merges) }, async (stage) => {
     const nodes = [1, 2, 3].flatMap((number) => merges.get(stage.machine(number).store) ?? []);
@@ -194,18 +194,18 @@ test('a write that is under way when the owners change is stored before, and sen
     const outcome = await writing;
     assert.ok(outcome.kind === 'stored');
     assert.equal(stage.node(1).counters()['requests.repeated'], 1);
-    // A second stamp would let it win over a write that came in between.
+    // A second timestamp would let it win over a write that came in between.
     assert.deepEqual(stamps, [outcome.dot], 'the write took effect once');
     const found = await stage.node(3).get({ key: keyOf(1) });
     assert.deepEqual(found.kind === 'found' && found.version.dot, outcome.dot);
   });
 });
 
-test('where most members are lost for good, the others go on with what they have', () =>
+test('after most members are permanently lost, the rest continue with the data that they have', () =>
   playWritten({ nodes: 5 }, async (stage) => {
     const { members } = stage.node(4);
     const lost = [1, 2, 3].map(id);
-    await assert.rejects(members.giveUp(lost), /n1, n2, n3 can still be heard/);
+    await assert.rejects(members.giveUp(lost), /n1, n2, n3 is still reachable/);
     for (const number of [1, 2, 3]) stage.machine(number).crash({ kind: 'powerLost', unsynced: 'lose' });
     await stage.world.sleep(4 * second);
     const wish = members.wish(new Map([[id(4), { weight: 2 }]]));
@@ -223,13 +223,13 @@ test('where most members are lost for good, the others go on with what they have
       kept > keys / 2 && found.every(({ kind }) => kind !== 'unavailable'),
       `${kept} of ${keys} are left`,
     );
-    // A lost member that runs after all is told, and ends.
+    // A lost member that is running after all is informed, and exits.
     stage.cluster.start(stage.machine(1));
     await until(stage, () => stage.machine(1).isServing);
     await until(stage, () => !stage.machine(1).isRunning);
     await assert.rejects(
       stage.machine(1).start(),
-      /no member .* it was removed while it was cut off, says n[45]/,
+      /no member .* it was removed while it was cut off, according to n[45]/,
     );
   }));
 
@@ -248,7 +248,7 @@ test('dead members are removed, unless writes may be lost with them', () =>
     await assertAllFound(stage, [1, 2, 3]);
   }));
 
-test('a node that was removed while it was cut off is told once it is back, and ends', () =>
+test('a node that was removed while it was cut off learns that on its return, and exits', () =>
   playWritten({}, async (stage) => {
     const { network } = stage.cluster;
     network.partition([id(3)], [id(1), id(2)]);
@@ -272,7 +272,7 @@ test('nodes that join at the same moment all get in, however slow the members ar
     assert.equal(stage.node(1).members.record.members.length, 18);
   }));
 
-test('a disk that refuses to note what a node vouches for ends no change of members, and no node', () => {
+test('a failure to save the vouched partitions stops neither a membership change nor a node', () => {
   let refusals = 0;
   const refusing = (store: Store): Store =>
     storeWith(store, {
@@ -330,7 +330,7 @@ async function removeOnlyOwner(stage: Stage): Promise<void> {
 
 const oneOwner = { quorum: { n: 1, r: 1, w: 1 }, timing: quickFloors };
 
-test('a removed member brings back what was settled long ago, though no owner of it is left', () =>
+test('a removed member hands over old data, even if none of its replicas is left', () =>
   playOnStage(oneOwner, async (stage) => {
     await writeAll(stage, 1);
     await stage.world.sleep(20 * second);
@@ -341,7 +341,7 @@ test('a removed member brings back what was settled long ago, though no owner of
     await assertAllFound(stage, [1, 2]);
   }));
 
-test('a removed member with an old disk ends, and makes no versions of the record', () =>
+test('a removed member with an old disk exits, and creates no versions of the record', () =>
   playOnStage(oneOwner, async (stage) => {
     await writeAll(stage, 1);
     const old = stage.machine(3).snapshotDisk();
@@ -358,7 +358,7 @@ test('a removed member with an old disk ends, and makes no versions of the recor
     assert.equal(stage.node(1).members.record.version, version + 1);
   }));
 
-test('a delete that the others know undoes what a removed member brings, however late it comes', () =>
+test('a delete on the remaining members wins over what a removed member brings, however late', () =>
   playWritten({ nodes: 5, timing: quickFloors }, async (stage) => {
     await removeCutOff(stage);
     for (let index = 0; index < keys; index++) {

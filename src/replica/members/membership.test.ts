@@ -1,4 +1,4 @@
-/** Votes on the next record, between members whose messages are lost and whose disks forget. */
+/** Votes on the next cluster record, among members that lose messages and disks. */
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -33,10 +33,10 @@ class Cluster {
   readonly clock = new ManualClock(0);
   readonly disks = new Map(ids.map((id) => [id, new SimDisk()]));
   readonly members = new Map<NodeId, Membership>();
-  /** Why members have ended. */
+  /** Why members have exited. */
   readonly gone: string[] = [];
   isUp: (id: NodeId) => boolean = () => true;
-  /** The latest level that a member speaks. */
+  /** The highest compatibility level that a member supports. */
   speaks: (id: NodeId) => number = () => 1;
   /** Members whose nodes file leaves the rise of the level to the operator. */
   readonly manual = new Set<NodeId>();
@@ -52,7 +52,7 @@ class Cluster {
     return cluster;
   }
 
-  /** A process begins anew with what its disk has. */
+  /** Restarts a process from its disk. */
   async restart(id: NodeId, incarnation = 1): Promise<Membership> {
     const disk = this.disks.get(id) ?? new SimDisk();
     disk.crash({ unsynced: 'lose' });
@@ -141,7 +141,7 @@ async function turns(): Promise<void> {
   for (let turn = 0; turn < 40; turn++) await new Promise((resolve) => setImmediate(resolve));
 }
 
-/** An edit that tells who wanted it. */
+/** An edit that records who proposed it. */
 function weigh(weight: number): (record: ClusterRecord) => ClusterRecord {
   return (record) => wished(record, new Map([[n1, { weight }]]), quorum);
 }
@@ -150,7 +150,7 @@ function weightIn(record: ClusterRecord): number | undefined {
   return record.members[0]?.wish?.weight;
 }
 
-test('members at odds agree on one record after the other', async () => {
+test('competing members choose one record after the other', async () => {
   const cluster = await Cluster.start();
   cluster.answerMs = 1;
   const records = await cluster.settled(
@@ -160,7 +160,7 @@ test('members at odds agree on one record after the other', async () => {
   assert.equal(new Set(records.map(weightIn)).size, 3);
 });
 
-test('a record that two of three have accepted is decided, though its proposer is gone', async () => {
+test('a record that two of three have accepted is chosen, even if its proposer has crashed', async () => {
   const cluster = await Cluster.start();
   // The other members don't hear of the decision, and n1 gets no answer.
   cluster.loses = (_, to, step) => step === 'tell' || (step === 'accept' && to === n3);
@@ -179,7 +179,7 @@ test('a record that two of three have accepted is decided, though its proposer i
   assert.equal(weightIn(cluster.of(n2).record), 9);
 });
 
-test('a change that another member brought to its end is told as made, and is not made again', async () => {
+test('a change that another member completed is reported as made, and is not made again', async () => {
   const cluster = await Cluster.start();
   // Only n1 itself hears the record that it wants the others to accept.
   cluster.loses = (from, _, step) => from === n1 && step === 'accept';
@@ -193,7 +193,7 @@ test('a change that another member brought to its end is told as made, and is no
   assert.deepEqual(records.map(weightIn), [7, 9]);
 });
 
-test('the level rises once every member speaks a later one, and the nodes file still tells the members', async () => {
+test('the level rises once every member supports a higher one, and the nodes file still determines the members', async () => {
   const cluster = await Cluster.start();
   cluster.speaks = (id) => (id === n3 ? 1 : 2);
   await cluster.beat(40);
@@ -216,7 +216,7 @@ test('the level rises once every member speaks a later one, and the nodes file s
   assert.deepEqual([changed.version, changed.level, changed.followsFile], [3, 2, false]);
 });
 
-test('where one member leaves the rise to the operator, nobody raises the level unasked', async () => {
+test('with one member set to manual upgrades, the level does not rise automatically', async () => {
   const cluster = await Cluster.start();
   cluster.speaks = () => 2;
   cluster.manual.add(n3);
@@ -242,7 +242,7 @@ test('a member that is slow to answer holds up a rise of the level for a moment 
   assert.deepEqual([lost > 0, new Set(cluster.heads())], [true, new Set(['2 at level 2'])]);
 });
 
-test('without a majority a change ends with a reason', async () => {
+test('without a majority a change fails with a reason', async () => {
   const cluster = await Cluster.start();
   cluster.loses = () => true;
   cluster.isUp = (id) => id === n1;
@@ -268,7 +268,7 @@ test('a stop while the disk is full leaves no rejection behind', async () => {
   assert.deepEqual(rejections, []);
 });
 
-test('a member ends when peers of a later record take it for a stranger, unless a majority is with it', async () => {
+test('a member exits when peers with a later record reject it as unknown, unless it reaches a majority', async () => {
   const cluster = await Cluster.start();
   const member = cluster.of(n3);
   const hear = (recordVersion: number): void => {
@@ -291,7 +291,10 @@ test('a member ends when peers of a later record take it for a stranger, unless 
   assert.deepEqual(cluster.gone, []);
   hear(2);
   assert.equal(cluster.gone.length, 1);
-  assert.match(cluster.gone[0] ?? '', /^n3 is no member of the cluster any more: .* says n1, .* version 2 /);
+  assert.match(
+    cluster.gone[0] ?? '',
+    /^n3 is no member of the cluster any more: .* according to n1, .* version 2 /,
+  );
 });
 
 test('a region that begins empty has no floors, and vouches for nothing', async () => {
@@ -313,7 +316,7 @@ test('a region that begins empty has no floors, and vouches for nothing', async 
   assert.equal(cluster.floorsForgotten, 3);
 });
 
-test('all members end with a region that another one has given up, or one by one without a majority', async () => {
+test('all members of a removed region exit, together or, without a majority, one by one', async () => {
   const cluster = await Cluster.start();
   cluster.speaks = () => latestLevel;
   await cluster.settled(cluster.of(n1).change((record) => risen(record, latestLevel)));
@@ -330,7 +333,7 @@ test('all members end with a region that another one has given up, or one by one
   assert.deepEqual(cluster.gone, []);
   cluster.isUp = (id) => id === n3;
   hear();
-  assert.match(cluster.gone.join(), /^n3 ends with its region eu, which us has given up/);
+  assert.match(cluster.gone.join(), /^n3 exits because us has removed its region, eu/);
   cluster.isUp = () => true;
   const ending = cluster.of(n1).change((record) => givenUp(record, 'us'));
   await assert.rejects(cluster.settled(ending), { code: 'STOPPING' });
@@ -338,7 +341,7 @@ test('all members end with a region that another one has given up, or one by one
   assert.deepEqual(cluster.gone.length, 3);
 });
 
-test('a region goes on knowing members that have gone while it decides on keys that another one has, too', async () => {
+test('a region keeps its former members listed while it is the home of keys that another region has too', async () => {
   const cluster = await Cluster.start();
   cluster.speaks = () => latestLevel;
   await cluster.settled(cluster.of(n1).change((record) => risen(record, latestLevel)));

@@ -1,12 +1,12 @@
 /**
- * Agrees with the other members on the cluster record, and moves this node to each new version.
+ * Consensus on the cluster record (members, partition owners and shared settings), and this node's switch to each new version.
  *
- * Any member may propose the next version. A majority of the members that own partitions decides: single-decree Paxos
- * for each version, whose votes are on disk before they are told (core/ring/ballot.ts). There is neither a leader nor a
- * log. A member that is behind asks the peer from which it hears of a later version.
+ * Any member may propose the next version. A majority of the members that own partitions decides, by single-decree Paxos for each version.
+ * Votes are on disk before they are sent (core/ring/ballot.ts). There is neither a leader nor a log. A member that is behind fetches the
+ * record from the peer that mentioned a later version.
  *
- * A change of owners ends by itself: once all new owners have fetched their data, some member proposes the version
- * without the former owners, and later the version without the members that have left.
+ * A rebalance completes automatically: once all new owners have fetched their data, some member proposes a version without the former
+ * owners, and later a version without the members that have left.
  */
 
 import type { NodeConfig, NodeId } from '../../core/config.ts';
@@ -51,7 +51,7 @@ import { LevelRise, type LevelRiseOptions } from './level-rise.ts';
 export interface MembershipOptions {
   readonly config: NodeConfig;
   readonly file: ClusterFile;
-  /** The record that follows from the nodes file, until the members agree on another one. */
+  /** The record derived from the nodes file, which applies until the members choose another. */
   readonly founded: ClusterRecord;
   /** This node as a voter. */
   readonly voter: Voter & { readonly incarnation: number };
@@ -72,7 +72,7 @@ export interface MembershipOptions {
   readonly program?: string | undefined;
   /** Moves the node to a new record. `save` must resolve before the node serves it. */
   readonly serve: (record: ClusterRecord, save: () => Promise<void>) => Promise<void>;
-  /** A change that follows from other regions, or moves a home; undefined if there is none. */
+  /** An edit that another region or a move of a home region makes necessary; undefined if there is none. */
   readonly editOfRegions?: (record: ClusterRecord) => RecordEdit | undefined;
   /** See `Store.forgetFloors`. */
   readonly forgetFloors?: () => Promise<void>;
@@ -86,7 +86,7 @@ const heartbeatsBetweenMembers = 8;
 /** How long a change is retried while other members' changes keep winning. Commands wait for 30 seconds. */
 const changeMsMax = 25_000;
 
-/** Makes the next version from the present one. Throws if it may not. */
+/** Derives the next version from the current one. Throws if the change is not allowed. */
 export type RecordEdit = (record: ClusterRecord) => ClusterRecord;
 
 export class Membership {
@@ -96,26 +96,21 @@ export class Membership {
   /** The latest version that this node has heard of. */
   #latest: ClusterRecord;
   #taking: Promise<void> | undefined;
-  /**
-   * The proposals of this node. They run one after another, since concurrent ones would outbid each other.
-   */
+  /** This node's proposals run sequentially, since concurrent proposals would outbid each other. */
   #proposing: Promise<unknown> = Promise.resolve();
   /** Aborted as soon as this node serves another version. */
   #superseded = new AbortController();
-  /** When this node began to serve the present version, in monotonic time. */
+  /** When this node switched to the current version, in monotonic time. */
   #servedSinceMs = Number.NEGATIVE_INFINITY;
-  /** The greatest ballot round that this life has used or seen. */
+  /** The highest ballot number that this process has used or seen. */
   #round = 0;
   readonly #asking = new Set<NodeId>();
   #isFinishing = false;
-  /** The number of heartbeats in a row that found a step to finish. */
+  /** The number of consecutive heartbeats at which an automatic change was due. */
   #heartbeatsDue = 0;
-  /** When peers with a later record began to treat this node as a stranger; undefined while it hears a majority. */
+  /** Since when peers with a later record have rejected this node as unknown; undefined while it reaches a majority. */
   #strangerSinceMs: number | undefined;
-  /**
-   * When the wait for each removed member began, in monotonic time: the time when it was last heard, or when
-   * this life began.
-   */
+  /** When the wait for each removed member started, in monotonic time: its last contact, or the start of this process. */
   readonly #awaitedSinceMs = new Map<NodeId, number>();
   readonly #stopping = new AbortController();
 
@@ -178,21 +173,21 @@ export class Membership {
   }
 
   /**
-   * A peer treats this node as a stranger, and serves `recordVersion`. If that is a later version, this node
-   * was removed while it was cut off, and ends. But it goes on while it hears a majority of the members that
-   * it knows: a peer that gave up all these members without a majority belongs to another cluster.
+   * Handles a peer that rejects this node as unknown, and serves `recordVersion`. If that is a later version, this node was removed while
+   * it was unreachable, and exits. But it continues while it reaches a majority of the members that it knows: a peer that dropped all those
+   * members without a majority belongs to another cluster.
    */
   unknownTo(peer: NodeId, recordVersion: number): void {
     if (recordVersion <= this.#latest.version) return;
     this.#endUnlessTogether(
-      `${this.#options.config.id} is no member of the cluster any more: it was removed while it was cut off, says ${peer}, ` +
+      `${this.#options.config.id} is no member of the cluster any more: it was removed while it was cut off, according to ${peer}, ` +
         `which serves version ${recordVersion} of the cluster record`,
     );
   }
 
   /**
-   * Another region has given up this one. A majority of the members ends them all by the next version of the record
-   * (`RegionPeers.dueEdit`); without a majority this node ends alone.
+   * Handles the removal of this region by another region. A majority of the members shuts the whole region down by the next version of the
+   * record (`RegionPeers.dueEdit`). Without a majority this node exits alone.
    */
   givenUpBy(region: string): void {
     this.#endUnlessTogether(this.#endOfRegion(region));
@@ -200,10 +195,10 @@ export class Membership {
 
   #endOfRegion(by: string): string {
     const { here = '' } = this.#record.regions ?? {};
-    return `${this.#options.config.id} ends with its region ${here}, which ${by} has given up: ${by} goes on without it`;
+    return `${this.#options.config.id} exits because ${by} has removed its region, ${here}: ${by} continues without it`;
   }
 
-  /** Ends this node after a while, unless a majority of the members is up. */
+  /** Shuts this node down after a grace period, unless a majority of the members is up. */
   #endUnlessTogether(reason: string): void {
     const { clock, onGone } = this.#options;
     if (this.#stopping.signal.aborted || this.#hasMajority()) return;
@@ -222,8 +217,8 @@ export class Membership {
   }
 
   /**
-   * Gets the members to agree on the record that `edit` makes from the present one, and resolves once this node serves
-   * it. Runs `edit` again if another change was quicker. Rejects with the errors of `edit`, and with `NO_MAJORITY`.
+   * Proposes the record that `edit` derives from the current one, and resolves once this node serves it. Runs `edit` again if another
+   * change won. Rejects with the errors of `edit`, and with `NO_MAJORITY`.
    */
   async change(edit: RecordEdit): Promise<ClusterRecord> {
     const { config, clock, random } = this.#options;
@@ -248,8 +243,7 @@ export class Membership {
       if (this.#stopping.signal.aborted) throw this.#stoppedEarly();
       if (isLate()) throw this.#withoutMajority(this.#record);
       if (signal.aborted) failures = 0;
-      // Another member is about to succeed, and needs as long as this attempt took. A greater ballot would
-      // undo its work.
+      // Another member is about to succeed, and needs as long as this attempt took. A higher ballot would undo its work.
       const attemptMs = 1 + clock.monotonicNow() - startMs;
       const pauseMs = Math.min(
         config.timing.requestTimeoutMs,
@@ -285,11 +279,11 @@ export class Membership {
   }
 
   #stoppedEarly(): StoreError {
-    const message = `${this.#options.config.id} is stopping; the change may still come: ask another node`;
+    const message = `${this.#options.config.id} is stopping; the change may still be applied: ask another node`;
     return new StoreError('STOPPING', message);
   }
 
-  /** Asks each other member that is up to describe itself; an entry is undefined without an answer. */
+  /** Asks each live peer for its state. An entry is undefined if the peer did not reply. */
   async askAll(): Promise<ReadonlyMap<NodeId, RecordReply | undefined>> {
     const { voter, isUp } = this.#options;
     const others = this.#record.members.map(({ id }) => id).filter((id) => id !== voter.id && isUp(id));
@@ -297,7 +291,7 @@ export class Membership {
     return new Map(others.map((id, index) => [id, replies[index]]));
   }
 
-  /** Ends a change of owners that is complete, and raises the level when it may rise. Called at each heartbeat. */
+  /** Called at each heartbeat. Completes a finished rebalance, and raises the compatibility level when that is possible. */
   onHeartbeat(): void {
     const { config, observer, isUp } = this.#options;
     if (this.#strangerSinceMs !== undefined) this.#hasMajority();
@@ -312,7 +306,7 @@ export class Membership {
     this.#isFinishing = true;
     void step()
       .catch((error: unknown) => {
-        // Another member has taken the step, or a later heartbeat tries again.
+        // Another member has made the change, or a later heartbeat retries it.
         observer.log('info', 'members.not-finished', errorMessageOf(error));
       })
       .finally(() => {
@@ -350,18 +344,18 @@ export class Membership {
       if (!isIn(record.members) && !isIn(record.removed)) {
         this.#stopping.abort();
         const why = wasRemoved
-          ? ': it was removed while it was cut off, and has handed over what it had'
+          ? ': it was removed while it was cut off, and has handed over its data'
           : `, since version ${record.version} of its record`;
         onGone(`${config.id} is no member of the cluster any more${why}`);
         return;
       }
       if (isIn(record.removed) && !wasRemoved) {
-        const message = `${config.id} was removed while it was cut off: it hands over what the others lack, and ends`;
+        const message = `${config.id} was removed while it was cut off: it hands over the data that the other nodes lack, and then exits`;
         observer.count('members.came-back');
         observer.log('warn', 'members.removed', message);
       }
       const placement = placementOfRecord(record, config.quorum.n);
-      // A region that begins empty must fetch all its data.
+      // A region that starts empty must fetch all its data.
       const isFilled = record.regions?.beganEmpty === true && this.#record.regions === undefined;
       const next = ({ vouched }: ClusterState): ClusterState => ({
         ...keeping(record),
@@ -382,7 +376,7 @@ export class Membership {
       observer.count('members.records');
       const members = record.members.map(({ id }) => id).join(', ');
       const { version, level, id } = record;
-      const message = `serves version ${version} of the cluster record, at level ${level}; members: ${members}`;
+      const message = `serves version ${version} of the cluster record, at compatibility level ${level}; members: ${members}`;
       observer.log('info', 'members.changed', message, { version, level, ...(id && { clusterId: id }) });
     }
   }
@@ -404,8 +398,8 @@ export class Membership {
   }
 
   /**
-   * Runs both phases of a vote. Resolves to the decided record, which may be another member's. Undefined if too few
-   * voters took part, or another ballot was quicker.
+   * Runs prepare and accept. Resolves to the chosen record, which may be another member's proposal. Undefined if too few voters replied, or
+   * a higher ballot won.
    */
   async #decide(base: ClusterRecord, proposed: ClusterRecord): Promise<ClusterRecord | undefined> {
     const { id: node, incarnation } = this.#options.voter;
@@ -424,7 +418,7 @@ export class Membership {
     return votes === undefined ? undefined : record;
   }
 
-  /** The answers of a majority that took the step; undefined if there is none. */
+  /** The replies of a majority that promised or accepted; undefined without a majority. */
   async #askVoters(base: ClusterRecord, step: RecordStep): Promise<readonly RecordReply[] | undefined> {
     const voters = votersOf(base);
     const taken: (RecordReply & Voter)[] = [];
@@ -451,13 +445,13 @@ export class Membership {
     return reply.kind === 'record' ? reply : undefined;
   }
 
-  /** Tells all members, including those that have left, and resolves once this node serves the record. */
+  /** Sends the record to all members, including those that have left, and resolves once this node serves it. */
   async #spread(base: ClusterRecord, record: ClusterRecord): Promise<void> {
     const awaited = (base.removed ?? []).filter(({ id }) => this.#options.isUp(id));
     const ids = new Set([...base.members, ...awaited, ...record.members].map(({ id }) => id));
     ids.delete(this.#options.voter.id);
     const told = [...ids].map((id) => this.#ask(id, { step: 'tell', record }));
-    // This node's calls end with the former epoch, so the other members are told first.
+    // Switching cancels this node's RPCs of the former epoch, so notify the other members first.
     await Promise.race([Promise.all(told), sleep(this.#options.clock, replicaLimits.recordToldMs)]);
     await this.#learn(record);
   }
@@ -481,7 +475,7 @@ export class Membership {
     return { isTaken, before };
   }
 
-  /** The next step that this node can take for the cluster; undefined if there is none. */
+  /** The next automatic change that this node can make for the cluster; undefined if there is none. */
   #dueStep(): (() => Promise<unknown>) | undefined {
     const edit = this.#dueEdit();
     if (edit !== undefined) return () => this.change(edit);
@@ -538,8 +532,8 @@ export class Membership {
     const silent = voters.filter((id) => !this.#options.isUp(id));
     const who =
       silent.length === 0
-        ? '(others kept changing it)'
-        : `(silent: ${silent.join(', ')}): start these; "mini-dynamo remove --help" is for those lost for good`;
+        ? '(other members kept changing it)'
+        : `(silent: ${silent.join(', ')}): start them, or see "mini-dynamo remove --help" if they are permanently lost`;
     return new StoreError(
       'NO_MAJORITY',
       `a majority of ${voters.join(', ')} must agree on a change of the cluster, and did not ${who}`,
