@@ -44,7 +44,7 @@ async function valueAt(node: NodeApi): Promise<string | undefined> {
   return outcome.kind === 'found' ? new TextDecoder().decode(outcome.version.value) : undefined;
 }
 
-/** Claims that are still open on any node. */
+/** The promises that still stand on any node. */
 async function claimsLeft(stage: Stage): Promise<number> {
   const claims = await Promise.all(
     stage.cluster.nodes.map(async ({ store }) => (await store?.claims(100)) ?? []),
@@ -52,7 +52,7 @@ async function claimsLeft(stage: Stage): Promise<number> {
   return claims.flat().length;
 }
 
-test('increments through all nodes at once are all counted, each with an answer of its own', () =>
+test('concurrent increments through all nodes are all counted, and each gets a distinct result', () =>
   playOnStage({}, async (stage) => {
     const outcomes = await Promise.all(
       Array.from({ length: 60 }, (_, index) => increment(stage.node((index % 3) + 1))),
@@ -64,13 +64,13 @@ test('increments through all nodes at once are all counted, each with an answer 
     assert.equal(await claimsLeft(stage), 0);
   }));
 
-test('of a long value few changes share a round, and none is lost or made twice', () =>
+test('few updates of a large value share a round, and none is lost or applied twice', () =>
   playOnStage({}, async (stage) => {
     let [last, inRound, most] = [0, 0, 0];
     const append = (node: NodeApi): Promise<ChangeOutcome<number>> => {
       const decide = (held: HeldValue | undefined): Decision<number> => {
         const next = (held?.value[0] ?? 0) + 1;
-        // A round decides its changes in one go, and each sees the result of the one before.
+        // A round applies its updates in sequence, and each sees the result of the previous one.
         inRound = next === last + 1 ? inRound + 1 : 1;
         most = Math.max(most, inRound);
         last = next;
@@ -88,7 +88,7 @@ test('of a long value few changes share a round, and none is lost or made twice'
     assert.ok(most < 50, `${most} changes in one round`);
   }));
 
-test('a lock that is taken costs no write', () =>
+test('an attempt to take a held lock causes no write', () =>
   playOnStage({}, async (stage) => {
     const node = stage.node(1);
     const stampOf = async (): Promise<string> => {
@@ -101,7 +101,7 @@ test('a lock that is taken costs no write', () =>
     assert.equal(await stampOf(), stamp);
   }));
 
-test('one of many that set an absent key wins, and a plain write comes before or after', () =>
+test('exactly one concurrent set-if-absent wins, and a plain write is ordered before or after it', () =>
   playOnStage({}, async (stage) => {
     const outcomes = await Promise.all(
       Array.from({ length: 9 }, (_, index) => setIfAbsent(stage.node((index % 3) + 1), String(index))),
@@ -121,7 +121,7 @@ test('one of many that set an absent key wins, and a plain write comes before or
     assert.equal(await valueAt(stage.node(1)), 'again');
   }));
 
-test('each client is told a version by which the key knows its value, whatever else was asked in its round', () =>
+test('each client gets a version that identifies its value, whatever else was in its batch', () =>
   playOnStage({}, async (stage) => {
     const node = stage.node(1);
     const isStill = async (dot: Dot | undefined): Promise<boolean> => {
@@ -132,7 +132,7 @@ test('each client is told a version by which the key knows its value, whatever e
       const outcome = await node.change({ key, decide });
       return outcome.kind === 'done' && outcome.answer;
     };
-    // The first change goes alone, and the others follow together.
+    // The first update runs alone, and the rest follow as one batch.
     const remove = (): Promise<ChangeOutcome<undefined>> =>
       node.change({ key, decide: () => ({ change: { kind: 'delete' }, answer: undefined }) });
     const [, ...outcomes] = await Promise.all([remove(), setIfAbsent(node, 'a'), setIfAbsent(node, 'b')]);
@@ -148,7 +148,7 @@ test('each client is told a version by which the key knows its value, whatever e
     assert.deepEqual(gone.kind === 'done' && gone.dot, missing.kind === 'missing' && missing.digest?.dot);
   }));
 
-test('a node less changes nothing; with two less nothing is changed, and the answer names them', () =>
+test('updates work with one node down; with two down they are refused, and the error names those nodes', () =>
   playOnStage({}, async (stage) => {
     await increment(stage.node(1));
     stage.machine(3).crash({ kind: 'killed', unsynced: 'lose' });
@@ -164,11 +164,11 @@ test('a node less changes nothing; with two less nothing is changed, and the ans
     );
   }));
 
-test('a version that the owners may yet pass over is not shown by one read and gone in the next', () =>
+test('a version that may never be chosen is not returned by one read and missing in the next', () =>
   playOnStage({ antiEntropy: false }, async (stage) => {
     await increment(stage.node(1));
     await stage.world.sleep(second);
-    // One coordinator wrote at the third owner only. After that, another claimed the key at the other owners.
+    // One coordinator wrote only to the third replica. Then another prepared the key at the other two.
     const wallMs = stage.node(1).wallNow();
     const history = { ancestors: [], isWhole: false, repeats: false };
     const passedOver = {
@@ -184,7 +184,7 @@ test('a version that the owners may yet pass over is not shown by one read and g
     for (const number of [1, 2, 3, 1, 2]) assert.equal(await valueAt(stage.node(number)), shown);
   }));
 
-test('an owner that has lost its disk has no say before it knows again what there is', () =>
+test('a replica that has lost its disk does not vote until it is rebuilt', () =>
   playOnStage({}, async (stage) => {
     await increment(stage.node(1));
     stage.machine(3).crash({ kind: 'killed', unsynced: 'lose' });
@@ -198,10 +198,10 @@ test('an owner that has lost its disk has no say before it knows again what ther
     assert.ok(counted.kind === 'done' && counted.answer >= 2);
   }));
 
-test('a claim whose coordinator has gone is looked after', () =>
+test('a promise whose proposer has crashed is cleared', () =>
   playOnStage({}, async (stage) => {
     await increment(stage.node(1));
-    // By then the third owner has the version too, which ends its claim.
+    // By then the third replica has the version too, which clears its promise.
     await stage.world.sleep(second);
     const wallMs = stage.node(1).wallNow();
     const claim = encodeRecord({ key, dot: { wallMs: wallMs + 1, counter: 0, actor: 'n2.x' } }, crc32);
@@ -212,13 +212,13 @@ test('a claim whose coordinator has gone is looked after', () =>
     assert.equal(await valueAt(stage.node(2)), '1');
   }));
 
-/** How many changes a node has made without a claim. */
+/** How many updates a node has made on the fast path. */
 const quickAt = (node: NodeApi): number => node.counters()['agreement.quick'] ?? 0;
 
-test('a node that owns a key changes it without a claim, even after changes of other nodes', () =>
+test('a replica updates its key on the fast path, even after updates by other nodes', () =>
   playOnStage({}, async ({ node, world }) => {
     await increment(node(1));
-    // By now every node may promise stamps.
+    // By now every node may promise ballots in memory.
     for (const number of [2, 3]) await increment(node(number));
     await world.sleep(2 * second);
     const counts: unknown[] = [];
@@ -237,7 +237,7 @@ test('a node that owns a key changes it without a claim, even after changes of o
     assert.equal(await valueAt(node(1)), '41');
   }));
 
-test('changes go on while members change, and need no claim again behind that', () =>
+test('updates continue during a membership change, and use the fast path again afterwards', () =>
   playOnStage({}, async (stage) => {
     const { members } = stage.node(1);
     for (let count = 0; count < 3; count++) await increment(stage.node(1));
@@ -252,7 +252,7 @@ test('changes go on while members change, and need no claim again behind that', 
     assert.equal(await valueAt(stage.node(2)), '7');
   }));
 
-test('an owner that falls silent while it gives out turns holds the others up once, and briefly', () =>
+test('a replica that falls silent while it grants leases delays the other nodes once, and briefly', () =>
   playOnStage({}, async (stage) => {
     const { world, cluster } = stage;
     const [keeper] = preferenceOf(cluster.placement, tokenOf(key)).owners;
@@ -275,7 +275,7 @@ test('an owner that falls silent while it gives out turns holds the others up on
     assert.ok(slow.length <= others.length && Math.max(...slow) < 900, `${slow.join(', ')} ms`);
   }));
 
-test('a hint does not acknowledge a plain write that owners refuse as one of an agreed key', () =>
+test('a hint does not acknowledge a plain write that replicas refuse because the key is under consensus', () =>
   playOnStage(
     { nodes: 4, quorum: { n: 3, r: 3, w: 1 }, quorumMode: 'sloppy' },
     async ({ node, nodes, world }) => {

@@ -18,7 +18,7 @@ interface Case {
   readonly up?: readonly NodeId[];
 }
 
-/** Whether n1 can have the owners of a key agree by one message. */
+/** Whether n1 can use the fast path for a key. */
 function canAgree({
   quorum = { n: 3, r: 2, w: 2 },
   owners = nodes.slice(0, quorum.n),
@@ -33,7 +33,7 @@ function canAgree({
   return canAgreeAtOnce({ nodeContext, needed: ownersNeeded(quorum) }, jointOwners(owners, ownersToBe));
 }
 
-test('owners agree by one message where two of them are a majority, and one sends it', () => {
+test('the fast path is used where two replicas are a majority and the proposer is a replica', () => {
   assert.equal(canAgree({}), true);
   assert.equal(canAgree({ quorum: { n: 1, r: 1, w: 1 } }), true);
   assert.equal(canAgree({ quorum: { n: 2, r: 1, w: 2 } }), true);

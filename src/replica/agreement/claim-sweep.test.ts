@@ -1,4 +1,4 @@
-/** Unused claims are ended, and other work goes on meanwhile. */
+/** Abandoned promises are cleared without blocking other work. */
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -11,7 +11,7 @@ import { encodeRecord } from '../../core/record/record.ts';
 import { storeWith } from '../../sim/store-with.ts';
 import type { Store } from '../../storage/store.ts';
 
-test('the cluster record changes at once, although an owner tries in vain to end a claim', () => {
+test('the cluster record changes immediately, even while a replica fails to clear a promise', () => {
   let isRefusing = false;
   const aroundStore = (store: Store): Store =>
     storeWith(store, {

@@ -1,14 +1,14 @@
 /**
- * Ends claims whose coordinator has gone or given up. An owner with such a claim refuses earlier stamps until a later
- * version comes, so healing can't reach it either.
+ * A background task that clears promises whose proposer has crashed or given up. A replica with such a promise refuses lower ballots until
+ * it gets a later version, so repair can't update it either (A4).
  *
- * The first owner that is up writes the newest version of the key again. The others wait longer: they act only in case
- * the first one does not know of the claim.
+ * The first live replica clears the promise by a rewrite of the key. The other replicas wait longer, and act only in case the first replica
+ * does not know of the promise.
  *
- * A claim binds no node if this node does not own the key, if the key keeps siblings, or if its changes are not agreed
- * on here. Such a claim is removed.
+ * A promise is simply removed if this node is no replica of the key, if the key keeps siblings, or if its consensus does not run in this
+ * region.
  *
- * When keys move to another home, their owners end the claims at once, and each reports when it has none left.
+ * When keys move to another home region, their replicas clear the promises immediately, and each reports when it has none left.
  */
 
 import { formatDot } from '../../core/record/dot.ts';
@@ -24,8 +24,8 @@ export class ClaimSweep {
   readonly #store: Pick<Store, 'claims' | 'removeClaim' | 'hints'>;
   readonly #task: BackgroundTask;
   /**
-   * When this node first saw each claim, in monotonic time. The stamp of a claim does not tell its age,
-   * because the clock may have been ahead.
+   * When this node first saw each promise, in monotonic time. The ballot does not give the age of a promise, because the proposer's clock
+   * may have been ahead.
    */
   #knownSince = new Map<string, number>();
 
@@ -71,25 +71,25 @@ export class ClaimSweep {
     await Promise.all(due.map((claim) => agreement.settle(claim, requestTimeoutMs, signal)));
     if (homes?.hasToEnd !== true) return requestTimeoutMs;
     const isWhole = found.length < replicaLimits.claimsPerSweep;
-    // With a sloppy quorum, a write may rest on one owner and a hint. So all hints must have been handed over.
+    // With a sloppy quorum, a write may exist only on one replica and in a hint. So all hints must have been delivered.
     const mayHaveAll =
       !homes.isGivingKeys || config.quorumMode === 'strict' || this.#store.hints().length === 0;
     if (isWhole && mayHaveAll && !claims.some((claim) => homes.of(claim).kind === 'moving')) homes.hasEnded();
     return heartbeatMs;
   }
 
-  /** The first owner that is up waits two request timeouts, and each further one two more. */
+  /** The first live replica waits two request timeouts, and each further replica two more. */
   #isDue(claim: StoredRecord, knownMs: number): boolean {
     const { placement, isUp, config, homes } = this.#nodeContext;
     const owners = placement.owners(partitionOf(claim.token, placement.partitions)).filter(isUp);
     const rank = owners.indexOf(config.id);
-    // No node begins changes of a key that moves to another home, so the first owner acts at once.
+    // No node starts updates of a key that is moving to another home region, so the first replica need not wait.
     const patience = homes?.of(claim).kind === 'moving' ? rank : rank + 1;
     return rank >= 0 && knownMs >= 2 * patience * config.timing.requestTimeoutMs;
   }
 }
 
-/** Two keys may have claims with the same dot, so the token is part of the name. */
+/** Two keys may have promises with the same ballot, so the name includes the token. */
 function claimName({ token, version }: StoredRecord): string {
   return `${textOfToken(token)} ${formatDot(version.dot)}`;
 }

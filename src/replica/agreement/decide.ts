@@ -1,6 +1,6 @@
 /**
- * Applies changes to the newest versions of their records, one after the other. The result is the next version of each
- * record, and the outcome that each client gets once these have taken effect.
+ * Applies a batch of updates, in order, to the base versions of their records (P2). The result is the next version of each record, and the
+ * outcome that each client gets once those versions are chosen.
  */
 
 import { errorCodeOf } from '../../core/errors.ts';
@@ -19,18 +19,18 @@ import { KeyState, unreadable } from './key-state.ts';
 import { lengthOf, type Grant } from './owner-rounds.ts';
 import type { NamedKey, Outcome, PendingChange } from './pending-change.ts';
 
-/** A record of a round, with the version that the round starts from. */
+/** One record of a round, with its base version. */
 export interface Part {
   readonly key: NamedKey;
   readonly grant: Grant;
-  /** Pages of that version, if it is a tree. */
+  /** The pages of the base, if it is a tree. */
   readonly pages: TreePages | undefined;
 }
 
-/** A record after all changes. */
+/** A record after all updates of the round. */
 export interface DecidedPart {
   readonly part: Part;
-  /** Whether the record differs from the former one by more than its dot. */
+  /** Whether the record differs from its base by more than its dot. */
   readonly isChanged: boolean;
   readonly record: StoredRecord;
   /** Pages that the record adds to its tree. */
@@ -40,42 +40,42 @@ export interface DecidedPart {
 export interface DecidedChange {
   readonly change: PendingChange;
   outcome: Outcome;
-  /** The records to which it has written. */
+  /** The records that the update has written. */
   readonly changed: readonly NamedKey[];
 }
 
-/** The first changes of a round, as many as can be written at once, and their records. */
+/** The leading updates of a batch, as many as fit in one round, and their records. */
 export interface Decided {
   readonly changes: readonly DecidedChange[];
   readonly parts: readonly DecidedPart[];
-  /** Whether it is a step: it has several records and changes some, so a ledger must name it. */
+  /** Whether this is a transaction: it uses several records and changes at least one, so it must commit through a ledger. */
   readonly isStep: boolean;
 }
 
 export interface Deciding {
   readonly nodeContext: Pick<NodeContext, 'clock' | 'checksum' | 'placement' | 'config' | 'nodeClock'>;
-  /** All records of the changes. */
+  /** All records of the updates. */
   readonly parts: readonly Part[];
-  /** The stamp of the round. The last change has this dot, and the others those before it. */
+  /** The ballot of the round. It is the dot of the last update; the earlier updates get the preceding dots. */
   readonly dot: Dot;
-  /** How many owners hold a change that is done. */
+  /** The accept quorum, as reported to clients. */
   readonly required: number;
-  /** Called while a decision takes long. */
+  /** Called repeatedly during a slow change function. */
   readonly onLong: () => void;
 }
 
-/** A decision that takes this long gives the changes behind it more time. */
+/** A change function that runs this long extends the timeouts of the updates queued after it. */
 const longMsMin = 5;
 
-/** A longer decision goes on in another round, whose claim shows whether another node has changed the records. */
+/** After this time a change function continues in a new round, whose prepare shows whether another node has changed the records. */
 const roundMsMax = 200;
 
-/** A round writes at most as many bytes as this many values of the greatest length. */
+/** A round writes at most this many times the maximum value size. */
 const valuesPerRound = 4;
 
 /**
- * Decides as many changes as can be written at once, and loads pages that this node lacks. A change that is too long by
- * itself fails. Undefined if a page can't be had now, and `unfinished` if the first change takes long.
+ * Applies as many updates as fit in one round, and fetches pages that this node lacks. An update that is too large even alone fails.
+ * Returns undefined if a page is unavailable, and `unfinished` if the first update needs more time.
  */
 export async function decide(
   changes: readonly PendingChange[],
@@ -85,7 +85,7 @@ export async function decide(
   const { clock, config } = nodeContext;
   const pages = pagesOf(parts);
   const beganAtMs = clock.monotonicNow();
-  // Long values are copied by each change, so fewer of them share a round.
+  // Each update copies the value, so with large values fewer updates share a round.
   let count = Math.min(changes.length, Math.ceil(replicaLimits.changedBytesPerRound / longestOf(parts)));
   for (;;) {
     let problem: Refusal | undefined;
@@ -104,7 +104,7 @@ export async function decide(
       if (problem === undefined && (count === 1 || fitsOneMessage(decided, config.valueBytesMax)))
         return decided;
     } catch (error) {
-      // The changes write more pages than a version can name.
+      // The updates write more pages than one version can reference.
       if (errorCodeOf(error) !== 'VALUE_TOO_LARGE') throw error;
       problem = refusalOf(error);
     }
@@ -131,7 +131,7 @@ function decideOnce(changes: readonly PendingChange[], deciding: Deciding): Deci
   for (const { key, grant, pages } of deciding.parts)
     states.set(key.name, new KeyState(grant, time.earliestMs, pages));
   const decided: DecidedChange[] = [];
-  // Clients tell versions apart by dots, so each change has its own.
+  // Clients identify versions by dots, so each update gets its own dot.
   let counter = dot.counter - changes.length;
   for (const change of changes) {
     const own = { wallMs: dot.wallMs, counter: ++counter, actor: dot.actor };
@@ -145,7 +145,7 @@ function decideOnce(changes: readonly PendingChange[], deciding: Deciding): Deci
     }
     if (outcome === undefined || change.wanted.length > 0) continue;
     if (outcome === 'unfinished') {
-      // A long decision can go on only from stored versions, so it is first in the next round.
+      // A slow change function can resume only from stored versions, so it goes first in the next round.
       if (decided.length > 0) break;
       return outcome;
     }
@@ -157,11 +157,14 @@ function decideOnce(changes: readonly PendingChange[], deciding: Deciding): Deci
 
 function stateOf(states: States, name: string): KeyState {
   const state = states.get(name);
-  if (state === undefined) throw new Error('a round lacks a record of one of its changes');
+  if (state === undefined) throw new Error('a round lacks a record of one of its updates');
   return state;
 }
 
-/** The outcome of a change if an earlier attempt took effect, or may have: one of this node, or of an earlier request. */
+/**
+ * Deduplicates retries (P4): the outcome of an update if an earlier attempt, by this request or an earlier one, was or may have been
+ * applied.
+ */
 function earlierOutcome(change: PendingChange, states: States): Outcome | undefined {
   let isForgotten = false;
   for (const { key, dot, outcome, isRefused } of change.attempts) {
@@ -188,31 +191,31 @@ function fateIn({ newest, floorMs, cutoffMs = 0 }: Grant, attempt: Dot): Fate {
 function fateOfRetry(attempt: Dot, grant: Grant, { purpose }: PendingChange): Fate {
   const { newest, isUnreadable } = grant;
   const isPlain = purpose === 'plain write';
-  // A plain write replaces an unreadable value, even one that it wrote itself.
+  // A plain write replaces an unreadable value, even if that value is its own earlier attempt.
   if (isUnreadable === true) return isPlain ? 'never' : 'unknown';
   const fate = fateIn(grant, attempt);
-  // Plain writes may replace each other unseen. So the attempt took effect first, and was then replaced.
+  // Plain writes may overwrite each other without a trace. So the attempt can count as applied and then overwritten.
   const isOverwritten = isPlain && fate === 'unknown' && newest !== undefined && isPlainValue(newest);
   return isOverwritten ? 'took-effect' : fate;
 }
 
-/** Names no attempts: the owners have forgotten them, so asking again can't help. */
+/** The outcome when the history is too short (P4). It lists no attempts, because another retry could not find them either. */
 const forgotten: Outcome = {
   kind: 'unknown',
   code: 'QUORUM_NOT_MET',
   attempts: [],
-  message: 'the owners have forgotten what became of an earlier attempt; it may have taken effect',
+  message: 'an earlier attempt is too old to be found in the history of the key; it may have taken effect',
 };
 
 interface Applying {
   readonly states: States;
   readonly time: TimeBounds;
   readonly dot: Dot;
-  /** Gets the records that are written. */
+  /** Output: collects the records that the update writes. */
   readonly changed: NamedKey[];
 }
 
-/** Decides one change and applies it; undefined if it has asked for further records. */
+/** Runs one change function and applies its result. Returns undefined if the function asked for more records. */
 function apply(
   change: PendingChange,
   { states, time, dot, changed }: Applying,
@@ -256,7 +259,7 @@ function apply(
   return { kind: 'done', answer, dot: only === undefined ? dot : only.dot, acknowledged: required, required };
 }
 
-/** Names the stored values of some records. A value that is written again keeps its name. */
+/** An identifier for the stored values of these records. A rewrite does not change it. */
 function versionOf(states: readonly KeyState[], nowMs: number): string {
   const names = states.map(({ grant: { newest } }) =>
     newest === undefined || readsAsDeleted(newest, nowMs) ? 0 : historyAfter(newest, true).ancestors[0],
@@ -264,13 +267,13 @@ function versionOf(states: readonly KeyState[], nowMs: number): string {
   return JSON.stringify(names);
 }
 
-/** An unreadable value allows only changes that would be made to any value: a delete, or a put that an empty key gets too. */
+/** An unreadable value allows only blind writes: a delete, or a put that the change function also makes on an absent key. */
 function checkBlind([made]: readonly KeyChange[], [madeOnNothing]: readonly KeyChange[]): void {
   const [kind, onNothing] = [made?.change.kind, madeOnNothing?.change.kind];
   if (kind !== 'delete' && !(kind === 'put' && onNothing === 'put')) throw unreadable();
 }
 
-/** Makes the next version of each record that a decided change names. */
+/** Builds the next version of each record that the applied updates use. */
 function withRecords(changes: readonly DecidedChange[], states: States, deciding: Deciding): Decided {
   const { dot, nodeContext } = deciding;
   const used = deciding.parts.filter(({ key }) => stateOf(states, key.name).isUsed);
@@ -279,9 +282,9 @@ function withRecords(changes: readonly DecidedChange[], states: States, deciding
   const parts = used.map((part): DecidedPart => {
     const state = stateOf(states, part.key.name);
     const { isChanged } = state;
-    // Behind an open version, a value keeps the dot of the change that made it. Any other has that of the round.
+    // In an intent's after image, a changed value keeps the dot of its update. Every other version gets the round's ballot.
     const own = (isStep && isChanged && state.dot) || dot;
-    // A value that is only repeated keeps the name that it had, unless that was a repetition itself.
+    // An unchanged value is still reported under its former dot, unless its base was itself a rewrite.
     const keepsName = isStep || (!isChanged && part.grant.newest?.history?.repeats !== true);
     if (!keepsName && state.dot !== undefined) rename(changes, state.dot, dot);
     const step = isChanged && changed > 1 ? dot : undefined;
@@ -291,7 +294,7 @@ function withRecords(changes: readonly DecidedChange[], states: States, deciding
   return { changes, parts, isStep };
 }
 
-/** Tells clients the dot under which the last version of a round is stored. */
+/** Replaces the dot `last` in the outcomes by the dot under which the round stores that version. */
 function rename(changes: readonly DecidedChange[], last: Dot, dot: Dot): void {
   for (const decided of changes) {
     const { outcome } = decided;
@@ -299,32 +302,32 @@ function rename(changes: readonly DecidedChange[], last: Dot, dot: Dot): void {
   }
 }
 
-/** The pages of several trees, loaded as if they were one. */
+/** Combines the pages of several trees, so that they are loaded together. */
 function pagesOf(parts: readonly Part[]): LoadedPages | undefined {
   if (parts.length === 1) return parts[0]?.pages;
   const trees = parts.flatMap(({ pages }) => pages ?? []);
   return trees.length === 0 ? undefined : PagesBehind.all(trees);
 }
 
-/** Changes of one record that fill a message each are written in separate rounds. */
+/** False if the new pages of a record exceed one RPC. Its updates are then split over several rounds. */
 function fitsOneMessage({ parts, isStep }: Decided, valueBytesMax: number): boolean {
   return isStep || parts.every(({ added }) => lengthOf(added) <= valueBytesMax);
 }
 
-/** Why a round can't be written, though each of its values is short enough. */
+/** Checks the size limits of a whole round, which can be exceeded even if each value is within its own limit. */
 function problemWithLength({ parts, isStep }: Decided, valueBytesMax: number): Refusal | undefined {
   const code = 'VALUE_TOO_LARGE';
   let bytes = 0;
   for (const { part, record, isChanged, added } of parts) {
     const both = isStep ? (part.grant.newest?.length ?? 0) + (isChanged ? record.length : 0) : 0;
     if (both > valueBytesMax) {
-      const message = `in a change of several keys, the old and the new value of each have at most ${valueBytesMax} bytes together`;
+      const message = `in a multi-key transaction, the old and the new value of a key may have at most ${valueBytesMax} bytes together`;
       return { code, message };
     }
     if (isChanged && record.isTree && record.version.value.length > valueBytesMax)
       return {
         code,
-        message: 'the names in this collection are too long: together they fill more than one value',
+        message: 'the names in this collection are too long: its index exceeds the maximum value size',
       };
     bytes += both + lengthOf(added);
   }
@@ -332,6 +335,6 @@ function problemWithLength({ parts, isStep }: Decided, valueBytesMax: number): R
   if (bytes <= bytesMax) return undefined;
   return {
     code,
-    message: `one ${isStep ? 'step' : 'change of a collection'} can't write more than ${bytesMax} bytes`,
+    message: `one ${isStep ? 'transaction' : 'update of a collection'} can't write more than ${bytesMax} bytes`,
   };
 }

@@ -5,7 +5,7 @@ import { ManualClock } from '../../../test/support/sim/manual-clock.ts';
 import { replicaLimits } from '../replica-limits.ts';
 import { KeyLines, type Hold, type LinedChange } from './key-lines.ts';
 
-/** It is named after its records, such as `ab`. One with `!` needs a claim and a round without other records. */
+/** An update, named after its records, such as `ab`. A name with `!` needs a prepared round without other records. */
 class Change implements LinedChange {
   readonly name: string;
   readonly records: LinedChange['records'];
@@ -37,13 +37,13 @@ class Played {
     return changes;
   }
 
-  /** Ends a hold with an outcome for each of its changes. */
+  /** Finishes a batch with an outcome for each of its updates. */
   finish(at: number): void {
     for (const change of this.holds[at]?.left ?? []) change.isSettled = true;
     this.holds[at]?.end();
   }
 
-  /** Ends the turn of the event loop, and tells the holds that have begun since the last look. */
+  /** Finishes the tick, and returns the batches that have started since the last call. */
   look(afterMs = 0): readonly string[] {
     this.clock.advance(afterMs);
     this.clock.advance(0);
@@ -57,7 +57,7 @@ function textOf(hold: Hold<Change> | undefined): string {
   return hold?.left.map(({ name }) => name).join(' ') ?? '';
 }
 
-test('changes with a common record begin together, and others by themselves', () => {
+test('updates with a common record form one batch, and other updates run separately', () => {
   const played = new Played();
   played.add('a', 'c', 'b', 'ab', 'a', 'de');
   assert.deepEqual(played.look(), ['a b ab a', 'c', 'de']);
@@ -72,7 +72,7 @@ test('changes with a common record begin together, and others by themselves', ()
   );
 });
 
-test('a change that waits for two records has its turn before later ones', () => {
+test('an update that waits for two records starts before later updates', () => {
   const played = new Played();
   played.add('a', 'b');
   assert.deepEqual(played.look(), ['a', 'b']);
@@ -83,7 +83,7 @@ test('a change that waits for two records has its turn before later ones', () =>
   assert.deepEqual(played.look(), ['ab b a']);
 });
 
-test('changes without an outcome stay first in their lines', () => {
+test('updates without an outcome stay at the head of their queues', () => {
   const played = new Played();
   played.add('ab', 'b');
   played.look();
@@ -92,7 +92,7 @@ test('changes without an outcome stay first in their lines', () => {
   assert.deepEqual(played.look(), ['ab b bc']);
 });
 
-test('later changes come on board if they want no other records, and no claim of their own', () => {
+test('later updates join a batch if they need no other records and no prepare of their own', () => {
   const played = new Played();
   played.add('ab');
   played.look();
@@ -104,7 +104,7 @@ test('later changes come on board if they want no other records, and no claim of
   assert.equal(played.holds[0]?.board(), false);
 });
 
-test('a solitary change shares its round only with changes of its one record', () => {
+test('a solitary update shares its round only with updates of its one record', () => {
   const played = new Played();
   played.add('a', 'a!', 'ab', 'cd', 'c!');
   assert.deepEqual(played.look(), ['a a!', 'cd']);
@@ -113,7 +113,7 @@ test('a solitary change shares its round only with changes of its one record', (
   assert.deepEqual(played.look(), ['ab', 'c!']);
 });
 
-test('a round takes a limited number of changes', () => {
+test('a round takes a limited number of updates', () => {
   const played = new Played();
   played.add(...Array.from({ length: replicaLimits.changesPerRound + 1 }, () => 'a'));
   played.look();
@@ -121,7 +121,7 @@ test('a round takes a limited number of changes', () => {
   assert.deepEqual(played.look(), ['a']);
 });
 
-test('a record whose round stands still holds up other records only for a short time', () => {
+test('a record whose round stalls blocks other records only briefly', () => {
   const played = new Played();
   played.add('a', 'cd');
   played.look();
@@ -132,7 +132,7 @@ test('a record whose round stands still holds up other records only for a short 
   assert.deepEqual(played.look(), ['ab']);
 });
 
-test('a long decision keeps its records, and gives the changes behind it more time', () => {
+test('a slow change function keeps its records locked, and extends the timeouts of queued updates', () => {
   const played = new Played();
   played.add('ab');
   played.look();
@@ -144,7 +144,7 @@ test('a long decision keeps its records, and gives the changes behind it more ti
   assert.deepEqual(behind?.renewed, ['long', 'short']);
 });
 
-test('a change that gives up leaves no line behind', () => {
+test('an update that times out leaves no queue behind', () => {
   const played = new Played();
   played.add('a');
   played.look();

@@ -10,7 +10,7 @@ import { KeyState } from './key-state.ts';
 const name = new TextEncoder().encode('cache:a');
 const key = { ...keyBytes(name), token: tokenOf(name) };
 
-test('the rewrite of an absent key counts as written at the eviction cutoff, at every level', () => {
+test('the rewrite of an absent key counts as written at the eviction cutoff, at every compatibility level', () => {
   for (const level of [latestLevel - 1, latestLevel]) {
     const state = new KeyState({ newest: undefined, floorMs: 0, cutoffMs: 70 }, 100);
     const dot = { wallMs: 100, counter: 0, actor: 'n1.a' };

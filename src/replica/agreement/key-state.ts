@@ -1,4 +1,4 @@
-/** The value of a key while a round applies its changes. Each change sees the result of the one before. */
+/** The value of a key while a round applies its batch of updates. Each update sees the result of the previous one. */
 
 import { StoreError } from '../../core/errors.ts';
 import { NewPages, versionName, type NewPage } from '../../core/pages/page-name.ts';
@@ -29,7 +29,7 @@ import type { Grant } from './owner-rounds.ts';
 
 type Content = Pick<VersionFields, 'value' | 'contentType' | 'expiresAtMs' | 'tombstone' | 'isTree'>;
 
-/** What the encoding of a record depends on. */
+/** The inputs to the encoding of a record. */
 export interface RecordFormat {
   readonly checksum: Checksum;
   readonly placement: { readonly level: number };
@@ -59,7 +59,7 @@ export function heldValueOf(
   };
 }
 
-/** Stands for a value that the owners can't read. Looking at it throws `RECORD_CORRUPT`. */
+/** A placeholder for a value that too few replicas can read. Any access throws `RECORD_CORRUPT`. */
 class UnreadableValue implements HeldValue {
   readonly isUnreadable = true;
   get value(): never {
@@ -79,34 +79,34 @@ class UnreadableValue implements HeldValue {
   }
 }
 
-/** The error of a decision that depends on an unreadable value. */
+/** The error of an update that depends on an unreadable value. */
 export function unreadable(): StoreError {
   return new StoreError(
     'RECORD_CORRUPT',
-    'too few owners of the key can read its value, so nothing can be decided by it. ' +
-      'If that stays so, write the key again or delete it',
+    'too few replicas can read the value of the key, so it cannot be updated. ' +
+      'If this persists, overwrite or delete the key',
   );
 }
 
 export class KeyState {
   readonly grant: Grant;
-  /** Whether a decided change names the key, so that its round writes it. */
+  /** Whether an applied update uses the key, so that the round must write it. */
   isUsed = false;
   readonly #newest: StoredRecord | undefined;
-  /** Too few owners can read the value, and no change has replaced it yet. */
+  /** Too few replicas can read the value, and no update has replaced it yet. */
   #isUnreadable: boolean;
   #held: HeldValue | undefined;
-  /** The version that the key has now, which may be a deleted one. */
+  /** The key's current version, which may be a tombstone. */
   #dot: Dot | undefined;
-  /** The version with which the tree of the key began; undefined if it has none. */
+  /** The version that created the key's tree; undefined if the key has no tree. */
   readonly #began: Uint8Array | undefined;
   #isChanged = false;
-  /** When the value of the last change was first written, if it was imported. */
+  /** The original write time, if the last update imported its value. */
   #written: HlcTime | undefined;
-  /** When the value was written, if the last change only updated its expiry. */
+  /** When the value was written, if the last update changed only its expiry (W5). */
   #valueWritten: HlcTime | undefined;
 
-  /** `pages` belong to the newest version, if that is a tree. */
+  /** `pages` are those of the base, if it is a tree. */
   constructor(grant: Grant, nowMs: number, pages?: TreePages) {
     const { newest, isUnreadable = false } = grant;
     this.grant = grant;
@@ -142,7 +142,7 @@ export class KeyState {
       : writtenOf(this.#newest);
   }
 
-  /** Whether a change restores a version from before the last write of the key. It must have no effect. */
+  /** Whether `change` restores a version older than the last write of the key. Such a change must have no effect. */
   supersedes(change: Change): boolean {
     if (change.kind === 'keep' || change.written === undefined || this.#dot === undefined) return false;
     return compareTimes(this.#lastWritten, change.written) > 0;
@@ -170,8 +170,7 @@ export class KeyState {
   }
 
   /**
-   * The next version as a record, and the pages that it adds. `step` is the stamp of a step that changes other keys
-   * too.
+   * The next version as a record, and the pages that it adds. `step` is the ballot, if this is a transaction that also changes other keys.
    */
   record(
     key: TokenKey,
@@ -197,14 +196,14 @@ export class KeyState {
   #history(countMax: number, step: HlcTime | undefined): History {
     const base = this.grant.isUnreadable === true ? 'unreadable' : this.#newest;
     const history = historyAfter(base, !this.#isChanged, countMax);
-    // The tombstone that stands for an absent key is no delete of a client.
+    // A rewrite of an absent key stores a tombstone, which must not count as a client's delete (C3).
     if (!this.#isChanged) return base === undefined ? { ...history, written: this.#lastWritten } : history;
     const [written, valueWritten] = [this.#written, this.#valueWritten];
     if (written === undefined && valueWritten === undefined && step === undefined) return history;
     return { ...history, written, valueWritten, lastTransaction: step ?? history.lastTransaction };
   }
 
-  /** The next version under this dot, and the pages that it adds; unchanged if no change wrote anything. */
+  /** The content of the next version under this dot, and the pages that it adds. If no update wrote the key, that is the base's content. */
   write(
     token: Token,
     dot: Dot,

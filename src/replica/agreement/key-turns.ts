@@ -1,6 +1,6 @@
 /**
- * Turns at records that other nodes want too. The first owner that is up gives them (peers/turn-keeper.ts). They only
- * save time: a round also works without one.
+ * Advisory leases on contended records, which prevent duelling proposers. The first live replica of a record grants its lease
+ * (peers/turn-keeper.ts). Leases are only an optimization: a round is also safe without one.
  */
 
 import type { NodeId } from '../../core/config.ts';
@@ -13,13 +13,13 @@ import type { TurnGiven } from '../peers/turn-keeper.ts';
 import { replicaLimits } from '../replica-limits.ts';
 import type { NamedKey } from './pending-change.ts';
 
-/** Functions that end the turns of this node, by the names of their records. */
+/** For each lease that this node holds, by record name, the function that releases it. */
 export type Turns = Map<string, () => void>;
 
 export class KeyTurns {
   readonly #nodeContext: () => NodeContext;
   readonly #holdersOf: (token: Token) => Holders;
-  /** Until when other nodes may want each record (monotonic time), the latest last. */
+  /** Until when each record counts as contended, in monotonic time and ascending order. */
   readonly #contended = new Map<string, number>();
 
   constructor(nodeContext: () => NodeContext, holdersOf: (token: Token) => Holders) {
@@ -27,7 +27,7 @@ export class KeyTurns {
     this.#holdersOf = holdersOf;
   }
 
-  /** Notes that another node wants a record. */
+  /** Marks a record as contended. */
   note({ name }: NamedKey): void {
     const nowMs = this.#nodeContext().clock.monotonicNow();
     this.#contended.delete(name);
@@ -44,8 +44,8 @@ export class KeyTurns {
   };
 
   /**
-   * Adds a turn at each record that other nodes want, or extends the present one. Records are in the order of their
-   * names, so that no two nodes wait for each other. `onKept` is called each time that another node extends its turn.
+   * Acquires or extends the lease on each contended record. The records are sorted by name, which prevents deadlocks between nodes.
+   * `onKept` is called each time another node extends its lease.
    */
   async take(records: readonly NamedKey[], turns: Turns, onKept: () => void): Promise<void> {
     for (const key of records.filter(this.isContended)) {
@@ -77,13 +77,13 @@ async function ask(
   const result = await unlessSilent(nodeContext, keeper, asked);
   if (result.kind === 'turn') return result.isWanted ? 'after others' : 'at once';
   if (result.kind === 'refused' && result.code === 'OVERLOADED') return 'none';
-  // The keeper is left out until it is either marked as down or heard again. Calls also end when the members or their
-  // settings change.
+  // Skip this keeper until it has either been marked down or replied again. RPCs that were cancelled by a change of members or settings say
+  // nothing about the keeper.
   if (!calls.isOver) turns.silentPeers.set(keeper, clock.monotonicNow() + config.timing.peerDownAfterMs);
   return 'at once';
 }
 
-/** Waits for the answer as long as the keeper is heard at all: it may answer late because another node has its turn. */
+/** Waits for the reply as long as any traffic comes from the keeper: the reply is delayed while another node holds the lease. */
 async function unlessSilent(
   { silentMs, clock }: NodeContext,
   keeper: NodeId,

@@ -1,4 +1,4 @@
-/** Adds the late writes that a round carries to the version from which it starts (core/consensus/late-write.ts). */
+/** Adoption (W4): merges a late plain write from a hint into the base of a round. See core/consensus/late-write.ts. */
 
 import { adoptLateWrite } from '../../core/consensus/late-write.ts';
 import type { Checksum } from '../../core/crc32.ts';
@@ -11,10 +11,10 @@ import { holdsGroup } from '../groups/group-contents.ts';
 import type { Grant } from './owner-rounds.ts';
 import type { NamedKey } from './pending-change.ts';
 
-/** Returns the same grant if the write is superseded. */
+/** Returns `grant` unchanged if the write is superseded. */
 export function withLateWrite(grant: Grant, late: StoredRecord, checksum: Checksum): Grant {
   const { newest: base, floorMs, cutoffMs = 0, isUnreadable = false } = grant;
-  // A key may have the name of the group that it has joined since.
+  // The key may have joined a key group of the same name since the write.
   if (isUnreadable || (base !== undefined && holdsGroup(base))) return grant;
   const { dot, value, contentType, expiresAtMs, tombstone } = late.version;
   const adopted = adoptLateWrite({ dot, tombstone }, { base, floorMs, cutoffMs });
@@ -28,7 +28,7 @@ export function withLateWrite(grant: Grant, late: StoredRecord, checksum: Checks
   return { ...grant, newest: encodeRecord(fields, checksum) };
 }
 
-/** The before image of an absent key in an intent. It keeps out late writes that an evicted delete had replaced. */
+/** The before image of an absent key in an intent (C3). It keeps out late writes that an evicted delete had replaced. */
 export function tombstoneAtCutoff(
   { source: key }: NamedKey,
   { cutoffMs = 0 }: Grant,

@@ -20,7 +20,7 @@ const owners = ['n1', 'n2', 'n3'] as NodeId[];
 const dot = { wallMs: 5, counter: 0, actor: 'n9.a' };
 const record = encodeRecord({ key: new TextEncoder().encode('a'), dot }, crc32);
 
-/** Each owner's answer to a write, as seen from a node that owns nothing. */
+/** Each replica's reply to an accept, as seen from a node that is no replica. */
 type Answer = 'holds' | 'refuses' | 'is down' | 'is silent';
 
 async function write(
@@ -64,7 +64,7 @@ async function write(
   return { result, hints, ended: nodeContext.writesUnderWay.oldestMs === undefined };
 }
 
-test('a version is held once a majority of the owners has it; hints make up for the others and never count', async () => {
+test('a version is chosen once a majority has it; the other replicas get hints, which never count', async () => {
   assert.deepEqual(await write('holds', 'holds', 'is down'), { result: 'held', hints: ['n3'], ended: true });
   assert.deepEqual(await write('holds', 'is silent', 'holds'), {
     result: 'held',
@@ -79,7 +79,7 @@ test('a version is held once a majority of the owners has it; hints make up for 
   });
 });
 
-test('only what all owners have refused has certainly no effect', async () => {
+test('a proposal certainly has no effect only if all replicas refused it', async () => {
   assert.deepEqual(await write('refuses', 'refuses', 'refuses'), {
     result: 'refused',
     hints: [],
@@ -89,7 +89,7 @@ test('only what all owners have refused has certainly no effect', async () => {
   assert.equal((await write('refuses', 'refuses', 'holds')).result, 'missed');
 });
 
-test('claims meet every plain write, and agreed versions every read and every claim', () => {
+test('the prepare quorum intersects every plain write, and the accept quorum every read and every prepare', () => {
   for (let n = 1; n <= 7; n++) {
     for (let r = 1; r <= n; r++) {
       for (let w = n - r + 1; w <= n; w++) {
@@ -101,7 +101,7 @@ test('claims meet every plain write, and agreed versions every read and every cl
   }
 });
 
-test('a node that claims a key ends its step first, also below a late plain version', async () => {
+test('a proposer resolves an intent first, even below a later plain version', async () => {
   const { key } = record;
   const open = encodeOpenVersion({ key, dot }, { ledger: key, before: undefined, behind: record }, crc32);
   const late = encodeRecord({ key, dot: { ...dot, wallMs: 7 } }, crc32);

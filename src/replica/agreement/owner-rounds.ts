@@ -1,7 +1,6 @@
 /**
- * The requests by which the owners of a key agree. The first asks them to grant a claim, the second to hold the version
- * that follows from what they granted. A majority decides both. Requests that are ready together share
- * one message to each peer.
+ * The proposer's RPCs for the two Paxos phases. Prepare (`claim`) collects promises from a quorum of the key's replicas. Accept (`write`)
+ * asks the replicas to store the version derived from the base. Requests that are ready at the same time share one RPC to each peer.
  */
 
 import { countWithin } from '../../core/bytes.ts';
@@ -21,16 +20,16 @@ import { isIntact } from '../requests/reconcile-read.ts';
 import { ChangeRun, type ChangeRunOptions, type SentChange } from './change-run.ts';
 import { ownersNeeded, patienceWith, type OwnersNeeded } from './owner-votes.ts';
 
-/** The newest version and floor among the owners that granted a claim. */
+/** The combined promises of a prepare quorum. `newest` is the base (P1). */
 export interface Grant {
   readonly newest: StoredRecord | undefined;
-  /** The greatest stability floor among them. */
+  /** The highest stability floor in the quorum. */
   readonly floorMs: number;
-  /** The greatest eviction cutoff among them, for a key in a cache. */
+  /** The highest eviction cutoff in the quorum, for a key in a cache (C1). */
   readonly cutoffMs?: number;
-  /** Too few of them can read their copies, so a later version may be lost. */
+  /** Too few replicas can read their copies, so a later version may have been lost. */
   readonly isUnreadable?: boolean;
-  /** An open version that some owner holds below the newest one, which is plain. */
+  /** An intent that some replica holds, if the base is a later plain version. */
   readonly openBelow?: StoredRecord | undefined;
 }
 
@@ -38,19 +37,19 @@ export function lengthOf(pages: readonly RunPage[]): number {
   return pages.reduce((sum, { record }) => sum + record.length, 0);
 }
 
-/** After a change of owners, this node's own answer counts no more than those of its peers. */
+/** After a placement change, this node's own reply is ignored, like those of its peers. */
 const unreachable = { kind: 'unreachable' } as const;
 
 interface Claim {
   readonly record: StoredRecord;
-  /** A traced request that waits for it. */
+  /** The span of a traced request that waits for this prepare. */
   readonly span: Span | undefined;
   readonly owners: readonly NodeId[];
-  /** Called once for each owner; `grant` is undefined if the owner did not agree. */
+  /** Called once for each replica. `grant` is undefined if the replica did not promise. */
   readonly onAnswer: (owner: NodeId, grant: Grant | undefined, isRefused: boolean) => void;
 }
 
-/** A version for the owners of its key. */
+/** A proposed version, with the replicas of its key. */
 export interface OwnersWrite extends SentChange {
   readonly holders: Holders;
 }
@@ -62,14 +61,14 @@ export class OwnerRounds {
   readonly nodeContext: NodeContext;
   readonly #endStep: EndStep;
   readonly needed: OwnersNeeded;
-  /** Claims of this turn of the event loop, and versions of this moment. */
+  /** The prepares of this tick, and the accepts that have not been sent yet. */
   readonly #claims: Claim[] = [];
   readonly #writes: Record<Path, RequestGroups<Holders, SentChange> | undefined> = {
     write: undefined,
     change: undefined,
   };
 
-  /** `endStep` tells which record of an open version counts, see `StepLedgers.end`. */
+  /** `endStep` resolves an intent to its before or after image; see `StepLedgers.end`. */
   constructor(nodeContext: NodeContext, endStep: EndStep) {
     this.nodeContext = nodeContext;
     this.#endStep = endStep;
@@ -77,8 +76,8 @@ export class OwnerRounds {
   }
 
   /**
-   * Resolves to the newest version once enough owners have granted a claim; undefined if too few do, or if the key
-   * keeps siblings. If it kept them before, the newest sibling is its value.
+   * The prepare phase. Resolves to the base once a prepare quorum has promised; to undefined without a quorum, or if the key keeps
+   * siblings. If the key formerly kept siblings, the newest sibling is its value.
    */
   claim(claim: StoredRecord, holders: Holders, span?: Span): Promise<Grant | undefined> {
     const { checksum, siblingKeys, clock } = this.nodeContext;
@@ -108,7 +107,7 @@ export class OwnerRounds {
         granted.add(counts, held !== undefined);
         told.add(counts, held !== undefined && held.isUnreadable !== true);
         if (!told.isMet() && !(told.isSettled() && granted.isSettled())) return;
-        // An owner that has not heard of an eviction yet may show a value whose delete the others have evicted.
+        // A replica that has not learned the cutoff yet may return a value whose tombstone the other replicas have evicted (C1).
         const isEvicted = newest !== undefined && cutoffMs > 0 && newest.wallMs <= cutoffMs;
         const value = isEvicted ? undefined : newest && plainRecordOf(newest, clock.wallNow(), checksum);
         const openBelow = value?.agreed === true ? undefined : open;
@@ -128,8 +127,8 @@ export class OwnerRounds {
   }
 
   /**
-   * Ends the step that left an open version, and puts the record that counts in its place; undefined if that is
-   * uncertain.
+   * Resolves an intent, aborting its transaction if that is undecided (T3), and replaces it by its before or after image. Undefined if the
+   * state of the transaction can't be determined.
    */
   async #withoutOpen(grant: Grant): Promise<Grant | undefined> {
     const { newest, openBelow, ...others } = grant;
@@ -140,10 +139,7 @@ export class OwnerRounds {
     return { ...others, newest: open === newest ? openVersionOf(open)[fate] : newest };
   }
 
-  /**
-   * Asks the owners to hold a version (change-run.ts). Versions that are ready at the same moment share a message, which
-   * leaves before the turn of the event loop ends.
-   */
+  /** The accept phase (change-run.ts). Versions that are ready at the same time share an RPC, which is sent before the tick ends. */
   write(write: OwnersWrite, path: Path): void {
     const groups = this.#writes[path] ?? this.#beginWrites(path);
     groups.add(write.holders, write, write.record.length + lengthOf(write.pages));
@@ -164,8 +160,8 @@ export class OwnerRounds {
   }
 
   /**
-   * Sends pages ahead of their version until one message holds the rest, which it returns. An owner that misses some
-   * fetches them from others.
+   * Sends pages ahead of their version until the rest fits in one RPC, and returns the rest. A replica that misses pages fetches them from
+   * other replicas.
    */
   async sendAhead(pages: readonly RunPage[], { owners }: Holders): Promise<readonly RunPage[]> {
     const { config, isUp } = this.nodeContext;
@@ -231,7 +227,7 @@ export class OwnerRounds {
       this.#answer(owner, claim, { newest, ...bounds });
       return;
     }
-    // A record that is read later is at least as new as the one at the time of the grant.
+    // The promise came without its record. Fetching it now is safe: the record is at least as new as at the time of the promise.
     const { calls, config, replica } = this.nodeContext;
     const { requestTimeoutMs: timeoutMs } = config.timing;
     const onHeld = (held: HeldRecords | undefined): void => {
@@ -249,7 +245,7 @@ export class OwnerRounds {
     });
   }
 
-  /** An answer is no grant if its record was damaged on the way, or is later than the claim. */
+  /** A reply does not count as a promise if its record was corrupted in transit, or is not below the ballot. */
   #answer(owner: NodeId, { record: claim, onAnswer }: Claim, held: Grant): void {
     const { newest } = held;
     const isGood =

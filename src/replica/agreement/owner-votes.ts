@@ -1,4 +1,4 @@
-/** How many owners have to agree on a change, and how long a coordinator waits for them. */
+/** The quorum sizes of consensus (see the table in docs/consensus.md), and how long a proposer waits for replies. */
 
 import type { NodeConfig, NodeId } from '../../core/config.ts';
 import type { NodeContext } from '../node-context.ts';
@@ -6,12 +6,9 @@ import { replicaLimits } from '../replica-limits.ts';
 import type { RequestOptions } from '../requests/request-outcomes.ts';
 
 export interface OwnersNeeded {
-  /**
-   * This many owners include one from every plain write, and one from every majority that granted a claim or
-   * holds an agreed version.
-   */
+  /** The prepare quorum. It intersects every plain-write quorum, every other prepare quorum and every accept quorum. */
   readonly toClaim: number;
-  /** This many owners include one from every read. */
+  /** The accept quorum. It also intersects every read quorum. */
   readonly toWrite: number;
 }
 
@@ -28,7 +25,7 @@ function majorityOf(owners: number): number {
   return Math.floor(owners / 2) + 1;
 }
 
-/** Options for reads of agreed keys. A majority of the owners has the newest agreed version. A node with a hint may have an older one. */
+/** Read options for keys under consensus: a strict majority, which includes the latest chosen version. A hint may be older. */
 export function agreedRead({ quorum: { n, r }, members }: Pick<NodeConfig, 'quorum' | 'members'>): {
   readonly copies: number;
   readonly options: Pick<RequestOptions, 'r' | 'quorumMode' | 'ofRecord'>;
@@ -44,16 +41,16 @@ export function agreedRead({ quorum: { n, r }, members }: Pick<NodeConfig, 'quor
   };
 }
 
-/** `refused`: all owners refused it. `missed`: some may hold it. */
+/** The result of an accept. `held`: chosen. `refused`: all replicas refused it. `missed`: no quorum, but some replicas may hold it. */
 export type WriteResult = 'held' | 'refused' | 'missed';
 
 /**
- * How long to wait for the other owners after a refusal. Another node wants the key then, and silent owners may be
- * stalled. A further round finds out what became of this one.
+ * How long to wait for the other replicas after a refusal. The key is contended, and silent replicas may be stalled. The next round finds
+ * out whether this round's version was accepted.
  */
 const patienceMs = replicaLimits.turnMsMax;
 
-/** How long to wait for these owners after another one has refused. Owners that were silent before get less time. */
+/** How long to wait for these replicas after another has refused. Time for which they have already been silent is deducted. */
 export function patienceWith({ silentMs }: Pick<NodeContext, 'silentMs'>, awaited: Iterable<NodeId>): number {
   return Math.max(replicaLimits.silentAnswerMs, patienceMs - Math.min(...Array.from(awaited, silentMs)));
 }

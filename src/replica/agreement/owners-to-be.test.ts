@@ -1,4 +1,4 @@
-/** Keys on which owners agree, while new nodes that are to own them have not been filled yet. */
+/** Keys under consensus, while their pending owners have not been filled yet. */
 
 import assert from 'node:assert/strict';
 import test from 'node:test';
@@ -39,7 +39,7 @@ async function readAll(node: NodeApi): Promise<Set<string>> {
   return new Set(outcomes.map((it) => (it.kind === 'found' ? textOf(it.version.value) : it.kind)));
 }
 
-/** Begins to replace n2 and n3 by n4 and n5, which can't be filled, because they reach n1 alone. */
+/** Starts to replace n2 and n3 by n4 and n5, which can't be filled, because they reach only n1. */
 async function beginToReplaceTwo(stage: Stage): Promise<void> {
   await join(stage, 4);
   await join(stage, 5);
@@ -52,13 +52,13 @@ async function beginToReplaceTwo(stage: Stage): Promise<void> {
   assert.ok(members.record.next !== undefined, 'it is under way');
 }
 
-test('counters go on, and are read, while two of three owners are new and lack everything', () =>
+test('counters can be updated and read while two of three replicas are new and empty', () =>
   playOnStage({}, async (stage) => {
     assert.deepEqual(await incrementAll(stage.node(2)), new Set([1]));
     await beginToReplaceTwo(stage);
     assert.deepEqual(await incrementAll(stage.node(1)), new Set([2]));
     assert.deepEqual(await readAll(stage.node(1)), new Set(['2']));
-    // A future owner that restarts is bound by its promises; one with a new disk has none.
+    // A pending owner that restarts is bound by its promises; with a new disk it has none.
     stage.machine(4).crash({ kind: 'killed', unsynced: 'lose' });
     await stage.machine(4).start();
     stage.machine(5).crash({ kind: 'killed', unsynced: 'lose' });
@@ -72,7 +72,7 @@ test('counters go on, and are read, while two of three owners are new and lack e
     assert.deepEqual(await incrementAll(stage.node(5)), new Set([4]));
   }));
 
-test('a change of owners that is cancelled, and applied anew, loses no count', () =>
+test('a rebalance that is cancelled and applied again loses no increment', () =>
   playOnStage({}, async (stage) => {
     assert.deepEqual(await incrementAll(stage.node(2)), new Set([1]));
     await beginToReplaceTwo(stage);
@@ -86,7 +86,7 @@ test('a change of owners that is cancelled, and applied anew, loses no count', (
     assert.deepEqual(await incrementAll(stage.node(4)), new Set([4]));
   }));
 
-test('members that have left join again with empty disks, and no count is lost on either way', () =>
+test('members leave and rejoin with empty disks, and no increment is lost', () =>
   playOnStage({}, async (stage) => {
     const { cluster, world } = stage;
     const replace = async (leaving: readonly number[], joining: readonly number[]): Promise<void> => {
@@ -94,7 +94,7 @@ test('members that have left join again with empty disks, and no count is lost o
       const { members } = stage.node(1);
       await members.wish(new Map(leaving.map((number) => [id(number), { go: 'leave' }])));
       await members.apply({ version: members.plan().version, acceptLoss: false });
-      // Clients go on meanwhile, through any node that serves.
+      // Clients continue meanwhile, through any node that serves.
       for (let round = 0; round < 5; round++) {
         const counts = await incrementAll(stage.node(1));
         assert.deepEqual(counts, new Set([++count]));
@@ -112,7 +112,7 @@ test('members that have left join again with empty disks, and no count is lost o
     assert.deepEqual(await readAll(stage.node(3)), new Set([String(count)]));
   }));
 
-test('nodes that change one key in turns, several rounds at a time, lose no count while its owners change', () =>
+test('nodes that update one key under leases, several rounds at a time, lose no increment during a rebalance', () =>
   playOnStage({}, async (stage) => {
     const counts: (number | string)[] = [];
     let isOver = false;

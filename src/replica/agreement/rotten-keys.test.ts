@@ -1,4 +1,4 @@
-/** Keys on which owners agree, after so many disks have lost the value that it can't be known. */
+/** Keys under consensus whose value is corrupt on so many disks that it can't be determined. */
 
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
@@ -17,7 +17,7 @@ const key = keyOf(1);
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 const textOf = (value: Uint8Array | undefined): string => new TextDecoder().decode(value);
 
-/** Makes a change, and tells its outcome or the code of its refusal. */
+/** Runs an update, and returns its outcome or the code of its refusal. */
 async function change(node: NodeApi, decide: (held: HeldValue | undefined) => Change): Promise<string> {
   const outcome = await node.change({
     key,
@@ -36,7 +36,7 @@ async function valueAt(node: NodeApi): Promise<string> {
   return outcome.kind === 'found' ? textOf(outcome.version.value) : outcome.kind;
 }
 
-/** A value that two of three owners have, and that rots on both. The third owner has the value before it. */
+/** A value that two of three replicas have, and that is corrupted on both. The third replica has the previous value. */
 async function rotBoth({ world, cluster, node, machine }: Stage, isAgreed: boolean): Promise<void> {
   const put = async (value: string): Promise<void> => {
     if (isAgreed) assert.equal(await change(node(1), () => ({ kind: 'put', value: bytes(value) })), 'done');
@@ -53,9 +53,9 @@ async function rotBoth({ world, cluster, node, machine }: Stage, isAgreed: boole
   await world.sleep(10 * second);
 }
 
-describe('a value that no majority of the owners can read', () => {
+describe('a value that no majority of the replicas can read', () => {
   for (const isAgreed of [true, false]) {
-    test(`is not counted on, and gives way to a write (${isAgreed ? 'agreed on' : 'plain'} before)`, () =>
+    test(`can't be incremented, but can be overwritten (${isAgreed ? 'consensus' : 'plain'} before)`, () =>
       playOnStage({ hintedHandoff: false }, async (stage) => {
         await rotBoth(stage, isAgreed);
         assert.equal(await change(stage.node(3), append), 'RECORD_CORRUPT');
@@ -65,7 +65,7 @@ describe('a value that no majority of the owners can read', () => {
       }));
   }
 
-  test('gives way to a delete', () =>
+  test('can be deleted', () =>
     playOnStage({ hintedHandoff: false }, async (stage) => {
       await rotBoth(stage, true);
       assert.equal((await stage.node(1).delete({ key })).kind, 'stored');
@@ -74,7 +74,7 @@ describe('a value that no majority of the owners can read', () => {
       assert.equal(await valueAt(stage.node(3)), '+');
     }));
 
-  test('of a lone node decides nothing, and gives way to whatever does not depend on it', () =>
+  test('allows only blind writes on a single node', () =>
     playOnStage({ nodes: 1, quorum: { n: 1, r: 1, w: 1 } }, async ({ node, machine, world }) => {
       const value = bytes('written');
       for (const replace of [

@@ -1,4 +1,4 @@
-/** Rounds that end without an answer, which is rare, with owners that follow a script. */
+/** Rounds whose replies are lost, and other rare cases, with scripted replicas. */
 
 import assert from 'node:assert/strict';
 import test from 'node:test';
@@ -39,7 +39,7 @@ const owners = ['n1', 'n2', 'n3'] as NodeId[];
 const ownersOf = (): string => owners.join(', ');
 const timeoutMs = 1_000;
 
-/** The fate of a write: the owners hold it, they hold it but their answer is lost, or it never arrives. */
+/** The fate of an accept: the replicas store it, they store it but their reply is lost, or it never arrives. */
 type Fate = 'held' | 'held unheard' | 'lost';
 
 type WaitingChange = Omit<ChangeRequest<unknown>, 'key'> & Pick<WantedChange, 'timeoutMs' | 'onOutcome'>;
@@ -50,14 +50,14 @@ class ScriptedOwners {
   readonly #lines: KeyLines<PendingChange>;
   /** The versions that took effect. */
   readonly versions: StoredRecord[] = [];
-  /** The fates of the next writes. All later ones are held. */
+  /** The fates of the next accepts. All later accepts succeed. */
   fates: Fate[] = [];
-  /** Runs before the next grant, as other nodes may act then. */
+  /** Runs before the next promise, as other nodes may act then. */
   beforeGrant: (() => void) | undefined;
   /** Runs while the next round waits for pages. */
   whileLacking: (() => void) | undefined;
   floorMs = 0;
-  /** Rounds of claims so far. */
+  /** The number of prepare phases so far. */
   claims = 0;
   triesWithoutClaim = 0;
 
@@ -174,7 +174,7 @@ class ScriptedOwners {
     this.#lines.add(new PendingChange(wanted, { clock: this.clock, ownersOf, silentOwners: () => [] }));
   }
 
-  /** Adds one to the number, and lets time pass until the line is done. */
+  /** Adds one to the number, and lets time pass until the queue is empty. */
   async increment(
     retryOf: HeldValue['dot'][] = [],
     others: Partial<WaitingChange> = {},
@@ -200,17 +200,17 @@ function addOne(held: HeldValue | undefined): Decision<number> {
   return { change: { kind: 'put', value: new TextEncoder().encode(String(next)) }, answer: next };
 }
 
-test('a write that was held and not heard of is found, and not applied again', async () => {
+test('a chosen write whose reply was lost is found, and not applied again', async () => {
   const scripted = new ScriptedOwners();
   scripted.fates = ['held unheard', 'held unheard', 'held'];
   const outcome = await scripted.increment();
   assert.equal(outcome.kind === 'done' && outcome.answer, 1);
   assert.equal(scripted.value, '1');
-  // Only a claim finds the earlier attempt.
+  // Only a prepared round finds the earlier attempt.
   assert.equal(scripted.triesWithoutClaim, 1);
 });
 
-test('what waits while its key begins to keep siblings is told so, and changes nothing more', async () => {
+test('an update that waits while its key starts to keep siblings is refused, and changes nothing more', async () => {
   const scripted = new ScriptedOwners();
   scripted.siblingKeys.follow([{ prefix: 'hits', redis: 'refuse' }]);
   const refused = await scripted.increment();
@@ -224,7 +224,7 @@ test('what waits while its key begins to keep siblings is told so, and changes n
   assert.deepEqual([scripted.claims, scripted.versions], [0, []]);
 });
 
-test('a write that never arrived is applied anew, on what others have made of the key meanwhile', async () => {
+test('a write that never arrived is applied again, on top of the updates of other nodes', async () => {
   const scripted = new ScriptedOwners();
   scripted.fates = ['lost', 'held'];
   scripted.addByOthers();
@@ -233,7 +233,7 @@ test('a write that never arrived is applied anew, on what others have made of th
   assert.equal(scripted.value, '2');
 });
 
-test('a write that others have built on is found among the ancestors, and answers as it would have', async () => {
+test('a write that other nodes have built on is found in the history, and returns its original answer', async () => {
   const scripted = new ScriptedOwners();
   scripted.fates = ['held unheard', 'held'];
   let grants = 0;
@@ -247,7 +247,7 @@ test('a write that others have built on is found among the ancestors, and answer
   assert.equal(scripted.value, '6');
 });
 
-test('a client that asks again with its attempts is served once', async () => {
+test('a retry that lists its earlier attempts is applied once', async () => {
   const scripted = new ScriptedOwners();
   scripted.fates = Array.from({ length: 2_000 }, (_, index) => (index === 0 ? 'held unheard' : 'lost'));
   const first = await scripted.increment();
@@ -257,7 +257,7 @@ test('a client that asks again with its attempts is served once', async () => {
   const second = await scripted.increment(attempts);
   assert.equal(second.kind, 'repeated');
   assert.equal(scripted.value, '1');
-  // The other write never arrived, so the change is made now.
+  // The other write never arrived, so the update is applied now.
   const other = new ScriptedOwners();
   other.fates = Array.from({ length: 2_000 }, () => 'lost');
   const lost = await other.increment();
@@ -266,7 +266,7 @@ test('a client that asks again with its attempts is served once', async () => {
   assert.equal(again.kind === 'done' && again.answer, 1);
 });
 
-test('who had nothing to change is not told that it was done, though others changed the key in the same round', async () => {
+test('a request that changed nothing is not reported as applied, although other updates in its round changed the key', async () => {
   const scripted = new ScriptedOwners();
   scripted.fates = Array.from({ length: 2_000 }, (_, index) => (index === 0 ? 'held unheard' : 'lost'));
   const waiting = { retryOf: [], timeoutMs };
@@ -278,7 +278,7 @@ test('who had nothing to change is not told that it was done, though others chan
   assert.equal(asked?.kind, 'refused', 'there is no attempt that could have taken effect');
 });
 
-test('a change with more pages than a version can name ends no other one', async () => {
+test('an update with more pages than a version can reference does not fail other updates', async () => {
   const scripted = new ScriptedOwners();
   const item = { key: new Uint8Array(0), value: new Uint8Array(2), expiresAtMs: 0 };
   const limits = { pageBytesMax: 1_024, inlineBytesMax: 1 };
@@ -305,7 +305,7 @@ test('a change with more pages than a version can name ends no other one', async
   assert.equal(long?.kind === 'refused' && long.code, 'VALUE_TOO_LARGE');
 });
 
-test('who was told that nothing was changed is right', async () => {
+test('an update that is reported as "nothing was changed" is never applied', async () => {
   const scripted = new ScriptedOwners();
   scripted.beforeGrant = () => scripted.clock.advance(timeoutMs);
   const outcome = await scripted.increment();
@@ -314,7 +314,7 @@ test('who was told that nothing was changed is right', async () => {
   assert.equal(scripted.value, '');
 });
 
-test('so is who was told it while a round waited for pages', async () => {
+test('an update that was refused while its round waited for pages is never applied', async () => {
   const scripted = new ScriptedOwners();
   scripted.addByOthers();
   let early: ChangeOutcome<unknown> | undefined;
@@ -327,7 +327,7 @@ test('so is who was told it while a round waited for pages', async () => {
   assert.equal(scripted.value, '2');
 });
 
-test('a condition that does not hold is written down before its client hears of it', async () => {
+test('a failed condition is reported only after its rewrite is chosen', async () => {
   const scripted = new ScriptedOwners();
   scripted.addByOthers();
   scripted.fates = ['lost', 'lost', 'held'];
@@ -349,7 +349,7 @@ test('a condition that does not hold is written down before its client hears of 
   assert.equal(scripted.newest?.history?.repeats, true);
 });
 
-test('an answer from before others in its round changed the key names the version that it tells of', async () => {
+test('an answer from before other updates of its round carries the version that it describes', async () => {
   const scripted = new ScriptedOwners();
   scripted.addByOthers();
   const before = scripted.newest?.version.dot;
@@ -362,7 +362,7 @@ test('an answer from before others in its round changed the key names the versio
   assert.equal(scripted.value, '2');
 });
 
-test('a change whose client has given up is not made, though its stamp would be an early one', async () => {
+test('an update whose client deadline has passed is not applied, even under an earlier ballot', async () => {
   const scripted = new ScriptedOwners();
   await scripted.increment();
   scripted.clock.advance(100);
@@ -373,7 +373,7 @@ test('a change whose client has given up is not made, though its stamp would be 
   assert.equal(scripted.value, '1');
 });
 
-/** A change that goes on for so many parts of 50 ms, and begins anew on another value. */
+/** A change function that takes this many slices of 50 ms, and restarts on a different value. */
 function inParts(
   clock: ManualClock,
   parts: number,
@@ -393,7 +393,7 @@ function inParts(
   return long;
 }
 
-test('a change may take several times as long as the owners wait, and so may those behind it', async () => {
+test('an update may take several request timeouts, and so may the updates queued after it', async () => {
   const scripted = new ScriptedOwners();
   await scripted.increment();
   const [before, claims] = [scripted.clock.monotonicNow(), scripted.claims];
@@ -411,7 +411,7 @@ test('a change may take several times as long as the owners wait, and so may tho
   assert.ok(scripted.claims - claims > 10, 'it looks whether others have changed the key');
 });
 
-test('a long change behind a short one begins on what that has written', async () => {
+test('a slow update queued after a fast one starts from its result', async () => {
   const scripted = new ScriptedOwners();
   const long = inParts(scripted.clock, 10);
   const short = scripted.increment();
@@ -420,7 +420,7 @@ test('a long change behind a short one begins on what that has written', async (
   assert.ok(long.begun <= 2, `it has begun ${long.begun} times`);
 });
 
-test('a long change learns soon that others have changed the key, and begins anew', async () => {
+test('a slow update soon learns that other nodes have changed the key, and restarts', async () => {
   const scripted = new ScriptedOwners();
   const long = inParts(scripted.clock, 40);
   const changing = scripted.increment([], { decide: long.decide });
@@ -431,7 +431,7 @@ test('a long change learns soon that others have changed the key, and begins ane
   assert.deepEqual([scripted.value, long.begun], ['2', 2]);
 });
 
-test('only stored values have a version by which a decision may reuse its result', async () => {
+test('only stored values have a version by which a change function may resume', async () => {
   const scripted = new ScriptedOwners();
   scripted.addByOthers();
   const versions: (string | undefined)[] = [];

@@ -1,19 +1,20 @@
 /**
- * One round for changes of one record or many. It is single-decree Paxos whose value keeps changing (Rystsov, "CASPaxos:
- * Replicated State Machines without logs", 2018).
+ * One Paxos round for a batch of updates, on one record or several. Each record is a CASPaxos register (Rystsov, "CASPaxos: Replicated
+ * State Machines without logs", 2018). Rule ids refer to docs/consensus.md.
  *
- * 1. It starts from this node's own copies, if the owners can agree by one message (change-run.ts). Otherwise, and once
- *    that has failed, it claims each record at a majority of its owners, and starts from the newest versions there.
- * 2. It decides the changes (decide.ts).
- * 3. It writes the results under its stamp. An owner that has promised a later one refuses them, so at most one of two
- *    coordinators succeeds.
+ * 1. Get the base. The fast path uses this node's own copies (change-run.ts). Otherwise, or once the fast path has failed, the round
+ *    prepares its ballot for each record, and takes the highest version in the prepare quorum (P1).
+ * 2. Apply the updates to the base (decide.ts).
+ * 3. Send accepts under the ballot (P2). A replica that has promised a higher ballot refuses, so at most one of two competing proposers
+ *    succeeds.
  *
- * One write commits. For one record it is that record. Several get open versions (core/record/open-version.ts), and the
- * write is their entry in a ledger, which is a change of one record too (steps/step-ledgers.ts). Changes that write
- * nothing have the present values written again: if no owner refuses, all of them existed at one moment.
+ * A single write commits. For one record it is the accept of that record. A transaction first writes an intent to each record
+ * (core/record/open-version.ts), and commits by adding its transaction record to a ledger, which is itself an update of one record
+ * (steps/step-ledgers.ts). A batch that changes nothing rewrites the current values (P3): if every rewrite is chosen, all those values
+ * existed at one moment.
  *
- * A write that missed its majority may still take effect. The next round learns this from the history of the newest
- * version (core/record/history.ts). If it did, its answers hold, and nothing is applied twice.
+ * An accept that missed its quorum may still be chosen. The next round looks for it in the history of the base (P4,
+ * core/record/history.ts). If it is there, its outcomes stand and nothing is applied twice.
  */
 
 import { assert, errorCodeOf, errorMessageOf, StoreError } from '../../core/errors.ts';
@@ -48,36 +49,36 @@ import {
 } from './pending-change.ts';
 
 export interface RoundOptions extends Pick<PendingGround, 'ownersOf'> {
-  /** The requests to the present owners. A round keeps to those with which it began. */
+  /** The RPCs for the current placement. A round keeps the placement with which it started. */
   readonly owners: () => OwnerRounds;
   readonly holdersOf: (token: Token) => Holders;
   readonly actor: string;
   readonly ledgers: StepLedgers;
   readonly turns: KeyTurns;
-  /** Reads a record from a majority of its owners. */
+  /** Reads a record from a majority of its replicas. */
   readonly read: (key: NamedKey) => Promise<ReadOutcome>;
-  /** Why clients can't change a record in this region. */
+  /** The refusal, if clients can't update this record in this region. */
   readonly problemWithHome: (key: NamedKey) => Refusal | undefined;
 }
 
 /**
- * How a round ended. Changes may be left after each of these.
+ * The result of a round. In every case, some updates of the batch may still be pending.
  *
- * - `done`: the changes that it decided have their outcomes.
- * - `needs claim`: nothing was sent, because the own copies did not do.
- * - `unfinished`: nothing was written, because a change takes long to decide.
- * - `failed`: other nodes want the records, or too few owners have answered.
+ * - `done`: the updates that the round applied have their outcomes.
+ * - `needs claim`: nothing was sent, because the local copies can't be used. A prepared round must follow.
+ * - `unfinished`: nothing was written, because a change function needs more time.
+ * - `failed`: the records are contended, or too few replicas replied.
  */
 export type RoundEnd = 'done' | 'needs claim' | 'unfinished' | 'failed';
 
-/** How long a round waits for this node's own disk, where the other owners would do. */
+/** How long the fast path waits for the local disk before it falls back to a prepared round. */
 const ownDiskMsMax = 50;
 
 interface Stamp {
   readonly dot: Dot;
   /** In monotonic time. */
   readonly atMs: number;
-  /** `claim`: the owners have granted it. `promise`: the write is its own claim. `none`: it may write nothing. */
+  /** The mode of the round. `claim`: prepared. `promise`: fast path. `none`: read-only. */
   readonly restsOn: 'claim' | 'promise' | 'none';
 }
 
@@ -86,9 +87,9 @@ export class Round {
   readonly #hold: Hold<PendingChange>;
   readonly #owners: OwnerRounds;
   readonly #nodeContext: NodeContext;
-  /** An own copy is an open version, which is replaced even if nothing changes. */
+  /** A local copy is an intent, which the round must replace even if nothing changes. */
   #hasOpenCopy = false;
-  /** Records whose own copies would give way to plain versions after a crash. */
+  /** Records whose local copies would not keep plain writes out after a crash. Their promises must go to disk (F6). */
   #unguarded: NamedKey[] | undefined;
 
   constructor(options: RoundOptions, hold: Hold<PendingChange>) {
@@ -116,7 +117,7 @@ export class Round {
         if (restsOn !== 'promise') await reserving;
         else if (!(await this.#isSoonOnDisk(reserving))) return 'needs claim';
       }
-      // More changes may come on board while a claim is under way.
+      // A prepared round reserves dots for a full batch, since more updates may join during the prepare phase.
       stamp = this.#mint(copies === undefined ? replicaLimits.changesPerRound : changes.length, restsOn);
       // The stability floor must stay below writes that may still arrive.
       writesUnderWay.begin(stamp.dot.wallMs);
@@ -130,7 +131,7 @@ export class Round {
     }
   }
 
-  /** A round whose invariant is broken sends nothing more. The simulator fails a run in which this is counted. */
+  /** After a broken invariant the round sends nothing more. The simulator fails any run in which this counter rises. */
   #onBug(error: unknown): void {
     const { observer } = this.#nodeContext;
     observer.count('agreement.bugs');
@@ -141,11 +142,11 @@ export class Round {
     );
   }
 
-  /** Fails a change that can't be made here. */
+  /** Fails an update that this node must not run. */
   #check(change: PendingChange): void {
     const { records, purpose } = change;
     if (records.length > replicaLimits.recordsPerStep) {
-      const message = `a step has at most ${replicaLimits.recordsPerStep} keys outside of groups`;
+      const message = `a transaction can have at most ${replicaLimits.recordsPerStep} keys outside of key groups`;
       change.fail({ code: 'LIMIT_EXCEEDED', message });
     }
     for (const key of records) {
@@ -159,7 +160,7 @@ export class Round {
     const { holdersOf, turns } = this.#options;
     if (changes.some(({ needsClaim }) => needsClaim)) return 'claim';
     const mustWrite = records.length > 1 || changes.some(isRewrite);
-    // Without a claim, these would displace the steps of other nodes.
+    // On contended records, fast-path writes would abort the transactions of other nodes.
     if (mustWrite && records.some(turns.isContended)) return 'claim';
     if (records.every(({ token }) => canAgreeAtOnce(this.#owners, holdersOf(token)))) return 'promise';
     const isOwner = ({ token }: NamedKey): boolean =>
@@ -167,7 +168,7 @@ export class Round {
     return !mustWrite && records.every(isOwner) ? 'none' : 'claim';
   }
 
-  /** Undefined unless this node knows which value each of its copies stands for. */
+  /** The local copies as bases. Undefined if a copy is uncertain, holds siblings, or is an intent that this node can't resolve. */
   #ownCopies(records: readonly NamedKey[], stored: HeldRecords): readonly Part[] | undefined {
     const { replica } = this.#nodeContext;
     const parts: Part[] = [];
@@ -186,8 +187,8 @@ export class Round {
   }
 
   /**
-   * Whether a version on this disk keeps plain versions out, also after a crash. An agreed one does, unless it is a delete
-   * that owners may be forgetting.
+   * Whether this stored version makes the replica refuse plain writes, even after a crash (A3). A consensus version does, unless it is a
+   * tombstone that replicas may be purging.
    */
   #keepsPlainOut(stored: StoredRecord | undefined): boolean {
     const { clock, config } = this.#nodeContext;
@@ -197,7 +198,7 @@ export class Round {
     return !readsAsDeleted(stored, nowMs) || stored.wallMs > nowMs - config.timing.floorLagMs / 2;
   }
 
-  /** False if this node's disk is slow or fails. The other owners can grant a claim without it. */
+  /** False if the local disk is slow or fails. The other replicas can form a prepare quorum without this node. */
   #isSoonOnDisk(storing: Promise<boolean | void>): Promise<boolean> {
     return new Promise((resolve) => {
       const cancel = this.#nodeContext.clock.startTimer(ownDiskMsMax, () => resolve(false));
@@ -218,7 +219,7 @@ export class Round {
     };
   }
 
-  /** Mints dots that are later than everything seen. The stamp has the last one. */
+  /** Mints `count` dots above every timestamp seen. The last dot is the ballot. */
   #mint(count: number, restsOn: Stamp['restsOn']): Stamp {
     const { nodeClock, config, clock } = this.#nodeContext;
     const time = nodeClock.mint(count);
@@ -232,8 +233,8 @@ export class Round {
   }
 
   /**
-   * Whether the stamp still binds all owners. An owner that lost its disk relies on claims being used within a request
-   * timeout, and a new owner has promised nothing.
+   * Whether the promises for this ballot can still be relied on. A replica that lost its disk assumes that promises are used within a
+   * request timeout, and a new replica has promised nothing.
    */
   #isValid({ atMs }: Stamp): boolean {
     const { clock, config } = this.#nodeContext;
@@ -246,7 +247,7 @@ export class Round {
     return this.#hold.left.find(({ request }) => request.client?.span !== undefined)?.request.client?.span;
   }
 
-  /** Resolves to the records that were granted. */
+  /** The prepare phase. Resolves to the records for which a quorum promised. */
   async #claim(records: readonly NamedKey[], dot: Dot): Promise<readonly Part[]> {
     const { checksum, clock, observer } = this.#nodeContext;
     const { holdersOf, turns } = this.#options;
@@ -260,7 +261,7 @@ export class Round {
         return [];
       }
       const { newest } = grant;
-      // A step loses much by a refusal, so it takes turns once it sees that another node was here just now.
+      // Aborting a transaction is expensive, so take the key's lease if another node wrote it recently.
       const isOfOthers = records.length > 1 && newest !== undefined && newest.actor !== dot.actor;
       if (isOfOthers && clock.wallNow() - newest.wallMs < replicaLimits.contentionMs) turns.note(key);
       return [this.#partOf(key, grant)];
@@ -271,7 +272,7 @@ export class Round {
     return parts;
   }
 
-  /** Another node wants the record, or too few of its owners are up. Then its changes fail at once, unless they were sent. */
+  /** Handles a failed prepare. The record is contended, or too few replicas are up: in that case its unsent updates fail immediately. */
   #onRefused(key: NamedKey): void {
     const { holdersOf, turns, ownersOf } = this.#options;
     turns.note(key);
@@ -288,7 +289,7 @@ export class Round {
     const isClaimed = stamp.restsOn === 'claim';
     const failed = isClaimed ? 'failed' : 'needs claim';
     const changes = isClaimed ? this.#withGrants(parts) : this.#hold.left;
-    // Each change gets its own dot, and even the first of these must be later than all records.
+    // Each update gets its own dot, and even the lowest dot must be above every base.
     const { wallMs, counter, actor } = stamp.dot;
     const first = { wallMs, counter: counter - changes.length + 1, actor };
     const isOld = parts.some(
@@ -300,7 +301,7 @@ export class Round {
       isClaimed ? this.#withLateWrites(parts, changes) : parts,
       stamp,
     );
-    // The next hold of these changes has their further records too.
+    // The next batch of these updates also locks the additional records that they asked for.
     for (const change of changes) if (change.wanted.length > 0) change.want(change.wanted);
     if (decided === 'unfinished') return decided;
     if (decided === undefined) this.#nodeContext.observer.count('agreement.pages-missed');
@@ -309,7 +310,7 @@ export class Round {
     if (only === undefined) return 'done';
     if (!isClaimed && needsCutoff(decided, changes)) return failed;
     if (decided.parts.length === 1 && !only.isChanged) {
-      // All changes were refused, and there is no readable value to write again.
+      // All updates were refused, and there is no readable value to rewrite.
       if (only.part.grant.isUnreadable === true) return this.#settle(decided, stamp);
       if (!isClaimed && !this.#hasOpenCopy && !changes.some(isRewrite))
         return await this.#confirm(decided, only.part, stamp);
@@ -320,7 +321,7 @@ export class Round {
       : undefined;
     if (!isClaimed && !this.#promise(decided.parts, stamp)) return failed;
     const isKept = this.#unguarded === undefined || (await this.#promiseOnDisk(this.#unguarded, stamp));
-    // A client may have been told meanwhile that nothing was changed. This must stay true, so the others begin again.
+    // An update may have timed out meanwhile with "nothing was changed". That must stay true, so the rest of the batch starts again.
     if (!isKept || !this.#isValid(stamp) || decided.changes.some(({ change }) => change.isSettled)) {
       const { promises } = this.#nodeContext.replica;
       if (!isClaimed) for (const { part } of decided.parts) promises.endPromise(part.key, stamp.dot, false);
@@ -343,17 +344,17 @@ export class Round {
     return [this.#partOf(part.key, grant)];
   }
 
-  /** The changes that can be decided on the granted records. */
+  /** The updates for whose records every prepare succeeded. */
   #withGrants(parts: readonly Part[]): readonly PendingChange[] {
     const grants = new Map(parts.map(({ key, grant }) => [key.name, grant]));
     return this.#hold.left.filter((change) => {
       const own = change.records.map(({ name }) => grants.get(name));
       if (own.includes(undefined)) return false;
       if (!own.some((grant) => grant?.isUnreadable === true)) return true;
-      // No open version can stand for an unreadable value.
+      // An intent can't have an unreadable value as its before image.
       if (own.length > 1) change.fail(unreadable());
       change.isSolitary = true;
-      // Attempts can be found only in a readable version. If all owners refused them, this claim keeps them out.
+      // Earlier attempts can be looked up only in a readable version. If all replicas refused them, this ballot's promises keep them out.
       if (parts.length > 1 || change.isSettled || change.attempts.some(({ isRefused }) => !isRefused))
         return false;
       change.attempts = [];
@@ -372,12 +373,12 @@ export class Round {
   }
 
   /**
-   * Changes that write nothing were decided on this node's copy alone. A read shows the version that the owners hold, and
-   * the changes are done if they write nothing on that one either.
+   * Confirms updates that changed nothing on the local copy. A majority read returns the chosen version, and the updates are done if they
+   * change nothing on that version either.
    */
   async #confirm(decided: Decided, { key, grant: { newest } }: Part, stamp: Stamp): Promise<RoundEnd> {
     const { clock, checksum } = this.#nodeContext;
-    // The read may have to end a claim by a round of its own.
+    // Unlock the queue first: the read may need a round of its own to clear a promise (P5).
     this.#hold.free();
     const read = await this.#options.read(key);
     if (read.kind === 'unavailable') return 'needs claim';
@@ -390,14 +391,14 @@ export class Round {
       : await this.#decide(changes, [this.#partOf(key, { newest: shown, floorMs: 0 })], stamp);
     if (again === undefined || again === 'unfinished' || again.parts.some(({ isChanged }) => isChanged))
       return 'needs claim';
-    // Nothing was written, so the dot of the round names no version.
+    // Nothing was written, so report the dot of the version that was read, not the ballot.
     const dot = shown?.version.dot;
     for (const { change, outcome } of again.changes)
       change.settle(outcome.kind === 'done' ? { ...outcome, dot } : outcome);
     return 'done';
   }
 
-  /** Resolves to the pages of each record that are left for the message of its version. */
+  /** Sends excess pages ahead. Resolves to the remaining pages of each record, which travel with its accept. */
   #sendAhead({ parts }: Decided): Promise<Pages> {
     const { holdersOf } = this.#options;
     return Promise.all(
@@ -405,7 +406,7 @@ export class Round {
     );
   }
 
-  /** Promises the stamp for all records, unless one of them has another version by now. */
+  /** Promises the ballot locally for all records (F2). False if a record no longer has the base as its newest version. */
   #promise(parts: readonly DecidedPart[], { dot, restsOn }: Stamp): boolean {
     const { promises } = this.#nodeContext.replica;
     if (restsOn !== 'promise') return false;
@@ -415,8 +416,9 @@ export class Round {
   }
 
   /**
-   * A crash loses promises in memory. The node then refuses agreed versions of that time, but takes plain ones, so that keys
-   * without changes stay as they are. So the first change of a key has its promise on the disk before it is sent.
+   * Persists the fast path's promise (F6). A crash loses promises in memory. The node then refuses consensus versions from that period
+   * (F5), but still takes plain writes, so that keys without consensus are unaffected. So the first update of a key must have its promise
+   * on disk before it is sent.
    */
   #promiseOnDisk(keys: readonly NamedKey[], { dot }: Stamp): Promise<boolean> {
     const { replica, checksum } = this.#nodeContext;
@@ -426,7 +428,7 @@ export class Round {
     return this.#isSoonOnDisk(claiming.then((results) => !results.some((result) => 'code' in result)));
   }
 
-  /** Writes the records themselves: one that is changed, or any number that stay as they are. */
+  /** The accept phase without intents: for one changed record, or for any number of unchanged records. */
   #writeRecords(decided: Decided, stamp: Stamp, pages: Pages | undefined): Promise<RoundEnd> {
     const made: Attempt[] = [];
     for (const { change, outcome, changed } of decided.changes) {
@@ -443,7 +445,7 @@ export class Round {
     });
   }
 
-  /** Writes open versions of all records, changed or not, and enters the ledger. Clients don't wait for the last versions. */
+  /** Runs a transaction: writes an intent to every record (T1), then commits (T2). Clients don't wait for the intents to be resolved. */
   async #writeStep(
     decided: Decided,
     first: NamedKey,
@@ -464,7 +466,7 @@ export class Round {
     const dots = new Map(parts.map(({ part, record }) => [part.key.name, record.version.dot]));
     for (const { change, changed } of changes)
       change.entering = [...new Set(changed.flatMap(({ name }) => dots.get(name) ?? []))];
-    // A request may have more time than the change of a ledger.
+    // The client's request may have a longer timeout than the update of the ledger.
     const endMs = clock.monotonicNow() + config.timing.requestTimeoutMs;
     const tookEffect = await ledgers.enter({
       ...step,
@@ -481,14 +483,14 @@ export class Round {
       return this.#settle(decided, stamp);
     }
     for (const { change } of changes) {
-      // A later request can tell by the versions of the records. A change that only read is tried again.
+      // A retry can learn the outcome from the versions of the records. An update that only read runs again.
       if (tookEffect === undefined && change.entering.length > 0) change.fail(unanswered);
       change.entering = [];
     }
     return 'failed';
   }
 
-  /** Asks the owners to hold the records, as open versions if there is a ledger. */
+  /** Sends the accepts. With a `ledger`, the records are sent as intents. */
   #write(
     { parts }: Decided,
     stamp: Stamp,
@@ -538,17 +540,17 @@ export class Round {
   }
 }
 
-/** For each record, the pages that travel with it. */
+/** For each record, the pages that travel with its accept. */
 type Pages = readonly (readonly RunPage[])[];
 
 const noPages: readonly RunPage[] = [];
 
 const unanswered = {
   code: 'QUORUM_NOT_MET',
-  message: 'no answer tells whether these keys were changed',
+  message: 'the commit of the transaction was not confirmed',
 } as const;
 
-/** A rewrite or an intent stores when an absent key may last have been written. That takes the eviction cutoff of a quorum. */
+/** Whether a prepared round is required (C3): a rewrite or an intent of an absent key needs the eviction cutoff of a quorum. */
 function needsCutoff({ parts }: Decided, changes: readonly PendingChange[]): boolean {
   return parts.some(
     ({ part: { grant } }) =>

@@ -1,4 +1,4 @@
-/** Plays rounds for changes that hold their lines, in turns with other nodes that want the same records. */
+/** Runs Paxos rounds for one batch. On contended keys it takes a lease first, and backs off after a failure. */
 
 import { sleep } from '../../ports/clock.ts';
 import type { NodeContext } from '../node-context.ts';
@@ -8,10 +8,10 @@ import type { Turns } from './key-turns.ts';
 import { recordsOf, type PendingChange } from './pending-change.ts';
 import { Round, type RoundEnd, type RoundOptions } from './round.ts';
 
-/** Changes pause after this many failures in a row. Until then, the wait for a turn is pause enough. */
+/** The number of consecutive failures before backoff starts. Until then, waiting for the lease is delay enough. */
 const failuresWithoutPause = 2;
 
-/** Ends the hold after a round that was done or has failed. Changes that are left go back to their lines. Never rejects. */
+/** Releases the batch after a round has succeeded or failed. Pending updates return to their queues. Never rejects. */
 export async function playRounds(hold: Hold<PendingChange>, options: RoundOptions): Promise<void> {
   const { nodeContext } = options.owners();
   const { clock } = nodeContext;
@@ -22,7 +22,7 @@ export async function playRounds(hold: Hold<PendingChange>, options: RoundOption
   if (records.some(options.turns.isContended) && !hold.left.some(isUrgent)) {
     await options.turns.take(records, (turns = new Map()), onKept);
     hold.board();
-    // A turn at several records has one round, since other nodes may want any of them.
+    // Leases on several records last for one round only, since other nodes may be waiting for any of them.
     if (records.length === 1) untilMs = clock.monotonicNow() + replicaLimits.turnRoundsMs;
   }
   let end: RoundEnd;
@@ -32,12 +32,12 @@ export async function playRounds(hold: Hold<PendingChange>, options: RoundOption
     else for (const change of hold.left) change.needsClaim = true;
     if (end === 'failed' || hold.isFree) break;
     if (end === 'unfinished') {
-      // Other nodes leave the records to a long decision: a turn that is taken twice is kept.
+      // Keep other nodes off the records during a slow change function: taking a lease twice extends it.
       for (const key of records) options.turns.note(key);
       await options.turns.take(records, (turns ??= new Map()), onKept);
       await options.turns.take(records, turns, onKept);
     } else if (end === 'done') {
-      // Later arrivals have a round while the turn lasts. They need no claim now.
+      // While the lease lasts, run further rounds for newly queued updates. They can use the fast path.
       const isInTurn = untilMs > 0 && clock.monotonicNow() < untilMs;
       if (!isInTurn || hold.left.length > 0 || !hold.board()) break;
     }
@@ -47,13 +47,13 @@ export async function playRounds(hold: Hold<PendingChange>, options: RoundOption
   hold.end();
 }
 
-/** A round that needs peers mints no ballot before one has told its time: a ballot of a wrong clock would block later writes. */
+/** A proposer mints no ballot until it has heard a peer's time: a ballot from a wrong clock would block later writes. */
 function isClockUnchecked({ owners }: RoundOptions): boolean {
   const { nodeContext, needed } = owners();
   return !nodeContext.nodeClock.hasHeardPeer && needed.toClaim > 1;
 }
 
-/** Lets other nodes that want the records finish. The pause is random, and longer after each failure. */
+/** Randomized exponential backoff, which lets competing proposers finish. */
 async function pause(
   failed: readonly PendingChange[],
   { clock, random, observer }: NodeContext,
@@ -67,7 +67,7 @@ async function pause(
   await sleep(clock, 1 + random.below(longestMs));
 }
 
-/** An attempt that may have taken effect must be looked for soon: the owners remember few versions. */
+/** An attempt that may have been chosen must be looked up soon, because a key's history is short (P4). */
 function isUrgent({ attempts }: PendingChange): boolean {
   return attempts.at(-1)?.isRefused === false;
 }

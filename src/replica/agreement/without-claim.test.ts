@@ -1,4 +1,4 @@
-/** Changes that need no claim, where something goes wrong between their owners. */
+/** The fast path when RPCs between the replicas fail. */
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -38,13 +38,13 @@ async function heldBy({ nodes }: Stage): Promise<readonly (string | undefined)[]
   return records.map((record) => record && new TextDecoder().decode(record.version.value));
 }
 
-/** Lets all nodes change the key once, so that they may promise stamps. */
+/** Lets every node update the key once, so that they may promise ballots in memory. */
 async function begin({ node, world }: Stage): Promise<void> {
   for (const number of [1, 2, 3]) await increment(node(number));
   await world.sleep(2 * second);
 }
 
-test('a change that no other owner takes leaves no copy at its coordinator, but a claim', () =>
+test('an update that no other replica accepts leaves only a promise at its coordinator, and no copy', () =>
   playOnStage({ timing: { requestTimeoutMs: 500 } }, async (stage) => {
     const { node, machine, cluster, world } = stage;
     await begin(stage);
@@ -61,7 +61,7 @@ test('a change that no other owner takes leaves no copy at its coordinator, but 
     assert.deepEqual(await machine(1).store?.claims(10), []);
   }));
 
-test('a change without an answer is looked for, and not made twice', () => {
+test('an update without a reply is looked up, and not applied twice', () => {
   let delayMs = 0;
   return playOnStage(
     {
@@ -86,7 +86,7 @@ test('a change without an answer is looked for, and not made twice', () => {
   );
 });
 
-test('an owner that has missed some changes takes the next one in the place of what it has', () =>
+test('a replica that has missed some updates accepts the next one over its older version', () =>
   playOnStage({ hintedHandoff: false, antiEntropy: false }, async (stage) => {
     const { node, machine, cluster, world } = stage;
     await begin(stage);
@@ -102,7 +102,7 @@ test('an owner that has missed some changes takes the next one in the place of w
     assert.equal(node(1).counters()['agreement.quick'], before + 1);
   }));
 
-test('nodes that want one key take turns, in which their changes need no claim', () =>
+test('nodes that contend for a key take leases, under which their updates use the fast path', () =>
   playOnStage({}, async (stage) => {
     await begin(stage);
     const counted = (event: string): number =>
@@ -118,7 +118,7 @@ test('nodes that want one key take turns, in which their changes need no claim',
     assert.ok(counted('agreement.rounds') - rounds < 50, `${counted('agreement.rounds') - rounds}`);
   }));
 
-test('a change that takes some turns of the event loop to decide needs no claim', () =>
+test('a change function that takes several ticks still uses the fast path', () =>
   playOnStage({}, async ({ node }) => {
     let parts = 5;
     const outcome = await node(1).change({
@@ -133,7 +133,7 @@ test('a change that takes some turns of the event loop to decide needs no claim'
     assert.equal(node(1).counters()['agreement.rounds'] ?? 0, 0);
   }));
 
-test('a node that has crashed takes nothing that it may have promised not to, unless it had made no changes', () =>
+test('after a crash a node refuses ballots below its lost promises, unless it had made no updates', () =>
   playOnStage({}, async (stage) => {
     const { machine, cluster, world } = stage;
     await begin(stage);
@@ -151,7 +151,7 @@ test('a node that has crashed takes nothing that it may have promised not to, un
     assert.deepEqual([await isTaken(1), await isTaken(2)], [false, true]);
   }));
 
-test('a plain write that a crashed coordinator of changes has missed keeps its version', () =>
+test('a plain write that a crashed proposer has missed keeps its version', () =>
   playOnStage({}, async (stage) => {
     const { machine, cluster, world } = stage;
     await begin(stage);
@@ -170,7 +170,7 @@ test('a plain write that a crashed coordinator of changes has missed keeps its v
     }
   }));
 
-test('the first change of a key is promised on the disk before it is sent, and later ones in memory', () => {
+test('the first update of a key is promised on disk before it is sent, and later updates in memory', () => {
   const steps: string[] = [];
   return playOnStage(
     {
@@ -199,7 +199,7 @@ test('the first change of a key is promised on the disk before it is sent, and l
   );
 });
 
-test('a condition is confirmed although its read has to end the claim of another node', () =>
+test('a condition is confirmed even if its read must clear the promise of another node', () =>
   playOnStage({ hintedHandoff: false, antiEntropy: false }, async (stage) => {
     const { node, machine, cluster, timeMs } = stage;
     await begin(stage);
