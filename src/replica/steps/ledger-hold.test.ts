@@ -9,7 +9,7 @@ for (const quorum of [
   { n: 3, r: 2, w: 2 },
   { n: 1, r: 1, w: 1 },
 ])
-  test(`while all nodes hold their ledgers no step takes effect, and none is lost (N = ${quorum.n})`, () =>
+  test(`while all nodes freeze their ledgers no transaction commits, and none is lost (N = ${quorum.n})`, () =>
     playOnStage({ quorum }, async ({ node, world }) => {
       const keys = [bytes('a'), bytes('b')] as const;
       const request = (text: string): ChangeTogetherRequest<undefined> => ({
@@ -30,7 +30,7 @@ for (const quorum of [
           }),
         );
       const releases = await hold(500);
-      // An owner of the ledger, which changes it without a claim.
+      // A replica of the ledger, which updates it on the fast path.
       const [owner = ''] = node(1).placementOf(keys[0]).owners;
       const changing = node(Number(owner.slice(1))).changeTogether(request('2'));
       await world.sleep(second / 10);

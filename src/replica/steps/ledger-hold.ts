@@ -1,12 +1,12 @@
 /**
- * Freezes the ledgers at this node for a moment. While all nodes do so, no step takes effect and none leaves its
- * ledger. So backups that all end in such a moment contain the same steps.
+ * Briefly freezes the ledgers on this node. While all nodes are frozen, no transaction commits and no transaction record is removed. So
+ * backups that all finish during the freeze contain the same transactions.
  */
 
 import type { Clock } from '../../ports/clock.ts';
 import type { Store } from '../../storage/store.ts';
 
-/** A node whose backup can end at the same moment as those of other nodes. */
+/** A node whose backup can finish at the same moment as the backups of other nodes. */
 export interface CopiesWithOthers {
   readonly backup: Store['backup'];
   /** See `LedgerHold.begin`. */
@@ -18,12 +18,12 @@ export function copiesWithOthers(operator: object): operator is CopiesWithOthers
 }
 
 export class LedgerHold {
-  /** Versions of ledgers on their way to the disk. */
+  /** The number of ledger writes in flight. */
   #underWay = 0;
   #onIdle: () => void = () => undefined;
   #held: Promise<void> | undefined;
 
-  /** Stores versions of ledgers. During a freeze they wait for its end. */
+  /** Runs a ledger write. During a freeze it waits until the freeze is lifted. */
   async store<Result>(work: () => Promise<Result>): Promise<Result> {
     while (this.#held !== undefined) await this.#held;
     this.#underWay++;
@@ -35,8 +35,8 @@ export class LedgerHold {
   }
 
   /**
-   * Freezes the ledgers, and resolves once no change of them is under way. The result frees them, and returns false if
-   * `msMax` has passed and they are free already.
+   * Freezes the ledgers, and resolves once no ledger write is in flight. The returned function lifts the freeze, and returns false if the
+   * freeze had already expired after `msMax`.
    */
   async begin(clock: Pick<Clock, 'startTimer'>, msMax: number): Promise<() => boolean> {
     while (this.#held !== undefined) await this.#held;

@@ -1,12 +1,12 @@
 /**
- * Reads that meet an open version (core/record/open-version.ts): the ledger of its step tells which record counts. They
- * never wait for the step.
+ * Reads that find a write intent (core/record/open-version.ts). The transaction record decides between the before and the after image (T6
+ * in docs/consensus.md). A read never waits for the transaction.
  *
- * 1. If the ledger says that the step has committed, the record behind it counts.
- * 2. Otherwise the step has not taken effect, or did so long ago that it has left the ledger. Then most owners have
- *    later versions, so the key is read again. An abort proves no more: a slow node may note one after the step has left.
- * 3. If the second read finds an open version too, the record before that one is the answer: it was the value at some
- *    time between the two reads.
+ * 1. If the transaction record says committed, return the after image.
+ * 2. Otherwise the transaction has not committed, or it committed so long ago that its record was removed. In the latter case a majority
+ *    holds later versions, so read the key again. A record that says aborted proves no more: a slow node may add it after the commit was
+ *    removed.
+ * 3. If the second read also finds an intent, return the before image of that intent. It was the value at some time between the two reads.
  */
 
 import type { StoredRecord } from '../../core/record/record.ts';
@@ -25,7 +25,7 @@ import type { ReadOutcome } from '../requests/request-outcomes.ts';
 
 type Answered = Extract<ReadOutcome, { readonly kind: 'found' | 'missing' }>;
 
-/** Reads the newest version that a majority of the owners holds. `deadlineMs` is monotonic. */
+/** A strict majority read. `deadlineMs` is in monotonic time. */
 function readMajority(nodeContext: NodeContext, key: TokenKey, deadlineMs: number): Promise<ReadOutcome> {
   const { config, clock } = nodeContext;
   const routes = new RequestRoutes(nodeContext);
@@ -42,7 +42,7 @@ function readMajority(nodeContext: NodeContext, key: TokenKey, deadlineMs: numbe
   });
 }
 
-/** The entry of a step in its ledger; undefined if the ledger can't be read. */
+/** Looks up a transaction record in its ledger. Undefined if the ledger can't be read. */
 export async function readLedger(
   nodeContext: NodeContext,
   { ledger, dot }: { readonly ledger: Uint8Array; readonly dot: Dot },
@@ -54,7 +54,7 @@ export async function readLedger(
   return { entry: entries.find((entry) => compareDots(entry.dot, dot) === 0) };
 }
 
-/** The outcome of a read that has met an open version. */
+/** The outcome of a read that found an intent. */
 export async function readOpen(
   nodeContext: NodeContext,
   { answered, required }: Answered,
@@ -72,7 +72,7 @@ export async function readOpen(
   const read = await readLedger(nodeContext, { ledger, dot: open.version.dot }, deadlineMs);
   if (read === undefined) {
     const message =
-      'too few nodes can tell whether a change of several keys took effect. Try again when more are up.';
+      'no quorum to check whether a transaction on this key has committed. Try again when more nodes are up.';
     return { kind: 'unavailable', code: 'QUORUM_NOT_MET', answered, required, message };
   }
   if (read.entry?.tookEffect === true) return outcomeOf(behind);

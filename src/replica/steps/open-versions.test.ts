@@ -1,4 +1,4 @@
-/** Keys with open versions, left by a coordinator that stopped half-way through a step. */
+/** Keys with intents, left by a coordinator that stopped half-way through a transaction. */
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -22,7 +22,7 @@ const keys = [keyOf(1), keyOf(2)] as const;
 const ledger = ledgerKey('n9', 0);
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 
-/** Leaves a step that gives `new` to both keys, and resolves to its dot. */
+/** Leaves a transaction that sets both keys to `new`, and resolves to its dot. */
 async function leaveStep({ node, nodes }: Stage, tookEffect: boolean): Promise<Dot> {
   const history = { ancestors: [], isWhole: true, repeats: false };
   for (const key of keys) {
@@ -56,7 +56,7 @@ for (const [tookEffect, value] of [
   [true, 'new'],
   [false, 'old'],
 ] as const) {
-  test(`a step that took ${tookEffect ? '' : 'no '}effect shows itself at all of its keys, and owners end it`, () =>
+  test(`${tookEffect ? 'a committed' : 'an uncommitted'} transaction reads the same at all its keys, and replicas resolve it`, () =>
     playOnStage({}, async (stage) => {
       await leaveStep(stage, tookEffect);
       const { node, nodes, world } = stage;
@@ -83,7 +83,7 @@ for (const [tookEffect, value] of [
 }
 
 for (const isAborted of [false, true])
-  test(`a read that finds ${isAborted ? 'an abort' : 'no step'} in the ledger may be late, and reads the key again`, () => {
+  test(`a read that finds ${isAborted ? 'an abort' : 'no record'} in the ledger may be late, and reads the key again`, () => {
     let onLedger: (() => Promise<void>) | undefined;
     const aroundStore = (store: Store): Store =>
       storeWith(store, {
@@ -96,7 +96,7 @@ for (const isAborted of [false, true])
       const left = await leaveStep({ node, nodes, ...stage }, true);
       const dot = { wallMs: node(1).wallNow() + 2, counter: 0, actor: 'n9.gone' };
       const history = { ancestors: [], isWhole: false, repeats: false };
-      // A slow node notes an abort for a step that it does not find any more.
+      // A slow node records an abort for a transaction that it no longer finds.
       const entries = isAborted ? [{ dot: left, tookEffect: false, keys: [] }] : [];
       const closed = [
         ...keys.map((key) => encodeRecord({ key, dot, value: bytes('newer'), history }, crc32)),
@@ -106,7 +106,7 @@ for (const isAborted of [false, true])
       const close = async (): Promise<void> => {
         for (const { store } of nodes) for (const record of closed) await store?.merge(record);
       };
-      // Until the read has come to the ledger, the owners get later versions, and the step leaves.
+      // Before the read reaches the ledger, the replicas get later versions, and the transaction record is removed.
       onLedger = () => (closing ??= close());
       const read = await node(2).get({ key: keys[0] });
       assert.equal(read.kind === 'found' && new TextDecoder().decode(read.version.value), 'newer');

@@ -1,4 +1,4 @@
-/** Steps over keys that share nothing, through several nodes at once, and through one that is slow or dies. */
+/** Transactions over unrelated keys, through several nodes at once, and through a node that is slow or crashes. */
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -57,7 +57,7 @@ async function amountsAt(node: NodeApi): Promise<readonly number[]> {
 
 const sum = (amounts: readonly number[]): number => amounts.reduce((total, amount) => total + amount, 0);
 
-/** Steps that a node still has in its ledgers. */
+/** The transaction records that a node still has in its ledgers. */
 async function stepsIn({ node }: Stage, number: number): Promise<number> {
   const ledgers = await Promise.all(
     Array.from({ length: 64 }, (_, index) => node(1).get({ key: ledgerKey(`n${number}`, index) })),
@@ -65,7 +65,7 @@ async function stepsIn({ node }: Stage, number: number): Promise<number> {
   return ledgers.flatMap((read) => (read.kind === 'found' ? decodeLedger(read.version.value) : [])).length;
 }
 
-test('amounts that move between any keys through all nodes at once are neither lost nor doubled, at no moment', () =>
+test('concurrent transfers through all nodes never lose or duplicate an amount', () =>
   playOnStage({}, async (stage) => {
     const { node, world } = stage;
     let isOver = false;
@@ -89,7 +89,7 @@ test('amounts that move between any keys through all nodes at once are neither l
     assert.equal(await stepsIn(stage, 1), 0);
   }));
 
-test('nodes that want the same keys take turns, and few of their steps are in vain', () =>
+test('nodes that contend for the same keys take leases, and few of their transactions abort', () =>
   playOnStage({}, async ({ node }) => {
     const [from = bytes(''), to = bytes('')] = keys;
     const moveAgain = async (at: NodeApi): Promise<void> => {
@@ -101,7 +101,7 @@ test('nodes that want the same keys take turns, and few of their steps are in va
     assert.ok(repeated < 10, `${repeated} steps were made again`);
   }));
 
-/** A stage on which the owners of ledgers take so long to grant a claim, and n1 to look at its own copy. */
+/** A stage on which the replicas of ledgers take this long to promise, and n1 to read its own copy. */
 function playWithSlowLedgers(
   story: (stage: Stage, slow: (ms: number) => void) => Promise<void>,
 ): Promise<void> {
@@ -126,7 +126,7 @@ function playWithSlowLedgers(
   );
 }
 
-test('a step that others have ended takes no effect, and is made again on what they left', () =>
+test('a transaction that other nodes have aborted has no effect, and is retried on their result', () =>
   playWithSlowLedgers(async ({ node, world }, slow) => {
     const [from = bytes(''), to = bytes('')] = keys;
     slow(600);
@@ -143,7 +143,7 @@ test('a step that others have ended takes no effect, and is made again on what t
     assert.deepEqual((await amountsAt(node(3))).slice(0, 2), [amountAtFirst - 5, amountAtFirst + 10]);
   }));
 
-test('a key that a step only reads stays the same until the step has taken effect or ended', () =>
+test('a key that a transaction only reads stays unchanged until the transaction commits or aborts', () =>
   playWithSlowLedgers(async ({ node, world }, slow) => {
     const [from = bytes(''), to = bytes('')] = keys;
     const set = (at: NodeApi, key: Uint8Array, value: number): Promise<ChangeOutcome<undefined>> =>
@@ -164,7 +164,7 @@ test('a key that a step only reads stays the same until the step has taken effec
     assert.deepEqual((await amountsAt(node(3))).slice(0, 2), [7, copied === 1 ? 7 : amountAtFirst]);
   }));
 
-test('a step enters no ledger once its claims are older than a request timeout', () =>
+test('a transaction does not commit once its promises are older than a request timeout', () =>
   playWithSlowLedgers(async (stage, slow) => {
     const { node, world } = stage;
     const [from = bytes(''), to = bytes('')] = keys;
@@ -175,7 +175,7 @@ test('a step enters no ledger once its claims are older than a request timeout',
     assert.deepEqual(await amountsAt(node(3)), [amountAtFirst, amountAtFirst, amountAtFirst]);
   }));
 
-test('a step holds although its node dies at once, and leaves the ledger when that has come back', () =>
+test('a committed transaction survives an immediate crash of its node, and its record is removed after the restart', () =>
   playOnStage({}, async (stage) => {
     const { node, world, cluster, machine } = stage;
     const [from = bytes(''), to = bytes('')] = keys;
@@ -197,7 +197,7 @@ const troubles: Readonly<Record<string, (stage: Stage) => void>> = {
   'is cut off': ({ cluster, nodes: [n1, n2, n3] }) => cluster.network.partition([n3.id], [n1.id, n2.id]),
 };
 for (const [trouble, begin] of Object.entries(troubles)) {
-  test(`a node that ${trouble} amid several steps holds up later ones for less than half a second in all`, () =>
+  test(`a node that ${trouble} during several transactions delays later ones for less than half a second in all`, () =>
     playWithSlowLedgers(async (stage, slow) => {
       const { node, world, timeMs } = stage;
       const pairs = Array.from(
@@ -217,7 +217,7 @@ for (const [trouble, begin] of Object.entries(troubles)) {
     }));
 }
 
-test('a repeated request finds its step, and a refused key leaves the others alone', () =>
+test('a retry finds its transaction, and a refused key leaves the other keys unchanged', () =>
   playOnStage({}, async ({ node }) => {
     const [from = bytes(''), to = bytes('')] = keys;
     const first = await move(node(1), from, to);
@@ -240,7 +240,7 @@ test('a repeated request finds its step, and a refused key leaves the others alo
     assert.deepEqual((await amountsAt(node(3))).slice(0, 2), [amountAtFirst - 1, amountAtFirst + 1]);
   }));
 
-test('a key that is about to be made is in no list before it is there', () =>
+test('a key that a pending transaction creates is not listed before the commit', () =>
   playWithSlowLedgers(async ({ node, world }, slow) => {
     const [from = bytes(''), to = bytes('')] = keys;
     slow(600);
@@ -276,7 +276,7 @@ test('ledgers are hidden from clients: lists leave them out, and writes to them 
     assert.deepEqual(new Set(outcomes.map(({ kind }) => kind)), new Set(['refused']));
   }));
 
-test('steps that no other node disturbs need no claim, and neither do their last versions', () =>
+test('uncontended transactions use the fast path, and so does the resolution of their intents', () =>
   playOnStage({}, async ({ node, world }) => {
     const [from = bytes(''), to = bytes('')] = keys;
     const rounds = (): number => node(1).counters()['agreement.rounds'] ?? 0;
@@ -288,7 +288,7 @@ test('steps that no other node disturbs need no claim, and neither do their last
     assert.equal(rounds(), before);
   }));
 
-test('two nodes that fight over keys never wait for the answer of a third that is cut off', () =>
+test('two nodes that contend for keys never wait for the reply of a third node that is cut off', () =>
   playOnStage({ seed: 6 }, async (stage) => {
     const { node, world, timeMs } = stage;
     const random = world.random.fork('keys');
@@ -312,7 +312,7 @@ test('two nodes that fight over keys never wait for the answer of a third that i
     assert.ok(slowestMs < 1_000, `${slowestMs} ms`);
   }));
 
-test('a decision that asks for a further key once, and then repeats its result, gets that key', () =>
+test('a change function that asks for another key once, and then repeats its result, gets that key', () =>
   playOnStage({}, async ({ node }) => {
     const [first = bytes(''), further = bytes('')] = keys;
     await node(1).put({ key: further, value: bytes('7') });
@@ -325,7 +325,7 @@ test('a decision that asks for a further key once, and then repeats its result, 
         return { changes: [], answer: known?.answer };
       },
     });
-    // This one makes the round decide again.
+    // This update makes the round run the change functions again.
     let parts = 2;
     const long = node(1).changeTogether({
       key: first,

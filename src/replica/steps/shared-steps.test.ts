@@ -1,4 +1,4 @@
-/** Steps through one node that want the same keys, or some of them, share a round. */
+/** Transactions through one node that overlap in their keys share a round. */
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -34,7 +34,7 @@ function add(
 
 const letters = 'bcdefghijklmnopqrst'.split('');
 
-test('steps that wait for the same keys follow each other in one round, and each has a version of its own', () =>
+test('transactions that wait for the same keys run in order in one round, and each has its own version', () =>
   playOnStage({}, async ({ node }) => {
     const outcomes = await Promise.all(letters.map((letter) => add(node(1), 'xy', letter)));
     const done = outcomes.flatMap((outcome) => (outcome.kind === 'done' ? [outcome] : []));
@@ -49,7 +49,7 @@ test('steps that wait for the same keys follow each other in one round, and each
     assert.ok(shared >= letters.length - 1, `${shared} steps were made with others, in ${rounds} rounds`);
   }));
 
-test('a step that joins one which needs no claim has a later version than what was there, and so have all', () =>
+test('transactions that join a fast-path batch get later versions than the previous values', () =>
   playOnStage({}, async ({ node, world }) => {
     await add(node(1), 'xy', 'a');
     await world.sleep(second / 10);
@@ -67,7 +67,7 @@ test('a step that joins one which needs no claim has a later version than what w
     }
   }));
 
-test('the version that a step answers with is that of all keys until their next change', () =>
+test('the version that a transaction returns is that of all its keys until their next update', () =>
   playOnStage({}, async ({ node }) => {
     const [, first, second] = await Promise.all([
       add(node(1), 'xyz', 'a'),
@@ -91,7 +91,7 @@ test('the version that a step answers with is that of all keys until their next 
     assert.deepEqual(found, [true, false, true, true]);
   }));
 
-test('each request finds its own step again after a round with an unknown outcome', () => {
+test('each request finds its own transaction after a round with an unknown outcome', () => {
   let delayMs = 0;
   return playOnStage(
     {
@@ -123,7 +123,7 @@ test('each request finds its own step again after a round with an unknown outcom
   );
 });
 
-test('a decision that takes long goes on while others want its keys, and they wait for it', () =>
+test('a slow change function continues while other requests wait for its keys', () =>
   playOnStage({}, async ({ node, world }) => {
     let [begun, version, untilMs] = [0, '', 0];
     const long = add(node(1), 'xy', 'L', {

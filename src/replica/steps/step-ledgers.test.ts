@@ -1,4 +1,4 @@
-/** The entries of a ledger, and how long they stay. */
+/** The transaction records of a ledger, and how long they stay. */
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -17,11 +17,11 @@ const ledger = ledgerKey('n1', 0);
 const keys = [new TextEncoder().encode('a')];
 const dotAt = (wallMs: number): Dot => ({ wallMs, counter: 0, actor: 'n1.x' });
 
-/** One ledger, whose owners answer or don't. */
+/** One ledger, whose replicas can be made to reply or not. */
 class OneLedger {
   readonly clock = new ManualClock();
   value: Uint8Array = encodeLedger([]);
-  /** Whether owners of keys can take their last versions. */
+  /** Whether the intents on the keys can be resolved. */
   canClose: boolean | Promise<boolean> = true;
   isSilent = false;
   changes = 0;
@@ -65,7 +65,7 @@ class OneLedger {
   }
 }
 
-test('a step leaves the ledger once its keys have later versions, and not before', async () => {
+test('a commit record is removed once its keys have later versions, and not before', async () => {
   const one = new OneLedger();
   assert.equal(await one.enter(1), true);
   one.canClose = false;
@@ -73,14 +73,14 @@ test('a step leaves the ledger once its keys have later versions, and not before
   await one.rest();
   assert.equal(one.entries.length, 1);
   one.canClose = true;
-  // The next step finds it there.
+  // The next transaction finds it there.
   assert.equal(await one.enter(2), true);
   await one.ledgers.close({ dot: dotAt(2), ledger, keys });
   await one.rest();
   assert.deepEqual(one.entries, []);
 });
 
-test('steps of a former life of the node are closed, and no step enters that others have ended', async () => {
+test('transactions from before a restart are resolved, and a transaction that others have aborted never commits', async () => {
   const one = new OneLedger();
   assert.equal(await one.enter(1), true);
   const ended = { dot: dotAt(2), tookEffect: false, keys: [] };
@@ -91,7 +91,7 @@ test('steps of a former life of the node are closed, and no step enters that oth
   assert.deepEqual(one.entries, []);
 });
 
-test('the end of a step is remembered for as long as it may still enter', async () => {
+test('an abort record is kept for as long as its transaction could still commit', async () => {
   const one = new OneLedger();
   one.ledgers.begin(dotAt(5));
   one.value = encodeLedger([{ dot: dotAt(5), tookEffect: false, keys: [] }]);
@@ -99,7 +99,7 @@ test('the end of a step is remembered for as long as it may still enter', async 
   assert.equal(await one.enter(5), false);
 });
 
-test('others find the end of a refused step in the ledger until its open versions are replaced', async () => {
+test('other nodes find the abort record of a refused transaction until its intents are rolled back', async () => {
   const one = new OneLedger();
   one.ledgers.begin(dotAt(5));
   let onReplaced = (): void => undefined;
@@ -121,7 +121,7 @@ test('others find the end of a refused step in the ledger until its open version
   );
 });
 
-test('a step whose claims have expired stays out, and one without an answer is uncertain', async () => {
+test('a transaction whose promises have expired does not commit, and one without a reply is unknown', async () => {
   const one = new OneLedger();
   assert.equal(await one.enter(1, false), false);
   assert.deepEqual(one.entries, []);
@@ -129,7 +129,7 @@ test('a step whose claims have expired stays out, and one without an answer is u
   assert.equal(await one.enter(2), undefined);
 });
 
-test('steps that are ready together share one change of the ledger, and each has its own answer', async () => {
+test('transactions that are ready together share one update of the ledger, and each has its own answer', async () => {
   const one = new OneLedger();
   assert.deepEqual(await Promise.all([one.enter(1), one.enter(2, false), one.enter(3)]), [true, false, true]);
   assert.deepEqual([one.changes, one.entries.map(({ dot }) => dot.wallMs)], [1, [1, 3]]);

@@ -1,12 +1,12 @@
 /**
- * The ledgers by which steps over several keys take effect (core/steps/ledger.ts).
+ * Commits, aborts and resolves multi-key transactions (T2 to T5 in docs/consensus.md). A ledger is a register that holds many transaction
+ * records of one coordinator (core/steps/ledger.ts).
  *
- * A step takes effect once the ledger of its coordinator names it. A node that wants to replace an open version first
- * ends its step: either the ledger names the step already, or it notes that the step has ended, and never accepts it
- * later. The coordinator gets a moment to finish before other nodes do so.
+ * A transaction commits when its coordinator adds a commit record to the ledger. A proposer that wants to replace an intent must first
+ * decide its transaction: either the ledger already has the commit, or the proposer adds an abort record, which prevents any later commit.
+ * The coordinator gets a short grace period before other nodes abort its transaction.
  *
- * A step leaves the ledger once the owners of all its keys hold later versions. An ended step leaves it when its
- * coordinator has given it up.
+ * A commit record is removed once later versions of all its keys are chosen. An abort record is removed once the coordinator has given up.
  */
 
 import type { NodeId } from '../../core/config.ts';
@@ -32,23 +32,27 @@ import type { Holders } from '../../core/quorum.ts';
 import { readLedger } from './ledger-reads.ts';
 
 /**
- * The state of a step that this node coordinates. `under-way`: it may still enter its ledger. `refused`: it has no
- * effect, but other nodes may still ask for it. `ended`: it has no effect. `open`: it is in the ledger. `closed`: it
- * may leave the ledger.
+ * The state of a transaction that this node coordinates.
+ *
+ * - `under-way`: pending. It may still commit.
+ * - `refused`: aborting. Other nodes may still look up its record.
+ * - `ended`: aborted.
+ * - `open`: committed, with intents left to resolve.
+ * - `closed`: committed and resolved. Its record may be removed.
  */
 type StepState = 'under-way' | 'refused' | 'ended' | 'open' | 'closed';
 
 export interface StepLedgersOptions {
-  /** The present context: owners may change. */
+  /** The current context, which is replaced when the placement changes. */
   readonly nodeContext: () => NodeContext;
   readonly holdersOf: (token: Token) => Holders;
-  /** Has the owners of a key agree on a change, without waiting for a turn among client requests. */
+  /** Runs an atomic update of a key, bypassing admission control. */
   readonly change: <Answer>(
     key: Uint8Array,
     decide: (held: HeldValue | undefined) => Decision<Answer>,
     patienceMs: number,
   ) => Promise<ChangeOutcome<Answer>>;
-  /** Replaces an open version by the record that counts. Resolves to whether enough owners hold it. */
+  /** Resolves the intent on a key. Returns whether an accept quorum holds the result. */
   readonly close: (key: Uint8Array) => Promise<boolean>;
 }
 
@@ -60,29 +64,29 @@ export interface Step {
 }
 
 export interface EnteringStep extends Step {
-  /** Whether its claims still bind all owners. Called right before each request to the owners of the ledger. */
+  /** Whether the transaction's promises can still be relied on. Checked right before each attempt to commit. */
   readonly isValid: () => boolean;
   /** See `ChangeRequest.patienceMs`. */
   readonly patienceMs: number;
 }
 
-/** Looks at the entries of a ledger, and may add one. It may run several times, and only the last run counts. */
+/** Inspects the transaction records of a ledger, and may add one. It may run several times, and only the last run counts. */
 type Edit = (entries: readonly LedgerEntry[]) => { readonly added?: LedgerEntry; readonly answer: unknown };
 
 interface SharedChange {
   readonly edits: Edit[];
   readonly patienceMs: number;
-  /** Has the answer of each edit. */
+  /** Resolves to the answers of the edits, in order. */
   readonly outcome: Promise<ChangeOutcome<readonly unknown[]>>;
 }
 
 export class StepLedgers {
   readonly #options: StepLedgersOptions;
-  /** By dot. Ended steps are remembered for a while. */
+  /** The transaction states by dot. Aborted transactions are remembered for a while. */
   readonly #steps = new Map<string, StepState>();
-  /** Ledgers that this node will clean soon. */
+  /** Ledgers for which a cleanup is scheduled. */
   readonly #cleaning = new Set<string>();
-  /** Changes that further edits may join, by the text of their ledger. */
+  /** Ledger updates that more edits can still join, by ledger name. */
   readonly #shared = new Map<string, SharedChange>();
   readonly #ledgerOf = new WeakMap<Holders, Uint8Array>();
 
@@ -90,7 +94,7 @@ export class StepLedgers {
     this.#options = options;
   }
 
-  /** The ledger for a step whose first key has this token: one with the same owners, if there is any. */
+  /** Chooses the ledger for a transaction whose first key has this token. Prefers a ledger with the same replicas as that key. */
   ledgerFor(node: NodeId, token: Token): Uint8Array {
     const { holdersOf } = this.#options;
     const holders = holdersOf(token);
@@ -105,7 +109,7 @@ export class StepLedgers {
     return ledger;
   }
 
-  /** Keeps any note in the ledger that another node has ended this step. `enter` or `refuse` must follow. */
+  /** Registers a pending transaction, so that an abort record from another node is kept (T4). `enter` or `refuse` must follow. */
   begin(dot: Dot): void {
     this.#steps.set(formatDot(dot), 'under-way');
   }
@@ -124,8 +128,8 @@ export class StepLedgers {
   }
 
   /**
-   * Writes the former values of a step's records again, and notes in the ledger meanwhile that the step has no effect. So
-   * other nodes that meet its open versions need not wait for its coordinator.
+   * Aborts a transaction: rolls its intents back, and meanwhile adds an abort record, so that other nodes that find the intents need not
+   * wait for the coordinator.
    */
   async refuse({ dot, ledger, keys }: Step): Promise<void> {
     const name = formatDot(dot);
@@ -141,7 +145,7 @@ export class StepLedgers {
     await this.#cleanSoon(ledger);
   }
 
-  /** Lets a step take effect. Resolves to whether it did; undefined if that stays uncertain. */
+  /** Commits a transaction (T2). Resolves to whether it committed, or to undefined if the outcome is unknown. */
   async enter({ dot, ledger, keys, isValid, patienceMs }: EnteringStep): Promise<boolean | undefined> {
     const outcome = await this.#change(
       ledger,
@@ -154,7 +158,7 @@ export class StepLedgers {
       patienceMs,
     );
     if (outcome.kind === 'unknown') {
-      // If the ledger has the step after all, `#closeForgotten` finds it there.
+      // If the commit succeeded after all, `#closeForgotten` finds it in the ledger.
       this.#steps.delete(formatDot(dot));
       return undefined;
     }
@@ -167,7 +171,7 @@ export class StepLedgers {
     return tookEffect;
   }
 
-  /** Writes the last versions of a step that took effect. Then it may leave the ledger. */
+  /** Rolls the intents of a committed transaction forward. Its record may then be removed (T5). */
   async close({ dot, ledger, keys }: Step): Promise<void> {
     const name = formatDot(dot);
     const state = this.#steps.get(name);
@@ -175,7 +179,7 @@ export class StepLedgers {
     this.#steps.set(name, 'open');
     const closed = await this.#closeAll(keys);
     if (!closed.every(Boolean)) {
-      // The next change of the ledger finds it there, and tries again.
+      // The next update of the ledger finds the commit record, and retries.
       this.#steps.delete(name);
       return;
     }
@@ -188,8 +192,8 @@ export class StepLedgers {
   }
 
   /**
-   * The record that counts of an open version, under the dot of that version; undefined unless this node has carried
-   * out its step.
+   * Resolves an intent from memory: returns its before or after image, under the dot of the intent. Undefined unless this node coordinated
+   * the transaction and knows its outcome.
    */
   known(open: StoredRecord): StoredRecord | undefined {
     const { dot } = open.version;
@@ -206,8 +210,8 @@ export class StepLedgers {
   }
 
   /**
-   * Tells which record of an open version counts. A step without effect by then is ended for good. Undefined if its
-   * ledger can't be reached.
+   * Decides whether the before or the after image of an intent applies (T3). Aborts the transaction if it has not committed within the
+   * grace period. Undefined if its ledger is unavailable.
    */
   async end(open: StoredRecord): Promise<CountingRecord | undefined> {
     const { ledger } = openVersionOf(open);
@@ -226,7 +230,7 @@ export class StepLedgers {
       if (read === undefined) return undefined;
       if (read.entry !== undefined) return read.entry.tookEffect ? 'behind' : 'before';
       const waitedMs = clock.monotonicNow() - beganAtMs;
-      // A silent coordinator gets less time: it may have left many keys, and each of them would wait.
+      // A silent coordinator gets a shorter grace period: it may have left many intents, and each would cause this wait.
       const isSilent = coordinator !== undefined && silentMs(coordinator) >= patienceMs;
       if (waitedMs >= (isSilent ? replicaLimits.silentAnswerMs : patienceMs)) break;
       await sleep(clock, replicaLimits.stepLookMs);
@@ -241,8 +245,8 @@ export class StepLedgers {
   }
 
   /**
-   * Changes a ledger; resolves to the answer of `decide`, or to why there is none. Edits that arrive before the ledger is
-   * read share one change, since each change reads and writes all entries.
+   * Updates a ledger, and resolves to the answer of `decide` or to the kind of failure. Edits that arrive before the ledger is read share
+   * one update, since each update reads and writes all transaction records.
    */
   async #change<Answer>(
     ledger: Uint8Array,
@@ -266,7 +270,7 @@ export class StepLedgers {
     return { kind: outcome.kind === 'unknown' ? 'unknown' : 'refused' };
   }
 
-  /** If the ledger belongs to this node, entries that are not needed leave it too. */
+  /** Applies the edits. If this node owns the ledger, also removes the transaction records that are no longer needed. */
   async #changeOnce(
     ledger: Uint8Array,
     { edits, patienceMs, onRead }: Omit<SharedChange, 'outcome'> & { readonly onRead: () => void },
@@ -302,13 +306,13 @@ export class StepLedgers {
     return own.every((byte, index) => ledger[index] === byte);
   }
 
-  /** A note that a step has ended is needed until its coordinator has given the step up. */
+  /** An abort record is needed until the coordinator has given up (T4), and a commit record until the intents are resolved (T5). */
   #isNeeded({ dot, tookEffect }: LedgerEntry): boolean {
     const state = this.#steps.get(formatDot(dot));
     return tookEffect ? state !== 'closed' : state === 'under-way' || state === 'refused';
   }
 
-  /** Closes steps from before a restart of this node, and steps whose keys could not be closed earlier. */
+  /** Resolves committed transactions from before a restart, and those whose intents could not be resolved earlier. */
   #closeForgotten(ledger: Uint8Array, entries: readonly LedgerEntry[]): void {
     for (const { dot, tookEffect, keys } of entries) {
       if (!tookEffect || this.#steps.has(formatDot(dot))) continue;
@@ -317,7 +321,7 @@ export class StepLedgers {
     }
   }
 
-  /** Cleans a ledger after the last steps: earlier ones leave it when another step enters. */
+  /** Schedules a cleanup for the last records of a ledger. Earlier records are removed whenever another transaction commits. */
   async #cleanSoon(ledger: Uint8Array): Promise<void> {
     const name = keyText(keyBytes(ledger));
     if (this.#cleaning.has(name)) return;
