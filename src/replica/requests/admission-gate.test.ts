@@ -20,7 +20,7 @@ interface Stage {
     options?: { readonly client?: { isGone: boolean }; readonly waitMsMax?: number },
   ) => void;
   readonly outcomes: string[];
-  /** Ends requests, and lets those that may enter then do so. */
+  /** Finishes requests, and admits the queued requests that then fit. */
   readonly leave: (count?: number) => Promise<void>;
   /** Lets continuations run. */
   readonly settle: () => Promise<void>;
@@ -76,7 +76,7 @@ test('requests enter at once up to the limit, and one more for each that leaves'
   assert.deepEqual([gate.inFlight, gate.queued], [1, 0]);
 });
 
-test('first come, first served, as long as that is soon', async () => {
+test('the queue is FIFO while waits are short', async () => {
   const { gate, clock, wait, outcomes, leave } = stage(1);
   fill(gate, 1);
   for (const name of ['a', 'b', 'c', 'd']) {
@@ -99,7 +99,7 @@ test('when the oldest has waited for nearly as long as it may, the newest goes f
   assert.deepEqual(outcomes, ['d', 'c']);
 });
 
-test('how long clients wait is learned from those that have gone: then the newest goes first sooner', async () => {
+test('the client timeout is learned from disconnects, and the queue then switches to LIFO sooner', async () => {
   for (const gone of [0, 60]) {
     const { gate, clock, wait, outcomes, settle } = stage(1);
     fill(gate, 1);
@@ -117,7 +117,7 @@ test('how long clients wait is learned from those that have gone: then the newes
   }
 });
 
-test('few that wait for a slow disk have their turn one after the other, however long that takes', async () => {
+test('a few requests that wait for a slow disk are admitted in order, however long that takes', async () => {
   const { gate, clock, wait, outcomes, settle } = stage(2);
   // A sync takes 300 ms and serves two writes. Two more wait, and each answered client asks again at once.
   const began: number[] = [];
@@ -142,7 +142,7 @@ test('few that wait for a slow disk have their turn one after the other, however
   );
 });
 
-test('what has waited for its time is refused, and not before', async () => {
+test('a request is refused after the maximum wait, and not before', async () => {
   const { gate, clock, wait, outcomes, settle, counts } = stage(1);
   fill(gate, 1);
   wait('patient');
@@ -164,7 +164,7 @@ test('what has waited for its time is refused, and not before', async () => {
   assert.equal(clock.timers, 0, 'an empty queue needs no sweep');
 });
 
-test('what grew old while the process stood still is not refused for that', async () => {
+test('a request is not refused for time during which the process stalled', async () => {
   const { gate, clock, wait, outcomes, settle, leave } = stage(1);
   fill(gate, 1);
   wait('a');
@@ -176,7 +176,7 @@ test('what grew old while the process stood still is not refused for that', asyn
   assert.deepEqual(outcomes, ['hurried too-late', 'a']);
 });
 
-test('a request whose time is over does not begin although there is room', async () => {
+test('a request whose deadline has passed does not start, even below the limit', async () => {
   const { gate, clock, wait, outcomes, leave } = stage(1);
   fill(gate, 1);
   wait('a', { waitMsMax: 30 });
@@ -186,7 +186,7 @@ test('a request whose time is over does not begin although there is room', async
   assert.equal(gate.inFlight, 0);
 });
 
-test('nothing begins for a client that has gone', async () => {
+test('no request starts for a client that has disconnected', async () => {
   const { gate, wait, outcomes, counts, leave } = stage(1);
   const client = { isGone: false };
   const other = { isGone: false };
@@ -201,7 +201,7 @@ test('nothing begins for a client that has gone', async () => {
   assert.equal(counts.get('admission.dropped'), 1);
 });
 
-test('a client that goes while it waits is noticed by the next sweep', async () => {
+test('a client that disconnects while it waits is noticed by the next sweep', async () => {
   const { gate, clock, wait, outcomes, settle } = stage(1);
   const client = { isGone: false };
   fill(gate, 1);
@@ -213,7 +213,7 @@ test('a client that goes while it waits is noticed by the next sweep', async () 
   assert.equal(gate.queued, 0);
 });
 
-test('no more wait than the bound: one more is refused at once', async () => {
+test('a request beyond the queue limit is refused immediately', async () => {
   const { gate, wait, outcomes, settle, counts } = stage(1);
   fill(gate, 1);
   for (let index = 0; index < replicaLimits.admissionQueueMax; index++) {
@@ -227,7 +227,7 @@ test('no more wait than the bound: one more is refused at once', async () => {
   assert.equal(counts.get('admission.refused.full'), 1);
 });
 
-test('requests that hang on others stop no window: more may begin', async () => {
+test('measurement windows continue while all requests hang, so that more may start', async () => {
   const clock = new ManualClock();
   const gate = new AdmissionGate({ clock, observer: { count: () => undefined } });
   fill(gate, limits.admissionLimitStart);
@@ -246,7 +246,7 @@ test('requests that hang on others stop no window: more may begin', async () => 
   assert.equal(admitted, 100);
 });
 
-test('stopping refuses all that waits, and lets nothing wait any more', async () => {
+test('stopping refuses all queued requests, and queues no more', async () => {
   const { gate, clock, wait, outcomes, settle } = stage(1);
   fill(gate, 1);
   wait('a');
@@ -260,7 +260,7 @@ test('stopping refuses all that waits, and lets nothing wait any more', async ()
   assert.equal(gate.inFlight, 0);
 });
 
-test('the status tells of what waits and what requests take', () => {
+test('the status reports the queue and the latencies', () => {
   const { gate, clock, wait } = stage(1);
   fill(gate, 1);
   wait('a');
@@ -281,7 +281,7 @@ test('the status tells of what waits and what requests take', () => {
   assert.equal(gate.status.usualMs, 30);
 });
 
-test('long values are written a few at a time, in their order, and not for a client that has gone', () => {
+test('large values are written a few at a time, in order, and not for a disconnected client', () => {
   const clock = new ManualClock();
   const longWrites = new LongWrites(clock);
   const value = new Uint8Array(replicaLimits.longWriteBytesMax / 2);

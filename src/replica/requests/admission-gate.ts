@@ -1,27 +1,26 @@
 /**
- * Decides when a client's request begins: at once below the limit, after a wait above it, and never after too
- * long a wait.
+ * Admission control for client requests. A request starts immediately below the concurrency limit, queues above it, and is refused if it
+ * has queued too long.
  *
- * A refusal costs nearly as much as an answer, and the client comes back at once. A node that refuses all
- * excess requests spends itself on refusals. Here they wait instead, and a waiting client sends nothing.
+ * A refusal costs nearly as much as a reply, and the client retries immediately. A node that refused all excess requests would spend its
+ * CPU on refusals. So requests queue instead, and a waiting client sends nothing.
  *
- * First come, first served, while the oldest request is in time. A request is late when it has waited for
- * most of the time that clients usually wait. Clients that left tell how long that is; if none leave, the
- * gate assumes `admissionWaitMsMax`. When the oldest is late, the newest goes first, since its client is the
- * most likely to be still there (adaptive LIFO, "Fail at Scale", Maurer 2015). The order does not change
- * sooner, because a client without a turn gives up, and a new connection costs more than a request.
+ * The queue is FIFO until its oldest request is late, which means that it has waited for most of the usual client timeout. That timeout is
+ * estimated from clients that disconnect, and is `admissionWaitMsMax` if none do. Once the oldest request is late, the newest goes first,
+ * since its client is the most likely to be still connected (adaptive LIFO, "Fail at Scale", Maurer 2015). The order does not switch
+ * sooner, because a starved client disconnects, and a new connection costs more than a request.
  *
- * A request is refused once it has waited for `admissionWaitMsMax`, or for as long as its client allows. The
- * age of the wait decides, not the length of the queue, since only the age shows overload (CoDel, Nichols and
- * Jacobson 2012). While this process stands still, no request can have its turn, so a sweep that comes late does
- * not refuse by `admissionWaitMsMax`. A request whose client has gone is dropped at its turn or at the next sweep.
+ * A request is refused once it has waited for `admissionWaitMsMax`, or for as long as its client allows. The waiting time decides, not the
+ * queue length, since only the time shows overload (CoDel, Nichols and Jacobson 2012). No request can be admitted while this process
+ * stalls, so a sweep that runs late does not apply `admissionWaitMsMax`. A request whose client has disconnected is dropped when it is
+ * dequeued, or by the next sweep.
  *
- * Invariants: no request begins while the limit is reached, none waits while there is room, none begins after
- * its client's time, and at most `admissionQueueMax` wait.
+ * Invariants: no request starts while the limit is reached, none waits below the limit, none starts after its client's deadline, and at
+ * most `admissionQueueMax` wait.
  *
- * The gate measures the time from a request's beginning to its outcome. That includes disk, peers and this
- * process' own turns, but not the wait here or the client's socket. One request in `measuredOneIn` is enough.
- * Requests that missed their quorum and long values are left out, since their times do not show the load.
+ * The gate measures latency from admission to outcome. That includes disk, peers and event-loop delay, but not this queue or the client's
+ * socket. It samples one request in `measuredOneIn`. Requests that missed their quorum or have large values are excluded, since their
+ * latency does not reflect the load.
  */
 
 import { AdmissionLimit } from '../../core/admission-limit.ts';
@@ -30,31 +29,28 @@ import type { CancelTimer, Clock } from '../../ports/clock.ts';
 import type { Observer } from '../../ports/observer.ts';
 import type { Span } from '../../ports/tracing.ts';
 
-/** The client that waits for an answer. The gate reads it again at each look. */
+/** The client that waits for a reply. Its fields can change, so the gate reads them again at each check. */
 export interface WaitingClient {
-  /** True if the client has closed its connection, and can't get the answer. */
+  /** True if the client has closed its connection, and can't get the reply. */
   readonly isGone: boolean;
-  /**
-   * The time until which the client waits, in wall milliseconds by the nodes' clocks; undefined if it has not
-   * told. Its writes are stamped by then at the latest.
-   */
+  /** The client's deadline, in wall milliseconds by the nodes' clocks; undefined if it gave none. Its writes get no later timestamp. */
   readonly waitsUntilMs?: number | undefined;
   /**
    * The number of stalls of this process (`standstill.ts`) that are known to have ended before the client sent its request.
    * Undefined if the frontend can't tell.
    */
   readonly sentAfterStalls?: number | undefined;
-  /** The span of the client's present request, if that is traced. The request object takes it when it is made. */
+  /** The span of the client's current request, if that is traced. A request object copies it on creation. */
   readonly span?: Span | undefined;
 }
 
 export type Admission =
   | { readonly kind: 'admitted'; readonly waitedMs: number }
   /**
-   * - `too-late`: it waited for as long as it could.
-   * - `full`: too many wait.
+   * - `too-late`: the request timed out in the queue.
+   * - `full`: the queue is full.
    * - `client-gone`: the client has closed its connection.
-   * - `no-peers`: the gate was closed for as long as it could wait.
+   * - `no-peers`: the request timed out while the gate was closed.
    * - `stopping`: the node is stopping.
    */
   | { readonly kind: 'refused'; readonly reason: RefusalReason; readonly waitedMs: number };
@@ -62,15 +58,15 @@ export type Admission =
 export type RefusalReason = 'too-late' | 'full' | 'client-gone' | 'no-peers' | 'stopping';
 
 export interface AdmissionStatus {
-  /** How many requests may be under way, are under way, and wait. */
+  /** The concurrency limit, and the numbers of requests in flight and queued. */
   readonly limit: number;
   readonly inFlight: number;
   readonly queued: number;
   /** How long the oldest request has waited. */
   readonly oldestMs: number;
   /**
-   * How long requests took on average in the latest window, take under light load, and may take. The first
-   * two are undefined until measured.
+   * Request latency: the average of the latest window, the usual value under light load, and the target. The first two are undefined until
+   * measured.
    */
   readonly averageMs: number | undefined;
   readonly usualMs: number | undefined;
@@ -79,7 +75,7 @@ export interface AdmissionStatus {
 
 interface WaitingRequest {
   readonly sinceMs: number;
-  /** When the client's own time ends. */
+  /** The client's deadline. */
   readonly untilMs: number;
   readonly client: WaitingClient | undefined;
   readonly resolve: (admission: Admission) => void;
@@ -92,15 +88,12 @@ const { admissionCrowdedFrom: crowdedFrom } = replicaLimits;
  * measured if a client alternates between them.
  */
 const measuredOneIn = 7;
-/** A request that has waited for this share of its client's patience would be answered too late anyway. */
+/** A request that has waited for this share of the client timeout would be answered too late anyway. */
 const lateShare = 0.8;
-/**
- * One client may leave for its own reasons. Some tens of clients that leave show how long clients wait, for a
- * few seconds.
- */
+/** Weights for the estimate of the client timeout. A single disconnect means little. A few dozen move the estimate, for a few seconds. */
 const goneWeight = 0.05;
 const patienceWeight = 0.02;
-/** Marks a request whose time is not measured. */
+/** Marks a request whose latency is not sampled. */
 export const notMeasured = -1;
 
 export class AdmissionGate {
@@ -116,7 +109,7 @@ export class AdmissionGate {
   /** The number of `close` calls that `open` has yet to undo. */
   #closed = 0;
   #isStopping = false;
-  // The window that is being measured, and the average of the one before.
+  // The current measurement window, and the average of the previous one.
   #windowEndsMs = 0;
   #inFlightMax = 0;
   #begun = 0;
@@ -124,7 +117,7 @@ export class AdmissionGate {
   #measured = 0;
   #measuredMs = 0;
   #averageMs: number | undefined;
-  /** How long clients wait, learned from those that left lately. */
+  /** The estimated client timeout, learned from recent disconnects. */
   #patienceMs: number = replicaLimits.admissionWaitMsMax;
 
   constructor(options: {
@@ -146,7 +139,7 @@ export class AdmissionGate {
     return this.#queue.length - this.#first;
   }
 
-  /** True if so many requests wait that a connection with a request here should not be read any further. */
+  /** True if the queue is so long that a connection with a queued request should not be read any further. */
   get isCrowded(): boolean {
     return this.queued >= crowdedFrom;
   }
@@ -170,7 +163,7 @@ export class AdmissionGate {
     this.#limitNow = 0;
   }
 
-  /** Lets requests begin again; waiting ones go first. */
+  /** Admits requests again, starting with the queued ones. */
   open(): void {
     this.#closed--;
     if (this.#closed > 0) return;
@@ -178,17 +171,14 @@ export class AdmissionGate {
     this.#admitWaiting(this.#clock.monotonicNow());
   }
 
-  /** Returns true if a request may begin now; then `leave` must be called once. */
+  /** Admits a request if there is capacity. After a result of true, `leave` must be called once. */
   tryEnter(): boolean {
     if (this.#inFlight >= this.#limitNow) return false;
     if (++this.#inFlight > this.#inFlightMax) this.#inFlightMax = this.#inFlight;
     return true;
   }
 
-  /**
-   * Waits, for less than `waitMsMax`, until a request that could not enter may begin. If it was admitted,
-   * `leave` must be called.
-   */
+  /** Queues a request that `tryEnter` did not admit, for less than `waitMsMax`. If it is admitted, `leave` must be called. */
   wait(options: {
     readonly client: WaitingClient | undefined;
     readonly waitMsMax: number;
@@ -212,7 +202,7 @@ export class AdmissionGate {
     return ++this.#begun % measuredOneIn === 0 ? this.#clock.monotonicNow() : notMeasured;
   }
 
-  /** Called when a request has its outcome. `isTypical`: the time that it took shows the load. */
+  /** Called when a request has its outcome. `isTypical` means that its latency reflects the load. */
   leave(beganAtMs: number, isTypical: boolean): void {
     this.#inFlight--;
     if (isTypical) this.#served++;
@@ -241,7 +231,7 @@ export class AdmissionGate {
   }
 
   #endWindow(nowMs: number): void {
-    // Some requests were served but none of them was measured: the window goes on.
+    // Requests were served but none was sampled, so the window continues.
     if (this.#served > 0 && this.#measured === 0) return;
     this.#patienceMs += patienceWeight * (replicaLimits.admissionWaitMsMax - this.#patienceMs);
     this.#averageMs = this.#measured === 0 ? undefined : this.#measuredMs / this.#measured;
@@ -271,8 +261,8 @@ export class AdmissionGate {
   }
 
   /**
-   * Returns true if the client still waits and has time. Otherwise refuses the request, also if it came
-   * before `tooOldMs`.
+   * Returns true if the client is still connected, its deadline has not passed, and the request arrived after `tooOldMs`. Otherwise refuses
+   * the request.
    */
   #mayBegin(waiter: WaitingRequest, nowMs: number, tooOldMs = Number.NEGATIVE_INFINITY): boolean {
     if (waiter.client?.isGone === true) {
@@ -314,8 +304,8 @@ export class AdmissionGate {
   }
 
   /**
-   * Refuses requests that are too old or whose clients have gone. Also ends the window and admits waiting
-   * requests, because no request does so while all of them hang.
+   * Refuses requests that are too old or whose clients have disconnected. Also closes the window and admits queued requests, because
+   * `leave` is not called while all requests in flight hang.
    */
   #sweep(dueMs: number): void {
     this.#cancelSweep = undefined;

@@ -1,8 +1,7 @@
 /**
- * A change that the owners of a key agree on. It depends on the value that they hold, and no other write comes in
- * between.
+ * The types of an atomic update (read-modify-write). No other write comes between its read and its write.
  *
- * The coordinator runs `decide` on the newest value that a majority of the owners granted, and writes the result.
+ * The coordinator runs the change function `decide` on the newest value in a prepare quorum, and proposes the result.
  */
 
 import type { ErrorCode } from '../../core/errors.ts';
@@ -18,37 +17,37 @@ import type { WriteRequest } from './client-request.ts';
 export interface HeldValue {
   readonly value: Uint8Array;
   /**
-   * The trees of a long collection; `value` is only their top. One that lacks pages throws `MissingPages`, and the change
-   * is decided again when they are there.
+   * The trees of a large collection; `value` then holds only their roots. A tree that lacks pages throws `MissingPages`, and the change
+   * function runs again once they are loaded.
    */
   readonly trees?: readonly PageTree[] | undefined;
   readonly contentType: string;
   /** Wall milliseconds from which it counts as deleted; 0 means never. */
   readonly expiresAtMs: number;
   readonly dot: Dot;
-  /** True if too few owners can read the value. Its other fields throw `RECORD_CORRUPT` then. */
+  /** True if too few replicas can read the value. The other fields then throw `RECORD_CORRUPT`. */
   readonly isUnreadable?: true;
   /**
-   * Returns true if this is the value that had the given dot. The value's own dot may be later: owners that
-   * agree to keep a value write it again.
+   * Returns true if this is the value that had the given dot. The value's own dot may be later, because a rewrite stores the same value
+   * under a higher ballot.
    */
   readonly isVersion: (dot: Dot) => boolean;
   /**
-   * Returns true if this value was brought in from elsewhere, and was first written as that version. Absent if the value's
-   * own dot tells that (core/record/former-dot.ts).
+   * Returns true if this value was imported, and was originally written as the given version. Absent if the value's own dot shows the
+   * original version (core/record/former-dot.ts).
    */
   readonly isFrom?: (version: Dot) => boolean;
 }
 
-/** The value of a version that was read, which is known by its own dot alone. */
+/** Wraps a version from a plain read. It has no history, so only its own dot identifies it. */
 export function heldOf(version: Omit<HeldValue, 'isVersion'>, trees?: HeldValue['trees']): HeldValue {
   const { value, contentType, expiresAtMs, dot } = version;
   return { value, trees, contentType, expiresAtMs, dot, isVersion: (seen) => compareDots(seen, dot) === 0 };
 }
 
-/** The effect of a change on the key. */
+/** The effect of an update on a key. */
 export type Change =
-  /** No change: the request was a question, or its condition does not hold. */
+  /** The request only reads, or its condition does not hold. */
   | { readonly kind: 'keep' }
   | {
       readonly kind: 'put';
@@ -56,10 +55,10 @@ export type Change =
       readonly contentType?: string | undefined;
       readonly expiresAtMs?: number | undefined;
       readonly written?: HlcTime | undefined;
-      /** The value is the held one, with another expiry. A delete that arrives late still wins over this change. */
+      /** Only the expiry differs from the current value. A late delete still wins over this update (W5). */
       readonly isExpiryOnly?: boolean;
     }
-  /** The value is a long collection. See `NodeApi.treesFromBytes`. */
+  /** The value is a large collection. See `NodeApi.treesFromBytes`. */
   | {
       readonly kind: 'put-trees';
       readonly trees: readonly PageTree[];
@@ -71,13 +70,13 @@ export type Change =
   /** `written` is the original time of an imported value or delete. The change has no effect if the key was written since. */
   | { readonly kind: 'delete'; readonly written?: HlcTime | undefined };
 
-/** The change that leaves a key with this value. */
+/** The `Change` that sets a key to this value. */
 export function changeTo({ value, trees, contentType, expiresAtMs }: HeldValue, written?: HlcTime): Change {
   const others = { contentType, expiresAtMs, written };
   return trees === undefined ? { kind: 'put', value, ...others } : { kind: 'put-trees', trees, ...others };
 }
 
-/** The change that does what a plain write would. */
+/** The `Change` that is equivalent to a plain write. */
 export function changeOfWrite(
   write: Pick<WriteRequest, 'value' | 'tombstone' | 'contentType' | 'expiresAtMs' | 'options'>,
 ): Change {
@@ -89,12 +88,11 @@ export function changeOfWrite(
 }
 
 /**
- * Decides on what the owners hold. It may run many times, and only the last run counts: so it must depend on its arguments
- * alone, and change nothing outside. A run means nothing if the owners turn out to hold something else, if it looks up a key
- * that is not in the step yet, or if it lacks pages of a tree. One that would take long returns `unfinished` every few
- * milliseconds, and is run again.
+ * The change function. It may run many times, and only the last run counts, so it must depend only on its arguments and have no side
+ * effects. A run is discarded if the replicas turn out to hold another version, if it looks up a key that is not yet in the transaction, or
+ * if it lacks pages of a tree. A slow function returns `unfinished` every few milliseconds, and is called again.
  *
- * `time` decides whether values have expired and from when a TTL counts, and `dot` is the version that the change makes.
+ * `time` decides whether values have expired and from when a TTL counts. `dot` is the version that the update creates.
  */
 export type RepeatedDecision<Held, Result> = (
   held: Held,
@@ -104,25 +102,20 @@ export type RepeatedDecision<Held, Result> = (
 
 export interface Decision<Answer> {
   readonly change: Change;
-  /** The client's answer once the change is agreed on. */
+  /** The client's answer once the update is chosen. */
   readonly answer: Answer;
 }
 
 export interface ChangeRequest<Answer> extends Pick<RequestOptions, 'timeoutMs' | 'client'> {
   readonly key: Uint8Array;
   readonly decide: RepeatedDecision<HeldValue | undefined, Decision<Answer>>;
-  /**
-   * Attempts of earlier requests for the same change. If one of them took effect, this request does nothing.
-   */
+  /** The attempts that earlier requests made for the same update. If one of them was applied, this request does nothing. */
   readonly retryOf?: readonly Dot[] | undefined;
-  /** True if the new version must be later than all that this node has seen, of any key. By default only the key's own count. */
+  /** True if the new version must be later than every version of any key that this node has seen. By default only this key counts. */
   readonly isLatest?: boolean;
   /** True if the record is written under a new ballot even if nothing changes. It keeps the time at which it was written. */
   readonly isRewrite?: boolean;
-  /**
-   * How much longer the owners are asked about a change that may have taken effect. By default the client gets `unknown` at
-   * once.
-   */
+  /** Extra time to find out whether an unconfirmed update was applied. By default the client gets `unknown` without extra time. */
   readonly patienceMs?: number | undefined;
 }
 
@@ -137,40 +130,40 @@ export interface KeyChange {
  * the old generation, where it keeps its whole request alive until a full collection.
  */
 export interface HeldKeys {
-  /** The value of a key; undefined for one without. */
+  /** The value of a key; undefined if it has none. */
   (key: Uint8Array): HeldValue | undefined;
-  /** Up to `limit` keys of the group in their order, from the first one behind `after` on. Absent for a single key. */
+  /** Up to `limit` keys of the key group, in order, starting after `after`. Absent for a single key. */
   readonly keysAfter?: ((after: Uint8Array | undefined, limit: number) => readonly Uint8Array[]) | undefined;
 }
 
-/** The values of several keys, for a decision that changes them. */
+/** The values of several keys, as a change function sees them. */
 export interface KeysToChange extends HeldKeys {
   /**
-   * Names the stored values of all these keys: a long decision goes on while the name stays the same. Undefined for values
-   * that are not stored yet, or can't be read. Absent if the decision has to be made at once.
+   * An identifier for the stored values of all these keys: a slow change function may resume while it stays the same. Returns undefined for
+   * values that are not stored yet or can't be read. Absent if the function must finish in one call.
    */
   readonly versionOf?: (() => string | undefined) | undefined;
 }
 
-/** The result of a run on several keys. Each key may have one change. */
+/** The result of a change function on several keys, with at most one `Change` per key. */
 export interface DecisionOnKeys<Answer> {
   readonly changes: readonly KeyChange[];
   readonly answer: Answer;
 }
 
-/** A change of several keys, which takes effect in one step. */
+/** An atomic update of several keys. */
 export interface ChangeTogetherRequest<Answer>
   extends
     Pick<RequestOptions, 'timeoutMs' | 'client'>,
     Pick<ChangeRequest<Answer>, 'retryOf' | 'patienceMs' | 'isLatest' | 'isRewrite'> {
-  /** The first key of the step, of which the outcome tells. */
+  /** The first key, which the outcome describes. */
   readonly key: Uint8Array;
-  /** Further keys of the step, as far as they are known. Keys of one group are quickest. */
+  /** The other keys, as far as they are known in advance. Keys of one key group are fastest. */
   readonly keys?: readonly Uint8Array[] | undefined;
   readonly decide: RepeatedDecision<KeysToChange, DecisionOnKeys<Answer>>;
 }
 
-/** A change of one key, as one of any number. */
+/** Converts a single-key update to the multi-key form. */
 export function ofOneKey<Answer>(request: ChangeRequest<Answer>): ChangeTogetherRequest<Answer> {
   const { key, decide } = request;
   return {
@@ -189,10 +182,10 @@ export function isAnyChange(changes: readonly KeyChange[]): boolean {
 
 export type ChangeOutcome<Answer> =
   | {
-      /** The answer holds: the change is durable, or there was none to make. */
+      /** The answer is final: the update is durable, or it changed nothing. */
       readonly kind: 'done';
       readonly answer: Answer;
-      /** The version of the changed keys. Without a change that of the key, which may be a tombstone, or none. */
+      /** The new version of the changed keys. If nothing changed, the key's current version (possibly a tombstone), if any. */
       readonly dot: Dot | undefined;
       readonly acknowledged: number;
       readonly required: number;
@@ -201,13 +194,13 @@ export type ChangeOutcome<Answer> =
       /** One of the attempts in `retryOf` had taken effect, so this request did nothing. */
       readonly kind: 'repeated';
       readonly attempt: Dot;
-      /** The key's present value. Other clients may have changed it since that attempt. */
+      /** The key's current value. Other clients may have changed it since that attempt. */
       readonly held: HeldValue | undefined;
     }
   | {
       /**
-       * One of these attempts may have taken effect, or may still do so. To find out, send the same request
-       * with them as `retryOf`. If the list is empty, it can't be found out.
+       * One of these attempts may have been applied, or may still be. To find out, repeat the request with them as `retryOf`. If the list
+       * is empty, the outcome can't be determined.
        */
       readonly kind: 'unknown';
       readonly code: ErrorCode;

@@ -1,9 +1,8 @@
 /**
- * A client's request: one object from its arrival to its reply. It points to its key in the bytes that
- * arrived, and takes its outcome itself. A node takes hundreds of thousands a second.
+ * A client's request: one object from its arrival to its reply. It references its key in the receive buffer and has its own outcome
+ * callback, to save allocations: a node serves hundreds of thousands of requests a second.
  *
- * All requests of one turn of the event loop come together in a list, a lone one in a list of one. Each has
- * its own outcome.
+ * All requests of one tick are passed as one list. Each has its own outcome.
  */
 
 import type { TokenKey } from '../../core/record/key-bytes.ts';
@@ -18,7 +17,7 @@ export interface ClientRequest<Outcome> extends TokenKey {
   readonly span?: Span | undefined;
   /** Settings that differ from the cluster's. */
   readonly options?: RequestOptions | undefined;
-  /** Called once, perhaps before the asking call returns. Must not throw. */
+  /** Called once, possibly before `get` or `put` returns. Must not throw. */
   onOutcome(outcome: Outcome): void;
 }
 
@@ -34,14 +33,11 @@ export interface WriteRequest extends ClientRequest<WriteOutcome> {
   readonly expiresAtMs?: number | undefined;
 }
 
-/** The node owns the lists from the call on. */
+/** The caller must not use a list after the call. */
 export interface ClientRequests {
   put(writes: readonly WriteRequest[]): void;
   get(reads: readonly ReadRequest[]): void;
-  /**
-   * Calls `work`, which hands over the last requests of this turn, then flushes the messages to peers
-   * immediately.
-   */
+  /** Calls `work`, which submits the last requests of this tick, then flushes the RPCs to peers immediately. */
   flushAfter(work: () => void): void;
 }
 
@@ -65,7 +61,7 @@ export function readFor(options: KeyRequest, onOutcome: (outcome: ReadOutcome) =
   };
 }
 
-/** Sends a lone read. */
+/** Sends a single read. */
 export function readOnce(requests: Pick<ClientRequests, 'get'>, request: KeyRequest): Promise<ReadOutcome> {
   return new Promise((resolve) => requests.get([readFor(request, resolve)]));
 }

@@ -1,4 +1,4 @@
-/** The answers that a coordinator believes. The flows themselves are in node-context.test.ts. */
+/** Which replies a coordinator trusts. The flows themselves are in node-context.test.ts. */
 
 import { openPromise } from '../../core/open-promise.ts';
 import { TurnKeeper } from '../peers/turn-keeper.ts';
@@ -176,7 +176,7 @@ async function settle(): Promise<void> {
 
 const never = new Promise<undefined>(() => undefined);
 
-test('a newer version that turns up while an older one is written back is what the read answers with', async () => {
+test('a read returns a newer version that appears while an older one is written back', async () => {
   const [older, newer] = [recordAt(2, 'apples'), recordAt(3, 'pears')];
   let isWrittenBack = (): void => undefined;
   const writtenBack = new Promise<void>((resolve) => {
@@ -195,7 +195,7 @@ test('a newer version that turns up while an older one is written back is what t
   assert.equal(textOf(await read(2)), 'pears');
 });
 
-test("an owner that can store nothing stands in nobody's way while another is about to answer", async () => {
+test('a replica that can store nothing does not fail a read while another is about to answer', async () => {
   const held = recordAt(1, 'held');
   const late = openPromise<StoredRecord>();
   const stage = await startCoordinator(
@@ -211,7 +211,7 @@ test("an owner that can store nothing stands in nobody's way while another is ab
   assert.equal(outcome.kind, 'found');
 });
 
-test('an owner that answers while another refuses the newest version is given it instead', async () => {
+test('a replica that answers while another refuses the newest version gets the write-back instead', async () => {
   const held = recordAt(1, 'held');
   const [late, refused] = [openPromise<undefined>(), openPromise<ErrorCode>()];
   const stage = await startCoordinator(
@@ -246,7 +246,7 @@ test('a silent replica is replaced after a few milliseconds', async () => {
   assert.equal(textOf(await reading), 'apples');
 });
 
-test('whoever is asked later has what is left of the time of the read, not all of it', async () => {
+test('a replica that is asked later gets only the remaining time of the read', async () => {
   const record = recordAt(1, 'apples');
   const timesMs: number[] = [];
   const { store, clock, ask, read } = await startCoordinator((_peer, _want, timeoutMs) => {
@@ -307,7 +307,7 @@ test('a replica that never answers is asked last after a few reads', async () =>
   assert.deepEqual(asked.slice(0, 1), [n3]);
 });
 
-test('a read that this node slept through asks nobody else and blames nobody', async () => {
+test('a read during which this node stalled asks no further replica and suspects none', async () => {
   const record = recordAt(1, 'apples');
   const asked: NodeId[] = [];
   const { store, clock, ask, suspicion, read } = await startCoordinator((peer) => {
@@ -326,7 +326,7 @@ test('a read that this node slept through asks nobody else and blames nobody', a
   await settle();
 });
 
-test('a record that was damaged on its way to the coordinator is asked of the next holder', async () => {
+test('a record that was corrupted in transit is requested from the next replica', async () => {
   const record = recordAt(1, 'apples');
   const damagedBytes = record.bytes.slice();
   damagedBytes.set([0x41], damagedBytes.length - 1);
@@ -345,7 +345,7 @@ test('a record that was damaged on its way to the coordinator is asked of the ne
   assert.equal(new Set(handedOut).size, 2);
 });
 
-test('an owner that answered with something older is repaired behind the answer', async () => {
+test('a replica that returned an older version is repaired after the answer', async () => {
   const [older, newer] = [recordAt(1, 'apples'), recordAt(2, 'pears')];
   const { store, read } = await startCoordinator(() => newer);
   await store.merge(older);
@@ -358,7 +358,7 @@ test('an owner that answered with something older is repaired behind the answer'
   assert.deepEqual(held?.bytes, newer.bytes);
 });
 
-test('an owner that has lost something and answers with something older is repaired too', async () => {
+test('a replica that has lost data and returns an older version is repaired too', async () => {
   const [older, newer] = [recordAt(1, 'apples'), recordAt(2, 'pears')];
   const repaired: NodeId[] = [];
   const heard = openPromise<void>();
@@ -385,7 +385,7 @@ test('an owner that has lost something and answers with something older is repai
   await stage.store.close();
 });
 
-test('a version stamped too far ahead is not what a read answers with', async () => {
+test('a read does not return a version with a timestamp too far ahead', async () => {
   const dot = { wallMs: wallMs + 60_000, counter: 0, actor: 'n2.abcdef' };
   const ahead = encodeRecord({ key, dot, value: new TextEncoder().encode('ahead') }, crc32);
   const stage = await startCoordinator(() => ahead);
@@ -394,7 +394,7 @@ test('a version stamped too far ahead is not what a read answers with', async ()
   await stage.store.close();
 });
 
-test('while a key moves, an owner to be cannot tell that it is missing', async () => {
+test('while a key moves, a pending owner cannot prove that it is missing', async () => {
   const stage = await startCoordinator((peer) => (peer === n2 ? never : undefined));
   const reading = stage.read(2, jointOwners([n1, n2], [n1, n3]));
   for (let waited = 0; waited < 1_200; waited += 50) {

@@ -1,13 +1,11 @@
 /**
- * Coordinates the reads of one turn that go to the same nodes: one message to each node, and an answer for
- * each read.
+ * Coordinates the quorum reads of one tick that go to the same nodes, with one RPC to each node.
  *
- * One node sends the records: this one if it owns the keys. The others send a few bytes for each key that
- * name the version they hold (core/record/fingerprint.ts). A read is answered once R nodes that can vouch for
- * the key name the same version, or all hold nothing. If nodes differ or are not sure, the versions are
- * fetched and merged (reconcile-read.ts).
+ * One node returns the full records: this node, if it is a replica. The other nodes return a fingerprint of a few bytes per key, like a
+ * digest read in Cassandra (core/record/fingerprint.ts). A read is answered once R nodes that can vouch for the key report the same
+ * version, or all report none. If nodes differ or are unsure, the versions are fetched and merged (reconcile-read.ts).
  *
- * Invariant: all nodes that have answered agree about every read that is not done.
+ * Invariant: for every pending read, all replies so far are equal.
  */
 
 import type { NodeId } from '../../core/config.ts';
@@ -30,7 +28,7 @@ export interface ReadBatch {
   readonly nodes: readonly NodeId[];
   readonly holders: Holders;
   readonly r: number;
-  /** True if only owners count: a hint and one owner need not overlap with the W owners of a write. */
+  /** True if only replicas count, not fallbacks: a hint and one replica need not overlap with the W replicas of a write. */
   readonly strict: boolean;
   readonly timeoutMs: number;
   /** Called once for each read. */
@@ -67,7 +65,7 @@ class CoordinatedReads {
   readonly #batch: ReadBatch;
   readonly #deadlineMs: number;
   readonly #fanOut: ReadFanOut;
-  /** The versions in the first answer, and the number of nodes that have answered. */
+  /** The versions in the first reply, and the number of nodes that have replied. */
   #held: Fingerprints | undefined;
   #answered = 0;
   /** The records of all keys, kept to repair replicas that turn out to lag. */
@@ -85,7 +83,7 @@ class CoordinatedReads {
     this.#fanOut = new ReadFanOut(nodeContext, {
       keys: batch.reads,
       nodes: batch.nodes,
-      // While the keys move, an owner that leaves could add nothing, and its answer would have to be reconciled.
+      // While the keys move, a departing replica adds nothing, and its reply would have to be reconciled.
       asksFew: batch.holders.isMoving,
       deadlineMs: this.#deadlineMs,
       // The node that was asked for the records may be the one that is overdue.
@@ -147,12 +145,12 @@ class CoordinatedReads {
     }
   }
 
-  /** Answers all reads that are left: R nodes agree about them, and their records are here. */
+  /** Answers all pending reads: R nodes report the same versions, and the records have arrived. */
   #answer(held: Fingerprints, records: HeldRecords['records']): void {
     const { nodeClock, observer, clock } = this.#nodeContext;
     const { reads, onOutcome } = this.#batch;
     const nowMs = clock.wallNow();
-    // This node must stamp later than every version that it has shown.
+    // This node's later timestamps must be above every version that it has returned.
     const isBelievable = nodeClock.observe(held.newestTime, nowMs);
     if (!isBelievable) {
       for (let index = 0; index < reads.length; index++) {
@@ -177,7 +175,7 @@ class CoordinatedReads {
     }
   }
 
-  /** Tells the outcome of a read, which may have met an open version. */
+  /** Delivers the outcome of a read, after resolving an intent if the read found one. */
   #tell(read: ReadRequest, outcome: ReadOutcome): void {
     const { onOutcome } = this.#batch;
     if (outcome.kind === 'unavailable' || outcome.record?.isOpen !== true) return onOutcome(read, outcome);
@@ -196,12 +194,10 @@ class CoordinatedReads {
     return new FoundRecord(record, answered, required);
   }
 
-  /**
-   * Repairs a node that answered late with an older version. A node that is not sure is left to anti-entropy.
-   */
+  /** Repairs a node that replied late with an older version. A node that is unsure is left to anti-entropy. */
   #repairIfBehind(node: NodeId, held: Fingerprints, index: number): void {
     const record = this.#records?.[index];
-    // A reconciled read has no agreed version to compare a late answer with.
+    // A reconciled read has no common version to compare a late reply with.
     if (record === undefined || this.#isReconciled(index)) return;
     // Equal times may still be different versions; the merge on that node decides.
     if (held.isSure(index) && compareTimes(held.timeOf(index), record) <= 0) {

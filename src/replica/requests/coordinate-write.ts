@@ -1,17 +1,15 @@
 /**
- * Coordinates the writes of one turn that have the same owners, from the stamp to the last owner's answer.
+ * Coordinates the plain writes of one tick that have the same replicas, from their timestamps to the last replica's reply.
  *
- * The records go to all N owners at once, in one message each. Each client is answered when W nodes hold its
- * write durably (DeCandia et al. 2007, §4.5, §4.6). The other messages go on: if an owner has not
- * acknowledged by the deadline, another node durably keeps a hint for it. An owner that is down counts as if
- * it had answered "unreachable". Each node counts once for a write, so a hint counts only on a node that
- * holds nothing else of that write.
+ * The records go to all N replicas at once, in one RPC each. Each client is answered when W nodes hold its write durably (DeCandia et al.
+ * 2007, §4.5, §4.6). The other RPCs continue: if a replica has not acknowledged by the deadline, another node stores a durable hint for it.
+ * A replica that is down is treated as if it had replied "unreachable". Each node counts once per write, so a hint counts only on a node
+ * that holds no other copy of that write.
  *
- * W copies may be too few to survive consensus on the key (write-copies.ts). The answer then waits for further hints.
+ * W copies may be too few to survive a consensus round on the key (W2, write-copies.ts). The answer then waits for more hints.
  *
- * An owner that is up but overloaded must not cause a storm of hints. It has at least the configured time,
- * however impatient the client is. A late acknowledgement cancels the hint, and hints that the quorum does
- * not need are kept at a limited rate.
+ * A replica that is up but overloaded must not cause a storm of hints. It gets at least the configured timeout, even if the client's
+ * timeout is shorter. A late acknowledgement cancels the hint, and hints that the quorum does not need are rate-limited.
  */
 
 import type { NodeId } from '../../core/config.ts';
@@ -40,7 +38,7 @@ import { WriteCopies } from './write-copies.ts';
 import { placeHint } from './routing.ts';
 import type { WriteRequest } from './client-request.ts';
 
-/** Refusals of the record itself: the owner would refuse a hint for it too. */
+/** Refusals of the record itself: the replica would also refuse a hint of it. */
 const refusalsOfTheRecord: ReadonlySet<ErrorCode> = new Set([
   'CLOCK_SKEW',
   'RECORD_CORRUPT',
@@ -54,22 +52,22 @@ const refusalsOfTheRecord: ReadonlySet<ErrorCode> = new Set([
 ]);
 
 export interface WriteBatch {
-  /** The records, just stamped, in the order of the writes. */
+  /** The records, with fresh timestamps, in the order of the writes. */
   readonly run: EntryRun;
   readonly writes: readonly WriteRequest[];
-  /** The owners of every key, up or down. */
+  /** The replicas of every key, up or down. */
   readonly holders: Holders;
   readonly w: number;
-  /** True if only owners count. */
+  /** True if only replicas count, not hints. */
   readonly strict: boolean;
   readonly timeoutMs: number;
-  /** How long ago the records were stamped. */
+  /** How long ago the records got their timestamps. */
   readonly stampedAgoMs: number;
   /** Called once for each write. */
   readonly onOutcome: (write: WriteRequest, outcome: WriteOutcome) => void;
   /**
-   * Called instead of `onOutcome` for a write that was finished as an agreed change. An agreed change continues by itself
-   * when owners change, so the write must not begin again.
+   * Called instead of `onOutcome` for a write that was finished by a consensus round (W6). An atomic update handles placement changes
+   * itself, so the write must not be restarted.
    */
   readonly onAgreed: (write: WriteRequest, outcome: WriteOutcome | undefined) => void;
 }
@@ -82,9 +80,9 @@ export function coordinateWrites(nodeContext: NodeContext, batch: WriteBatch): v
 /** The writes that one node was asked to hold. */
 interface AskedHolder {
   readonly holder: NodeId;
-  /** The owner for which the node keeps hints; undefined if the node is an owner itself. */
+  /** The replica for which the node stores hints; undefined if the node is asked as a replica. */
   readonly hintFor: NodeId | undefined;
-  /** Tells whether its acknowledgement counts toward W among the former owners, the new ones, both, or none. */
+  /** Whether its acknowledgement counts toward W among the former owners, the new owners, both, or neither. */
   readonly counts: BothCounts;
   /** The positions of the writes in the batch. */
   readonly indexes: readonly number[];
@@ -102,34 +100,31 @@ class CoordinatedWrites {
   readonly #tallies: OwnerTallies;
   readonly #isAnswered: boolean[];
   #unanswered: number;
-  /** Messages without an answer yet, plus 1 while more may be sent. */
+  /** The number of RPCs in flight, plus 1 while more may be sent. */
   #waiting = 1;
   #cancelDeadline: CancelTimer = () => undefined;
-  /** Owners that were up at the start: they hold, or were asked to hold, every write. */
+  /** Replicas that were up at the start, and so were sent every write. */
   #ownersAsked: readonly NodeId[] = [];
-  /** For single writes with hints: all nodes that hold them or were asked to. */
+  /** For each write that needed a hint: all nodes that hold it or were asked to. */
   #holders: Map<number, Set<NodeId>> | undefined;
   readonly #copies: WriteCopies;
-  /** Hints that this node keeps. Each is dropped once its owner and a quorum have the write. */
+  /** Hints that this node stores. Each is dropped once its replica and a quorum have the write. */
   #ownHints: readonly { readonly index: number; readonly owner: NodeId }[] = noHints;
-  /** Writes that W nodes hold, but not safely: whether further hints have been asked for. */
+  /** Writes that W nodes hold but that are not safe yet (W2), and whether more hints have been requested. */
   #unsafe: Map<number, 'waiting' | 'hinted'> | undefined;
-  /** Writes to keys whose owners agree on changes. */
+  /** Writes that were refused because their keys are under consensus. */
   #agreed: Set<number> | undefined;
-  /** Owners that answered with a refusal, of any write. */
+  /** Replicas that refused at least one write. */
   #refusers: Set<NodeId> | undefined;
-  /** Whether a call has timed out, which may be noticed just before the deadline of the writes. */
+  /** Whether an RPC has timed out, which may be noticed just before the deadline of the writes. */
   #hasTimedOut = false;
   /** Writes that were refused because a disk is full. */
   #diskFull: Set<number> | undefined;
-  /** Writes that go over a limit of the store: the reason, and how many owners refused for it. */
+  /** Writes that exceed a limit of the store: the reason, and how many replicas refused for it. */
   #overLimit: Map<number, { readonly message: string; readonly owners: number }> | undefined;
-  /** Future owners that also stand in for a former owner, by write. Each does so once. */
+  /** Pending owners that also stand in for a former owner, by write. Each may do so once per write. */
   #standIns: Set<string> | undefined;
-  /**
-   * True once a holder has said that this node's clock lags. Hints that are kept after that do not count as
-   * acknowledgements.
-   */
+  /** True once a node has reported that this node's clock lags. Hints stored after that do not count as acknowledgements. */
   #clockLags = false;
 
   constructor(nodeContext: NodeContext, batch: WriteBatch) {
@@ -137,7 +132,7 @@ class CoordinatedWrites {
     this.#nodeContext = nodeContext;
     this.#batch = batch;
     this.#startMs = nodeContext.clock.monotonicNow();
-    // All writes share one dot and count on from it, so the first has the earliest stamp.
+    // The writes have consecutive dots, so the first has the earliest timestamp.
     this.#stampMs = batch.run.records[0]?.wallMs ?? 0;
     this.#all = positions(length);
     this.#tallies = new OwnerTallies(batch.holders, batch.w, length);
@@ -172,14 +167,14 @@ class CoordinatedWrites {
     return countsOf(this.#batch.holders, owner);
   }
 
-  /** Sends the same writes to several holders, in one frame. An owner counts among the former or new owners, or both. */
+  /** Sends the same writes to several nodes, in one frame. A replica counts among the former owners, the new owners, or both. */
   #ask(holders: readonly NodeId[], what: Omit<AskedHolder, 'holder'>): void {
     const { config, clock, checksum } = this.#nodeContext;
     const { hintFor, indexes } = what;
     const { run } = this.#batch;
     const isWhole = indexes.length === run.records.length;
     const records = isWhole ? run : runOf(pick(run.records, indexes), checksum);
-    // An impatient client does not shorten the usual time for holders.
+    // A short client timeout does not shorten the timeout for the nodes.
     const timeoutMs = Math.max(this.#batch.timeoutMs, config.timing.requestTimeoutMs);
     const ageMs = this.#batch.stampedAgoMs + clock.monotonicNow() - this.#startMs;
     this.#waiting += holders.length;
@@ -230,7 +225,7 @@ class CoordinatedWrites {
     let acknowledged = 0;
     for (const index of indexes) {
       if (refused?.has(index) === true) continue;
-      // Once an owner is known to refuse the write, a round gives it a stronger guarantee than a hint.
+      // Once a replica has refused the write, a round gives it a stronger guarantee than a hint.
       const isCounted = hintFor === undefined || this.#agreed?.has(index) !== true;
       this.#tallies.add(counts, isCounted, index);
       if (this.#conclude(index)) acknowledged++;
@@ -245,7 +240,7 @@ class CoordinatedWrites {
       this.#ownHints = [...this.#ownHints, ...indexes.map((index) => ({ index, owner }))];
   }
 
-  /** Acts on the answers for a write so far. Returns true if it is acknowledged now. */
+  /** Acts on the replies for a write so far. Returns true if this call acknowledged it. */
   #conclude(index: number): boolean {
     if (this.#isAnswered[index] === true) return false;
     const isMet = this.#tallies.isMet(index);
@@ -270,8 +265,8 @@ class CoordinatedWrites {
   }
 
   /**
-   * Usually the next answer makes such a write safe, so it gets a moment. A client that has asked for fewer copies than a quorum
-   * does not want to wait for that.
+   * Waits briefly before requesting hints, since the next reply usually makes the write safe. Does not wait if the client asked for fewer
+   * copies than a quorum.
    */
   #secureSoon(index: number): void {
     const { clock, config } = this.#nodeContext;
@@ -295,15 +290,12 @@ class CoordinatedWrites {
         .missingHints(index, this.#nodeContext.config.id)
         .map((hint) => ({ ...hint, index, counts: inBoth }));
     });
-    // The tally of a write is open as long as one of its hints is.
+    // The tally of a write stays open while one of its hints is in flight.
     for (const { index, counts } of hints) this.#tallies.ask(counts, index);
     this.#askForHints(hints);
   }
 
-  /**
-   * Handles writes that a holder has missed. Another node keeps a hint for the owner, and hopeless writes are
-   * answered.
-   */
+  /** Handles writes that a node has missed: asks another node to store hints, and fails writes that can no longer reach W. */
   #onMissed(
     asked: AskedHolder,
     indexes: readonly number[],
@@ -339,7 +331,7 @@ class CoordinatedWrites {
     (this.#overLimit ??= new Map()).set(index, { message, owners });
   }
 
-  /** Asks other nodes to keep hints for an owner that did not get the records. */
+  /** Asks other nodes to store hints for a replica that did not get the records. */
   #keepHints(failed: AskedHolder, indexes: readonly number[]): void {
     const hintFor = failed.hintFor ?? failed.holder;
     const hints = indexes.flatMap((index) => {
@@ -384,7 +376,7 @@ class CoordinatedWrites {
     });
     if (holder === owner || (failed.hintFor !== undefined && holder === failed.holder)) {
       observer.count('hints.refused');
-      const message = `no node could keep a hint for ${owner}; it lags until it is repaired`;
+      const message = `no node could store a hint for ${owner}; it lacks the write until anti-entropy repairs it`;
       observer.log('warn', 'hint.not-kept', message);
       return undefined;
     }
@@ -392,7 +384,11 @@ class CoordinatedWrites {
     const isNeeded = counts !== 0 && !this.#tallies.isMet(index);
     if (!isNeeded && isUp(owner) && !hintAdmission.admit(owner, clock.monotonicNow())) {
       observer.count('hints.left-out');
-      observer.log('warn', 'hint.left-out', `${owner} is overloaded; what it misses is left to anti-entropy`);
+      observer.log(
+        'warn',
+        'hint.left-out',
+        `${owner} is overloaded; anti-entropy will repair the writes it misses`,
+      );
       return undefined;
     }
     holders.add(holder);
@@ -401,10 +397,7 @@ class CoordinatedWrites {
     return { holder, counts };
   }
 
-  /**
-   * A future owner holds the write, but counts only among the new owners. With a hint it can stand in for one
-   * of the former owners.
-   */
+  /** A pending owner holds the write, but counts only among the new owners. With a hint it can stand in for one former owner. */
   #countsOfStandIn(index: number, owner: NodeId, holder: NodeId): BothCounts {
     const name = `${index} ${holder}`;
     const isPossible = !this.#batch.strict && this.#countsOf(holder) === inAfter;
@@ -413,7 +406,7 @@ class CoordinatedWrites {
     return inBefore;
   }
 
-  /** The owner was only slow: drops the hints that this node has kept for it. */
+  /** The replica was only slow: drops the hints that this node has stored for it. */
   #onLateReply(owner: NodeId, reply: Reply): void {
     if (reply.kind !== 'stored' || reply.count !== this.#all.length) return;
     this.#copies.addReplica(owner, new Set(reply.refusals.map(({ index }) => index)));
@@ -432,8 +425,8 @@ class CoordinatedWrites {
   }
 
   /**
-   * Counts one message as finished. The last message may end long after the clients' answers; only then have
-   * all copies of these writes stopped travelling.
+   * Counts one RPC as finished. The last RPC may finish long after the clients were answered, and only then is no copy of these writes in
+   * flight.
    */
   #doneWithOne(): void {
     this.#waiting--;
@@ -445,13 +438,13 @@ class CoordinatedWrites {
     return { wallMs, counter, actor };
   }
 
-  /** Answers a write with too few acknowledgements, when no node is left to ask or the time is up. */
+  /** Answers a write that has too few acknowledgements, when no node is left to ask or the deadline has passed. */
   #giveUp(index: number, reason: 'missed' | 'deadline'): void {
     if (this.#isAnswered[index] === true) return;
     const acknowledged = this.#tallies.agreed(index);
     const { w: required, timeoutMs, holders, stampedAgoMs } = this.#batch;
     const overLimit = this.#overLimit?.get(index);
-    // A write that begins again may have been taken by former owners.
+    // A restarted write may have been stored by former owners, so it can't be reported as refused.
     if (overLimit?.owners === holders.owners.length && stampedAgoMs === 0) {
       this.#resolve(index, { kind: 'refused', code: 'LIMIT_EXCEEDED', message: overLimit.message });
       return;
@@ -460,7 +453,7 @@ class CoordinatedWrites {
     const code = this.#diskFull?.has(index) === true ? 'DISK_FULL' : 'QUORUM_NOT_MET';
     const usualAdvice =
       code === 'DISK_FULL'
-        ? 'The disk of an owner is full: delete keys, or give it more space.'
+        ? 'The disk of a replica is full: delete keys, or give it more space.'
         : `${acknowledged < required ? '' : 'Too few nodes could store a hint of it. '}Read the key, or write again.`;
     const silence = this.#silenceAt(index, reason);
     const silent = silence.replicas.length === 0 ? '' : ` (no answer from ${silence.replicas.join(', ')})`;
@@ -475,7 +468,7 @@ class CoordinatedWrites {
         (silence.isTimeout ? `timed out: within ${limitText(timeoutMs)}, ` : '') +
         `${acknowledged} of the required ${required} replicas acknowledged the write${silent}; it may still take effect. ` +
         (this.#clockLags
-          ? "This node's clock lags behind the others: write through another, and check NTP here."
+          ? "This node's clock lags behind the others: write through another node, and check NTP here."
           : (overLimit?.message ?? usualAdvice)),
     });
   }
@@ -487,7 +480,7 @@ class CoordinatedWrites {
     return { isTimeout: reason === 'deadline' || this.#hasTimedOut, replicas };
   }
 
-  /** Finishes a write as an agreed change, after the owners refused it as a plain one. */
+  /** Finishes a write by a consensus round, after the replicas refused it as a plain write (W6). */
   #agree(index: number): void {
     const write = this.#takeOver(index);
     if (write === undefined) return;

@@ -1,4 +1,4 @@
-/** Requests that came together, on a simulated cluster of real nodes. Each ends as if it had come alone. */
+/** Batched requests, on a simulated cluster of real nodes. Each has the same outcome as if it had come alone. */
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -107,7 +107,7 @@ test('of a key that is written twice at once the later one wins', () =>
     assert.equal(textOf((await get(node(3), keysOf(1)))[0]), 'last');
   }));
 
-test('a version that was written before keeps its time, or gets one that loses against all recent writes', () =>
+test('an imported version keeps its time, or gets a time that loses to all recent writes', () =>
   playOnStage({}, async ({ world, node }) => {
     const nowMs = node(1).wallNow();
     const dotOf = async (index: number, wallMs: number): Promise<number> => {
@@ -126,7 +126,7 @@ test('a version that was written before keeps its time, or gets one that loses a
     await dotOf(3, 1);
     assert.equal(textOf((await get(node(3), [{ key: keyOf(3) }]))[0]), 'newer');
 
-    // The owners agree on this key.
+    // This key is under consensus.
     const value = encoder.encode('agreed');
     const decide = () => ({ change: { kind: 'put', value } as const, answer: undefined });
     assert.equal((await node(1).change({ key: keyOf(4), decide })).kind, 'done');
@@ -136,7 +136,7 @@ test('a version that was written before keeps its time, or gets one that loses a
     for (const number of [1, 2, 3]) assert.equal(await held(node(number), 1), 'a value');
   }));
 
-test('what cannot be stored is refused by itself', () =>
+test('an invalid write is refused without affecting its batch', () =>
   playOnStage({}, async ({ node }) => {
     const value = encoder.encode('a');
     const outcomes = await put(node(1), [
@@ -197,7 +197,7 @@ test('an owner that is down gets a hint for each write', () =>
     assert.equal(await held(node(3), 19), 'a');
   }));
 
-test('writes that only one owner acknowledges are unknown, each with what is known of it', () =>
+test('writes that only one replica acknowledges are unknown, each with its own details', () =>
   playOnStage({ hintedHandoff: false }, async ({ node, machine }) => {
     machine(2).scope?.pause();
     machine(3).scope?.pause();
@@ -213,7 +213,7 @@ test('an owner that refuses records has not acknowledged them, and the client he
     const outcomes = await put(node(1), putsOf(5));
     assert.deepEqual(kindsOf(outcomes), { unknown: 5 });
     assert.ok(
-      outcomes.every((outcome) => outcome.kind === 'unknown' && /disk of an owner/.test(outcome.message)),
+      outcomes.every((outcome) => outcome.kind === 'unknown' && /disk of a replica/.test(outcome.message)),
     );
     machine(2).scope?.resume();
     await world.sleep(5 * second);
@@ -221,7 +221,7 @@ test('an owner that refuses records has not acknowledged them, and the client he
     assert.equal(await held(node(3), 4), undefined);
   }));
 
-test('a node that has stamped far ahead of the others refuses each write, and nothing of it is stored', () =>
+test('a node with timestamps far ahead of the others refuses each write, and stores nothing', () =>
   playOnStage({}, async ({ world, cluster, node, machine }) => {
     await put(node(1), putsOf(20));
     for (const number of [1, 2, 3]) machine(number).crash({ kind: 'killed', unsynced: 'lose' });
@@ -247,7 +247,7 @@ test('a node that has stamped far ahead of the others refuses each write, and no
     assert.equal(await held(node(2), 4), 'a');
   }));
 
-test('a replica that has lost its disk does not prove that there is nothing', () =>
+test('a replica that has lost its disk does not prove that a key is missing', () =>
   playOnStage({ antiEntropy: false }, async ({ world, cluster, node, machine }) => {
     await put(node(1), putsOf(20));
     await world.sleep(second);
@@ -266,7 +266,7 @@ test('a replica that has lost its disk does not prove that there is nothing', ()
     assert.deepEqual(kindsOf(others), { unavailable: 5 });
   }));
 
-test('replicas that have all lost their disks do not agree that there is nothing', () =>
+test('replicas that have all lost their disks do not prove that a key is missing', () =>
   playOnStage({ antiEntropy: false }, async ({ world, cluster, node, machine }) => {
     await put(node(1), putsOf(5));
     await world.sleep(second);
@@ -275,7 +275,7 @@ test('replicas that have all lost their disks do not agree that there is nothing
       lost.replaceDisk();
       cluster.start(lost);
     }
-    // The node that stayed up tells the others that they have lived before.
+    // The node that stayed up shows the others that they had earlier incarnations.
     const areServing = (): boolean => machine(2).isServing && machine(3).isServing;
     assert.equal(await cluster.waitUntil(areServing, 10 * second), true);
     await world.sleep(2 * second);
@@ -284,7 +284,7 @@ test('replicas that have all lost their disks do not agree that there is nothing
     assert.deepEqual(kindsOf(await get(node(3), keysOf(5))), { unavailable: 5 });
   }));
 
-test('a version that is stamped far ahead of the clock of this node is not believed', () =>
+test('a version with a timestamp far ahead of the clock of this node is rejected', () =>
   playOnStage({}, async ({ node, machine }) => {
     const dot = { wallMs: node(1).wallNow() + 60_000, counter: 0, actor: 'n1.aaaaaa' };
     for (const number of [1, 2, 3]) {
@@ -307,7 +307,7 @@ test('reads that too few replicas answer are unavailable at the deadline, and no
     assert.ok(tookMs >= 1_900 && tookMs < 2_200, `${tookMs} ms`);
   }));
 
-test('an owner that hangs is made up for by the next one', () =>
+test('a replica that hangs is replaced by the next one', () =>
   playOnStage({}, async ({ world, node, machine, timeMs }) => {
     await put(node(1), putsOf(40));
     await world.sleep(second);
@@ -318,7 +318,7 @@ test('an owner that hangs is made up for by the next one', () =>
     assert.ok(tookMs < 200, `${tookMs} ms`);
   }));
 
-test('where replicas differ the newest version is answered, and no later read goes back behind it', () =>
+test('if replicas differ, the newest version is returned, and no later read returns an older one', () =>
   playOnStage({ antiEntropy: false }, async ({ world, node }) => {
     await put(node(1), putsOf(10));
     await world.sleep(second);
@@ -347,14 +347,14 @@ test('where replicas differ the newest version is answered, and no later read go
     assert.ok(seen.has('newer'));
   }));
 
-test('what is past its expiry reads as missing', () =>
+test('an expired value reads as missing', () =>
   playOnStage({}, async ({ world, node }) => {
     await put(node(1), [...putsOf(1), { key: keyOf(1), value: encoder.encode('b'), expiresAtMs: 1 }]);
     await world.sleep(second);
     assert.deepEqual((await get(node(2), keysOf(2))).map(textOf), ['a', 'missing']);
   }));
 
-test('more requests than may be under way wait for their turn, and all are answered', () =>
+test('requests beyond the concurrency limit are queued, and all are answered', () =>
   playOnStage({}, async ({ node }) => {
     const count = limits.admissionLimitStart + 200;
     assert.deepEqual(kindsOf(await put(node(1), putsOf(count))), { stored: count });
@@ -363,7 +363,7 @@ test('more requests than may be under way wait for their turn, and all are answe
     assert.deepEqual([inFlight, queued], [0, 0]);
   }));
 
-test('of the writes of one client to a key the last one wins, also when they have to wait for their turns', () =>
+test('the last write of a client to a key wins, even if the writes are queued', () =>
   playOnStage({}, async ({ world, node }) => {
     const client = { isGone: false };
     const waiting = limits.admissionLimitStart - 5;
@@ -383,7 +383,7 @@ test('of the writes of one client to a key the last one wins, also when they hav
     for (const number of [1, 2, 3]) assert.equal(await held(node(number), 9_999), '39');
   }));
 
-test('a write gets no stamp from after the time until which its client waits, agreed on or not', () =>
+test('a write gets no timestamp after the deadline of its client, with or without consensus', () =>
   playOnStage({}, async (stage) => {
     const node = stage.node(1);
     const key = keyOf(1);
@@ -392,7 +392,7 @@ test('a write gets no stamp from after the time until which its client waits, ag
       change: { kind: 'put', value: encoder.encode('agreed') },
       answer: undefined,
     });
-    // The second time the key is one whose owners agree on changes.
+    // The second time the key is under consensus.
     for (const expected of ['plain', 'agreed']) {
       const late = await node.put({ key, value: encoder.encode('late'), client: waiting(-1) });
       assert.equal(late.kind === 'refused' && late.code, 'REQUEST_TIMEOUT');

@@ -1,9 +1,8 @@
 /**
- * Coordinates client requests; any node can do so.
+ * The coordinator of client requests, a role that every node has.
  *
- * Each request passes the gate first (`admission-gate.ts`), and its time runs from its arrival there. Waiting
- * requests that are admitted in the same turn of the event loop begin together. The sender passes them to the owners
- * (`request-sender.ts`).
+ * Each request first passes admission control (`admission-gate.ts`), and its timeout runs from its arrival there. Queued requests that are
+ * admitted in the same tick start together. `request-sender.ts` sends them to the replicas.
  */
 
 import type { NodeId } from '../../core/config.ts';
@@ -27,11 +26,11 @@ import { RequestSender, type EndOfRequest } from './request-sender.ts';
 import { Standstill } from './standstill.ts';
 import { problemWithKey, problemWithVersion, refusalOf, type Refusal } from './version-check.ts';
 
-/** A longer value takes longer anyway, so its time does not show the load. */
+/** A larger value is slow in any case, so its latency does not reflect the load. */
 const typicalValueBytesMax = limits.sampledReplyBytesMax;
 const { keyBytesMax } = limits;
 
-/** A request may spend this share of its time waiting for its turn. The rest is for the work. */
+/** The share of its timeout that a request may spend waiting for admission. */
 const waitShare = 0.5;
 
 interface QueuedRequest<Request> {
@@ -41,12 +40,12 @@ interface QueuedRequest<Request> {
   readonly quorum: number;
 }
 
-/** Requests that had to wait for their turn at the gate. */
+/** Requests that had to wait for admission. */
 class RequestQueue<Request extends ClientRequest<never>> {
-  /** Requests whose turn has come, and the longest wait among them. */
+  /** Requests that were admitted and have not started yet, and the longest wait among them. */
   readonly admitted: Request[] = [];
   waitedMs = 0;
-  /** The other requests, by client, in the order of arrival. */
+  /** The requests that still wait, by client, in order of arrival. */
   readonly #ofClients = new Map<Request['client'], QueuedRequest<Request>[]>();
 
   add(waiter: QueuedRequest<Request>): void {
@@ -56,8 +55,8 @@ class RequestQueue<Request extends ClientRequest<never>> {
   }
 
   /**
-   * Takes out a request whose wait is over. The last write of one client to one key must win, whichever of
-   * them the gate has chosen. So the first of them begins, or the last of them is refused.
+   * Dequeues a request after the gate has decided. A client's last write to a key must win, whichever of its writes the gate chose. So on
+   * admission the client's first request for that key starts, and on refusal its last request is refused.
    */
   take(
     { request: { client, token } }: QueuedRequest<Request>,
@@ -77,12 +76,12 @@ export interface CoordinatorOptions {
   readonly nodeContext: NodeContext;
   readonly actor: string;
   readonly groupKeys: Pick<GroupKeys, 'has'>;
-  /** Takes requests whose keys have come into groups while they waited here. */
+  /** Takes over requests whose keys joined a key group while they waited here. */
   readonly ofGroups: () => Pick<ClientRequests, 'get' | 'put'>;
 }
 
 export class Coordinator implements ClientRequests {
-  /** Every client request passes it. */
+  /** Admission control for all client requests. */
   readonly gate: AdmissionGate;
   readonly standstill: Standstill;
   readonly durations = new RequestDurations();
@@ -94,7 +93,7 @@ export class Coordinator implements ClientRequests {
   readonly #reads = new RequestQueue<ReadRequest>();
   readonly #writes = new RequestQueue<WriteRequest>();
   #isBeginDue = false;
-  /** The last writes that had to wait before they got their stamps: later ones go behind them. */
+  /** The latest writes that are waiting for their timestamps. Later writes queue after them. */
   #unstamped: Promise<void> | undefined;
   #stopping = false;
 
@@ -130,7 +129,7 @@ export class Coordinator implements ClientRequests {
 
   /** If one client writes a key several times, the last write wins, even if earlier ones had to wait. */
   put(writes: readonly WriteRequest[]): void {
-    // Earlier writes get their stamps first.
+    // Earlier writes get their timestamps first.
     this.#beginAdmitted();
     this.#beginWrites(
       writes.filter((write) => this.#mayWrite(write)),
@@ -138,10 +137,7 @@ export class Coordinator implements ClientRequests {
     );
   }
 
-  /**
-   * Waits until a request other than a plain read or write may begin, and returns the reason if it may not.
-   * After a success `gate.leave` must be called.
-   */
+  /** Admits a request other than a plain read or write, or returns the refusal. After admission `gate.leave` must be called. */
   async enter(options: {
     readonly client: WaitingClient | undefined;
     readonly waitMsMax: number;
@@ -166,13 +162,13 @@ export class Coordinator implements ClientRequests {
     this.#nodeContext.calls.flushAfter(work);
   }
 
-  /** Moves to other owners; see `RequestSender.moveTo`. */
+  /** Switches to a new placement; see `RequestSender.moveTo`. */
   moveTo(nodeContext: NodeContext): void {
     this.#nodeContext = nodeContext;
     this.#sender.moveTo(nodeContext);
   }
 
-  /** Reads one page of all keys; `own` answers for this node. */
+  /** Reads one page of all keys. `own` serves the scan's requests to this node. */
   async scan(request: ScanRequest, own: () => OwnShare): Promise<ScanOutcome> {
     const { config, clock } = this.#nodeContext;
     const { r = config.quorum.r, timeoutMs = config.timing.requestTimeoutMs, client } = request;
@@ -195,7 +191,7 @@ export class Coordinator implements ClientRequests {
     this.gate.stop();
   }
 
-  /** Returns true if a read begins now. Otherwise it has been refused, or waits for its turn. */
+  /** Returns true if the read starts now. Otherwise it has been refused or queued. */
   #mayRead(read: ReadRequest): boolean {
     const r = read.options?.r ?? this.#nodeContext.config.quorum.r;
     const problem = this.problemWith(read, r, 'r');
@@ -223,7 +219,7 @@ export class Coordinator implements ClientRequests {
     return false;
   }
 
-  /** Queues a long write behind earlier long writes. */
+  /** Queues a large write after earlier large writes. */
   #waitWithLong(waiter: QueuedRequest<WriteRequest>): void {
     const { request: write, refuse } = waiter;
     const { length } = write.value;
@@ -240,7 +236,7 @@ export class Coordinator implements ClientRequests {
     });
   }
 
-  /** Why this node can't begin a request, however little it has to do; undefined if it can. */
+  /** Why this node can't start the request, regardless of its load; undefined if it can. */
   problemWith(
     request: Pick<TokenKey, 'keyLength'>,
     quorum: number,
@@ -262,7 +258,7 @@ export class Coordinator implements ClientRequests {
     return reason === 'no-peers' ? this.#withoutPeers : this.#refusals[reason];
   }
 
-  /** The refusal of a node that has met too few others since its start. */
+  /** The refusal of a node that has reached too few peers since it started. */
   get #withoutPeers(): Refusal {
     const { config, isUp } = this.#nodeContext;
     const missing = config.members.map(({ id }) => id).filter((id) => !isUp(id));
@@ -275,7 +271,7 @@ export class Coordinator implements ClientRequests {
     return this.#nodeContext.serving?.isOutOfReach(quorum) === true;
   }
 
-  /** Lets a request begin later, with others whose turn has come. */
+  /** Queues a request for admission. Requests that are admitted in the same tick start together. */
   #waitForTurn<Request extends ClientRequest<never>>(
     waiting: RequestQueue<Request>,
     waiter: QueuedRequest<Request>,
@@ -306,7 +302,7 @@ export class Coordinator implements ClientRequests {
     });
   }
 
-  /** Begins all requests whose turn has come. */
+  /** Starts all admitted requests. */
   #beginAdmitted(): void {
     const [reads, writes] = [this.#reads, this.#writes];
     if (reads.admitted.length > 0) this.#beginReads(reads.admitted.splice(0), reads.waitedMs);
@@ -323,7 +319,7 @@ export class Coordinator implements ClientRequests {
     });
   }
 
-  /** Picks one value for a plain read of a key that keeps siblings, or did. The record still has all of them. */
+  /** Picks one value for a plain read of a key that has siblings. The record still has all of them. */
   #shown(outcome: ReadOutcome): ReadOutcome {
     if (outcome.kind !== 'found' || outcome.record === undefined || !holdsSiblings(outcome.record))
       return outcome;
@@ -342,7 +338,7 @@ export class Coordinator implements ClientRequests {
       if (outcome === undefined) this.#ofGroups().put([write]);
     };
     const reserved = this.#nodeContext.nodeClock.reserve();
-    // The process may also stand still while the bound of its clock is saved.
+    // The process may also stall while it saves the upper bound of its clock.
     const ready =
       reserved === undefined ? this.standstill.endsRead() : reserved.then(() => this.standstill.endsRead());
     if (ready === undefined && this.#unstamped === undefined) {
@@ -367,8 +363,8 @@ export class Coordinator implements ClientRequests {
   }
 
   /**
-   * Returns the function that ends each request of a batch: the request leaves the gate and is told its
-   * outcome, if it has one. If the batch is measured, `durationsOf` tells where its time counts.
+   * Returns the function that finishes each request of a batch: it leaves the gate and delivers the outcome, if there is one. If the batch
+   * is sampled, `durationsOf` selects the histogram for its latency.
    */
   #endOf<Outcome>(
     isTypical: (outcome: Outcome) => boolean,
@@ -389,26 +385,24 @@ export class Coordinator implements ClientRequests {
   }
 }
 
-/**
- * Refusals for clients that had no turn. Each names the node, and says that nothing was done and what to do.
- */
+/** The refusals of admission control. Each names the node, and says that nothing was done and what to do. */
 function refusalsOf(node: NodeId): Readonly<Record<Exclude<RefusalReason, 'no-peers'>, Refusal>> {
   const advice = 'Ask another node, or try again later, with backoff';
   return {
     'too-late': {
       code: 'OVERLOADED',
-      message: `${node} has too much to do: the request waited for its turn for too long, and nothing of it was done. ${advice}`,
+      message: `${node} is overloaded: the request waited too long in the queue, and nothing was done. ${advice}`,
     },
     full: {
       code: 'OVERLOADED',
-      message: `${node} has too much to do: ${replicaLimits.admissionQueueMax} requests wait for their turn, and nothing of this one was done. ${advice}`,
+      message: `${node} is overloaded: its queue is full (${replicaLimits.admissionQueueMax} requests), and nothing was done. ${advice}`,
     },
-    'client-gone': { code: 'OVERLOADED', message: 'the client has gone; nothing of its request was done' },
+    'client-gone': { code: 'OVERLOADED', message: 'the client disconnected; nothing was done' },
     stopping: { code: 'STOPPING', message: `${node} is stopping; ask another node` },
   };
 }
 
-/** True if the time until this outcome shows the load. */
+/** True if the latency of this outcome reflects the load. */
 function writeIsTypical(outcome: WriteOutcome): boolean {
   return outcome.kind === 'stored';
 }

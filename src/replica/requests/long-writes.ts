@@ -1,10 +1,9 @@
 /**
- * Lets writes with long values take turns: few at a time, first come, first served.
+ * A FIFO queue that limits the bytes of large writes in flight.
  *
- * A dozen at once would fill the queues of disks and peers. All would miss their time, and no client could
- * tell which writes were stored. So they wait before they are stamped, and their time runs from their turn.
- * They may wait longer than other requests, but that is short compared with the time in which their values
- * arrived.
+ * A dozen large writes at once would fill the queues of disks and peers. All would time out, and no client could tell which writes were
+ * stored. So they wait before they get a timestamp, and their timeout runs from their admission. They may wait longer than other requests,
+ * but the wait is short compared with the upload of their values.
  */
 
 import { limits } from '../../core/limits.ts';
@@ -13,9 +12,7 @@ import type { Clock } from '../../ports/clock.ts';
 import type { RefusalReason } from './admission-gate.ts';
 import type { WriteRequest } from './client-request.ts';
 
-/**
- * Exactly one callback is called, once: `begin` when the write has its turn, `refuse` if it will not get one.
- */
+/** Exactly one callback is called, once: `begin` when the write is admitted, otherwise `refuse`. */
 interface TurnCallbacks {
   readonly begin: () => void;
   readonly refuse: (reason: RefusalReason) => void;
@@ -44,7 +41,7 @@ export class LongWrites {
     return this.#queue.length;
   }
 
-  /** Queues a write; its turn may come during the call. After `begin` the write must call `leave` once. */
+  /** Queues a write, which may be admitted during the call. After `begin` the write must call `leave` once. */
   enter({ value, client, options }: WriteRequest, turn: TurnCallbacks): void {
     const waitMsMax = options?.timeoutMs ?? replicaLimits.longWriteWaitMsMax;
     const untilMs = this.#clock.monotonicNow() + waitMsMax;

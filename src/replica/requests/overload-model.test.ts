@@ -2,10 +2,9 @@
  * A node that gets three times as many requests as it can answer, in a model under virtual time. The tests
  * compare how many answers still reach a waiting client with the gate and without it.
  *
- * The node is one processor that works through its tasks in order. Reading a request, the work itself, and
- * refusing all cost it time. Clients arrive whether or not others were answered, and share a pool of
- * connections. A client without an answer at its deadline closes its connection and opens another. Only
- * answers within the deadline count.
+ * The node is one CPU that runs its tasks in order. Reading a request, the work itself, and refusing all cost it time. Clients arrive
+ * whether or not others were answered, and share a pool of connections. A client without an answer at its deadline closes its connection
+ * and opens another. Only answers within the deadline count.
  */
 
 import assert from 'node:assert/strict';
@@ -32,7 +31,7 @@ class ModelNode {
   readonly clock = new ManualClock();
   readonly gate: AdmissionGate;
   readonly #manner: Manner;
-  /** When the processor has finished its present tasks. */
+  /** When the CPU has finished its current tasks. */
   #busyUntilMs = 0;
   inTime = 0;
   late = 0;
@@ -50,10 +49,7 @@ class ModelNode {
     });
   }
 
-  /**
-   * Returns the figures since the last call. `averageMs` is the average time of requests that were answered
-   * in time.
-   */
+  /** Returns the statistics since the last call. `averageMs` is the average latency of requests that were answered in time. */
   takeFigures(): { readonly inTime: number; readonly refused: number; readonly averageMs: number } {
     const figures = { inTime: this.inTime, refused: this.refused, averageMs: this.#latencyMs / this.inTime };
     this.inTime = this.late = this.refused = this.#latencyMs = 0;
@@ -92,7 +88,7 @@ class ModelNode {
     this.connections--;
   }
 
-  /** Resolves when the processor has finished this task. */
+  /** Resolves when the CPU has finished this task. */
   #work(costMs: number): Promise<void> {
     const { clock } = this;
     const nowMs = clock.monotonicNow();

@@ -93,7 +93,7 @@ function gates({ node }: Stage): AdmissionStatus[] {
   return [1, 2, 3].map((number) => node(number).admission());
 }
 
-test('at three times what it can do a cluster goes on as before, loses nothing, and recovers at once', () =>
+test('at three times its capacity a cluster keeps its throughput, loses nothing, and recovers immediately', () =>
   playOnStage({ aroundStore: oneAtATime, antiEntropy: false }, async (stage) => {
     const clients = new Clients(stage);
     await clients.arrive(0.5, 1);

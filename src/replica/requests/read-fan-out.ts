@@ -1,10 +1,9 @@
 /**
- * Asks the nodes for a batch of reads: first as many as must answer, then another node for each one that
- * fails, and one more when answers are overdue.
+ * Sends a batch of reads to nodes: first to as many as must reply, then to another node for each failure, and to one more when replies are
+ * overdue.
  *
- * Overdue answers are hedged within the share that hedge-pacing.ts allows. A replica that has become suspect
- * or has gone down is replaced without counting. Each replica is asked at most once, so a batch costs N
- * requests at worst.
+ * Overdue replies are hedged within the budget of hedge-pacing.ts. Replacing a replica that has become suspect or has gone down does not
+ * use that budget. Each replica is asked at most once, so a batch costs at most N RPCs.
  */
 
 import type { NodeId } from '../../core/config.ts';
@@ -31,15 +30,13 @@ export interface FanOutOptions {
   readonly keys: readonly TokenKey[];
   /** The nodes to ask, best first. */
   readonly nodes: readonly NodeId[];
-  /** Asks only as many nodes as must answer, and further ones only in place of a failed or late one. */
+  /** Asks only as many nodes as must reply, and more only to replace a failed or late node. */
   readonly asksFew?: boolean;
-  /** When the reads are answered at the latest (monotonic time). */
+  /** The deadline of the reads, in monotonic time. */
   readonly deadlineMs: number;
-  /** Tells whether to ask further nodes for records or for fingerprints. */
+  /** Whether to ask additional nodes for records or for fingerprints. */
   readonly nextWant: () => Want;
-  /**
-   * Called once for each request, after it counts as answered; undefined if the node gave no usable answer.
-   */
+  /** Called once for each RPC, after it has stopped counting as outstanding. `answer` is undefined if the node gave no usable reply. */
   readonly onAnswer: (from: NodeId, answer: HeldRecords | Fingerprints | undefined) => void;
   readonly onDeadline: () => void;
 }
@@ -64,8 +61,8 @@ export class ReadFanOut {
   }
 
   /**
-   * Asks one node for the records and as many others as must answer. Now and then asks all nodes, unless
-   * `asksFew`. Also probes a suspect if one is due.
+   * Asks one node for the records, and enough other nodes to make `required`. Occasionally asks all nodes, unless `asksFew` is set. Also
+   * probes a suspect node if a probe is due.
    */
   start(required: number, wantOfOthers: Want): void {
     const { random, suspicion, clock, hedging } = this.#nodeContext;
@@ -74,7 +71,7 @@ export class ReadFanOut {
     const asked = asksAll ? nodes : nodes.slice(0, required);
     this.#reserve = nodes.slice(asked.length);
     this.#lookAfter(hedging.startRead());
-    // Notes all asked nodes before any answer can come, or the first answer would seem to be the last.
+    // Register all asked nodes before any reply can arrive, or the first reply would look like the last.
     this.#note(asked, true);
     if (suspicion.anyDemoted) {
       const nowMs = clock.monotonicNow();
@@ -85,7 +82,7 @@ export class ReadFanOut {
         this.#send([probe], wantOfOthers);
       }
     }
-    // The other nodes are asked first: this node's own answer is there at once.
+    // Ask the peers first, because this node's own reply is synchronous.
     this.#send(asked.slice(1), wantOfOthers);
     this.#send(asked.slice(0, 1), 'records');
   }
@@ -98,7 +95,7 @@ export class ReadFanOut {
     this.#send(next, this.#options.nextWant());
   }
 
-  /** Stops watching for late answers: the reads are done. */
+  /** Stops watching for overdue replies, because the reads are done. */
   stop(): void {
     this.#cancelTimer();
   }
@@ -150,7 +147,7 @@ export class ReadFanOut {
     this.#cancelTimer = clock.startTimer(Math.max(0, dueAtMs - nowMs), () => this.#look(dueAtMs));
   }
 
-  /** Looks for overdue answers, and asks another node if that is allowed. */
+  /** Checks for overdue replies, and asks another node if that is allowed. */
   #look(dueAtMs: number): void {
     const { clock, hedging, suspicion } = this.#nodeContext;
     const nowMs = clock.monotonicNow();
@@ -159,16 +156,16 @@ export class ReadFanOut {
       return;
     }
     this.#lookAfter(hedging.nextLookMs);
-    // If this node stood still, answers may wait to be read, so no node counts as late.
+    // If this node stalled, replies may be waiting unread, so no peer counts as late.
     if (suspicion.timerFired({ dueAtMs, nowMs })) return;
     for (const { node, sentAtMs } of this.#waiting) suspicion.waitedFor(node, { sentAtMs, nowMs });
     if (this.#reserve.length > 0 && this.#mayAskAnother()) this.askNext();
   }
 
-  /** True if one more node may be asked although others have still to answer. */
+  /** True if one more node may be asked while replies are outstanding. */
   #mayAskAnother(): boolean {
     const { suspicion, isUp, hedging, observer } = this.#nodeContext;
-    // A suspect or a node that is down will hardly answer soon, so replacing it needs no hedge.
+    // A node that is suspect or down is unlikely to reply soon, so replacing it does not use the hedge budget.
     if (this.#waiting.some(({ node, isNeeded }) => isNeeded && (suspicion.isSuspect(node) || !isUp(node)))) {
       return true;
     }

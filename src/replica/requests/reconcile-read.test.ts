@@ -3,11 +3,14 @@ import { test } from 'node:test';
 
 import { unavailable } from './reconcile-read.ts';
 
-test('a read that fails although enough have answered says what was missing', () => {
+test('a read that fails although enough replicas have answered says what was missing', () => {
   const messageOf = (answered: number, withinMs?: number): string => {
     const outcome = unavailable({ answered, required: 2, withinMs });
     return outcome.kind === 'unavailable' ? outcome.message.replace(/\. .*/, '') : outcome.kind;
   };
   assert.equal(messageOf(1, 1_999.97), '1 of the required 2 replicas answered the read within 2 s');
-  assert.equal(messageOf(3), '3 replicas answered the read, but no 2 could confirm the newest version');
+  assert.equal(
+    messageOf(3),
+    '3 replicas answered the read, but fewer than 2 could confirm the newest version',
+  );
 });

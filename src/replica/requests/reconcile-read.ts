@@ -1,9 +1,8 @@
 /**
- * Reads one key whose replicas differ or are not sure: fetches and merges the versions that R of them hold.
+ * Reads one key whose replicas differ or are unsure: fetches and merges the versions that R of them hold.
  *
- * Reads never go back in time. If fewer than R of the nodes that answered hold the newest version, it is
- * written back before the client sees it, so a later read can't miss it (Attiya, Bar-Noy, Dolev 1995). Other
- * replicas that lag are repaired after the answer.
+ * Reads are monotonic (P5). If fewer than R of the replying nodes hold the newest version, it is written back before the client sees it, so
+ * a later read can't miss it (Attiya, Bar-Noy, Dolev 1995). Other lagging replicas are repaired after the answer.
  */
 
 import type { NodeId } from '../../core/config.ts';
@@ -23,7 +22,7 @@ import type { ReadOutcome } from './request-outcomes.ts';
 import { ReadFanOut } from './read-fan-out.ts';
 import type { ReadRepair } from '../healing/read-repair.ts';
 
-/** How long a read waits before it asks again about a version that an owner has refused as past. */
+/** The delay before a read is repeated after a replica has refused its version as stale. */
 const pastPauseMs = 10;
 
 interface ReadQuestion {
@@ -32,9 +31,9 @@ interface ReadQuestion {
   readonly nodes: readonly NodeId[];
   readonly holders: Holders;
   readonly r: number;
-  /** True if only owners count. */
+  /** True if only replicas count, not hints. */
   readonly strict: boolean;
-  /** The whole time of the read, and when it ends (monotonic time). */
+  /** The timeout of the read, and its deadline in monotonic time. */
   readonly timeoutMs: number;
   readonly deadlineMs: number;
 }
@@ -48,14 +47,12 @@ export async function reconcileRead(
   for (;;) {
     const outcome = await new ReconciledRead(nodeContext, readRepair, question).run();
     if (outcome === 'past') {
-      // Only some owners know yet that the key was evicted from its cache. The others hear of it within
-      // moments.
+      // Only some replicas know yet that the key was evicted from its cache. The others will learn it shortly.
       await sleep(clock, pastPauseMs);
       continue;
     }
     if (outcome !== 'claimed') return outcome;
-    // The owners are still agreeing whether the newest version takes effect. Settle that first, then read
-    // again.
+    // A promise blocks the write-back. Run a rewrite to decide which version is chosen, then read again (P5).
     const leftMs = question.deadlineMs - clock.monotonicNow();
     if (leftMs <= 0 || !(await agreement.settle(question.key, leftMs))) {
       return unavailable({ answered: 0, required: question.r, withinMs: question.timeoutMs });
@@ -72,11 +69,11 @@ class ReconciledRead {
   /** The record that each node sent, and the newest of them. */
   readonly #held = new Map<NodeId, StoredRecord>();
   #newest: StoredRecord | undefined;
-  /** Answers so far, including failures. */
+  /** The number of replies so far, including failures. */
   #heard = 0;
   #expired = false;
   #isClaimed = false;
-  /** An owner has refused a version as past. */
+  /** A replica has refused a version as stale. */
   #hasPast = false;
   #settled = false;
   #wake: () => void = () => undefined;
@@ -87,7 +84,7 @@ class ReconciledRead {
     this.#question = question;
     const { r, holders, strict, nodes } = question;
     this.#tally = new ReadTally(r, holders, strict);
-    // The key's future owners, including any that came up after the nodes were chosen.
+    // The key's pending owners, including any that came up after the nodes were chosen.
     const others = holders.after.filter((owner) => !nodes.includes(owner) && nodeContext.isUp(owner));
     this.#fanOut = new ReadFanOut(nodeContext, {
       keys: [question.key],
@@ -103,12 +100,12 @@ class ReconciledRead {
   }
 
   /**
-   * `claimed`: an owner refuses the newest version, because the owners are agreeing on a later one. `past`:
-   * too few owners are left, without the owners whose version another owner has refused as past.
+   * `claimed`: a replica refused the write-back because it has promised a higher ballot. `past`: a replica refused a version as stale, and
+   * too few replies remain without the replies that carried it.
    */
   async run(): Promise<ReadOutcome | 'claimed' | 'past'> {
     const { r, holders } = this.#question;
-    // While a key moves, its former and its new owners must answer, and the first R nodes are hardly enough for both.
+    // While a key moves, both its former and its new owners must reply, and the first R nodes are rarely enough for both.
     this.#fanOut.start(holders.isMoving ? Number.POSITIVE_INFINITY : r, 'records');
     const outcome = await this.#resolveQuorum();
     this.#settled = true;
@@ -120,7 +117,7 @@ class ReconciledRead {
     return outcome;
   }
 
-  /** Collects answers, and holders of the newest version, until there are enough of both or time is up. */
+  /** Collects replies and writes back until R nodes hold the newest version, or the deadline passes. */
   async #resolveQuorum(): Promise<ReadOutcome | 'claimed' | 'past'> {
     for (;;) {
       while (!this.#tally.enough && !this.#fanOut.isExhausted && !this.#expired) await this.#nextAnswer();
@@ -140,7 +137,7 @@ class ReconciledRead {
     this.#wake();
   }
 
-  /** Adds an answer to the tally; returns true if it can be believed and its node vouches for it. */
+  /** Adds a reply to the tally. Returns true if it is valid and its node vouches for it. */
   #accept(from: NodeId, answer: HeldRecords | Fingerprints | undefined): boolean {
     if (answer === undefined || answer instanceof Fingerprints) return false;
     const { nodeClock, observer, config } = this.#nodeContext;
@@ -167,7 +164,7 @@ class ReconciledRead {
     return newest === undefined ? record : mergeHeld(newest, record, checksum, siblingKeys);
   }
 
-  /** Sends the newest version to owners that lag. Returns false if too few of them took it in time. */
+  /** Sends the newest version to lagging replicas. Returns false if too few of them stored it in time. */
   async #writeBack(): Promise<boolean> {
     const record = this.#newest;
     if (record === undefined) return false;
@@ -178,7 +175,7 @@ class ReconciledRead {
     let waiting = laggards.length;
     let isPast = false;
     observer.count('reads.written-back');
-    // A lagging owner may have to fetch most of a long value first. Another owner is asked meanwhile.
+    // A lagging replica may first have to fetch most of a large value, so ask another replica meanwhile.
     if (record.isTree) this.#fanOut.askNext();
     sendRecords(this.#nodeContext, {
       run: runOf([record], checksum),
@@ -203,7 +200,7 @@ class ReconciledRead {
     }
     if (this.#tally.agreeing >= this.#tally.required) return true;
     if (this.#expired || this.#isClaimed) return false;
-    // A node that has answered meanwhile may hold this version or a newer one, or can be updated next.
+    // A node that has replied meanwhile may hold this version or a newer one, or can be updated next.
     if (this.#heard > heard) return true;
     this.#fanOut.askNext();
     // No node is left to ask, but one that was asked may still answer.
@@ -213,8 +210,8 @@ class ReconciledRead {
   }
 
   /**
-   * Drops a version that an owner refused as too old: that owner has forgotten the delete that superseded it.
-   * So the version counts as deleted.
+   * Drops a version that a replica refused as stale: that replica has purged the tombstone that superseded it. So the version counts as
+   * deleted.
    */
   #discard(past: StoredRecord): void {
     this.#nodeContext.observer.count('reads.past-versions');
@@ -229,12 +226,12 @@ class ReconciledRead {
     if (!this.#tally.enough) this.#fanOut.askNext();
   }
 
-  /** Waits until a condition holds or time is up. Checks the condition again at every answer. */
+  /** Waits until a condition holds or the deadline passes. Checks the condition after every reply. */
   async #until(condition: () => boolean): Promise<void> {
     while (!condition() && !this.#expired) await this.#nextAnswer();
   }
 
-  /** Resolves at the next answer, or when time is up. */
+  /** Resolves at the next reply, or at the deadline. */
   #nextAnswer(): Promise<void> {
     return new Promise((resolve) => {
       this.#wake = resolve;
@@ -272,7 +269,7 @@ export function unavailable(reads: {
   const what =
     answered < required
       ? `${answered} of the required ${required} replicas answered the read${within}`
-      : `${answered} replicas answered the read, but no ${required} could confirm the newest version${within}`;
+      : `${answered} replicas answered the read, but fewer than ${required} could confirm the newest version${within}`;
   return {
     kind: 'unavailable',
     code: 'QUORUM_NOT_MET',
@@ -282,7 +279,7 @@ export function unavailable(reads: {
   };
 }
 
-/** True if a record from a peer is undamaged and has the key that was asked for. */
+/** True if a record from a peer has a valid checksum and the requested key. */
 export function isIntact(
   { checksum }: Pick<NodeContext, 'checksum'>,
   record: StoredRecord,

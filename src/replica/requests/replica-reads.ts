@@ -1,10 +1,9 @@
 /**
- * Reads many keys from this node: records for a coordinator that answers a client, fingerprints for one that
- * only compares versions.
+ * The replica's side of reads. Returns records to a coordinator that answers a client, and fingerprints to a coordinator that only compares
+ * versions.
  *
- * Besides the partitions that it owns, the node vouches for hints that it keeps. It also returns its other
- * records, but does not vouch for them. It sends only fingerprints that it vouches for; for other keys the
- * coordinator asks for the record.
+ * The node vouches for the partitions that it owns and for the hints that it stores. It also returns other records, but marks them as
+ * unsure. It sends only fingerprints that it vouches for; for other keys the coordinator asks for the record.
  */
 
 import { copyShort } from '../../core/bytes.ts';
@@ -17,7 +16,7 @@ import { partitionOfHigh } from '../../core/ring/token.ts';
 import type { HeldRecords } from '../../protocol/messages.ts';
 import type { Store } from '../../storage/store.ts';
 
-/** Shared by nearly all answers, which are sure of every key. */
+/** The empty set of unsure positions, which nearly all replies share. */
 const noPositions: ReadonlySet<number> = new Set();
 
 export interface ReplicaReadsOptions {
@@ -38,10 +37,7 @@ export class ReplicaReads {
     this.#options = options;
   }
 
-  /**
-   * One answer for each key, in their order. Returns a promise only if some key needs a wait. Never throws or
-   * rejects.
-   */
+  /** Returns one result for each key, in order. Returns a `Promise` only if some key needs I/O. Never throws or rejects. */
   records(keys: readonly TokenKey[]): MaybePromise<HeldRecords> {
     const records = new Array<StoredRecord | undefined>(keys.length).fill(undefined);
     let unsure: Set<number> | undefined;
@@ -75,18 +71,15 @@ export class ReplicaReads {
     return Promise.all(waits).then(() => ({ records, unsure: unsure ?? noPositions }));
   }
 
-  /**
-   * Reads records for a peer. Records that don't fit in one message are left out, and the peer asks for each of
-   * them alone.
-   */
+  /** Reads records for a peer. Records that don't fit in one reply are omitted, and the peer asks for each of them separately. */
   recordsForPeer(keys: readonly TokenKey[]): MaybePromise<HeldRecords> {
     const held = this.records(keys);
     return held instanceof Promise ? held.then(withinOneMessage) : withinOneMessage(held);
   }
 
-  /** The versions under many tokens, each token being two words. Never throws or rejects. */
+  /** The fingerprints for a list of tokens, each given as two 32-bit words. Never throws or rejects. */
   fingerprints(tokens: readonly number[]): MaybePromise<Fingerprints> {
-    // Checked before the store is read. If the node begins to vouch during the read, the answer may still be from before.
+    // Check before reading the store: if the node starts to vouch during the read, the result may still predate that.
     const isVouched = this.#vouchedAmong(tokens);
     const held = this.#options.store.fingerprints(tokens);
     if (!(held instanceof Promise)) return onlyVouched(held, isVouched);
@@ -99,9 +92,7 @@ export class ReplicaReads {
     );
   }
 
-  /**
-   * For each token whether this node vouches for it; undefined if it does for all, which is nearly always.
-   */
+  /** For each token, whether this node vouches for it. Undefined in the usual case that it vouches for all. */
   #vouchedAmong(tokens: readonly number[]): readonly boolean[] | undefined {
     const { partitions, owns, vouchesFor } = this.#options;
     const isSure = (at: number): boolean => {
@@ -120,7 +111,7 @@ export class ReplicaReads {
     const { token } = key;
     const partition = partitionOfHigh(token.high, partitions);
     if (!owns(partition)) {
-      // Even without a hint here, the owners may hold a value.
+      // Even without a hint here, the replicas may hold a value.
       return store.findHinted(keyOf(key), token).then((hinted) => {
         // A hint stays until it is replayed, even if its version is evicted.
         if (hinted !== undefined && hinted.wallMs > store.cutoffFor(hinted)) return hinted;
@@ -135,7 +126,7 @@ export class ReplicaReads {
   }
 }
 
-/** Keeps the records that fit in one message. A single record is sent however long it is. */
+/** Keeps the records that fit in one reply. A single record is sent whatever its size. */
 function withinOneMessage({ records, unsure }: HeldRecords): HeldRecords {
   let bytes = 0;
   const leftOut = new Set(unsure);
@@ -163,8 +154,8 @@ function onlyVouched(held: Fingerprints, isVouched: readonly boolean[] | undefin
 const lentBytesMax = 64;
 
 /**
- * Lends keys as arrays to a store that only looks at them. Making a view of a key costs more than finding the
- * key in memory. Keys have few different lengths, so one array for each length is used again and again.
+ * Reusable key buffers for a store that does not retain its keys. Creating a view of a key costs more than finding the key in memory. Keys
+ * have few distinct lengths, so there is one buffer for each length.
  */
 class KeyScratch {
   readonly #byLength: (Uint8Array | undefined)[] = [];
@@ -178,7 +169,7 @@ class KeyScratch {
     return copy;
   }
 
-  /** Leaves the latest array to its borrower, which still needs it. */
+  /** Leaves the last lent buffer to the caller, who still needs it. */
   giveAway({ keyLength }: KeyBytes): void {
     if (keyLength <= lentBytesMax) this.#byLength[keyLength] = undefined;
   }

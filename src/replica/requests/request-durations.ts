@@ -1,9 +1,8 @@
 /**
- * How long client requests took, by operation and outcome.
+ * Latency histograms of client requests, by operation and outcome.
  *
- * Reads and writes are measured where the admission gate measures them, which is one batch in seven. Every agreed
- * change is measured. The time runs from a request's arrival at this node to its outcome, and includes the wait for
- * its turn.
+ * Reads and writes are sampled as in admission control, one batch in seven. Every atomic update is measured. Latency runs from a request's
+ * arrival at this node to its outcome, and includes the wait for admission.
  */
 
 import { Durations } from '../../core/durations.ts';

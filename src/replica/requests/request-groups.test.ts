@@ -76,7 +76,7 @@ test('keys with the same owners share a route, whichever of them their partition
   assert.equal(allRoutes(routesOf(5).routes).length, 10);
 });
 
-test('this node reads from itself first, and the other owners take turns', () => {
+test('this node reads from itself first, and rotates among the other replicas', () => {
   const { routes } = routesOf(3);
   const [route] = allRoutes(routes);
   assert.ok(route !== undefined);
@@ -95,7 +95,7 @@ test('where this node owns nothing every owner comes first in one of the orders'
   }
 });
 
-test('a slow owner is asked last, and takes no turn', () => {
+test('a slow replica is asked last, and is not part of the rotation', () => {
   const { routes, ranks } = routesOf(3);
   ranks.set(nodeId(2), 1);
   assert.deepEqual(
@@ -113,7 +113,7 @@ test('a node that was slow for a moment leaves the routes as they were', () => {
   assert.ok(allRoutes(routes).every((route, index) => route === before[index]));
 });
 
-test('who stands in for an owner that is down comes after the owners', () => {
+test('a fallback for a replica that is down comes after the replicas', () => {
   const { routes, down } = routesOf(5);
   down.add(nodeId(2));
   for (const { orders, holders } of allRoutes(routes)) {

@@ -1,8 +1,8 @@
 /**
- * Groups keys that go to the same nodes, so that they share messages.
+ * Batches keys that go to the same nodes, so that they share RPCs, and caches their routes.
  *
- * The route of a read depends on the partition of its key, and on which nodes are up and quick. That rarely
- * changes, so each partition's route is kept until it does. A write goes to all owners, up or down.
+ * The route of a read depends on the partition of its key, and on which nodes are up and fast. That rarely changes, so each partition's
+ * route is cached until it does. A write goes to all replicas, up or down.
  */
 
 import { limits } from '../../core/limits.ts';
@@ -18,14 +18,13 @@ import { planRead } from './routing.ts';
 /** Read once, because every key is compared with them. */
 const { keysAtOnceMax } = limits;
 const { keysAtOnceBytesMax } = replicaLimits;
-/** States of the members whose routes are kept. */
+/** Routes are cached for at most this many views. A view is the state (down, or a rank) of every member. */
 const viewsMax = 32;
 
 /** The nodes to ask for some partitions. Equal routes are the same object until a node's state changes. */
 export interface Route {
   /**
-   * Orders in which to ask the nodes, best first. Batches of reads use them in turn, so that each of several
-   * equally good nodes is first in one.
+   * The orders in which to ask the nodes, best first. Batches of reads use them round-robin, to spread the load over equally good nodes.
    */
   readonly orders: readonly (readonly NodeId[])[];
   /** The order that was used last. */
@@ -51,12 +50,12 @@ export class RequestRoutes {
   /** The latest known state of each member. */
   readonly #view: (PeerRank | 'down')[] = [];
   /**
-   * The routes for the present view. Routes for earlier views are kept too, by view: on a busy machine a peer
-   * is slow one moment and quick the next.
+   * The routes for the current view. Routes for earlier views stay cached, because on a busy machine a peer often switches between slow and
+   * fast.
    */
   #planned = new PlannedRoutes();
   readonly #byView = new Map<string, PlannedRoutes>();
-  /** The holders of each partition, and each distinct object once. */
+  /** The replicas of each partition. Equal sets share one object. */
   readonly #holders: Holders[] = [];
   readonly #byName = new Map<string, Holders>();
 
@@ -65,7 +64,7 @@ export class RequestRoutes {
     this.#members = seen.config.members.map(({ id }) => id);
   }
 
-  /** Checks which nodes are up and how quick they are. Call it before routing the reads of one turn. */
+  /** Refreshes which nodes are up and how fast they are. Call it before routing the reads of a tick. */
   look(): void {
     const { isUp, suspicion } = this.#seen;
     let isAsBefore = true;
@@ -82,26 +81,26 @@ export class RequestRoutes {
     this.#byView.set(view, this.#planned);
   }
 
-  /** The route of a key, by the rules of routing.ts. The first N nodes include all owners that are up. */
+  /** The route of a key, by the rules of routing.ts. The first N nodes include all live replicas. */
   routeOf(token: Token): Route {
     const partition = partitionOf(token, this.#seen.placement.partitions);
     return (this.#planned.ofPartition[partition] ??= this.#plan(partition));
   }
 
-  /** The holders of a key. Keys with the same owners share one object. */
+  /** The replicas of a key. Keys with the same replicas share one object. */
   holdersOf(token: Token): Holders {
     return this.#holdersOf(partitionOf(token, this.#seen.placement.partitions));
   }
 
-  /** The order in which the next batch of reads asks. */
+  /** The order of nodes for the next batch of reads. */
   takeOrder(route: Route): readonly NodeId[] {
     route.turn = (route.turn + 1) % route.orders.length;
     return route.orders[route.turn] ?? route.holders.owners;
   }
 
   /**
-   * Lists owners in the order of members, not in the partition's preference order. Otherwise keys with the
-   * same owners would need two messages to each node instead of one.
+   * Lists replicas in member order, not in the partition's preference order. Otherwise keys with the same replicas would need two RPCs to
+   * each node instead of one.
    */
   #holdersOf(partition: number): Holders {
     const known = this.#holders[partition];
@@ -143,7 +142,7 @@ export class RequestRoutes {
     return route;
   }
 
-  /** If this node is first, it stays first. Other owners that answer equally well take turns. */
+  /** If this node is first, it stays first. Other replicas of equal rank are rotated. */
   #orders(
     nodes: readonly NodeId[],
     owners: readonly NodeId[],
@@ -169,7 +168,7 @@ export class RequestRoutes {
   }
 }
 
-/** The owners that a read asks: owners that stay come first. */
+/** The replicas that a read asks. During a move, those that remain owners come first. */
 function askingOrder({ before, after }: Holders): readonly NodeId[] {
   return [
     ...before.filter((owner) => after.includes(owner)),
@@ -178,8 +177,8 @@ function askingOrder({ before, after }: Holders): readonly NodeId[] {
 }
 
 /**
- * Ranks owners that stay before owners that leave, even before this node: the answer of a leaving owner says nothing
- * about the new owners, so the read would have to ask all of them.
+ * Ranks remaining owners before departing owners, even before this node: the reply of a departing owner says nothing about the new owners,
+ * so the read would have to ask all of them.
  */
 function rankIn({ after }: Holders, node: NodeId, rank: PeerRank): PeerRank {
   return after.includes(node) || rank === 2 ? rank : 1;
@@ -191,10 +190,7 @@ interface Group<Target, Item> {
   bytes: number;
 }
 
-/**
- * Groups items by target, and cuts groups to the size of one message. An item that is longer than that goes
- * alone.
- */
+/** Groups items by target, and splits groups to fit one RPC. A larger item is sent alone. */
 export class RequestGroups<Target, Item> {
   /** All groups except the latest; nearly always there are none. */
   #others: Map<Target, Group<Target, Item>> | undefined;
@@ -202,7 +198,7 @@ export class RequestGroups<Target, Item> {
   #latest: Group<Target, Item> | undefined;
   readonly #onGroup: (target: Target, items: readonly Item[]) => void;
 
-  /** `onGroup` gets each group once, when it is full or all items are there. */
+  /** `onGroup` gets each group once, when it is full or at `finish`. */
   constructor(onGroup: (target: Target, items: readonly Item[]) => void) {
     this.#onGroup = onGroup;
   }

@@ -1,4 +1,4 @@
-/** Requests under way while the owners of their keys change. */
+/** Requests in flight while the replicas of their keys change. */
 
 import assert from 'node:assert/strict';
 import test from 'node:test';
@@ -74,7 +74,7 @@ class Stage {
     this.#changeOwners();
   }
 
-  /** Lets time pass, in steps between which the node can go on. */
+  /** Lets time pass in small increments, so that the node can run in between. */
   async pass(stepMs: number, steps = 1): Promise<void> {
     for (let step = 0; step < steps; step++) {
       this.clock.advance(stepMs);
@@ -83,13 +83,13 @@ class Stage {
   }
 }
 
-test('a write that became an agreed change does not begin again under new owners', async () => {
+test('a write that became an atomic update does not restart under a new placement', async () => {
   const stage = new Stage('AGREED', 0);
   stage.write();
   await stage.pass(0);
   assert.equal(stage.finished.length, 1);
   stage.changeOwners();
-  // One of its attempts may have taken effect, and only that change knows of them.
+  // One of its attempts may have taken effect, and only that update knows of them.
   const dot = { wallMs: 1, counter: 0, actor: 'n1.a' };
   const counts = { acknowledged: 0, required: 2 };
   const unknown: WriteOutcome = { kind: 'unknown', code: 'QUORUM_NOT_MET', dot, message: '', ...counts };
@@ -98,7 +98,7 @@ test('a write that became an agreed change does not begin again under new owners
   assert.deepEqual([stage.outcomes, stage.finished.length], [[unknown], 1]);
 });
 
-test('a write that begins again under new owners has no more time than it had', async () => {
+test('a write that restarts under a new placement keeps its deadline', async () => {
   const stage = new Stage('STALE_VERSION', 300);
   stage.write();
   stage.changeOwners();
@@ -111,7 +111,7 @@ test('a write that begins again under new owners has no more time than it had', 
   );
 });
 
-test('a write whose group began while it was under way is finished by its owners, and handed on if none has it', async () => {
+test('a write whose group was enabled while it was in flight is finished by its replicas, or passed on if none has it', async () => {
   const stage = new Stage('STALE_VERSION', 0);
   stage.write();
   stage.isInGroup = true;

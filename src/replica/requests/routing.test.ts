@@ -49,7 +49,7 @@ test('under strict no hint counts', () => {
   assert.deepEqual(plan.at(-1), { holder: 'n4', hintFor: 'n2', counts: false });
 });
 
-test('every owner is served once and no node counts twice, whoever is down', () => {
+test('every replica is served once and no node counts twice, whichever nodes are down', () => {
   fc.assert(
     fc.property(
       fc.integer({ min: 1, max: 8 }),
@@ -85,7 +85,7 @@ test('a read asks fallbacks only in the place of owners that are down', () => {
   assert.deepEqual(targets, ['n2', 'n3', 'n4']);
 });
 
-test('a read asks quick owners first and suspects after everybody else', () => {
+test('a read asks fast replicas first and suspects last', () => {
   const rankOf =
     (ranks: Readonly<Record<string, PeerRank>>) =>
     (id: NodeId): PeerRank =>
@@ -131,7 +131,7 @@ test('a hint for an owner that did not answer may be kept on its machine, and on
   );
 });
 
-test('a read asks the very fallbacks that a write has given hints to', () => {
+test('a read asks the same fallbacks that a write has given hints to', () => {
   fc.assert(
     fc.property(
       fc.array(fc.nat(3), { minLength: 1, maxLength: 9 }),

@@ -1,6 +1,6 @@
 /**
- * Decides which nodes to ask, from the placement table and which nodes are up. Pure functions. Liveness
- * changes where a record travels, never which nodes own it.
+ * Pure functions that choose which nodes to ask, from the placement table and which nodes are up. Liveness changes where a record is sent,
+ * never which nodes own it.
  */
 
 import type { NodeId } from '../../core/config.ts';
@@ -14,16 +14,15 @@ export interface Preference {
 }
 
 /**
- * Picks the node that keeps a hint for an owner that did not get a write: the next healthy fallback, or the
- * coordinator if no spare node is left. Each node counts once, so the hint counts only on a node that holds
- * nothing else of this write. Under `strict` only owners count.
+ * Picks the node that stores a hint for a replica that missed a write: the next healthy fallback, or else the coordinator. Each node counts
+ * once, so the hint counts only on a node that holds no other copy of this write. Under `strict` hints never count.
  */
 export function placeHint(options: {
   readonly owner: NodeId;
   readonly preference: Preference;
   readonly coordinator: NodeId;
   readonly isUp: (node: NodeId) => boolean;
-  /** Nodes that hold, or were asked to hold, any part of this write. */
+  /** Nodes that hold, or were asked to hold, a copy or a hint of this write. */
   readonly holders: ReadonlySet<NodeId>;
   readonly strict: boolean;
 }): { readonly holder: NodeId; readonly counts: boolean } {
@@ -55,15 +54,14 @@ export function nextFallback(
 }
 
 /**
- * The nodes to ask for a read, at most N, best first: the coordinator if it owns the key and ranks best, the
- * other owners that are up, then fallbacks in place of owners that are down, since these may hold hints. Quicker owners
- * come first, and suspects come last of all.
+ * The nodes to ask for a read, at most N, best first: the coordinator if it is a replica and ranks best, the other live replicas, then
+ * fallbacks (which may hold hints) in place of replicas that are down. Faster replicas come first, and suspect nodes last.
  */
 export function planRead(options: {
   readonly preference: Preference;
   readonly coordinator: NodeId;
   readonly isUp: (node: NodeId) => boolean;
-  /** How well each node answers. */
+  /** How responsive each node is. */
   readonly rank: (node: NodeId) => PeerRank;
 }): NodeId[] {
   const { preference, coordinator, isUp, rank } = options;
@@ -78,9 +76,7 @@ export function planRead(options: {
   return [...targets.filter((node) => !isSuspect(node)), ...targets.filter(isSuspect)];
 }
 
-/**
- * Adds the fallbacks that a write would have chosen for its hints, until there are as many nodes as owners.
- */
+/** Adds the fallbacks that a write would have chosen for its hints, until there are N nodes. */
 function addFallbacks(preference: Preference, isUp: (node: NodeId) => boolean, targets: NodeId[]): void {
   const asked = new Set(targets);
   while (targets.length < preference.owners.length) {

@@ -41,7 +41,7 @@ for (const nodes of [3, 5, 9]) {
       }));
   }
 
-  test(`so does an atomic update, within one and a half times its timeout (${nodes} nodes)`, () =>
+  test(`an atomic update that times out says so, within one and a half times its timeout (${nodes} nodes)`, () =>
     playOnStage({ nodes }, async (stage) => {
       const { key, others } = isolate(stage);
       const changes = [{ key, change: { kind: 'put', value: someValue } }] as const;

@@ -55,7 +55,7 @@ test('a slow owner costs a few slow reads, makes no write wait, and gets no hint
     assert.equal(node.hints().written, 0);
   }));
 
-test('an owner from which nothing comes any more costs a few slow reads before it counts as down', () =>
+test('a replica that falls silent costs a few slow reads before it counts as down', () =>
   playOnStage({}, async (stage) => {
     const node = stage.node(1);
     await putAll(node);
@@ -71,7 +71,7 @@ test('an owner from which nothing comes any more costs a few slow reads before i
     );
   }));
 
-test('an owner that is quick again is no suspect after two seconds, without a single read', () =>
+test('a replica that is fast again is no longer suspect after two seconds, without any read', () =>
   playOnStage({}, async (stage) => {
     const node = stage.node(1);
     await putAll(node);
@@ -84,7 +84,7 @@ test('an owner that is quick again is no suspect after two seconds, without a si
     assert.deepEqual(suspects(), [false, false]);
   }));
 
-test('a node that stood still itself suspects nobody', () =>
+test('a node that has stalled suspects no peer', () =>
   playOnStage({}, async (stage) => {
     const node = stage.node(1);
     await putAll(node);
@@ -121,7 +121,7 @@ test('a refusal that comes after the deadline leaves the hint where it is', () =
     assert.deepEqual([node.hints().count, node.hints().cancelled], [1, 0]);
   }));
 
-test('an impatient client does not make a hint for an owner that answers in its time', () =>
+test('a short client timeout causes no hint for a replica that answers within the normal timeout', () =>
   playOnStage({}, async (stage) => {
     const node = stage.node(1);
     stage.slowDown(3, 500);
@@ -131,7 +131,7 @@ test('an impatient client does not make a hint for an owner that answers in its 
     assert.equal(node.hints().written, 0);
   }));
 
-test('an owner that is up but takes nothing in time gets hints at a limited rate', () =>
+test('a replica that is up but always times out gets hints at a limited rate', () =>
   playOnStage({ timing: { requestTimeoutMs: 200 } }, async (stage) => {
     const node = stage.node(1);
     stage.slowDown(3, 5_000);

@@ -6,7 +6,7 @@ import { Standstill } from './standstill.ts';
 interface Stage {
   readonly clock: ManualClock;
   readonly standstill: Standstill;
-  /** Does as the coordinator does with a write, and adds its outcome to `outcomes`. */
+  /** Handles a write like the coordinator, and adds its outcome to `outcomes`. */
   readonly write: (name: string, client: { isGone: boolean }) => Promise<void>;
   readonly outcomes: string[];
   readonly pass: (ms: number) => Promise<void>;
@@ -32,14 +32,14 @@ function stage(): Stage {
 
 const patient = { isGone: false };
 
-test('after a pause a write waits until the end of its connection would have been read', async () => {
+test('after a stall a write waits until the EOF of its connection would have been read', async () => {
   const { clock, write, outcomes, pass } = stage();
   const impatient = { isGone: false };
   void write('before', patient);
   await pass(1_000);
   void write('idle', patient);
   assert.deepEqual(outcomes, ['before', 'idle']);
-  // The request is read before any timer runs, and the end of its connection after it.
+  // The request is read before any timer runs, and the EOF after it.
   clock.startTimer(-1, () => {
     void write('impatient', impatient);
     void write('patient', patient);
@@ -51,7 +51,7 @@ test('after a pause a write waits until the end of its connection would have bee
   assert.deepEqual(outcomes.slice(2), ['impatient is left behind', 'patient']);
 });
 
-test('a connection that is accepted some time after a pause is read to its end too', async () => {
+test('a connection that is accepted some time after a stall is read up to its EOF too', async () => {
   const { clock, write, outcomes, pass } = stage();
   clock.sleepThrough(300);
   await pass(1_000);
@@ -64,7 +64,7 @@ test('a connection that is accepted some time after a pause is read to its end t
   assert.deepEqual(outcomes, ['late is left behind', 'half closed']);
 });
 
-test('a request that was sent after the last stall runs although its client has gone', async () => {
+test('a request that was sent after the last stall runs although its client has disconnected', async () => {
   const { clock, standstill, pass } = stage();
   const told: number[] = [];
   standstill.follow((stalls) => told.push(stalls));
@@ -78,7 +78,7 @@ test('a request that was sent after the last stall runs although its client has 
   assert.equal(standstill.isLeftBehind({ isGone: true, sentAfterStalls: 1 }), true);
 });
 
-test('a machine that was suspended shows it by its wall clock', async () => {
+test('a suspend of the machine is detected by the wall clock', async () => {
   const { clock, write, outcomes, pass } = stage();
   clock.setWall(clock.wallNow() + 60_000);
   void write('first', patient);
@@ -87,7 +87,7 @@ test('a machine that was suspended shows it by its wall clock', async () => {
   assert.deepEqual(outcomes, ['first']);
 });
 
-test('a second pause begins the wait anew, and nothing ticks after a stop', async () => {
+test('a second stall restarts the wait, and no timer runs after a stop', async () => {
   const { clock, standstill, write, outcomes, pass } = stage();
   clock.sleepThrough(1_000);
   const impatient = { isGone: false };

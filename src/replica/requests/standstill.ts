@@ -1,33 +1,32 @@
 /**
- * Notices that this process stood still, and then delays each write until it is known whether its client has gone.
+ * Detects that this process has stalled, and then delays each write until it is known whether its client has disconnected.
  *
- * While a process is paused, clients give up, close their connections, and write anew through other nodes. Their
- * requests still lie in the sockets, each before the end of its connection. Carried out at once, they would get a present
- * stamp, and replace newer values.
+ * While a process is paused, clients time out, close their connections, and write again through other nodes. Their old requests are still
+ * in the socket buffers, each followed by an EOF. If they ran immediately, they would get current timestamps and overwrite newer values.
  *
- * So for some seconds each write waits for a few turns of the event loop, in which the end of its connection is read if
- * there is one. New connections are accepted one in a turn, so their requests may come late. A frontend that
- * knows that a request was sent after the stall says so, and the request then runs although its client has gone.
+ * So for some seconds after a stall each write waits a few ticks, in which the EOF of its connection is read if there is one. New
+ * connections are accepted one per tick, so their requests may come late. If a frontend knows that a request was sent after the stall, the
+ * request runs even though its client has disconnected.
  */
 
 import { nextTurn, sleep, type CancelTimer, type Clock } from '../../ports/clock.ts';
 import type { Observer } from '../../ports/observer.ts';
 import type { WaitingClient } from './admission-gate.ts';
 
-/** An idle process looks at the clock this often. */
+/** An idle process reads the clock this often. */
 const tickMs = 100;
-/** A shorter silence may be a busy moment, or a late timer. */
+/** A shorter gap may be just a busy moment or a late timer. */
 const standstillMsMin = 250;
-/** After a pause of the whole machine, the end of a connection may come a little later than the request before it. */
+/** After a pause of the whole machine, the EOF may arrive a little later than the request before it. */
 const readWithinMs = 50;
-/** Turns of the event loop from a request to the end of its connection, with one to spare. */
+/** Event-loop ticks from reading a request to reading the EOF after it, with one to spare. */
 const readWithinTurns = 3;
 const suspiciousMs = 5_000;
 
 export class Standstill {
   readonly #clock: Clock;
   readonly #observer: Pick<Observer, 'count'>;
-  /** When this process was last seen running. A machine that was suspended shows it by its wall clock alone. */
+  /** When this process was last seen running. After a suspend of the machine, only the wall clock shows the gap. */
   #seenMs: number;
   #seenWallMs: number;
   #endedAtMs = Number.NEGATIVE_INFINITY;
@@ -44,20 +43,20 @@ export class Standstill {
   }
 
   /**
-   * Resolves once the end of a connection has been read if it lay behind a request that is here now; undefined if this
-   * process has not stood still lately. Call it before a request gets a stamp.
+   * Resolves once any EOF that follows an already received request has been read. Undefined if this process has not stalled recently. Call
+   * it before a request gets a timestamp.
    */
   endsRead(): Promise<void> | undefined {
     this.#look();
     return this.#isSuspicious ? this.#readOn() : undefined;
   }
 
-  /** True if the client has gone, and its request may be older than the end of a recent stall. */
+  /** True if the client has disconnected, and its request may have been sent before a recent stall was over. */
   isLeftBehind(client: WaitingClient | undefined): boolean {
     return client?.isGone === true && this.#isSuspicious && client.sentAfterStalls !== this.#stalls;
   }
 
-  /** Calls `listener` with the number of stalls so far: now, and after each further one. */
+  /** Calls `listener` with the number of stalls so far: immediately, and after each further stall. */
   follow(listener: (stalls: number) => void): void {
     this.#listeners.push(listener);
     listener(this.#stalls);
@@ -97,7 +96,7 @@ export class Standstill {
       const leftMs = endedAtMs + readWithinMs - this.#seenMs;
       if (leftMs > 0) await sleep(this.#clock, leftMs);
       for (let turn = 0; turn < readWithinTurns; turn++) await nextTurn(this.#clock);
-      // The process may have stood still again.
+      // The process may have stalled again.
       this.#look();
     } while (endedAtMs !== this.#endedAtMs);
   }

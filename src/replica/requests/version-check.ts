@@ -1,4 +1,4 @@
-/** Checks a version's value and fields, and explains to clients why they are not allowed. */
+/** Validation of keys, values and home regions for writes, and the refusals that clients get. */
 
 import type { NodeId } from '../../core/config.ts';
 import { errorCodeOf, errorMessageOf, type ErrorCode } from '../../core/errors.ts';
@@ -15,10 +15,10 @@ export interface Refusal {
   readonly message: string;
 }
 
-/** The refusal of a key that nodes keep for themselves; undefined for any other key. */
+/** Refuses a key that is reserved for internal use; undefined for any other key. */
 export function problemWithKey(key: KeyBytes): Refusal | undefined {
   if (!isLedger(key)) return undefined;
-  return { code: 'BAD_REQUEST', message: 'keys that begin with @db0/steps/ belong to the store' };
+  return { code: 'BAD_REQUEST', message: 'keys with the prefix @db0/steps/ are reserved for internal use' };
 }
 
 /** Why a version can't have this value and these fields; undefined if it can. */
@@ -57,37 +57,38 @@ const noValue = new Uint8Array(0);
 
 export const keepsSiblings: Refusal = {
   code: 'BAD_REQUEST',
-  message: 'this key keeps siblings, so there is no one value to decide on: read it, merge, and write',
+  message:
+    'this key keeps siblings, so it has no single value to update atomically: read it, merge, and write',
 };
 
-/** The refusal of a write whose stamp would be later than the time until which its client waits. */
+/** The refusal of a write whose timestamp would be later than its client's deadline. */
 export const tooLate: Refusal = {
   code: 'REQUEST_TIMEOUT',
-  message: 'the request came to its turn after the time of its X-Counts-Until; nothing was changed',
+  message: 'the X-Counts-Until deadline passed before the request could start; nothing was changed',
 };
 
-/** The refusal of a plain write to a key whose home is moving, or is another region; undefined if it may be made here. */
+/** Refuses a plain write to a key whose home region is moving or is elsewhere; undefined if the write may run here. */
 export function problemWithHome(home: Home | undefined): Refusal | undefined {
   if (home?.kind === 'away') {
     const message = `this region follows ${home.region}, which takes the writes`;
     return { code: 'HOME_AWAY', message };
   }
   if (home?.kind !== 'moving') return undefined;
-  return { code: 'HOME_AWAY', message: 'this key is getting another home; try again' };
+  return { code: 'HOME_AWAY', message: 'this key is moving to another home region; try again' };
 }
 
-/** The refusal of a change that depends on the value of a key with this home; undefined if it may be decided here. */
+/** Refuses an atomic update of a key with this home region; undefined if the update may run here. */
 export function problemWithDeciding(home: Home | undefined): Refusal | undefined {
   if (home?.kind !== 'free') return problemWithHome(home);
   const message =
-    'each region writes this key by itself, so nothing can rest on what it holds: only plain reads, writes and deletes work';
+    'this key is active-active (it has no home region), so it cannot be updated atomically: only plain reads, writes and deletes work';
   return { code: 'NO_HOME', message };
 }
 
-/** The refusal of a node that can't stamp a write, because its clock was far ahead. */
+/** The refusal of a node that can't mint a timestamp, because its clock was far ahead. */
 export function clockIsAhead(node: NodeId): Refusal {
   const message =
-    `${node} has stamped versions far ahead of the time that the other members show, and cannot stamp a write ` +
+    `${node} has issued timestamps far ahead of the clocks of the other members, and cannot issue one ` +
     'that they would accept. Write through another node, and check the clocks (NTP).';
   return { code: 'CLOCK_AHEAD', message };
 }

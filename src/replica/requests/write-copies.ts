@@ -1,9 +1,9 @@
 /**
- * Which nodes hold the plain writes of one batch, and whether these copies are safe from consensus.
+ * Tracks which nodes hold the plain writes of one batch, and whether a consensus round could still lose them (W2).
  *
- * A round that misses a write puts the older value under a higher ballot, and repair then overwrites the write. So a write is safe
- * only at a quorum of replicas, which every round meets, or in hints, whose holders replay it (healing/replay-writes.ts). It takes
- * W hints, since fewer than W disks may be lost.
+ * A round that misses a write rewrites the older value under a higher ballot, and repair then overwrites the write. So a write is safe only
+ * on a plain-write quorum, which every round intersects, or in hints, whose holders replay it (healing/replay-writes.ts). It takes W hints,
+ * since up to W - 1 disks may be lost.
  */
 
 import type { NodeId } from '../../core/config.ts';
@@ -13,13 +13,13 @@ export class WriteCopies {
   readonly #holders: Holders;
   readonly #w: number;
   readonly #quorum: number;
-  /** The replicas that have answered, and for each the positions of the writes that it refused. */
+  /** The replicas that have replied, and for each the positions of the writes that it refused. */
   readonly #replicas: NodeId[] = [];
   readonly #refused: (Pick<ReadonlySet<number>, 'has'> | undefined)[] = [];
   /** By the position of a write. */
   #hintHolders: Map<number, Set<NodeId>> | undefined;
 
-  /** `quorum` replicas meet every prepare quorum. */
+  /** `quorum` is the plain-write quorum, which intersects every prepare quorum. */
   constructor(holders: Holders, { w, quorum }: { readonly w: number; readonly quorum: number }) {
     this.#holders = holders;
     this.#w = w;
@@ -46,7 +46,7 @@ export class WriteCopies {
     return fewestOwners(this.#holders, (owner) => this.isAt(index, owner)) >= this.#quorum;
   }
 
-  /** For a write that W nodes hold. */
+  /** Call it only for a write that W nodes hold. */
   isSafe(index: number): boolean {
     const hints = this.#hintHolders?.get(index)?.size ?? 0;
     // Without hints, these W nodes are replicas.
@@ -54,8 +54,8 @@ export class WriteCopies {
   }
 
   /**
-   * The further hints that make a write safe which W nodes hold. The coordinator is the first holder, since that takes no round
-   * trip. Each hint is for a replica that has the write: that one is up, so the hint is replayed as soon as a quorum is.
+   * The additional hints that make a write safe once W nodes hold it. The coordinator is the first holder, since that needs no round trip.
+   * Each hint is addressed to a replica that has the write: that replica is up, so the hint is replayed as soon as a quorum is reachable.
    */
   missingHints(
     index: number,

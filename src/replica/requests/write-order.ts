@@ -1,6 +1,6 @@
 /**
- * Keeps a write that goes straight to consensus behind the plain writes of its key that are still in flight. Replicas may refuse
- * those, and their rounds would come later. So of a client's pipelined writes of one key the last one still wins.
+ * Delays a write that goes straight to consensus until the earlier plain writes of its key have finished (W6). Replicas may refuse those
+ * plain writes, and their rounds would then run later. With the delay, the last of a client's pipelined writes to a key still wins.
  *
  * Keys are told apart by some bits of their tokens only. A collision delays a write, and does no other harm.
  */
