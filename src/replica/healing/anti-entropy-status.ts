@@ -1,7 +1,4 @@
-/**
- * The status of anti-entropy for an operator: when each owner was last compared, in which
- * partitions, and the result.
- */
+/** The status of anti-entropy for operators: when each peer was last compared, in which partitions, and the result. */
 
 import type { NodeId } from '../../core/config.ts';
 import type { UnreadableKey } from './damage-inquiry.ts';
@@ -10,20 +7,19 @@ import type { Vouching } from '../vouching.ts';
 import type { PartitionRound } from './healing-session.ts';
 import type { HygieneStatus } from './ownership-hygiene.ts';
 
-/** This node's rounds with one other owner. */
+/** The state of this node's anti-entropy sessions with one peer. */
 export interface ComparedOwner {
   readonly peer: NodeId;
   /** Partitions that both nodes own. */
   readonly partitions: readonly number[];
   readonly rounds: Map<number, PartitionRound & { readonly atMs: number }>;
   /**
-   * True while there may be something to compare: a heartbeat showed different sums, the peer has just come
-   * up, or the last round failed.
+   * True while there may be something to compare: a heartbeat showed different sums, the peer has just come up, or the last session failed.
    */
   isDifferent: boolean;
-  /** True if the latest round ended with an error. */
+  /** True if the latest session failed. */
   hasFailed: boolean;
-  /** Decides when the owner is compared next. */
+  /** Decides when the peer is compared next. */
   readonly pace: ComparisonPace;
   /** The peer's incarnation when it last came up. */
   incarnation: number | undefined;
@@ -44,12 +40,12 @@ export interface OwnerStatus {
   readonly partitions: number;
   /** Partitions whose last comparison left records to fetch. */
   readonly unfinished: number;
-  /** Partitions in which the owner lacks versions that this node holds. */
+  /** Partitions in which the peer lacks versions that this node holds. */
   readonly ahead: number;
   readonly isEqual: boolean;
   /**
-   * True if either node lacks versions of the other, as far as is known. Writes under way make owners
-   * unequal, but count here only while comparisons can't tell them from missing versions.
+   * True if either node is known to lack versions that the other node has. Writes in flight make replicas unequal, but count here only
+   * while comparisons can't distinguish them from missing versions.
    */
   readonly lacksVersions: boolean;
   /** Time since the last comparison or the last heartbeat with equal sums; undefined before the first. */
@@ -85,13 +81,13 @@ export interface AntiEntropyStatus {
       }
     | undefined;
   readonly owners: readonly OwnerStatus[];
-  /** Records that this node holds although only others own them. */
+  /** Records that this node holds although it is not their replica. */
   readonly hygiene: HygieneStatus;
-  /** Keys whose record is damaged here, and that the other owners could not give back. */
+  /** Keys whose local record is corrupt, and that the other replicas could not restore. */
   readonly unreadable: readonly UnreadableKey[];
 }
 
-/** Progress of a repair with one other owner. */
+/** The progress of a repair with one peer. */
 export interface RepairedPeer {
   readonly peer: NodeId;
   readonly partitions: number;

@@ -1,6 +1,6 @@
 /**
- * The promises of anti-entropy, each as a small story on a simulated cluster of real nodes. Hints are off
- * throughout, so only anti-entropy makes replicas equal.
+ * The guarantees of anti-entropy, on a simulated cluster of real nodes. Hints are off throughout, so only anti-entropy brings replicas in
+ * sync.
  */
 
 import assert from 'node:assert/strict';
@@ -53,7 +53,7 @@ function get(node: SimNode, key: string): Promise<ReadOutcome> {
 const counter = (nodes: readonly SimNode[], name: string): number =>
   nodes.reduce((sum, node) => sum + (node.api?.counters()[name] ?? 0), 0);
 
-describe('owners become equal without hints and without reads', () => {
+describe('replicas converge without hints and without reads', () => {
   test('writes and deletes that a node missed reach it within three seconds of its return', () =>
     play({}, async (stage) => {
       const { world, cluster, nodes } = stage;
@@ -119,7 +119,7 @@ describe('owners become equal without hints and without reads', () => {
       assert.equal(counter([first, second_], 'anti-entropy.rounds'), rounds);
     }));
 
-  test('a message that was lost is made up for while everybody stays up', () =>
+  test('a lost write is repaired while all nodes stay up', () =>
     play({}, async (stage) => {
       const { world, cluster, nodes } = stage;
       const [first, , last] = nodes;
@@ -130,7 +130,7 @@ describe('owners become equal without hints and without reads', () => {
       assert.equal(await cluster.waitUntil(() => areLevel(stage), 5 * second), true);
     }));
 
-  test('both sides of a partition end up with the writes of the other', () =>
+  test('both sides of a network partition end up with the writes of the other side', () =>
     play({ nodes: 5, partitions: 16 }, async (stage) => {
       const { world, cluster, nodes } = stage;
       const ids = nodes.map(({ id }) => id);
@@ -143,7 +143,7 @@ describe('owners become equal without hints and without reads', () => {
       assert.equal(await cluster.waitUntil(() => areLevel(stage), 20 * second), true);
     }));
 
-  test('it does so over a network that loses, doubles and reorders, and with crashes in between', () =>
+  test('they converge despite lost, duplicated and reordered messages, and crashes', () =>
     play({ timing: { requestTimeoutMs: 300 } }, async (stage) => {
       const { world, cluster, nodes } = stage;
       cluster.network.conditions = {
@@ -160,14 +160,14 @@ describe('owners become equal without hints and without reads', () => {
           await apiOf(nodes[(round + 1) % 3]).put({ key: bytes(key), value: bytes(`round ${round}`) });
         }
         assert.equal(await cluster.startAll(10 * second), true);
-        // In the middle of the round that its return has begun.
+        // In the middle of the session that its return has started.
         await world.sleep(0.05 * second);
       }
-      // A tenth of all messages is lost, so rounds fail, and wait longer after each failure.
+      // A tenth of all messages is lost, so sessions fail, and back off longer after each failure.
       assert.equal(await cluster.waitUntil(() => areLevel(stage), 60 * second), true);
     }));
 
-  test('a record that is found damaged comes back from the other owners', () =>
+  test('a corrupt record is restored from the other replicas', () =>
     play({}, async (stage) => {
       const { cluster, nodes } = stage;
       await writeAll(nodes[0], keysNamed(20), 'v');
@@ -235,13 +235,13 @@ describe('a node that lost its disk does not vouch until it is filled again', ()
       assert.equal(last.store?.status().keys, 20);
     }));
 
-  test('a new cluster serves as soon as W of its nodes have met', () =>
+  test('a new cluster serves as soon as W of its nodes have connected', () =>
     play({}, async ({ nodes }) => {
       assert.deepEqual(nodes.map(causeOf), [false, false, false]);
       assert.equal((await get(nodes[0], 'nothing')).kind, 'missing');
     }));
 
-  test('a node by itself serves at once', () =>
+  test('a single node serves immediately', () =>
     play({ nodes: 1, quorum: { n: 1, r: 1, w: 1 } }, async ({ nodes }) => {
       assert.equal(causeOf(nodes[0]), false);
       assert.equal((await get(nodes[0], 'nothing')).kind, 'missing');
@@ -257,7 +257,7 @@ describe('a node that lost its disk does not vouch until it is filled again', ()
 });
 
 describe('the cost of anti-entropy', () => {
-  test('a cluster at rest sends heartbeats and nothing else', () =>
+  test('an idle cluster sends only heartbeats', () =>
     play({}, async ({ world, cluster, nodes }) => {
       await writeAll(nodes[0], keysNamed(50), 'v');
       await world.sleep(5 * second);
@@ -271,7 +271,7 @@ describe('the cost of anti-entropy', () => {
       assert.ok(sent <= 2 * 2 * 6 * 60 + 12 + 3 * 2 * 6, `${sent} frames`);
     }));
 
-  test('under steady writes it does not chase those that are under way', () =>
+  test('under steady writes it does not fetch writes in flight', () =>
     play({}, async ({ world, nodes }) => {
       const before = counter(nodes, 'anti-entropy.fetched');
       let unequal = 0;
@@ -318,8 +318,8 @@ describe('the cost of anti-entropy', () => {
     }));
 });
 
-describe('rounds that go wrong', () => {
-  test('a node stops at once in the middle of a round with a silent owner', () =>
+describe('sessions that fail', () => {
+  test('a node stops immediately during a session with a silent peer', () =>
     play({}, async ({ world, cluster, nodes }) => {
       const [first, , last] = nodes;
       await writeAll(first, keysNamed(20), 'v');
@@ -335,7 +335,7 @@ describe('rounds that go wrong', () => {
       for (const node of nodes) if (node.scope?.isPaused === true) node.scope.resume();
     }));
 
-  test('while one owner fails it, another is asked', () =>
+  test('while one peer fails, another is asked', () =>
     play({}, async (stage) => {
       const { world, cluster, nodes } = stage;
       const [first, , last] = nodes;
@@ -349,7 +349,7 @@ describe('rounds that go wrong', () => {
       assert.equal(await cluster.waitUntil(isFilled, 20 * second), true);
     }));
 
-  test('an owner that cannot be compared counts as one that lacks versions', () =>
+  test('a peer that cannot be compared counts as lacking versions', () =>
     play({ nodes: 2, quorum: { n: 2, r: 1, w: 1 } }, async ({ cluster, nodes }) => {
       const [first, last] = nodes;
       const lossy = { ...healthyLink, lossPerMillion: 800_000 };
@@ -390,7 +390,7 @@ describe('rounds that go wrong', () => {
 });
 
 describe("the operator's view and requests", () => {
-  test('a repair makes nodes equal without anti-entropy, and reports its records in both directions', () =>
+  test('a repair syncs nodes with anti-entropy off, and reports its records in both directions', () =>
     play({ antiEntropy: false }, async (stage) => {
       const { world, cluster, nodes } = stage;
       const [first, second_, last] = nodes;
@@ -400,8 +400,7 @@ describe("the operator's view and requests", () => {
       assert.equal(await cluster.startAll(10 * second), true);
       await world.sleep(5 * second);
       assert.equal(areLevel(stage), false);
-      // From the node that lacks everything, and from one that lacks nothing: each
-      // repair makes both ends heal.
+      // Once from the node that lacks everything, and once from a node that lacks nothing: each repair syncs both ends.
       const progress: number[] = [];
       const pulled = await apiOf(last).operator.repair({
         onProgress: ({ peers }) => void progress.push(peers.length),
@@ -427,7 +426,7 @@ describe("the operator's view and requests", () => {
       );
     }));
 
-  test('a repair names the owner that can not be reached', () =>
+  test('a repair names the unreachable peer', () =>
     play({}, async ({ world, nodes }) => {
       kill(nodes[1]);
       await world.sleep(3 * second);

@@ -1,13 +1,12 @@
 /**
- * Anti-entropy (DeCandia et al. 2007, §4.7): owners of the same partitions become equal even without reads.
+ * Anti-entropy (DeCandia et al. 2007, §4.7): keeps replicas in sync even for keys that are never read.
  *
- * Every heartbeat carries the sum of the versions that both ends own. While the sums are equal, nothing else
- * is sent. If they differ, this node runs a round with that owner (healing-session.ts): at once when either
- * node has just come up, otherwise every `antiEntropyMs`, and less often while there is nothing to fetch
- * (comparison-pace.ts). One task runs one round after the other, so a node with an empty disk does not fetch
- * everything twice.
+ * Every heartbeat carries the sum of the versions that both nodes own. While the sums are equal, nothing else is sent. If they differ, this
+ * node runs a session with that peer (healing-session.ts): immediately when either node has just come up, otherwise every `antiEntropyMs`,
+ * and less often while there is nothing to fetch (comparison-pace.ts). One task runs the sessions sequentially, so a node with an empty
+ * disk does not fetch everything twice.
  *
- * While this node does not vouch for a partition (vouching.ts), its rounds go on even if the sums are equal.
+ * While this node does not vouch for a partition (vouching.ts), its sessions continue even if the sums are equal.
  */
 
 import type { NodeId } from '../../core/config.ts';
@@ -31,13 +30,10 @@ import type { Vouching } from '../vouching.ts';
 /** How long the idle task sleeps, unless a nudge wakes it. */
 const idleMs = 1_000;
 
-/**
- * Number of usual pauses that a restarted peer gets to fetch the writes that it missed, before this node
- * compares.
- */
+/** The number of intervals that a restarted peer gets to fetch the writes that it missed, before this node compares. */
 const pausesAfterRestart = 2;
 
-/** A round that an operator or a peer asked for. It runs even if the sums are equal. */
+/** A session that an operator or a peer asked for. It runs even if the sums are equal. */
 export interface ForcedRound {
   readonly session: number;
   readonly partitions: readonly number[];
@@ -117,8 +113,8 @@ export class AntiEntropy {
     try {
       await this.#settle();
     } catch (error) {
-      // The next round saves the vouched partitions. If the node restarts before that, it must compare again.
-      const message = `what this node vouches for can't be saved yet: ${errorMessageOf(error)}`;
+      // The next session saves the vouched partitions. If the node restarts before that, it must compare again.
+      const message = `the list of partitions that are in sync can't be saved yet: ${errorMessageOf(error)}`;
       this.#nodeContext.observer.log('warn', 'evidence.not-saved', message);
     }
     this.#task.start();
@@ -126,7 +122,7 @@ export class AntiEntropy {
     if (this.#isEnabled) this.#damage.task.start();
   }
 
-  /** Ends the round under way at its next exchange. */
+  /** Stops the running session at its next RPC. */
   async stop(): Promise<void> {
     await Promise.all([this.#task, this.#hygiene.task, this.#damage.task].map((task) => task.stop()));
   }
@@ -159,9 +155,8 @@ export class AntiEntropy {
   }
 
   /**
-   * Compares with a peer that has come up. The comparison is due at once, except after a restart of the peer
-   * while this node went on: the peer then most likely fetches the writes that it missed, and the next
-   * heartbeats show equal sums.
+   * Schedules a comparison with a peer that has come up. It is due immediately, unless the peer restarted while this node kept running: the
+   * peer then most likely fetches the writes that it missed, and the next heartbeats show equal sums.
    */
   onPeerUp(peer: NodeId): void {
     const owner = this.#owners.get(peer);
@@ -175,10 +170,7 @@ export class AntiEntropy {
     this.#task.nudge();
   }
 
-  /**
-   * A peer asks this node to heal itself from it now. A request with a known session only
-   * asks for the progress.
-   */
+  /** Handles a peer's request that this node fetch from it now. A request for a known session only polls the progress. */
   onCompareNow(
     peer: NodeId,
     request: { readonly session: number; readonly partitions: readonly number[] },
@@ -194,7 +186,7 @@ export class AntiEntropy {
     };
   }
 
-  /** Compares with an owner now, even if the sums are equal or anti-entropy is switched off. */
+  /** Compares with a peer now, even if the sums are equal or anti-entropy is switched off. */
   force(
     peer: NodeId,
     request: { readonly session: number; readonly partitions: readonly number[] },
@@ -225,7 +217,7 @@ export class AntiEntropy {
     });
   }
 
-  /** Runs one round with the owner that has waited longest; returns how long to wait before the next. */
+  /** Runs one session with the peer that has waited longest. Returns how long to wait before the next session. */
   async #step(signal: AbortSignal): Promise<number> {
     await this.#settle();
     const owner = this.#nextOwner();
@@ -243,7 +235,7 @@ export class AntiEntropy {
     return due.sort((left, right) => left.pace.dueAtMs - right.pace.dueAtMs)[0];
   }
 
-  /** Milliseconds until the next owner is due; a nudge ends the wait. */
+  /** Milliseconds until the next peer is due. A nudge cuts the wait short. */
   #waitMs(): number {
     const nowMs = this.#nowMs();
     let waitMs = idleMs;
@@ -283,7 +275,7 @@ export class AntiEntropy {
     const fetchedBefore = owner.fetched;
     let isOwnerBehind = false;
     let compared = 0;
-    // Heartbeats from now on may show differences that this round misses.
+    // Heartbeats from now on may show differences that this session misses.
     owner.isDifferent = false;
     const session = new HealingSession({
       parts: {
@@ -342,12 +334,12 @@ export class AntiEntropy {
     if (owner.hasFailed) owner.isDifferent = true;
   }
 
-  /** A node that has yet to vouch for some partitions goes on at the usual pace, even if it fetches nothing. */
+  /** A node that does not vouch for all its partitions yet continues at the normal interval, even if it fetches nothing. */
   #outcomeOf(fetched: number): ComparisonOutcome {
     return fetched > 0 || this.#vouching.doubted !== undefined ? 'fetched' : 'level';
   }
 
-  /** A channel for questions to an owner. It ends when the owner restarts. */
+  /** A channel for anti-entropy RPCs to a peer. It fails once the peer restarts. */
   exchangeWith(peer: NodeId, signal: AbortSignal): OwnerExchange {
     const { calls, config } = this.#nodeContext;
     const incarnation = this.#incarnationOf(peer);
@@ -366,7 +358,7 @@ export class AntiEntropy {
     const { observer } = this.#nodeContext;
     observer.count('anti-entropy.errors');
     const code = error instanceof StoreError ? error.code : 'INTERNAL';
-    // Peers may leave in the middle of a round: that is no reason to warn the operator.
+    // Peers may go down during a session, which is no reason to warn the operator.
     observer.log(code === 'NOT_READY' ? 'info' : 'warn', 'anti-entropy.interrupted', owner.lastError, {
       code,
     });

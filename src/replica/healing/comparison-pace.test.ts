@@ -9,7 +9,7 @@ const pauseMs = 1_000;
 const gain = replicaLimits.catchUpVersionsMin;
 const difference = (low: number): VersionSum => ({ high: 1, low, count: 1 });
 
-/** A pace after this many comparisons that found only writes on their way, each made when it was due. */
+/** A pace after this many comparisons that found only writes in flight, each made when it was due. */
 function afterLevel(comparisons: number): ComparisonPace {
   const pace = new ComparisonPace(pauseMs);
   for (let done = 0; done < comparisons; done++) pace.onCompared('level', pace.dueAtMs);
@@ -27,14 +27,14 @@ test('while comparisons find nothing to fetch they become rare, up to a limit', 
   assert.equal(replicaLimits.comparisonPausesMax, 32);
 });
 
-test('once something was fetched the next comparison comes after the usual pause', () => {
+test('after a fetch the next comparison comes at the normal interval', () => {
   const pace = afterLevel(3);
   const nowMs = pace.dueAtMs;
   pace.onCompared('fetched', nowMs);
   assert.equal(pace.dueAtMs, nowMs + pauseMs);
 });
 
-test('a difference that stays the same is no write under way, and is looked at soon', () => {
+test('a difference that stays the same is not a write in flight, and is compared soon', () => {
   const pace = afterLevel(3);
   const comparedAtMs = pace.dueAtMs;
   pace.onCompared('level', comparedAtMs);
@@ -45,7 +45,7 @@ test('a difference that stays the same is no write under way, and is looked at s
   assert.equal(pace.dueAtMs, comparedAtMs + pauseMs);
 });
 
-test('versions that only the owner lacks lead to no early comparison', () => {
+test('versions that only the peer lacks cause no early comparison', () => {
   const pace = new ComparisonPace(pauseMs);
   for (let done = 0; done < 3; done++) pace.onCompared('fruitless', 0);
   pace.onDifference(difference(1));
@@ -53,7 +53,7 @@ test('versions that only the owner lacks lead to no early comparison', () => {
   assert.equal(pace.dueAtMs, 8 * pauseMs);
 });
 
-test('an owner that has come up is compared at the given time, even after long pauses', () => {
+test('a peer that has come up is compared at the given time, even after long intervals', () => {
   const pace = afterLevel(3);
   pace.restart(500, 0);
   assert.equal(pace.dueAtMs, 500);
@@ -61,13 +61,13 @@ test('an owner that has come up is compared at the given time, even after long p
   assert.equal(pace.dueAtMs, 500 + 2 * pauseMs);
 });
 
-test('an owner that catches up from heartbeat to heartbeat is left alone', () => {
+test('a peer that catches up from heartbeat to heartbeat is not compared', () => {
   const catchUp = new CatchUp(0);
   assert.equal(catchUp.onLead(10 * gain, 500), false, 'one heartbeat tells nothing');
   for (let lead = 9; lead > 0; lead--) assert.equal(catchUp.onLead(lead * gain, 1_000), true);
 });
 
-test('one that stands still, loses ground or gains too little is not', () => {
+test('a peer that stalls, falls back or gains too little is compared', () => {
   const catchUp = new CatchUp(0);
   catchUp.onLead(10 * gain, 0);
   assert.equal(catchUp.onLead(10 * gain, 500), false);
@@ -83,13 +83,13 @@ test('ground that was lost in between does not count as gained', () => {
   assert.equal(catchUp.onLead(9 * gain, 1_500), true);
 });
 
-test('an owner that is not behind has something to be fetched', () => {
+test('a peer that is not behind is compared', () => {
   const catchUp = new CatchUp(0);
   catchUp.onLead(gain, 0);
   assert.equal(catchUp.onLead(-gain, 500), false);
 });
 
-test('after a comparison, and a long time without one, it starts anew', () => {
+test('the lead is measured again after a comparison, and after a long time without one', () => {
   const catchUp = new CatchUp(0);
   catchUp.onLead(10 * gain, 0);
   assert.equal(catchUp.onLead(9 * gain, replicaLimits.catchUpMsMax), false);

@@ -1,10 +1,9 @@
 /**
- * Decides when to compare with another owner next, from heartbeats and earlier comparisons.
+ * Schedules anti-entropy comparisons with one peer, from heartbeats and earlier results.
  *
- * Under steady writes two owners are never equal, because some writes are always on their way. A comparison
- * then walks through all their partitions and finds nothing to fetch, so the next one waits longer each
- * time. But a difference that stays the same over two heartbeats is no write under way, and is compared
- * after the usual pause. Owners that were equal at a heartbeat need no comparison for one pause: any
+ * Under steady writes two replicas are never equal, because some writes are always in flight. A comparison then walks all their partitions
+ * and finds nothing to fetch, so the interval grows each time. But a difference that stays the same over two heartbeats is not a write in
+ * flight, and is compared after the normal interval. Replicas that were equal at a heartbeat need no comparison for one interval: any
  * difference is younger than that.
  */
 
@@ -14,9 +13,9 @@ import { emptySum, equalSums, type VersionSum } from '../../core/tree/version-su
 /** The result of a comparison. */
 export type ComparisonOutcome =
   | 'fetched'
-  /** Any difference is too young to be a missing version. */
+  /** In sync: any difference is too recent to be a missing version. */
   | 'level'
-  /** The owner lacks versions, which it fetches itself, or the comparison failed. */
+  /** The peer lacks versions, which it fetches itself, or the comparison failed. */
   | 'fruitless';
 
 const pausesMax = { level: replicaLimits.comparisonPausesMax, fruitless: replicaLimits.healingBackoffMax };
@@ -24,14 +23,14 @@ const pausesMax = { level: replicaLimits.comparisonPausesMax, fruitless: replica
 export class ComparisonPace {
   readonly #pauseMs: number;
   #dueAtMs = 0;
-  /** Number of usual pauses until the next comparison. */
+  /** The number of normal intervals until the next comparison. */
   #pauses = 1;
   #comparedAtMs = 0;
   #latest: ComparisonOutcome = 'fetched';
   /** The difference that the latest heartbeat showed. */
   #difference = emptySum;
 
-  /** `pauseMs` is the usual pause, `timing.antiEntropyMs`. */
+  /** `pauseMs` is the normal interval, `timing.antiEntropyMs`. */
   constructor(pauseMs: number) {
     this.#pauseMs = pauseMs;
   }
@@ -40,18 +39,18 @@ export class ComparisonPace {
     return this.#dueAtMs;
   }
 
-  /** Compares after `pauses` usual pauses: the owner has come up, or its sums are equal. */
+  /** Schedules the next comparison after `pauses` intervals, because the peer has come up or its sums are equal. */
   restart(nowMs: number, pauses: number): void {
     this.#pauses = 1;
     this.#dueAtMs = nowMs + pauses * this.#pauseMs;
   }
 
-  /** Delays the next comparison until one usual pause from now, if it is due earlier. */
+  /** Delays the next comparison until one interval from now, if it is due earlier. */
   defer(nowMs: number): void {
     this.#dueAtMs = Math.max(this.#dueAtMs, nowMs + this.#pauseMs);
   }
 
-  /** Takes the difference of the two owners' sums from a heartbeat. */
+  /** Records the difference of the two nodes' sums from a heartbeat. */
   onDifference(difference: VersionSum): void {
     const isStanding = equalSums(this.#difference, difference);
     this.#difference = difference;
@@ -69,13 +68,11 @@ export class ComparisonPace {
 }
 
 /**
- * Tells from heartbeats whether another owner is catching up by itself: this node's lead over it, counted in
- * versions, keeps shrinking.
+ * Detects from heartbeats that a peer is catching up: this node's lead over it, counted in versions, keeps shrinking.
  *
- * Such an owner heals itself. This node has next to nothing to fetch from it, but each comparison would go
- * down the whole tree. Every heartbeat has to show a new lowest lead, so the waiting ends: an owner that
- * stands still or loses ground is compared at the usual pace, and any other after
- * `replicaLimits.catchUpMsMax` at the latest.
+ * Such a peer repairs itself. This node has almost nothing to fetch from it, but each comparison would descend the whole Merkle tree. The
+ * wait is bounded, because every heartbeat must show a new lowest lead: a peer that stalls or falls back is compared at the normal
+ * interval, and any other peer after `replicaLimits.catchUpMsMax` at the latest.
  */
 export class CatchUp {
   /** The smallest lead since the latest comparison. */
@@ -86,7 +83,7 @@ export class CatchUp {
     this.#comparedAtMs = nowMs;
   }
 
-  /** Takes this node's lead from a heartbeat; true if the comparison can wait for the next one. */
+  /** Records this node's lead from a heartbeat. Returns true if the comparison can wait for the next heartbeat. */
   onLead(versions: number, nowMs: number): boolean {
     const gained = this.#leastLead - versions;
     if (gained > 0) this.#leastLead = versions;
@@ -94,7 +91,7 @@ export class CatchUp {
     return isCatchingUp && versions > 0 && nowMs - this.#comparedAtMs < replicaLimits.catchUpMsMax;
   }
 
-  /** A comparison is over: the lead is measured anew. */
+  /** Resets the measured lead after a comparison. */
   onCompared(nowMs: number): void {
     this.#leastLead = Number.POSITIVE_INFINITY;
     this.#comparedAtMs = nowMs;

@@ -1,7 +1,6 @@
 /**
- * Damage to the only copy of a newest version, on three simulated nodes: the version gives way to
- * those of the other owners, but never if it may have been acknowledged. Hints are off, so nothing
- * else makes replicas equal.
+ * Corruption of the only copy of a newest version, on three simulated nodes: the other replicas' versions replace it, but never if it may
+ * have been acknowledged. Hints are off, so nothing else syncs the replicas.
  */
 
 import assert from 'node:assert/strict';
@@ -66,7 +65,7 @@ async function valueAt(node: SimNode): Promise<string | undefined> {
 
 const replacedAt = (node: SimNode): number => node.api?.counters()['damage.replaced'] ?? 0;
 
-/** n1 alone takes a version that is never acknowledged, and it rots there. */
+/** Only n1 stores a version, which is never acknowledged and is then corrupted. */
 async function rotAlone({ cluster, world, n1, n2, n3 }: Story): Promise<void> {
   cluster.network.partition([n1.id], [n2.id, n3.id]);
   await world.sleep(3 * second);
@@ -75,8 +74,8 @@ async function rotAlone({ cluster, world, n1, n2, n3 }: Story): Promise<void> {
   await rot(n1, 'alone');
 }
 
-describe('a damaged version that was never acknowledged and has no other copy', () => {
-  test('gives way to the older one that the others hold, and does not come back', () =>
+describe('a corrupt version that was never acknowledged and has no other copy', () => {
+  test('is replaced by the older version of the other replicas, and does not come back', () =>
     play(async (stage) => {
       const { world, cluster, n1 } = stage;
       assert.equal(await put(n1, 'everywhere', 3), 'stored');
@@ -95,7 +94,7 @@ describe('a damaged version that was never acknowledged and has no other copy', 
       assert.equal(areLevel(stage), true);
     }));
 
-  test('is forgotten where no other owner has a version of its key', () =>
+  test('is dropped if no other replica has a version of its key', () =>
     play(async (stage) => {
       const { cluster, n1 } = stage;
       await rotAlone(stage);
@@ -111,7 +110,7 @@ describe('a damaged version that was never acknowledged and has no other copy', 
 });
 
 describe('a version that may have been acknowledged', () => {
-  test('stays damaged while the only other holder is away, and is healed when it comes back', () =>
+  test('stays corrupt while the only other holder is down, and is repaired when that returns', () =>
     play(async (stage) => {
       const { world, cluster, n1, n2, n3 } = stage;
       assert.equal(await put(n1, 'older', 3), 'stored');
@@ -130,7 +129,7 @@ describe('a version that may have been acknowledged', () => {
       assert.equal(replacedAt(n1), 0);
     }));
 
-  test('stays damaged on both of its holders, until the key is written again', () =>
+  test('stays corrupt on both of its holders, until the key is written again', () =>
     play(async (stage) => {
       const { world, cluster, n1, n2, n3 } = stage;
       assert.equal(await put(n1, 'older', 3), 'stored');
@@ -154,7 +153,7 @@ describe('a version that may have been acknowledged', () => {
           ?.antiEntropy()
           .unreadable.map((left) => [left.key && new TextDecoder().decode(left.key), left.reason]);
       for (const node of [n1, n2]) {
-        assert.deepEqual(unreadableAt(node), [['the key', 'no other owner has it intact']]);
+        assert.deepEqual(unreadableAt(node), [['the key', 'no other replica has it intact']]);
       }
       assert.equal(await put(n3, 'written again', 3), 'stored');
       assert.equal(await cluster.waitUntil(() => areLevel(stage), 30 * second), true);
@@ -177,7 +176,7 @@ describe('an inquiry', () => {
     readonly settle: () => Promise<void>;
   }
 
-  /** One node with a damaged record. Its peers testify to older ones and hand out `records`. */
+  /** One node with a corrupt record. Its peers report older versions and return `records`. */
   async function inquire(
     says: { readonly sum: VersionSum; readonly records: readonly StoredRecord[] },
     story: (stage: Asked) => Promise<void>,
@@ -222,7 +221,7 @@ describe('an inquiry', () => {
     await harness.dispose();
   }
 
-  test('begins when a request that counted on this node has ended', () =>
+  test('starts only after any request that relied on this node has timed out', () =>
     inquire({ sum: sum.value(), records: [older] }, async ({ clock, asked, heldMs, settle }) => {
       clock.advance(defaultTiming.requestTimeoutMs - 1);
       await settle();
@@ -248,7 +247,7 @@ describe('an inquiry', () => {
   });
 });
 
-describe('a version that is damaged here', () => {
+describe('a version that is corrupt here', () => {
   const quorum = { n: 3, w: 2 };
   const damaged = { wallMs: 100, counter: 5 };
 
@@ -263,43 +262,43 @@ describe('a version that is damaged here', () => {
   };
   const doubtful: Testimony = { ...nothing, vouches: false };
 
-  test('is forgotten when all other owners hold only older versions', () => {
+  test('is dropped when all other replicas hold only older versions', () => {
     assert.equal(mayForget(damaged, [holding(99), holding(100, 4)], quorum), true);
     assert.equal(mayForget(damaged, [nothing, holding(99)], quorum), true);
     assert.equal(mayForget(damaged, [nothing, nothing], quorum), true);
   });
 
-  test('stays when another owner holds it, or a newer one', () => {
+  test('stays when another replica holds it, or a newer one', () => {
     for (const at of [holding(100, 5), holding(100, 6), holding(101)]) {
       assert.equal(mayForget(damaged, [at, nothing], quorum), false);
       assert.equal(mayForget(damaged, [nothing, at], quorum), false);
     }
   });
 
-  test('stays when too few of the other owners vouch', () => {
+  test('stays when too few of the other replicas vouch', () => {
     assert.equal(mayForget(damaged, [nothing, doubtful], quorum), false);
     assert.equal(mayForget(damaged, [holding(99, 0, false), nothing], quorum), false);
   });
 
-  test('stays until every other owner has answered', () => {
+  test('stays until every other replica has answered', () => {
     assert.equal(mayForget(damaged, [nothing, undefined], quorum), false);
     assert.equal(mayForget(damaged, [nothing, undefined], { n: 3, w: 3 }), false);
   });
 
-  test('needs one that vouches where W = N, and always stays where W = 1', () => {
+  test('needs one vouching replica where W = N, and always stays where W = 1', () => {
     assert.equal(mayForget(damaged, [nothing, doubtful], { n: 3, w: 3 }), true);
     assert.equal(mayForget(damaged, [doubtful, doubtful], { n: 3, w: 3 }), false);
     assert.equal(mayForget(damaged, [nothing, nothing], { n: 3, w: 1 }), false);
     assert.equal(mayForget(damaged, [], { n: 1, w: 1 }), false);
   });
 
-  test('without a readable stamp is forgotten only when those that vouch hold nothing', () => {
+  test('without a readable timestamp is dropped only when the vouching replicas hold nothing', () => {
     const unknown = { wallMs: 0, counter: 0 };
     assert.equal(mayForget(unknown, [nothing, nothing], quorum), true);
     assert.equal(mayForget(unknown, [nothing, holding(1)], quorum), false);
   });
 
-  test('stays whenever W owners have held it, even if some of them can no longer tell', () => {
+  test('stays whenever W replicas have held it, even if some of them have lost it', () => {
     const owner = fc.record({
       /** Took the version. `vouches` is false if its disk has lost or damaged records by now. */
       took: fc.boolean(),

@@ -1,15 +1,14 @@
 /**
- * Damage inquiry: the newest version of a key is damaged here, and only this node had it. This node asks the
- * other owners, and replaces the damaged version with theirs.
+ * Recovers keys whose newest version is corrupt here and exists on no other node: asks the other replicas, and replaces the corrupt version
+ * with theirs.
  *
- * Anti-entropy heals a damaged record by fetching the same version from another owner. A version that reached
- * only this disk can't be fetched anywhere: its slot would refuse the key for ever, and win over the versions
- * of the others. So every other owner testifies about the token, all in one inquiry, and their versions
- * replace the damaged one where `mayForget` allows it. Nothing is remembered between inquiries.
+ * Anti-entropy repairs a corrupt record by fetching the same version from another replica. A version that reached only this disk can't be
+ * fetched: it would make the key unreadable for ever, and win over the other replicas' versions. So one inquiry asks all other replicas
+ * what they hold under the token (their testimony), and their versions replace the corrupt version where `mayForget` allows it. No state is
+ * kept between inquiries.
  *
- * An inquiry starts one request timeout after the damage was noticed, and the version must have stayed
- * damaged all that time. A coordinator or reader that had this node's word for the version has by then
- * carried it to the other owners or given up.
+ * An inquiry starts one request timeout after the corruption was noticed, and the version must have stayed corrupt all that time. By then,
+ * any coordinator or reader that relied on this node's copy has either written it to the other replicas or given up.
  */
 
 import { equalBytes } from '../../core/bytes.ts';
@@ -30,7 +29,7 @@ import { ownedPartitions, type OwnedPartition } from '../../core/ring/owned-part
 import type { OwnerExchange } from './owner-exchange.ts';
 import type { Replica } from '../replica.ts';
 
-/** How long the task sleeps while nothing is damaged. */
+/** How long the task sleeps while nothing is corrupt. */
 const idleMs = 1_000;
 
 interface FoundDamage {
@@ -38,20 +37,20 @@ interface FoundDamage {
   readonly damaged: readonly DamagedVersion[];
 }
 
-/** One owner's testimonies, and the records that they are about. */
+/** One replica's testimonies, and the records that they describe. */
 interface Statement {
   readonly testimonies: readonly Testimony[];
   readonly records: readonly StoredRecord[];
 }
 
-/** A key that is unreadable here, and that the other owners have yet to give back. */
+/** A key that is unreadable here, and has not been restored from the other replicas yet. */
 export interface UnreadableKey {
-  /** Undefined if the key is damaged too. */
+  /** Undefined if the key's bytes are corrupt too. */
   readonly key: Uint8Array | undefined;
   readonly token: Token;
   readonly partition: number;
   readonly wallMs: number;
-  /** Why the key is not healed yet. */
+  /** Why the key is not repaired yet. */
   readonly reason: string;
 }
 
@@ -77,7 +76,7 @@ export class DamageInquiry {
   constructor(options: DamageInquiryOptions) {
     this.#options = options;
     const { placement, config, clock, observer } = options.nodeContext;
-    // While a partition moves, it is unknown which owners must have had a version.
+    // While a partition moves, it is unknown which replicas must have had a version.
     this.#owned = ownedPartitions(placement, config.id).filter(({ isMoving }) => !isMoving);
     this.task = new BackgroundTask({
       name: 'damage-inquiry',
@@ -88,12 +87,12 @@ export class DamageInquiry {
     });
   }
 
-  /** The damage that the latest inquiry left. A new write heals it, and a delete gives it up. */
+  /** The keys that the latest inquiry could not repair. A new write or a delete replaces the corrupt version. */
   get unreadable(): readonly UnreadableKey[] {
     return this.#unreadable;
   }
 
-  /** Inquires into all damaged versions; returns how long to wait before the next time. */
+  /** Runs an inquiry for all corrupt versions. Returns how long to wait before the next run. */
   async #step(signal: AbortSignal): Promise<number> {
     const { config, clock } = this.#options.nodeContext;
     const found = await this.#find();
@@ -126,20 +125,23 @@ export class DamageInquiry {
     return found;
   }
 
-  /** A read error may have passed. Such a version counts again once it has been read, which no client may ever ask for. */
+  /**
+   * Reads the versions again, because a read error may have been transient. Such a version counts as intact only after a successful read,
+   * and no client may ever read it.
+   */
   async #readAgain(found: readonly FoundDamage[]): Promise<void> {
     const { store } = this.#options;
     const versions = found.flatMap(({ damaged }) => damaged);
     await Promise.allSettled(versions.map(async ({ key, token }) => key && (await store.get(key, token))));
   }
 
-  /** The versions of this inquiry that are still damaged. */
+  /** The versions of this inquiry that are still corrupt. */
   async #leftOf(inquired: readonly FoundDamage[]): Promise<readonly UnreadableKey[]> {
     const { isUp } = this.#options.nodeContext;
     const known = new Set(inquired.flatMap(({ damaged }) => damaged.map(versionName)));
     return (await this.#find()).flatMap(({ owned: { partition, others }, damaged }) => {
       const down = others.filter((owner) => !isUp(owner));
-      const reason = down.length > 0 ? `${down.join(', ')} is down` : 'no other owner has it intact';
+      const reason = down.length > 0 ? `${down.join(', ')} is down` : 'no other replica has it intact';
       const left = damaged.filter((version) => known.has(versionName(version)));
       return left.map(({ key, token, wallMs }) => ({ key, token, partition, wallMs, reason }));
     });
@@ -156,7 +158,7 @@ export class DamageInquiry {
     if (!others.every(isUp)) return 0;
     const tokens = distinct(damaged.map(({ token }) => token));
     observer.count('damage.inquiries');
-    // An owner that can't be asked ends the inquiry.
+    // If any replica can't be asked, the inquiry fails.
     const statements = await Promise.all(others.map((owner) => this.#ask(owner, tokens, signal)));
     let replaced = 0;
     for (const version of damaged) {
@@ -170,9 +172,9 @@ export class DamageInquiry {
       observer.count('damage.replaced');
       const token = textOfToken(version.token);
       const message =
-        `${config.id} can no longer read the version stamped ${version.wallMs} under token ${token}; ` +
-        'no other owner has it and it was never acknowledged, so what they hold took its place. ' +
-        'Nothing is to be done, but see whether the disk has more of this (scrub)';
+        `${config.id} can no longer read the version with timestamp ${version.wallMs} under token ${token}; ` +
+        'no other replica has it and it was never acknowledged, so their version has replaced it. ' +
+        'No repair is needed, but run a scrub to check the disk for more corruption';
       observer.log('warn', 'damage.replaced', message, { records: records.length });
     }
     return replaced;
@@ -196,18 +198,15 @@ export class DamageInquiry {
 }
 
 /**
- * Returns true if a damaged version that only this node had may be forgotten. An acknowledged version is
- * never forgotten.
+ * Returns true if a corrupt version that only this node had may be dropped. An acknowledged version is never dropped.
  *
- * An acknowledged version lies on W owners, or a greater one has superseded it there, so any N - W + 1 owners
- * include one of these. If that many other owners can read and vouch for everything they hold, and hold
- * nothing at or above the damaged version, it was never acknowledged. By the same count, the greatest version
- * that they hold is at or above every version acknowledged before it. An owner with damage under the same
- * token does not vouch: its damaged version may be the one in question, or one that the version here
- * superseded. With W = 1 too few owners can vouch. See docs/decisions/0018-damaged-and-alone.md.
+ * An acknowledged version is on W replicas, or a later version has superseded it there, so any N - W + 1 replicas include one of them. If
+ * that many other replicas can read and vouch for everything they hold, and hold nothing at or above the corrupt version, it was never
+ * acknowledged. By the same count, their highest version is at or above every version acknowledged before it. A replica with corruption
+ * under the same token does not vouch: its corrupt version may be the one in question, or a version that it superseded. With W = 1 too few
+ * replicas can vouch. See docs/decisions/0018-damaged-and-alone.md.
  *
- * `others` has the testimony of each other owner, undefined if it was not asked or did not answer. `quorum`
- * is the configured one.
+ * `others` has the testimony of each other replica, undefined if it was not asked or did not reply. `quorum` is the configured quorum.
  */
 export function mayForget(
   damaged: HlcTime,
@@ -216,7 +215,7 @@ export function mayForget(
 ): boolean {
   let vouching = 0;
   for (const testimony of others) {
-    // An owner that is away may hold the only other copy, if the write had a W of its own.
+    // An unreachable replica may hold the only other copy, if the write overrode W.
     if (testimony === undefined) return false;
     if (!testimony.vouches) continue;
     if (testimony.sum.count > 0 && compareTimes(testimony.newest, damaged) >= 0) return false;

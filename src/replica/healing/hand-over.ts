@@ -1,9 +1,8 @@
 /**
- * Gives records to their owner, so that this node may forget them: hints, and copies of
- * partitions that only others own.
+ * Transfers records to a replica, so that this node may delete them: hints, and records of partitions that it does not own.
  *
- * The receiver syncs the records before it answers, at every level of durability: a copy that was on a disk
- * must not end up in memory alone.
+ * The receiver fsyncs the records before it replies, whatever the durability setting: a copy that was on a disk must not end up only in
+ * memory.
  */
 
 import type { NodeId } from '../../core/config.ts';
@@ -19,7 +18,7 @@ export type HandOver =
    * For each record, the reason for its refusal; undefined if the receiver has that version or a later one.
    */
   | { readonly kind: 'answered'; readonly refusals: readonly (ErrorCode | undefined)[] }
-  /** The fate of all the records is unknown. */
+  /** The outcome is unknown for all the records. */
   | { readonly kind: 'failed'; readonly reason: string };
 
 /** Hands records to a node, which may be this one. Never rejects. */
@@ -38,7 +37,8 @@ export async function handOver(
   const result = await calls.askOne(receiver, request, config.timing.requestTimeoutMs);
   if (result.kind === 'refused') return { kind: 'failed', reason: `${result.code}: ${result.message}` };
   if (result.kind !== 'stored') return { kind: 'failed', reason: result.kind };
-  if (result.count !== records.length) return { kind: 'failed', reason: 'an answer for other records' };
+  if (result.count !== records.length)
+    return { kind: 'failed', reason: 'the reply does not match the request' };
   return { kind: 'answered', refusals: codesOf(result.refusals, records.length) };
 }
 
@@ -50,14 +50,14 @@ function codesOf(refusals: readonly RefusedRecord[], records: number): (ErrorCod
 }
 
 /**
- * True if a record may be forgotten here. Below the stability floor (`STALE_VERSION`) all owners agreed
- * without this version, so nothing can be missed.
+ * True if this node may delete the record. A record below the stability floor (`STALE_VERSION`) is obsolete: all replicas were in sync
+ * without it.
  */
 export function isSettled(refusal: ErrorCode | undefined): boolean {
   return refusal === undefined || refusal === 'STALE_VERSION';
 }
 
-/** Cuts records into batches within the limits; a record longer than `bytesMax` gets a batch of its own. */
+/** Splits records into batches within the limits. A record larger than `bytesMax` gets a batch of its own. */
 export function cutIntoBatches(
   records: readonly StoredRecord[],
   limit: { readonly recordsMax: number; readonly bytesMax: number },

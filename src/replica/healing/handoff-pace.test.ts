@@ -6,7 +6,7 @@ import { HandoffPace } from './handoff-pace.ts';
 
 const pace = (): HandoffPace => new HandoffPace({ min: 200, max: 10_000 });
 
-test('a quick target gets more and more at once, up to the limit', () => {
+test('a fast target gets growing batches, up to the limit', () => {
   const deciding = pace();
   let before = deciding.batch;
   while (before < limits.hintReplayBatchMax) {
@@ -18,7 +18,7 @@ test('a quick target gets more and more at once, up to the limit', () => {
   assert.equal(deciding.batch, limits.hintReplayBatchMax);
 });
 
-test('a slow target gets half as much each time, and the same time to itself', () => {
+test('a slow target gets half the batch each time, and a pause as long as its work', () => {
   const deciding = pace();
   for (let batch = deciding.batch; batch > replicaLimits.hintReplayBatchMin; batch = deciding.batch) {
     assert.equal(deciding.delivered({ bytes: 1_000, tookMs: 300 }), 300);
@@ -26,12 +26,12 @@ test('a slow target gets half as much each time, and the same time to itself', (
   }
 });
 
-test('no more bytes a second go out than the limit, however quick the target', () => {
+test('the byte rate never exceeds the limit, however fast the target', () => {
   const bytes = replicaLimits.hintReplayBytesPerSecond / 10;
   assert.equal(pace().delivered({ bytes, tookMs: 1 }), 99);
 });
 
-test('every failure in a row doubles the pause up to the longest, and success ends it', () => {
+test('each consecutive failure doubles the pause up to the maximum, and a success resets it', () => {
   const deciding = pace();
   const pauses = Array.from({ length: 8 }, () => deciding.failed());
   assert.deepEqual(pauses, [200, 400, 800, 1_600, 3_200, 6_400, 10_000, 10_000]);

@@ -1,15 +1,15 @@
 /**
- * Decides how fast hints go to a target that is back: additive increase while it is quick, multiplicative
- * decrease when it is slow or refuses (Chiu and Jain 1989, as in TCP).
+ * Paces hinted handoff to a target that is back: additive increase while it is fast, multiplicative decrease when it is slow or refuses
+ * (Chiu and Jain 1989, as in TCP).
  *
- * After each message the sender rests as long as the target worked, which leaves a returning node half its
- * time for its own clients. The rate never passes `replicaLimits.hintReplayBytesPerSecond`.
+ * After each batch the sender pauses for as long as the target worked, which leaves a returning node half its time for its own clients. The
+ * rate never exceeds `replicaLimits.hintReplayBytesPerSecond`.
  */
 
 import { replicaLimits } from '../replica-limits.ts';
 import { limits } from '../../core/limits.ts';
 
-/** A batch that takes longer than this keeps the target from its clients. */
+/** A batch that takes longer than this delays the target's own clients. */
 const quickMs = 50;
 const increase = 64;
 
@@ -22,7 +22,7 @@ export class HandoffPace {
     this.#retryMs = retryMs;
   }
 
-  /** How many hints the next message may hold. */
+  /** The maximum number of hints in the next batch. */
   get batch(): number {
     return this.#batch;
   }
@@ -31,12 +31,12 @@ export class HandoffPace {
     return this.#failures;
   }
 
-  /** The target is heard again, so the backoff ends. */
+  /** Resets the backoff, because the target is reachable again. */
   targetUp(): void {
     this.#failures = 0;
   }
 
-  /** A message was taken; returns the milliseconds to rest. */
+  /** Records a delivered batch. Returns the milliseconds to pause. */
   delivered({ bytes, tookMs }: { readonly bytes: number; readonly tookMs: number }): number {
     this.#failures = 0;
     this.#batch =
@@ -45,7 +45,7 @@ export class HandoffPace {
     return Math.min(Math.max(tookMs, atLimitMs - tookMs), this.#retryMs.max);
   }
 
-  /** A message was lost or refused as a whole; returns the milliseconds to back off. */
+  /** Records a batch that was lost or refused as a whole. Returns the milliseconds to back off. */
   failed(): number {
     this.#failures++;
     this.#batch = this.#halved();

@@ -1,11 +1,10 @@
 /**
- * Limits how fast a node heals itself: clients come first.
+ * Throttles anti-entropy in favour of client requests.
  *
- * Each exchange measures how long the turns of the event loop take. On a busy loop, healing pauses in
- * proportion to the work it has done and so keeps to its share of the time. On an idle loop only the byte
- * rate limits it. A node that has yet to vouch for some partitions takes a larger share. Comparisons that are
- * not urgent always have a rest between them. Without the rest, a few clients would have to wait for all
- * comparisons, here and at the other owner, and the length of a turn would not show their wait.
+ * Each exchange measures the length of event-loop ticks. On a busy loop, anti-entropy pauses in proportion to the work that it has done,
+ * and so keeps to its share of the time. On an idle loop only the byte rate limits it. A node that does not vouch for all its partitions
+ * yet takes a larger share. Comparisons that are not urgent always have a pause between them. Without it, a few clients would have to wait
+ * for all comparisons, here and on the peer, and the tick length would not show their wait.
  */
 
 import { replicaLimits } from '../replica-limits.ts';
@@ -20,7 +19,7 @@ export interface HealingWork {
   readonly isComparison: boolean;
 }
 
-/** How long to pause after a piece of work; `turnMs` is the average length of a turn of the event loop. */
+/** How long to pause after a piece of work. `turnMs` is the average length of an event-loop tick. */
 export function healingPauseMs(work: HealingWork, turnMs: number): number {
   const byteRateMs = (work.bytes * 1_000) / replicaLimits.healingBytesPerSecond - work.workMs;
   const isBusy = turnMs >= replicaLimits.healingBusyTurnMs;
@@ -32,7 +31,7 @@ export function healingPauseMs(work: HealingWork, turnMs: number): number {
 
 export class HealingPace {
   readonly #clock: Clock;
-  /** Turns since the latest rest, and their total length. */
+  /** The ticks since the latest pause, and their total length. */
   #turns = 0;
   #turnsMs = 0;
 
@@ -43,13 +42,13 @@ export class HealingPace {
   /** Resolves when the next piece of work may begin, or when `signal` aborts. */
   async rest(work: HealingWork, signal: AbortSignal): Promise<void> {
     await this.turn();
-    // One long turn may be a garbage collection; a busy loop has long turns throughout.
+    // One long tick may be a garbage collection; a busy loop has long ticks throughout.
     const pauseMs = healingPauseMs(work, this.#turnsMs / this.#turns);
     this.#turns = this.#turnsMs = 0;
     if (pauseMs >= 1) await sleep(this.#clock, pauseMs, signal);
   }
 
-  /** Lets all other waiting work have its turn. */
+  /** Yields to the event loop, and measures the tick. */
   async turn(): Promise<void> {
     const startMs = this.#clock.monotonicNow();
     await new Promise<void>((resolve) => this.#clock.nextTurn(resolve));

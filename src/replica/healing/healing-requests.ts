@@ -1,7 +1,6 @@
 /**
- * Answers peers' requests about healing. Each goes to the part that knows the answer: the trees,
- * the task that heals this node, or the tracer of one key. The sums and log lengths in heartbeats
- * pass through here too.
+ * Dispatches peers' anti-entropy RPCs to the Merkle-tree responder, this node's anti-entropy task or the key tracer. Also handles the sums
+ * and log lengths in heartbeats.
  */
 
 import type { NodeId } from '../../core/config.ts';
@@ -16,7 +15,7 @@ import type { AntiEntropy } from './anti-entropy.ts';
 import type { KeyTracer } from '../operator/key-trace.ts';
 import type { TreeResponder } from './tree-responder.ts';
 
-/** Gets the length of a peer's log, for the life of the peer that reported it. */
+/** Receives the length of a peer's log, with the incarnation that reported it. */
 export type OnPeerLog = (peer: PeerIdentity, logEntries: number) => void;
 
 export interface HealingRequestsOptions {
@@ -38,8 +37,8 @@ export class HealingRequests {
   }
 
   /**
-   * Takes the peer's sum and log length from its heartbeat, and answers with this node's sum. Nodes of
-   * different epochs have no sum to compare.
+   * Records the peer's sum and log length from its heartbeat, and replies with this node's sum. Nodes in different epochs have no sum to
+   * compare.
    */
   onPing(from: PeerIdentity, ping: Ping, isSameEpoch: boolean): Reply & { readonly kind: 'pong' } {
     this.#options.onPeerLog(from, ping.logEntries);

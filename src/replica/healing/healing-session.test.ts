@@ -20,7 +20,7 @@ const held = Array.from({ length: 6_000 }, (_, index) => versionAt(2 * index)).f
   index % 10 === 0 ? [version, versionAt(version.token.low, 1)] : [version],
 );
 
-/** A store that counts how much it has to list in one turn at most. */
+/** A store that records the most versions that it lists in one tick. */
 class Shelf {
   listedInTurn = 0;
   asksInTurn = 0;
@@ -47,7 +47,7 @@ const range = (first: number, last: number): TokenRange => ({
   last: { high: 1, low: last },
 });
 
-test('all versions of some ranges are listed, in slices with turns between them', async () => {
+test('all versions of some ranges are listed in slices, yielding to the event loop', async () => {
   const shelf = new Shelf();
   const ranges = [range(0, 4_999), range(5_001, 9_000), range(9_100, 11_999)];
   const versions = await heldInRanges(shelf, ranges, shelf.giveWay);
@@ -58,7 +58,7 @@ test('all versions of some ranges are listed, in slices with turns between them'
   assert.ok(shelf.listedMost <= replicaLimits.treeVersionsPerTurn, `${shelf.listedMost} versions in a turn`);
 });
 
-test('each token is looked up once, in slices with turns between them', async () => {
+test('each token is looked up once, in slices, yielding to the event loop', async () => {
   const shelf = new Shelf();
   const tokens = held
     .slice(0, 2_000)

@@ -1,12 +1,11 @@
 /**
- * One round of anti-entropy with one owner: at its end this node has every version that the owner held of
- * their partitions when the round began, or knows which partitions are unfinished.
+ * One anti-entropy session with one peer. Afterwards this node has every version that the peer held in their shared partitions at the
+ * start, or knows which partitions are unfinished.
  *
- * A session only pulls, so two nodes that heal from each other need no agreement: each walks the tree for
- * itself, and an interrupted round starts again and skips the parts that are equal by then. Fetched records
- * go through the replica's checks and the store's merge like any others. Where this node vouches, versions
- * younger than `settleMs` are left alone, since they are most likely still on their way. Where it does not
- * vouch, young versions may be exactly the missing ones.
+ * A session only pulls, so two nodes that repair from each other need no coordination: each walks the Merkle tree itself, and an
+ * interrupted session restarts and skips the parts that are equal by then. Fetched records go through the replica's checks and the store's
+ * merge like any other records. Where this node vouches, versions younger than `settleMs` are ignored, since they are most likely still in
+ * flight. Where it does not vouch, recent versions may be exactly the ones that it lacks.
  */
 
 import { errorCodeOf, StoreError, type ErrorCode } from '../../core/errors.ts';
@@ -30,10 +29,10 @@ import type { OwnerExchange, Records } from './owner-exchange.ts';
 import { listVersions } from './tree-responder.ts';
 import { dropStrays } from '../floor/floor-adoption.ts';
 
-/** Younger differences are most likely writes under way: hints and retries take about as long. */
+/** Younger differences are most likely writes in flight: hints and retries take about this long. */
 export const settleMs = 1_000;
 
-/** Errors that show that this node can't store anything now, so fetching on is useless. */
+/** Errors that show that this node can't store anything now, so further fetching is useless. */
 const ownTroubles: ReadonlySet<ErrorCode> = new Set([
   'DISK_FULL',
   'DISK_WRITE_FAILED',
@@ -42,19 +41,16 @@ const ownTroubles: ReadonlySet<ErrorCode> = new Set([
   'OVERLOADED',
 ]);
 
-/** Errors that concern only some of the owner's records; the others can still be fetched. */
+/** Errors that concern only some of the peer's records; the rest can still be fetched. */
 const lackingRecords: ReadonlySet<ErrorCode> = new Set(['LIMIT_EXCEEDED', 'DISK_READ_FAILED']);
 
-/** The result of a round for one partition. */
+/** The result of a session for one partition. */
 export interface PartitionRound {
   readonly partition: number;
   readonly kind: 'equal' | 'pulled' | 'failed';
-  /** Whether the owner vouched for the partition. */
+  /** Whether the peer vouched for the partition. */
   readonly theirs: Vouched;
-  /**
-   * True if the owner lacks versions: this node has all of the owner's, yet differences up to the cutoff
-   * remain.
-   */
+  /** True if the peer lacks versions: this node has all of the peer's versions, yet differences up to the cutoff remain. */
   readonly isOwnerBehind: boolean;
 }
 
@@ -94,7 +90,7 @@ export class HealingSession {
     this.#signal = options.signal;
   }
 
-  /** Throws when the owner can't be reached or gives invalid answers; finished partitions stay finished. */
+  /** Throws if the peer is unreachable or sends invalid replies. Finished partitions stay finished. */
   async run(partitions: readonly number[]): Promise<void> {
     for (let from = 0; from < partitions.length; from += replicaLimits.treePartitionsPerRequest) {
       if (this.#signal.aborted) return;
@@ -134,7 +130,7 @@ export class HealingSession {
     }
   }
 
-  /** Adopts the owner's stability floors: versions that it has forgotten need no comparison. */
+  /** Adopts the peer's stability floors: versions that it has purged need no comparison. */
   async #adoptFloors(partitions: readonly number[], states: readonly PartitionState[]): Promise<void> {
     const { store, nodeContext } = this.#parts;
     const floors = partitions.map((partition, index) => ({
@@ -145,8 +141,8 @@ export class HealingSession {
   }
 
   /**
-   * Before this node vouches for a partition again, it forgets versions below the floor that only its old disk has:
-   * they were deleted long ago.
+   * Before this node vouches for a partition again, it drops versions below the floor that only its old disk has: their keys were deleted
+   * long ago.
    */
   async #dropStrays(partition: number, theirs: Vouched): Promise<void> {
     const { nodeContext, vouching, store } = this.#parts;
@@ -167,7 +163,7 @@ export class HealingSession {
     const { theirs, beganAtMs, isOwnerBehind = false } = comparison;
     const { vouching, wholeTrees, nodeContext } = this.#parts;
     const arrived = (): Promise<void> => nodeContext.replica.treesArrived();
-    // A node vouches for a partition only if all values in it are whole.
+    // A node vouches for a partition only if it has all pages of its values.
     const isWhole =
       vouching.vouchesFor(partition) || (await wholeTrees.fillPartition(partition, this.#signal, arrived));
     if (!isWhole) this.#failed.add(partition);
@@ -181,8 +177,8 @@ export class HealingSession {
   }
 
   /**
-   * Compares the partitions down to single versions, and fetches the versions that this node lacks. Returns
-   * the partitions in which the owner lacks versions; undefined if the walk was broken off.
+   * Compares the partitions down to single versions, and fetches the versions that this node lacks. Returns the partitions in which the
+   * peer lacks versions; undefined if the walk was aborted.
    */
   async #walk(roots: readonly number[]): Promise<readonly number[] | undefined> {
     const { nodeContext, vouching, pace } = this.#parts;
@@ -205,7 +201,7 @@ export class HealingSession {
     return walk.differentRoots.filter((partition) => !fetchedIn.has(partition));
   }
 
-  /** Versions stamped up to this time should be on all owners by now. */
+  /** Versions with timestamps up to this time should be on all replicas by now. */
   #cutoffMs(): number {
     const { clock, nodeClock } = this.#parts.nodeContext;
     return Math.max(0, Math.max(clock.wallNow(), nodeClock.last.wallMs) - settleMs);
@@ -264,7 +260,7 @@ export class HealingSession {
     }
   }
 
-  /** Fetches records; undefined if the owner can't hand them out. Their partitions then stay unfinished. */
+  /** Fetches records. Returns undefined if the peer can't serve them, and their partitions then stay unfinished. */
   async #fetch(tokens: readonly Token[], fetch: () => Promise<Records>): Promise<Records | undefined> {
     try {
       return await fetch();
@@ -275,7 +271,7 @@ export class HealingSession {
     }
   }
 
-  /** Marks the partitions of records that the owner lists but could not read: they are still missing here. */
+  /** Marks partitions as unfinished where the peer listed records but could not read them. */
   #noteMissing(tokens: readonly Token[], records: readonly StoredRecord[]): void {
     const arrived = new Set(records.map(({ token }) => `${token.high}.${token.low}`));
     for (const token of tokens) {
@@ -284,8 +280,8 @@ export class HealingSession {
   }
 
   /**
-   * Stores a page in slices with turns of the event loop between them, and waits until all slices are stored.
-   * So a page takes one commit or a few.
+   * Stores a page in slices, yielding to the event loop between them, and waits until all slices are stored. So a page takes one commit or
+   * a few.
    */
   async #merge(records: readonly StoredRecord[], fetchedIn: Set<number>): Promise<void> {
     const { replica, checksum, placement } = this.#parts.nodeContext;
@@ -306,11 +302,11 @@ export class HealingSession {
           fetchedIn.add(partition);
           continue;
         }
-        // The round that would end the promise may need this node's vote, so the comparison must not wait for it.
+        // The round that would clear the promise may need this node's vote, so the comparison must not wait for it.
         if (refusal.code === 'CLAIMED' && vouching.wasCompleteAtPromises(partition)) continue;
         this.#fail(token);
         if (!ownTroubles.has(refusal.code)) continue;
-        trouble = new StoreError(refusal.code, `what was fetched could not be kept: ${refusal.message}`);
+        trouble = new StoreError(refusal.code, `the fetched records could not be stored: ${refusal.message}`);
       }
       fetched += slice.length - refusals.length;
       refused += refusals.length;
@@ -331,15 +327,14 @@ export class HealingSession {
   }
 }
 
-/** Lets all other waiting work have its turn. */
+/** Yields to the event loop. */
 type GiveWay = () => Promise<void>;
 
 /**
  * This node's versions in disjoint, ascending ranges, in token order.
  *
- * They are listed in slices with a turn of the event loop between them: a walk may ask for tens of thousands
- * of versions at once, and clients must not wait for that. Slices show different instants, so a version that
- * arrives meanwhile is at worst fetched once more.
+ * They are listed in slices, yielding to the event loop between them: a walk may ask for tens of thousands of versions at once, and clients
+ * must not wait for that. The slices are not one snapshot, so a version that arrives meanwhile is at worst fetched once more.
  */
 export async function heldInRanges(
   store: Pick<Store, 'listVersions'>,

@@ -37,7 +37,7 @@ async function startThird({ cluster, machine }: Stage): Promise<void> {
   assert.equal(await cluster.waitUntil(() => machine(3).isServing, 5 * second), true);
 }
 
-test('51 writes that an owner missed are on it two seconds after its return', () =>
+test('51 writes that a replica missed reach it within two seconds of its return', () =>
   playOnStage({}, async (stage) => {
     await writeWithoutThird(stage, 51);
     await startThird(stage);
@@ -47,7 +47,7 @@ test('51 writes that an owner missed are on it two seconds after its return', ()
     assert.deepEqual({ count, delivered }, { count: 0, delivered: 51 });
   }));
 
-test('hints go out in messages of many records', () =>
+test('hints are sent in batches', () =>
   playOnStage({}, async (stage) => {
     await writeWithoutThird(stage, 600);
     await startThird(stage);
@@ -72,7 +72,7 @@ test('a holder that dies in the middle of a handover later delivers the remainin
     assert.equal(await heldByThird(stage, 1_000), 1_000);
   }));
 
-test('a slow target is not given more at once than it takes in a while', () =>
+test('a slow target gets smaller batches', () =>
   playOnStage({}, async (stage) => {
     await writeWithoutThird(stage, 300);
     stage.slowDown(3, 400);
@@ -91,7 +91,7 @@ test('a slow target is not given more at once than it takes in a while', () =>
     assert.equal(await heldByThird(stage, 300), 300);
   }));
 
-test('a hint that its owner refuses stays, although others of the same message are taken', () =>
+test('a hint that its target refuses stays, although others of its batch are delivered', () =>
   playOnStage({}, async (stage) => {
     const { node, machine, world } = stage;
     machine(3).crash({ kind: 'killed', unsynced: 'lose' });
@@ -109,7 +109,7 @@ test('a hint that its owner refuses stays, although others of the same message a
     assert.equal(await heldByThird(stage, 2), 2);
   }));
 
-test('only the newest version of a key waits for its owner', () =>
+test('only the newest version of a key is kept as a hint', () =>
   playOnStage({}, async (stage) => {
     await writeWithoutThird(stage, 1);
     for (let write = 0; write < 10; write++) await stage.node(1).put({ key: keyOf(0), value });
@@ -118,7 +118,7 @@ test('only the newest version of a key waits for its owner', () =>
     assert.deepEqual({ count, written }, { count: 1, written: 11 });
   }));
 
-test('a limit of bytes that is hit is counted, and the writes are acknowledged all the same', () =>
+test('reaching the size limit of hints is counted, and the writes are still acknowledged', () =>
   playOnStage({ hintBytesPerTargetMax: 2_000 }, async ({ machine, node, world }) => {
     machine(3).crash({ kind: 'killed', unsynced: 'lose' });
     await world.sleep(second);

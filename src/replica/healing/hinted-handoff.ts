@@ -1,12 +1,13 @@
 /**
- * Hinted handoff (DeCandia et al. 2007, §4.6): records kept for an absent owner go to it when it is back.
+ * Hinted handoff (DeCandia et al. 2007, §4.6): delivers the records stored for an unreachable replica once it is back.
  *
- * Invariant: a hint is removed only after its owner has acknowledged the record as durable, or has refused it
- * as older than the stability floor, below which nothing can be missing. The hint of a plain write stays until a quorum
- * has its outcome too (replay-writes.ts). Each target has its own task, so an
- * absent one delays no other. A task sleeps until its target is heard again, sends messages of many
- * records at the pace that the target can take, and backs off when the target fails or refuses. Hints that an
- * interruption leaves behind stay in the store, and the node's next life delivers them.
+ * Invariant: a hint is removed only after its target has acknowledged the record as durable, or has refused it as below the stability
+ * floor, where nothing can be missing. The hint of a plain write also stays until a quorum has taken or superseded the write (W3,
+ * replay-writes.ts).
+ *
+ * Each target has its own task, so an unreachable target delays no other. A task sleeps until its target is reachable, sends batches at the
+ * pace that the target can take, and backs off when the target fails or refuses. Undelivered hints stay in the store, and are delivered
+ * after a restart.
  */
 
 import type { NodeId } from '../../core/config.ts';
@@ -30,7 +31,7 @@ interface Pass {
   readonly next: Token;
   /** Whether the pass has removed any hint. */
   readonly hasSettled: boolean;
-  /** Why a hint has stayed; empty if none has. */
+  /** Why a hint could not be removed; empty if all were. */
   readonly reason: string;
 }
 
@@ -39,7 +40,7 @@ export class HintedHandoff {
   readonly #store: Store;
   readonly #tasks = new Map<NodeId, BackgroundTask>();
   readonly #paces = new Map<NodeId, HandoffPace>();
-  /** How far the pass through each target's hints has come. Hints that stay must not hold up those after them. */
+  /** The position of the current pass through each target's hints. Undeliverable hints must not block the hints after them. */
   readonly #passes = new Map<NodeId, Pass>();
   #delivered = 0;
 
@@ -81,7 +82,7 @@ export class HintedHandoff {
     for (const task of this.#tasks.values()) task.start();
   }
 
-  /** A peer was heard again: hints go out at once, since it may be their target or complete their quorum. */
+  /** Resumes delivery immediately when a peer is back, since it may be the target of hints or complete their quorum. */
   onPeerUp(): void {
     for (const { target } of this.#store.hints()) {
       this.#passes.delete(target);
@@ -94,7 +95,7 @@ export class HintedHandoff {
     await Promise.all([...this.#tasks.values()].map((task) => task.stop()));
   }
 
-  /** Hands over some of the hints; returns how long to wait before the next. */
+  /** Delivers some of the hints. Returns how long to wait before the next delivery. */
   async #deliver(target: NodeId, signal: AbortSignal): Promise<number> {
     const { config, clock, isUp } = this.#nodeContext;
     const pace = this.#paces.get(target);
@@ -147,7 +148,7 @@ export class HintedHandoff {
     observer.count('hints.delivered');
   }
 
-  /** Pauses longer with every failure in a row, up to the limit, and shows the reason. */
+  /** Backs off longer with each consecutive failure, up to the limit, and reports the reason. */
   #backOff(target: NodeId, pace: HandoffPace, reason: string): number {
     const pauseMs = pace.failed();
     if (pace.failures === 1) {

@@ -47,7 +47,7 @@ function recordOf(key: string): StoredRecord {
   return encodeRecord({ key: new TextEncoder().encode(key), dot }, crc32);
 }
 
-describe('an owner that answers nonsense is refused', () => {
+describe('an invalid reply is rejected', () => {
   test('a reply of another kind, or a number of sums that was not asked for', async () => {
     const sum = { high: 0, low: 0, count: 0 };
     const state = { vouched: 'yes' as const, floorMs: 0, sum };
@@ -66,7 +66,7 @@ describe('an owner that answers nonsense is refused', () => {
     assert.deepEqual(await exchange.rangeSums([range(1, 2)], undefined), [sum]);
   });
 
-  test('a list that is out of order, out of range, or does not move on', async () => {
+  test('a list that is out of order, out of range, or makes no progress', async () => {
     const ranges = [range(10, 19), range(30, 39)];
     const nonsense = [
       listed([11, 10]),
@@ -88,7 +88,7 @@ describe('an owner that answers nonsense is refused', () => {
     }
   });
 
-  test('records of another range, and a page that does not move on', async () => {
+  test('records of another range, and a page that makes no progress', async () => {
     const record = recordOf('a');
     const { high, low } = record.token;
     const around: TokenRange = { first: { high, low: 0 }, last: { high, low: 0xffff_ffff } };
@@ -100,7 +100,7 @@ describe('an owner that answers nonsense is refused', () => {
     assert.equal((await exchangeOf(reply(after)).exchange.range(around)).next, after);
   });
 
-  test('records of other tokens, and a page that does not move on', async () => {
+  test('records of other tokens, and a page that makes no progress', async () => {
     const [one, other] = [recordOf('a'), recordOf('b')];
     const reply = (next?: Token): RecordsReply => ({ kind: 'records', records: [one], next });
     await assert.rejects(exchangeOf(reply()).exchange.tokens([other.token]), refused);
@@ -121,7 +121,7 @@ test('a refusal keeps its code, silence is retryable', async () => {
   }
 });
 
-test('a peer that has restarted is asked nothing more: its next life may hold less', async () => {
+test('a peer that has restarted is asked nothing more, since it may hold less', async () => {
   const { exchange, asked } = exchangeOf({ kind: 'range-sums', sums: [] }, { isSameLife: () => false });
   await assert.rejects(exchange.rangeSums([], undefined), { code: 'NOT_READY' });
   assert.deepEqual(asked, []);

@@ -1,9 +1,9 @@
 /**
- * Asks one owner anti-entropy's questions, and checks every answer: it has the right kind and order, stays
- * inside the question, and goes further than the one before.
+ * The client side of the anti-entropy RPCs to one peer. It validates every reply: the reply must have the right kind and order, stay within
+ * the request, and make progress.
  *
- * A wrong answer is refused (`FRAME_INVALID`), none of it is used, and the session with that owner ends. It
- * also ends when the owner can't be reached. The exchange counts the bytes sent and received.
+ * An invalid reply is rejected as a whole (`FRAME_INVALID`), and the session with that peer fails. It also fails if the peer is
+ * unreachable. The exchange counts the bytes sent and received.
  */
 
 import type { NodeId } from '../../core/config.ts';
@@ -46,9 +46,9 @@ export class OwnerExchange {
     readonly peer: NodeId;
     readonly calls: Pick<RemoteCalls, 'ask'>;
     readonly timeoutMs: number;
-    /** False once the peer has restarted: its next life may hold fewer records. */
+    /** False once the peer has restarted: its new incarnation may hold fewer records. */
     readonly isSameLife: () => boolean;
-    /** Ends the question under way. */
+    /** Cancels the RPC in flight. */
     readonly signal: AbortSignal;
   }) {
     this.peer = options.peer;

@@ -65,7 +65,7 @@ async function heldBy(node: SimNode, records: readonly StoredRecord[]): Promise<
 
 const hygieneOf = (node: SimNode) => node.api?.antiEntropy().hygiene;
 
-test('records of others go to all their owners, and only then from here, for good', () =>
+test('misplaced records go to all their replicas, and only then are deleted here', () =>
   play(async ({ world, cluster, stranger, records, owners }) => {
     assert.equal(hygieneOf(stranger)?.foreignRecords, 10);
     const isGone = (): boolean => stranger.store?.status().keys === 0;
@@ -85,25 +85,25 @@ test('records of others go to all their owners, and only then from here, for goo
     for (const owner of owners) assert.equal(await heldBy(owner, records), 10);
   }));
 
-test('as long as one owner is away nothing is forgotten, and the reason is shown', () =>
+test('nothing is deleted while one replica is down, and the reason is shown', () =>
   play(async ({ world, cluster, stranger, records, owners }) => {
     owners[2]?.crash({ kind: 'killed', unsynced: 'lose' });
     await world.sleep(40 * second);
     assert.equal(await heldBy(stranger, records), 10);
-    assert.match(hygieneOf(stranger)?.lastError ?? '', /an owner of partition 5 is down/);
+    assert.match(hygieneOf(stranger)?.lastError ?? '', /a replica of partition 5 is down/);
     assert.equal(await cluster.startAll(10 * second), true);
     assert.equal(await cluster.waitUntil(() => stranger.store?.status().keys === 0, 30 * second), true);
     for (const owner of owners) assert.equal(await heldBy(owner, records), 10);
   }));
 
-test('a forgotten record lies on every owner by then, even on one that stands still', () =>
+test('a deleted record is on every replica by then, even on one that stalls', () =>
   play(async ({ world, stranger, owners }) => {
     const [slow] = owners;
     assert.ok(slow !== undefined);
     const countOf = (node: SimNode): number => node.store?.partitionSum(partition).count ?? 0;
     let hasWaited = false;
     for (let look = 0; look < 3_000 && countOf(stranger) > 0; look++) {
-      // It stands still for a second at a time and is heard in between, so its peers count it as up.
+      // It stalls for a second at a time and replies in between, so its peers count it as up.
       if (look % 130 === 0) slow.scope?.pause();
       if (look % 130 === 100) slow.scope?.resume();
       await world.sleep(0.01 * second);
@@ -123,7 +123,7 @@ async function keepStrandedHints(stranger: SimNode, record: StoredRecord): Promi
   await stranger.store?.putHint(record.version.dot.counter % 2 === 0 ? ('gone' as NodeId) : other, record);
 }
 
-test('hints for nodes that do not own the key go to all its owners, and only then from here', () =>
+test('hints for nodes that do not own the key go to all its replicas, and only then are deleted here', () =>
   play(async ({ cluster, stranger, records, owners }) => {
     assert.equal(stranger.api?.hints().count, 10);
     assert.equal(await cluster.waitUntil(() => stranger.api?.hints().count === 0, 30 * second), true);
@@ -131,7 +131,7 @@ test('hints for nodes that do not own the key go to all its owners, and only the
     assert.equal(hygieneOf(stranger)?.handedOver, 10);
   }, keepStrandedHints));
 
-test('an absent owner gets such hints when it returns, and the others at once', () =>
+test('a replica that is down gets readdressed hints when it returns, and the others immediately', () =>
   play(async ({ world, cluster, stranger, records, owners }) => {
     const [first, other, away] = owners;
     assert.ok(first !== undefined && other !== undefined && away !== undefined);

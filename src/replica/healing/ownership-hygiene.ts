@@ -1,15 +1,13 @@
 /**
- * Ownership hygiene: records lie only on the disks of their N owners, and hints are for owners only.
+ * Moves misplaced data, so that records are only on their N replicas, and hints are only addressed to replicas.
  *
- * A change of the nodes file leaves two kinds of records in the wrong place. Both go to today's owners by the
- * ordinary merge:
- * - Records of partitions that only other nodes own. Each is forgotten here once every owner has it, or a
- *   later version, durably. Until then it stays, because it may be the last copy. Once W owners have it, an owner that
- *   has promised a higher ballot gets a hint instead: that round may need the new owners, which vote only after the hand-over.
- * - Hints for a target that has lost the key to another owner, or has left the cluster. That target would
- *   never take them, and the oldest hint holds back every stability floor. An owner that is away or refuses
- *   gets a hint of its own, kept here like any other, so the other owners get the write without waiting. All owners
- *   get one for a plain write that no quorum has settled (replay-writes.ts).
+ * A change of the nodes file leaves two kinds of misplaced records. Both go to the current replicas by the ordinary merge:
+ * - Records of partitions that this node no longer owns. Each is deleted here once every replica has it, or a later version, durably. Until
+ *   then it stays, because it may be the last copy. Once W replicas have it, a replica that has promised a higher ballot gets a hint
+ *   instead: that round may need the new replicas, which vote only after the hand-over.
+ * - Hints for a target that no longer owns the key, or has left the cluster. That target would never take them, and the oldest hint holds
+ *   back every stability floor. A replica that is down or refuses gets a new hint, stored here like any other, so the other replicas get
+ *   the write without waiting. All replicas get a hint for a plain write that no quorum has settled (replay-writes.ts).
  */
 
 import type { NodeId } from '../../core/config.ts';
@@ -26,16 +24,16 @@ import { cutIntoBatches, handOver, isSettled } from './hand-over.ts';
 import { needsQuorum, replayWrites } from './replay-writes.ts';
 import type { HealingPace } from './healing-pace.ts';
 
-/** How often misplaced records are looked for; refused or undelivered ones are tried again then. */
+/** The interval between checks for misplaced records. Refused or undelivered records are retried at the next check. */
 const lookMs = 10_000;
 
 export interface HygieneStatus {
-  /** Partitions that only others own although this node holds records of them. */
+  /** Partitions that this node does not own but holds records of. */
   readonly foreignPartitions: number;
   readonly foreignRecords: number;
-  /** Hints whose target did not own the key at the last look. */
+  /** Hints whose target did not own the key at the last check. */
   readonly strandedHints: number;
-  /** Records and hints that went to their owners, and were forgotten here since the start. */
+  /** Records and hints that were handed to their replicas and deleted here, since the start. */
   readonly handedOver: number;
   readonly lastError: string;
 }
@@ -64,7 +62,7 @@ export class OwnershipHygiene {
       observer,
       step: (signal) => this.#step(signal),
       pauseAfterErrorMs: lookMs,
-      // Owners get time to connect: before that they would count as absent.
+      // Give the replicas time to connect, or they would count as down.
       firstAfterMs: config.timing.peerDownAfterMs,
     });
   }
@@ -82,7 +80,7 @@ export class OwnershipHygiene {
 
   async #step(signal: AbortSignal): Promise<number> {
     this.#lastError = '';
-    // Acknowledged writes may lie in hints alone, so they go first.
+    // Acknowledged writes may exist only in hints, so hints go first.
     await this.#readdressHints(signal);
     for (const partition of this.#foreignPartitions()) {
       if (signal.aborted) break;
@@ -103,7 +101,7 @@ export class OwnershipHygiene {
     this.#strandedHints = left;
   }
 
-  /** Moves the target's hints of a partition to its owners. Returns how many hints must stay. */
+  /** Moves the target's hints in a partition to the partition's replicas. Returns how many hints must stay. */
   async #readdressPartition(target: NodeId, partition: number, signal: AbortSignal): Promise<number> {
     const range = treeRange(treeRoot(partition), this.#nodeContext.placement.partitions);
     for (;;) {
@@ -122,7 +120,7 @@ export class OwnershipHygiene {
     }
   }
 
-  /** Hands records to all owners, or keeps hints for them. Returns the records that are safe for every owner. */
+  /** Hands records to all replicas, or stores hints for them. Returns the records that are safe for every replica. */
   async #placeAtOwners(
     partition: number,
     records: readonly StoredRecord[],
@@ -131,8 +129,8 @@ export class OwnershipHygiene {
     const { placement, isUp } = this.#nodeContext;
     const writes = records.filter((record) => needsQuorum(this.#nodeContext, record));
     const replayed = await replayWrites(this.#nodeContext, { signal }, writes);
-    // Absent owners come first: if there is no room for their hints, the others are spared
-    // the same records at every look.
+    // Replicas that are down come first: if there is no space for their hints, the live replicas are not sent the same records at every
+    // check.
     const owners = placement
       .owners(partition)
       .toSorted((one, other) => Number(isUp(one)) - Number(isUp(other)));
@@ -157,12 +155,12 @@ export class OwnershipHygiene {
     } catch (error) {
       const code = errorCodeOf(error);
       if (isSettled(code) || (code === 'AGREED' && isReplayed)) return true;
-      this.#lastError = `no hint for ${owner} can be kept: ${errorMessageOf(error)}`;
+      this.#lastError = `no hint for ${owner} can be stored: ${errorMessageOf(error)}`;
       return false;
     }
   }
 
-  /** Hands records to an owner, and returns those that it has not confirmed as synced, with its refusal if any. */
+  /** Hands records to a replica. Returns the records that it has not confirmed as durable, each with its refusal if there is one. */
   async #refusedBy(
     owner: NodeId,
     records: readonly StoredRecord[],
@@ -177,7 +175,7 @@ export class OwnershipHygiene {
     if (refused.length > 0) {
       const reason =
         outcome.kind === 'failed' ? outcome.reason : outcome.refusals.find((code) => !isSettled(code));
-      this.#lastError = `${owner} did not take a record: ${reason}`;
+      this.#lastError = `${owner} did not accept a record: ${reason}`;
     }
     return new Map(refused);
   }
@@ -197,7 +195,7 @@ export class OwnershipHygiene {
     const { placement, clock, isUp } = this.#nodeContext;
     const owners = placement.owners(partition);
     if (!owners.every((owner) => isUp(owner))) {
-      this.#lastError = `an owner of partition ${partition} is down (${owners.join(', ')})`;
+      this.#lastError = `a replica of partition ${partition} is down (${owners.join(', ')})`;
       return;
     }
     let range: TokenRange | undefined = treeRange(treeRoot(partition), placement.partitions);
@@ -215,7 +213,7 @@ export class OwnershipHygiene {
     }
   }
 
-  /** Hands records of other nodes to all their owners. Returns the records that may be forgotten here. */
+  /** Hands misplaced records to all their replicas. Returns the records that may be deleted here. */
   async #giveToOwners(owners: readonly NodeId[], batch: readonly StoredRecord[]): Promise<StoredRecord[]> {
     const refused = await Promise.all(owners.map((owner) => this.#refusedBy(owner, batch)));
     const isGiven = async (record: StoredRecord): Promise<boolean> => {

@@ -53,7 +53,7 @@ test('a read does not wait for the repair of an owner that no quorum needs', () 
     assert.notEqual(await node(3).local.get(key), undefined);
   }));
 
-test('repairs under way are bounded, go to owners only, and make room when they end', () => {
+test('read repairs in flight are bounded, go only to replicas, and free their slot when they finish', () => {
   const [n1, n2, n4] = ['n1' as NodeId, 'n2' as NodeId, 'n4' as NodeId];
   const counted: string[] = [];
   const asked: (readonly NodeId[])[] = [];

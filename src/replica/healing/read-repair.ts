@@ -1,7 +1,7 @@
 /**
- * Read repair (§5 of the Dynamo paper): replicas that answered a read with an older version get the newest
- * one, tombstones included. It runs after the answer and is bounded. Repairs past the limit are skipped,
- * since the next read, a hint or anti-entropy will find the same difference.
+ * Read repair (§5 of the Dynamo paper): replicas that returned an older version to a read get the newest version, even if that is a
+ * tombstone. It runs after the client is answered, and is bounded. Repairs past the limit are skipped, since the next read, a hint or
+ * anti-entropy will find the same difference.
  */
 
 import type { NodeId } from '../../core/config.ts';
@@ -18,7 +18,7 @@ export class ReadRepair {
     this.#nodeContext = nodeContext;
   }
 
-  /** Sends the record to owners that lag; returns at once. */
+  /** Sends the record to lagging replicas, without waiting for their replies. */
   repair(record: StoredRecord, laggards: readonly NodeId[]): void {
     const { observer, config, replica, checksum } = this.#nodeContext;
     const owners = laggards.filter((node) => replica.owns(record.token, node));

@@ -1,9 +1,9 @@
 /**
- * A repair that an operator asked for: this node and every other owner that is up heal themselves from each
- * other now, even if their sums are equal.
+ * A repair that an operator asked for: this node and every live peer that shares partitions with it sync with each other now, even if their
+ * sums are equal.
  *
- * Each side still only pulls. This node sends `compare-now` to a peer again and again until the peer reports
- * the end. The report counts the records that both sides fetched.
+ * Each side still only pulls. This node polls a peer with `compare-now` until the peer reports that it has finished. The report counts the
+ * records that both sides fetched.
  */
 
 import { errorMessageOf } from '../../core/errors.ts';
@@ -22,13 +22,13 @@ export interface RepairOptions {
   readonly antiEntropy: AntiEntropy;
   /** Partitions to compare; undefined for all that this node owns. */
   readonly partitions: readonly number[] | undefined;
-  /** Gets the progress, again and again. */
+  /** Called repeatedly with the progress. */
   readonly onProgress: (report: RepairReport) => void;
-  /** Ends the waiting; rounds that have begun go on. */
+  /** Stops the waiting. Sessions that have started continue. */
   readonly signal: AbortSignal;
 }
 
-/** Resolves when every owner is done, has failed, or can't be reached. Never rejects. */
+/** Resolves when every peer is done, has failed, or is unreachable. Never rejects. */
 export async function repair(options: RepairOptions): Promise<RepairReport> {
   const { nodeContext, partitions } = options;
   const { placement, config, random, isUp } = nodeContext;
@@ -95,7 +95,8 @@ async function poll(
   row.sent = theirs.fetched;
   if (forced.state === 'failed' || theirs.state === 'failed') {
     row.state = 'failed';
-    row.error = forced.error === '' ? `${row.peer} could not heal itself from this node` : forced.error;
+    row.error =
+      forced.error === '' ? `${row.peer} could not fetch its missing records from this node` : forced.error;
   } else if (forced.state === 'done' && theirs.state === 'done') {
     row.state = 'done';
   }

@@ -1,9 +1,9 @@
 /**
- * Replays the plain writes among hints, so that their holder may delete them (docs/consensus.md).
+ * Replays the plain writes among hints, so that their holder may delete them (W3 in docs/consensus.md).
  *
- * A hint may be all that backs an acknowledgement, and one replica's answer proves nothing: the others may have put an older value
- * under a higher ballot. So the write goes to all replicas under its original timestamp. It is settled once a quorum has taken it,
- * or, after a refusal, once a round has compared it with the key's value.
+ * A hint may be the only basis of an acknowledgement, and one replica's reply proves nothing: the other replicas may have rewritten an
+ * older value under a higher ballot. So the write goes to all replicas under its original timestamp. It is settled once a plain-write
+ * quorum has taken it, or, after a refusal, once a round has compared it with the key's value (W4).
  */
 
 import type { NodeId } from '../../core/config.ts';
@@ -18,12 +18,12 @@ import { plainWriteQuorum } from '../agreement/owner-votes.ts';
 import type { NodeContext } from '../node-context.ts';
 import { handOver, isSettled, type HandOver } from './hand-over.ts';
 
-/** A replica's refusal of each record that it has answered for; undefined if it took the record. */
+/** A replica's reply for each record: the code of its refusal, or undefined if it took the record. */
 type Answers = ReadonlyMap<StoredRecord, ErrorCode | undefined>;
 
 const unanswered = 'REQUEST_TIMEOUT';
 
-/** Whether a record is a plain write of a key on which rounds may run. Any other is safe at each replica that stores it. */
+/** Whether a record is a plain write of a key on which rounds may run. Any other record is safe on each replica that stores it. */
 export function needsQuorum(
   { siblingKeys, homes }: Pick<NodeContext, 'siblingKeys' | 'homes'>,
   record: StoredRecord,
@@ -36,14 +36,14 @@ export function needsQuorum(
   );
 }
 
-/** Delivers hints to their target, like `handOver`. A plain write counts as refused until a quorum has its outcome too. */
+/** Delivers hints to their target, like `handOver`. A plain write counts as refused until it is also settled by a quorum. */
 export async function deliverHints(
   nodeContext: NodeContext,
   { target, signal }: { readonly target: NodeId; readonly signal: AbortSignal },
   hints: readonly StoredRecord[],
 ): Promise<HandOver> {
   const writes = new Set(hints.filter((hint) => needsQuorum(nodeContext, hint)));
-  // compat(level 4): replicas don't sync a replayed write, so the target also gets it by a hand-over.
+  // compat(level 4): replicas don't fsync a replayed write, so the target also gets it by a hand-over.
   const isReplayKnown = nodeContext.placement.level >= levelFor.lateWrites;
   const handed = hints.filter((hint) => !isReplayKnown || !writes.has(hint));
   const outcome = handed.length === 0 ? undefined : await handOver(nodeContext, target, handed);
@@ -57,10 +57,7 @@ export async function deliverHints(
   };
 }
 
-/**
- * Resolves to the reason why each write is not settled, as `isSettled` reads it. With a `target`, that replica must have answered
- * too. Never rejects.
- */
+/** Resolves to a code for each write, which `isSettled` interprets. With a `target`, that replica must have replied too. Never rejects. */
 export async function replayWrites(
   nodeContext: NodeContext,
   { target, signal }: { readonly target?: NodeId; readonly signal: AbortSignal },
@@ -77,7 +74,7 @@ export async function replayWrites(
       return ofReplica?.has(write) === true ? ofReplica.get(write) : unanswered;
     };
     const ofTarget = target === undefined ? undefined : refusalOf(target);
-    // Answers count only while the replicas stay the same.
+    // Replies count only while the placement is unchanged.
     if (calls.isOver) return 'PLACEMENT_MISMATCH';
     const refusals = holders.owners.map(refusalOf);
     // A replica that has evicted the key may have evicted a rewrite too, which the others still hold.
@@ -94,7 +91,7 @@ export async function replayWrites(
   return new Map(await Promise.all(writes.map(async (write) => [write, await settle(write)] as const)));
 }
 
-/** Sends one message to each replica that is up. */
+/** Sends one RPC to each live replica. */
 async function askReplicas(
   nodeContext: NodeContext,
   writes: readonly StoredRecord[],

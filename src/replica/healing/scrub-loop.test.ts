@@ -10,7 +10,7 @@ import { ScrubLoop } from './scrub-loop.ts';
 const clean: ScrubReport = { records: 10, bytes: 1_000, corrupt: 0, sumMismatches: 0 };
 const hour = 3_600_000;
 
-/** A store whose scrubs last until a test ends them. */
+/** A store whose scrubs run until the test finishes them. */
 class Stage {
   readonly clock = new ManualClock();
   readonly scrubs: (ScrubOptions & OpenPromise<ScrubReport>)[] = [];
@@ -68,7 +68,7 @@ test('a node scrubs slowly, first an hour after its start and then once in every
   assert.equal(loop.status().completed, 1);
 });
 
-test('a scrub that failed by itself is tried again after an hour', async () => {
+test('a failed automatic scrub is retried after an hour', async () => {
   const { loop, clock, scrubs, logged } = new Stage(100 * hour);
   loop.start();
   await settle();
@@ -97,7 +97,7 @@ test('with a period of 0 a node scrubs only when it is asked to', async () => {
   await loop.stop();
 });
 
-test('a second scrub is refused while any other is under way, and runs after it', async () => {
+test('a second scrub is refused while one is running, and allowed afterwards', async () => {
   const { loop, scrubs } = new Stage(0);
   const first = loop.runNow();
   await assert.rejects(loop.runNow(), { code: 'OVERLOADED' });
@@ -113,7 +113,7 @@ test('a second scrub is refused while any other is under way, and runs after it'
   assert.deepEqual(await third, clean);
 });
 
-test('progress is shown while it goes on, and damage is told loudly', async () => {
+test('a scrub reports its progress, and logs corruption as an error', async () => {
   const { loop, scrubs, logged } = new Stage(0);
   const shown: number[] = [];
   const asked = loop.runNow(({ records }) => void shown.push(records));
@@ -125,7 +125,7 @@ test('progress is shown while it goes on, and damage is told loudly', async () =
   assert.deepEqual(logged, ['error scrub.found-damage']);
 });
 
-test('a node that stops ends its scrub and waits for it', async () => {
+test('a stopping node aborts its scrub and waits for it', async () => {
   const { loop, scrubs } = new Stage(0);
   const asked = loop.runNow();
   const stopped = loop.stop();

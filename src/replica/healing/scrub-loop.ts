@@ -1,11 +1,9 @@
 /**
- * Scrubs read everything stored again, to find damage: slowly by themselves from time to time, or quickly
- * when an operator asks.
+ * Scrubs re-read all stored data to find corruption: slowly and periodically in the background, or quickly when an operator asks.
  *
- * The store finds damaged records, takes them out of the sums and copies them aside. Owners then see the
- * difference, and anti-entropy fetches the records from them, so the scrub itself heals nothing. Only one
- * scrub runs at a time, and the result of the newest is kept. Simplified: a scrub's position is not
- * remembered over a restart, so the next life begins anew.
+ * The store finds corrupt records, removes them from the sums and quarantines a copy. The sums of the replicas then differ, and
+ * anti-entropy fetches the records, so the scrub itself repairs nothing. Only one scrub runs at a time, and the latest result is kept.
+ * Simplified: a scrub's position is not saved, so it starts over after a restart.
  */
 
 import { defaultScrubMs } from '../../core/config.ts';
@@ -30,7 +28,7 @@ export interface ScrubRun {
 export interface ScrubStatus {
   /** Milliseconds between two automatic scrubs; 0 if there are none. */
   readonly periodMs: number;
-  /** The scrub under way, or the last one; undefined before the first since the node's start. */
+  /** The running scrub, or the last one; undefined if none has run since the node's start. */
   readonly newest: ScrubRun | undefined;
   /** Scrubs that were completed since the node's start. */
   readonly completed: number;
@@ -78,7 +76,7 @@ export class ScrubLoop {
     if (this.#periodMs > 0) this.#task.start();
   }
 
-  /** Ends the scrub under way and waits for it. */
+  /** Stops the running scrub and waits for it. */
   async stop(): Promise<void> {
     this.#stopping.abort();
     await this.#task.stop();
@@ -86,7 +84,7 @@ export class ScrubLoop {
     await this.#underWay?.catch(() => undefined);
   }
 
-  /** Scrubs now. Rejects with `OVERLOADED` while a scrub is under way. */
+  /** Scrubs now. Rejects with `OVERLOADED` while a scrub is running. */
   async runNow(onProgress?: (report: ScrubReport) => void): Promise<ScrubReport> {
     return await this.#run({ asked: true, bytesPerSecond: replicaLimits.scrubNowBytesPerSecond, onProgress });
   }
@@ -95,7 +93,7 @@ export class ScrubLoop {
     return { periodMs: this.#periodMs, newest: this.#newest, completed: this.#completed };
   }
 
-  /** Waits in short steps, because a period may be longer than 24 days, the longest that timers allow. */
+  /** Waits in short intervals, because a period may exceed 24 days, the maximum delay of a timer. */
   async #step(): Promise<number> {
     const waitMs = this.#dueAtMs - this.#clock.monotonicNow();
     if (waitMs > 0) return Math.min(waitMs, idleMs);
@@ -115,7 +113,7 @@ export class ScrubLoop {
     readonly onProgress: ((report: ScrubReport) => void) | undefined;
   }): Promise<ScrubReport> {
     if (this.#newest?.state === 'running') {
-      throw new StoreError('OVERLOADED', 'a scrub is under way already', { retryable: true });
+      throw new StoreError('OVERLOADED', 'a scrub is already running', { retryable: true });
     }
     const { asked, bytesPerSecond, onProgress } = options;
     const startedAtWallMs = this.#clock.wallNow();
@@ -154,8 +152,8 @@ export class ScrubLoop {
     if (report.corrupt === 0 && report.sumMismatches === 0) return;
     const { records, corrupt, sumMismatches } = report;
     const message =
-      `of ${records} records ${corrupt} are damaged, and sums of ${sumMismatches} partitions were wrong; ` +
-      'the other owners heal them';
+      `${corrupt} of ${records} records are corrupt, and the sums of ${sumMismatches} partitions were wrong; ` +
+      'anti-entropy repairs them from the other replicas';
     this.#observer.log('error', 'scrub.found-damage', message, { records, corrupt, sumMismatches });
   }
 }

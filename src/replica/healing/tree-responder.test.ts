@@ -124,7 +124,7 @@ test('lists come in pages that leave nothing out', async () => {
   assert.deepEqual([none.versions.length, none.next], [0, undefined]);
 });
 
-test('an owner testifies to its readable versions, but not where it may have lost some', async () => {
+test('a replica testifies to its readable versions, but not where it may have lost some', async () => {
   const harness = new LogStoreHarness({ partitions });
   const store = await harness.open();
   const record = recordIn(own);
@@ -154,7 +154,7 @@ test('an owner testifies to its readable versions, but not where it may have los
   assert.equal(after[1 - at]?.vouches, true);
 });
 
-test('an unreadable version holds the floor of its partition back, and no comparison', async () => {
+test('an unreadable version blocks the floor of its partition, but not comparisons', async () => {
   const harness = new LogStoreHarness({ partitions });
   const store = await harness.open();
   const record = recordIn(own);
