@@ -1,4 +1,4 @@
-/** The keys and values of a group, from a record that no node serves, such as one in a backup. */
+/** Reads the keys and values of a key group from a record outside of a running node, such as a record in a backup. */
 
 import { StoreError } from '../../core/errors.ts';
 import { pageLimits } from '../../core/pages/page-tree.ts';
@@ -11,7 +11,7 @@ import { GroupTree, groupType } from './group-tree.ts';
 export interface KeyContent {
   readonly key: Uint8Array;
   readonly version: Pick<Version, 'dot' | 'tombstone' | 'contentType' | 'expiresAtMs' | 'value'>;
-  /** The pages of a long collection. */
+  /** The pages of a large collection. */
   readonly pages: TreePages | undefined;
 }
 
@@ -35,7 +35,7 @@ export async function* keysOfGroup(record: StoredRecord, pages: TreePages): Asyn
       });
       return { contents, last: listed.at(-1)?.key };
     });
-    if (read === undefined) throw new StoreError('RECORD_CORRUPT', 'a part of this group is missing');
+    if (read === undefined) throw new StoreError('RECORD_CORRUPT', 'a page of this key group is missing');
     const { contents, last } = read.result;
     yield* contents;
     if (last === undefined) return;

@@ -1,11 +1,11 @@
 /**
- * Lets groups begin, and brings in the keys that were there before. The first member that is up does this for all.
+ * Enables key groups, and migrates existing keys into them. The first live member does this for the whole cluster.
  *
- * 1. Once the cluster has its level, the groups of the nodes file become those of the cluster record. A new cluster
- *    gets them with its level (members/level-rise.ts).
- * 2. Keys that lie outside of their groups are taken in (outside-keys.ts). Clients go on meanwhile.
- * 3. Once all writes from before the groups have arrived, and another look finds no such key, the record says so. From
- *    then on no node looks outside.
+ * 1. Once the compatibility level allows it, the groups in the nodes file are copied to the cluster record. A new cluster gets them
+ *    together with its level (members/level-rise.ts).
+ * 2. Keys that are stored outside of their groups are migrated (outside-keys.ts), while clients are served.
+ * 3. Once all writes from before the groups have arrived, and another scan finds no such key, the cluster record marks the groups as
+ *    complete. From then on no node looks for keys outside of their groups.
  */
 
 import type { SharedSettings } from '../../core/config.ts';
@@ -32,21 +32,21 @@ export interface GroupIntakeOptions {
   readonly isFirst: () => boolean;
   /** Whether all writes from before the groups have arrived. */
   readonly isSettled: () => Promise<boolean>;
-  /** Whether this disk has keys that can't be read, and so are missing in every list. */
+  /** Whether this disk has unreadable keys, which no scan lists. */
   readonly hasUnreadable: () => Promise<boolean>;
   readonly observer: Observer;
 }
 
 export class GroupIntake {
   readonly #options: GroupIntakeOptions;
-  /** The settings under which the last scan took in all that it found. */
+  /** The settings under which the last scan migrated every key that it found. */
   #cleanUnder: string | undefined;
 
   constructor(options: GroupIntakeOptions) {
     this.#options = options;
   }
 
-  /** One step; resolves to the pause before the next one. */
+  /** Runs one iteration. Resolves to the delay before the next. */
   async step(): Promise<number> {
     const { members, keys, wanted, isFirst, isSettled } = this.#options;
     const { record } = members;
@@ -62,10 +62,10 @@ export class GroupIntake {
       await this.#set({ groups: wanted });
       return replicaLimits.intakePauseMs;
     }
-    // The next look may find writes that are on their way now, or that a removed member brings when it comes back.
+    // The next scan may find writes that are in flight now, or that a removed member brings when it returns.
     const wasSettled = (record.removed ?? []).length === 0 && (await isSettled());
     const settings = JSON.stringify(record.settings);
-    // A look at all keys takes long, and it can't be the last one while such writes may arrive.
+    // A full scan is slow, and can't be the final scan while such writes may still arrive.
     if (!wasSettled && this.#cleanUnder === settings) return replicaLimits.intakeRestMs;
     const outside = await this.#takeAllIn({ isSettled: wasSettled });
     this.#cleanUnder = outside === Infinity ? undefined : settings;
@@ -79,11 +79,11 @@ export class GroupIntake {
     try {
       await members.set(settings, from);
     } catch (error) {
-      observer.log('info', 'groups.waiting', `groups can't begin yet: ${errorMessageOf(error)}`);
+      observer.log('info', 'groups.waiting', `key groups can't be enabled yet: ${errorMessageOf(error)}`);
     }
   }
 
-  /** Returns how many keys were outside, or Infinity if some can't be taken in now. */
+  /** Returns how many keys were outside of their groups, or Infinity if some can't be migrated now. */
   async #takeAllIn({ isSettled }: { readonly isSettled: boolean }): Promise<number> {
     const { records, hasUnreadable, observer } = this.#options;
     let [found, failed] = [0, 0];
@@ -101,13 +101,13 @@ export class GroupIntake {
     }
     observer.count('groups.taken-in', found - failed);
     if (found > 0) {
-      const message = `${found - failed} keys from before were taken into their groups${failed > 0 ? `, and ${failed} are left` : ''}`;
+      const message = `${found - failed} existing keys were migrated into their key groups${failed > 0 ? `, and ${failed} are left` : ''}`;
       observer.log('info', 'groups.taken-in', message);
     }
     return failed > 0 || (await hasUnreadable()) ? Infinity : found;
   }
 
-  /** The key with its group, if it lies outside of that. */
+  /** The key and its group, if the key is stored outside of that group. */
   #outsideOf({ key, digest }: KeyEntry): readonly { readonly group: Uint8Array; readonly key: Uint8Array }[] {
     const { keys, records } = this.#options;
     const group = readsAsDeleted(digest, records.wallNow()) ? undefined : keys.groupOf(keyBytes(key));

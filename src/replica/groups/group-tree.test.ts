@@ -5,7 +5,7 @@ import { pageLimits } from '../../core/pages/page-tree.ts';
 import type { HeldValue } from '../requests/change-request.ts';
 import { GroupTree } from './group-tree.ts';
 
-test('keys that expire leave no more behind than one change adds, however many that are', () => {
+test('each update removes more expired keys than it adds', () => {
   const dot = { wallMs: 1, counter: 0, actor: 'n1.a' };
   const value = Buffer.from('x');
   let held: HeldValue | undefined;
@@ -25,7 +25,7 @@ test('keys that expire leave no more behind than one change adds, however many t
   assert.equal(treeNow().length, 501);
 });
 
-test('a delete that finds nothing is a change, and looks for its key only once', () => {
+test('a delete of a missing key is a change, and looks the key up only once', () => {
   const options = { dot: { wallMs: 1, counter: 0, actor: 'n1.a' }, nowMs: 1 };
   const [key, gone] = [Buffer.from('{q}1'), Buffer.from('{q}1:lock')];
   const made = GroupTree.of(undefined, Buffer.from('{q}'), pageLimits).changed(

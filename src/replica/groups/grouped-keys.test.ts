@@ -1,4 +1,4 @@
-/** Keys of groups on running nodes: read and changed like any other, and several of them in one step. */
+/** Keys in key groups on running nodes: read and written like any other key, and updated together atomically. */
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -105,7 +105,7 @@ test(
 );
 
 test(
-  'several keys change in one step, and a read sees all of it or nothing',
+  'several keys change atomically, and a read sees all of the update or none',
   played(async ({ node }) => {
     await put(node(1), '{bank}ada', '100');
     const moves = Array.from({ length: 30 }, (_, number) =>
@@ -127,7 +127,7 @@ test(
   }),
 );
 
-test('a read that fetches pages from others goes on while the members change', () =>
+test('a read that fetches pages from peers continues during a membership change', () =>
   playOnStage({ nodes: 4, groups }, async ({ node, cluster, world }) => {
     const isWhole = (): boolean => node(1).members.settings.wholeGroups.length > 0;
     assert.ok(await cluster.waitUntil(isWhole, 60 * second));
@@ -146,7 +146,7 @@ test('a read that fetches pages from others goes on while the members change', (
   }));
 
 test(
-  'the last of several writes that a client has sent wins, and each has a version of its own',
+  'the last of the pipelined writes of a client wins, and each has its own version',
   played(async ({ node }) => {
     const client = { isGone: false };
     const outcomes: WriteOutcome[] = await new Promise((resolve) => {
@@ -192,7 +192,7 @@ test(
   }),
 );
 
-/** Lets groups begin in a cluster that has keys. */
+/** Enables key groups in a cluster that has keys. */
 async function beginGroups({ node, cluster }: Stage): Promise<void> {
   await node(1).members.set({ groups });
   assert.ok(
@@ -203,7 +203,7 @@ async function beginGroups({ node, cluster }: Stage): Promise<void> {
   );
 }
 
-test('keys from before their group was named are there all the time, and are taken in', () =>
+test('keys from before their group was configured stay available, and are migrated', () =>
   playOnStage({}, async (stage) => {
     const { node, cluster, machine } = stage;
     const names = ['{shop}', '{shop}a', '{shop}b', '{shop}c', '{shop}d', 'bull:1', 'plain'];
@@ -254,7 +254,7 @@ test('keys from before their group was named are there all the time, and are tak
     assert.notEqual(outside?.version.tombstone, false, 'nothing is left outside');
   }));
 
-test('a collection that is longer than one change is taken into its group all the same', () =>
+test('a collection that exceeds one update is still migrated into its group', () =>
   playOnStage({}, async (stage) => {
     const { node } = stage;
     const key = bytes('{shop}log');
@@ -284,7 +284,7 @@ test('a collection that is longer than one change is taken into its group all th
     assert.deepEqual(found?.result, items);
   }));
 
-test('changes that are on their way as their keys get a group are made once', () =>
+test('updates in flight while their keys join a group are applied once', () =>
   playOnStage({ seed: 3 }, async (stage) => {
     const { node, world } = stage;
     const increment = (
@@ -341,7 +341,7 @@ test('changes that are on their way as their keys get a group are made once', ()
   }));
 
 test(
-  'a long list inside of a group is changed by a few pages, and keeps them under another name',
+  'an update of a large list in a group writes few pages, and a rename keeps its pages',
   played(async ({ node }) => {
     const item = (number: number) => ({
       key: new Uint8Array(0),
@@ -383,7 +383,7 @@ test(
 );
 
 test(
-  'keys of a group expire by themselves, and the group with the last of them',
+  'keys of a group expire individually, and the group expires with the last key',
   played(async ({ node, world, machine, cluster }) => {
     const isWhole = (): boolean => node(1).members.settings.wholeGroups.length === groups.length;
     assert.ok(await cluster.waitUntil(isWhole, 60 * second));
@@ -403,7 +403,7 @@ test(
   }),
 );
 
-test('a group expires with its last key, and no older value comes to light, while others are still taken in', () =>
+test('a group expires with its last key, and no older value reappears, while the migration is still running', () =>
   playOnStage({}, async (stage) => {
     const { node, world, machine } = stage;
     await put(node(1), '{a}1', 'old');
@@ -420,7 +420,7 @@ test('a group expires with its last key, and no older value comes to light, whil
   }));
 
 test(
-  'a scan lists each key once, also where a group is longer than a page',
+  'a scan lists each key once, even if a group is larger than a page',
   played(async ({ node }) => {
     const names = [
       ...Array.from({ length: 12 }, (_, number) => `plain ${number}`),
@@ -434,7 +434,7 @@ test(
 );
 
 test(
-  'a scan that starts at some key of each group passes those without any',
+  'a scan that starts at some key of each group skips empty groups',
   played(async ({ node }) => {
     for (const name of ['{a}1', '{b}1']) await put(node(1), name, 'x');
     await node(1).delete({ key: bytes('{a}1') });
@@ -447,7 +447,7 @@ test(
 );
 
 test(
-  'a scan that only counts gets one entry for a long group',
+  'a scan that only counts gets one entry for a large group',
   played(async ({ node }) => {
     for (const name of ['{a}1', '{a}2', '{a}3', '{b}1']) await put(node(1), name, 'x');
     const page = await node(2).scan({ from: { high: 0, low: 0 }, limit: 100, countsGroupsAbove: 2 });

@@ -16,7 +16,7 @@ function textIn(bytes: Uint8Array | undefined): string | undefined {
   return bytes && Buffer.from(bytes).toString();
 }
 
-test('no key is lost when other keys keep siblings than before the groups', () =>
+test('no key is lost when the sibling prefixes change after groups were enabled', () =>
   playOnStage({ groups: ['{}'], siblings: [cart] }, async ({ world, node, cluster }) => {
     const textOf = async (key: Uint8Array): Promise<string | undefined> => {
       const read = await node(3).get({ key });
@@ -42,11 +42,11 @@ test('no key is lost when other keys keep siblings than before the groups', () =
     assert.ok(node(2).siblings.keys.prefixes.length === 1);
     await assert.rejects(
       node(1).members.set({ siblings: [{ ...notes, prefix: 'n' }] }),
-      /keep siblings already/,
+      /already keep siblings/,
     );
   }));
 
-test('a look for keys outside of their groups counts only under the settings with which it began', () =>
+test('a scan for keys outside of their groups counts only under the settings with which it started', () =>
   playOnStage({ groups: ['{}'], siblings: [cart] }, async ({ node }) => {
     const keys = new GroupKeys({ has: () => false });
     keys.follow(['{}'], []);
@@ -63,7 +63,7 @@ test('a look for keys outside of their groups counts only under the settings wit
       records: {
         wallNow: () => node(1).wallNow(),
         scan: async () => {
-          // Their keys keep no siblings any more, and lie outside now.
+          // Their keys no longer keep siblings, and are now outside of their groups.
           if (++looks === 1) await node(1).members.set({ siblings: [] });
           return { kind: 'page', entries: [], next: undefined };
         },
@@ -75,7 +75,7 @@ test('a look for keys outside of their groups counts only under the settings wit
     assert.deepEqual(node(1).members.settings.wholeGroups, ['{}']);
   }));
 
-test('keys may lie outside of their groups while the disk withholds some, or a removed member may bring them', () =>
+test('the migration is not complete while keys are unreadable, or a removed member may bring some', () =>
   playOnStage({ groups: ['{}'] }, async ({ node }) => {
     const keys = new GroupKeys({ has: () => false });
     keys.follow(['{}'], []);
@@ -112,7 +112,7 @@ test('keys may lie outside of their groups while the disk withholds some, or a r
     assert.deepEqual(node(1).members.settings.wholeGroups, ['{}']);
   }));
 
-test('a key that has ended to keep siblings shows its newest value, also where several keys are read', () =>
+test('a key that no longer keeps siblings shows its newest value, also in a multi-key read', () =>
   playOnStage({ siblings: [cart] }, async ({ node, world }) => {
     await node(1).siblings.write({ key: inCart, value: Buffer.from('apples') });
     await node(1).members.set({ siblings: [] });

@@ -21,7 +21,7 @@ import { withPages } from '../pages/tree-pages.ts';
 import { GroupedKeys } from './grouped-keys.ts';
 import type { RecordRequests } from './outside-keys.ts';
 
-/** Asks a node as soon as it takes requests, again and again until it has carried one out. */
+/** Sends a request as soon as a node takes requests, and repeats it until the node has executed it. */
 async function askAtLast<Outcome extends { readonly kind: string }>(
   { cluster, machine, world }: Stage,
   ask: (node: NodeApi) => Promise<Outcome>,
@@ -83,7 +83,7 @@ for (const [what, stop, goOn] of [
     ({ machine }: Stage) => void machine(3).start(),
   ],
 ] as const) {
-  test(`a node that ${what} as a group was named finds its keys there`, () =>
+  test(`a node that ${what} as a group was configured finds its keys there`, () =>
     playOnStage({ groups: ['{}'] }, async (stage) => {
       const { node, world } = stage;
       const keys = Array.from({ length: 8 }, (_, at) => `a:${at}`);
@@ -99,11 +99,11 @@ for (const [what, stop, goOn] of [
     }));
 }
 
-test('the last write that a client has sent wins, also if the group of the key began in between', () =>
+test('the last write of a client wins, even if the group of the key was enabled in between', () =>
   playOnStage({ groups: ['{}'] }, async ({ node, world }) => {
     const client = { isGone: false };
     const outcomes: Promise<WriteOutcome>[] = [];
-    // From then on the owners agree on its writes.
+    // From then on the key is under consensus.
     const change = { kind: 'put', value: bytes('0') } as const;
     await node(1).change({ key: bytes('a:2'), decide: () => ({ change, answer: undefined }) });
     const naming = node(1).members.set({ groups: ['{}', 'a:'] });
@@ -118,7 +118,7 @@ test('the last write that a client has sent wins, also if the group of the key b
     assert.deepEqual([new Set(kinds), shown.map(textOf)], [new Set(['stored']), ['100', '100']]);
   }));
 
-test('a plain write that its owners agree on is not lost while others look for its key in the group', () =>
+test('a plain write that goes through consensus is not lost while other nodes look for its key in the group', () =>
   playOnStage({ groups: ['{}'] }, async ({ node, world, slowDown, cluster }) => {
     const keys = Array.from({ length: 40 }, (_, at) => bytes(`a:${at}`));
     const change = { kind: 'put', value: bytes('old') } as const;
@@ -138,7 +138,7 @@ test('a plain write that its owners agree on is not lost while others look for i
     assert.deepEqual(new Set(found.map(textOf)), new Set(['new']));
   }));
 
-/** Writes the same value to two keys in one step. */
+/** Writes the same value to two keys atomically. */
 async function putBoth(node: NodeApi, value: string): Promise<ChangeOutcome<undefined>> {
   const changes = ['{m}1', '{m}2'].map((key) => ({
     key: bytes(key),
@@ -188,7 +188,7 @@ test('a new cluster whose nodes all start has nothing outside of its groups', ()
     return Promise.resolve();
   }));
 
-test('keys of groups are out of reach until a new cluster has begun', async () => {
+test('keys of groups are unavailable until a new cluster is founded', async () => {
   const keys = new GroupKeys({ has: () => false });
   keys.follow(['{}'], [], true);
   const groups = new GroupedKeys({
@@ -206,7 +206,7 @@ test('keys of groups are out of reach until a new cluster has begun', async () =
   for (const outcome of outcomes) assert.equal('code' in outcome && outcome.code, 'NOT_READY');
 });
 
-test('the last of many writes and deletes wins, although keys are taken into their group meanwhile', () =>
+test('the last of many writes and deletes wins while keys are migrated into their group', () =>
   playOnStage({ groups: ['{}'], seed: 24 }, async ({ node, world }) => {
     const key = bytes('a:1');
     const outcomes: Promise<WriteOutcome>[] = [];

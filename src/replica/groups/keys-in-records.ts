@@ -1,6 +1,6 @@
 /**
- * Translates the keys of a request into records: a group is one record, and so is each key without a group. This is the
- * one place that does so, for reads and changes of one key or many.
+ * Maps the keys of a request to records: a key group is one record, and so is each key without a group. All reads and updates, of one key
+ * or many, use this mapping.
  */
 
 import { equalBytes } from '../../core/bytes.ts';
@@ -25,7 +25,7 @@ import { OutsideDoubts, type OutsideKeys } from './outside-keys.ts';
 export const notBegun = {
   code: 'NOT_READY',
   message:
-    'this cluster is new, and keys of groups wait until a majority of its members has started; nothing was done',
+    'this cluster is new, and keys in key groups are unavailable until a majority of its members has started; nothing was done',
 } as const;
 
 export interface Groups {
@@ -35,17 +35,17 @@ export interface Groups {
   readonly outside: Pick<OutsideKeys, 'takeIn'>;
 }
 
-/** The answer of a request. If its key is in a group, it has the version too, which is not that of the record. */
+/** The answer of a request. For a key in a group it includes the key's own version, which differs from that of the record. */
 export interface Told<Answer> {
   readonly answer: Answer;
   readonly dot?: Dot | undefined;
 }
 
-/** The part of a group that lasts over all runs of a request. */
+/** The state of a group that is kept across all runs of a request. */
 interface GroupOfRequest {
   readonly record: Uint8Array;
   readonly doubts: OutsideDoubts;
-  /** Keys that had no value when they were last read. A long decision reads each key once. */
+  /** Keys that had no value when they were last read. A resumed change function reads each key only once. */
   readonly absent: Set<Uint8Array>;
 }
 
@@ -70,24 +70,24 @@ export class RecordsOfRequest {
     this.#mayHaveOthers = records === 'any';
   }
 
-  /** Whether the first key has joined a group while the request waited. It begins anew then. */
+  /** Whether the first key has joined a group while the request waited. The request must then restart. */
   get isOutdated(): boolean {
     return this.group === undefined && this.groups.groupOf(this.key) !== undefined;
   }
 
-  /** Whether keys may lie outside of their groups. Then results mean nothing until `takeIn` has looked there. */
+  /** Whether keys may be stored outside of their groups. Results are then invalid until `takeIn` has migrated those keys. */
   get isInDoubt(): boolean {
     return this.#ofGroups !== undefined && [...this.#ofGroups.values()].some(({ doubts }) => doubts.isAny);
   }
 
-  /** Takes in the keys that may lie outside; resolves to the reason if that fails. */
+  /** Migrates the keys that may be outside of their groups. Resolves to a refusal if that fails. */
   async takeIn(): Promise<Refusal | undefined> {
     const all = [...(this.#ofGroups?.values() ?? [])];
     const problems = await Promise.all(all.map(({ doubts }) => doubts.settle(this.groups.outside)));
     return problems.find((problem) => problem !== undefined);
   }
 
-  /** The group of a key. Throws `BAD_REQUEST` for the key of another record, if the request may have only one. */
+  /** The group of a key. Throws `BAD_REQUEST` for a key in another record, if the request is limited to one record. */
   groupOf(key: Uint8Array): GroupOfRequest | undefined {
     const group = key === this.key ? this.group : this.groups.groupOf(key);
     if (equalBytes(group ?? key, this.record)) return group && (this.#ofFirst ??= this.#groupNamed(group));
@@ -110,7 +110,7 @@ export class RecordsOfRequest {
   }
 }
 
-/** The keys in the records of a request, at one moment. */
+/** A snapshot of the keys in the records of a request. */
 export class KeysInRecords {
   readonly held: KeysToChange;
   readonly #request: RecordsOfRequest;
@@ -118,7 +118,7 @@ export class KeysInRecords {
   readonly #time: TimeBounds;
   #trees: Map<GroupOfRequest, GroupTree> | undefined;
 
-  /** `valueOf` tells the values of records. */
+  /** `valueOf` returns the values of records. */
   constructor(request: RecordsOfRequest, valueOf: KeysToChange, time: TimeBounds) {
     this.#request = request;
     this.#valueOf = valueOf;
@@ -145,13 +145,13 @@ export class KeysInRecords {
     return value;
   }
 
-  /** Throws `NOT_READY` for a value of which the clocks can't tell whether it has expired. */
+  /** Throws `NOT_READY` if the clocks can't determine whether the value has expired. */
   #unexpired(value: HeldValue | undefined): HeldValue | undefined {
     if (value === undefined || value.isUnreadable === true || value.expiresAtMs === 0) return value;
     return hasPassed(value.expiresAtMs, this.#time) ? undefined : value;
   }
 
-  /** Turns a decision on keys into one on their records. Throws for a value that no key of a group may have. */
+  /** Translates changes of keys into changes of their records. Throws for a value that is not allowed in a group. */
   translate<Answer>({ changes, answer }: DecisionOnKeys<Answer>, dot: Dot): DecisionOnKeys<Told<Answer>> {
     const { key, group } = this.#request;
     const told = group && { answer, dot: isAnyChange(changes) ? dot : this.#held(key)?.dot };
@@ -186,7 +186,7 @@ export class KeysInRecords {
     return ofRecords;
   }
 
-  /** The pages of a long collection lie with its record, so one that comes from another record is copied whole. */
+  /** The pages of a large collection belong to its record, so a collection that moves to another record is copied whole. */
   #atHome({ key, change }: KeyChange, record: Uint8Array): KeyChange {
     if (change.kind !== 'put-trees') return { key, change };
     const [home] = this.#valueOf(record)?.trees ?? [];

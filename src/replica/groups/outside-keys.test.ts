@@ -15,7 +15,7 @@ import { OutsideKeys } from './outside-keys.ts';
 const group = Buffer.from('{shop}');
 const key = Buffer.from('{shop}a');
 
-test('a slow attempt to take in a key puts no old value back', async () => {
+test('a slow attempt to migrate a key does not restore an old value', async () => {
   const record = recordOf({ key: '{shop}a', value: 'old', wallMs: 1_000 });
   const asked = { answered: 2, required: 2 };
   let outside = { kind: 'found', version: record.version, record, ...asked } as ReadOutcome;

@@ -1,21 +1,20 @@
 /**
- * Keys that were written before their group was named, and still lie under their own names. Each is taken into its
- * group when a client asks for it, or by `group-intake.ts`.
+ * Migrates keys that were written before their key group was configured, and are still stored "outside", in records of their own. A key is
+ * migrated when a client uses it, or by `group-intake.ts`.
  *
- * A key may lie outside if its group lacks it, or has a mark about it:
+ * A key may be outside if its group lacks it, or has it flagged. The migration works like this:
  *
  * 1. A key that is in neither place has no value.
- * 2. Otherwise the group notes that the key is being taken in.
- * 3. The outside value is rewritten in its old place, so that no atomic update from before the group can take effect
- *    later.
- * 4. The value replaces the note. A slower attempt finds another note or none, and stops.
+ * 2. Otherwise the group stores a marker that the key is being migrated.
+ * 3. The outside value is rewritten in place, so that no atomic update from before the group can take effect later.
+ * 4. The value replaces the marker. A slower attempt finds another marker or none, and stops.
  * 5. The key is deleted outside.
  *
- * Before a key leaves its group, it is deleted outside, even if nothing lies there: a write from before the group may
- * still be on its way. So an old value never comes to light again.
+ * Before a key is removed from its group, it is deleted outside, even if nothing is stored there: a write from before the group may still
+ * be in flight. So an old value never reappears.
  *
- * A move is no update. The entry in the group and the tombstone outside both keep the time at which the value was written, so
- * a late write from a hint replaces it in both places (`replay`). The entry alone would not do: it may expire without a trace.
+ * A migration is not an update. The entry in the group and the tombstone outside both keep the value's write time, so a late write from a
+ * hint replaces the value in both places (`replay`). The entry alone would not be enough: it may expire without a trace.
  */
 
 import { countWithin, equalBytes } from '../../core/bytes.ts';
@@ -47,11 +46,11 @@ import type { ClientRequests, KeyRequest } from '../requests/client-request.ts';
 import type { Refusal } from '../requests/version-check.ts';
 import type { ChangedAt, GroupTree, KeyPlace } from './group-tree.ts';
 
-/** The requests of a node for its records. They know nothing of groups. */
+/** A node's requests on whole records, which are unaware of groups. */
 export interface RecordRequests extends Pick<NodeApi, 'scan' | 'watch' | 'wallNow'> {
   readonly requests: ClientRequests;
   readonly changeRecords: NodeApi['changeTogether'];
-  /** See `NodeApi.takesSteps`. Until then a change has one record. */
+  /** See `NodeApi.takesSteps`. While it is false, an update has only one record. */
   readonly takesSteps: () => boolean;
   /** Whether the compatibility level allows a write time in the entries of groups. */
   readonly storesWriteTimes: () => boolean;
@@ -62,12 +61,12 @@ export interface OutsideKeysOptions {
   readonly records: RecordRequests;
   readonly limits: () => PageLimits;
   readonly valueBytesMax: () => number;
-  /** Reads from a majority of the owners. */
+  /** Reads from a majority of the replicas. */
   readonly read: (request: KeyRequest) => Promise<ReadOutcome>;
   readonly treeOf: (held: HeldValue | undefined, group: Uint8Array) => GroupTree;
 }
 
-/** The write time of the value that the group has of a key after a move, or why the move failed. */
+/** The write time of a key's value in the group after its migration, or why the migration failed. */
 type Moved = Pick<KeyPlace, 'written'> | Refusal;
 
 export class OutsideKeys {
@@ -78,9 +77,9 @@ export class OutsideKeys {
   }
 
   /**
-   * Resolves once a key has no value outside of its group, or to the reason why it may have one. If the key `ends`, it
-   * is about to leave the group, or no late write is left, and nothing may put a value there any more. Otherwise a late write that
-   * the group lacks stays outside until its replay.
+   * Migrates a key. Resolves to undefined once it has no value outside of its group, or to a refusal. `ends` means that the key is about to
+   * be removed from the group, or that no late write is left: the outside record is then always deleted. Otherwise a late write that the
+   * group lacks stays outside until its replay.
    */
   async takeIn(group: Uint8Array, key: Uint8Array, ends = false): Promise<Refusal | undefined> {
     const first = await this.#options.read({ key });
@@ -98,8 +97,8 @@ export class OutsideKeys {
   }
 
   /**
-   * Applies a late write to the group, if that has an older value of its key. Resolves to whether the write is settled. A round
-   * on the key's own record must have seen the write before: a key that the group lacks is taken in from there.
+   * Applies a late write to the group, if the group has an older value of its key. Resolves to whether the write is settled. A round on the
+   * key's own record must have seen the write first, because a key that the group lacks is migrated from there.
    */
   async replay(group: Uint8Array, write: StoredRecord): Promise<boolean> {
     const key = keyOf(write);
@@ -107,7 +106,7 @@ export class OutsideKeys {
     const replacement = (tree: GroupTree, dot: Dot): Change => {
       if (write.tombstone) return this.#without(tree, key, dot);
       const value = heldOf(write.version, undefined);
-      // compat(level 4): the entry has only the version to tell the time of the write.
+      // compat(level 4): the entry has no write time, so its version must carry that time.
       if (!this.#options.records.storesWriteTimes()) return tree.takenIn(key, value, dot);
       return tree.takenIn(key, { ...value, dot }, dot, written);
     };
@@ -120,12 +119,12 @@ export class OutsideKeys {
       if (replayed.kind !== 'done') return false;
       const { takenInAs } = replayed.answer;
       if (takenInAs === undefined) return true;
-      // The move may have read the value from before the late write.
+      // The migration may have read the value from before the late write.
       if ('code' in (await this.#replaceNote(group, key, takenInAs))) return false;
     }
   }
 
-  /** Puts a key that lies outside into its group. */
+  /** Copies a key from outside into its group. */
   async #moveIn(group: Uint8Array, key: Uint8Array): Promise<Moved> {
     const noted = await this.#change(group, (tree, dot) => {
       const place = tree.placeOf(key);
@@ -137,7 +136,7 @@ export class OutsideKeys {
     return takenInAs === undefined ? noted.answer : await this.#replaceNote(group, key, takenInAs);
   }
 
-  /** Replaces a note by the value that lies outside. */
+  /** Replaces the migration marker by the value that is stored outside. */
   async #replaceNote(group: Uint8Array, key: Uint8Array, takenInAs: Dot): Promise<Moved> {
     const { read, records } = this.#options;
     const last = await this.#changeRecord({
@@ -148,7 +147,7 @@ export class OutsideKeys {
     if (last.kind !== 'done') return refusalFor(last);
     const found = await read({ key });
     if (found.kind === 'unavailable') return refusalFor(found);
-    // A value that has expired by this clock alone is moved all the same: it may be a lease.
+    // A value that has expired only by this node's clock is still migrated: it may be a lease.
     const isThere = found.kind === 'found' || last.answer !== undefined;
     const content = isThere ? valueRead(found, 0, records.pagesOf(found.record)) : undefined;
     const problem =
@@ -173,10 +172,7 @@ export class OutsideKeys {
     return tree.changed([{ key, change: { kind: 'delete' } }], { dot, nowMs, mayBeOutside: () => true });
   }
 
-  /**
-   * Copies a long collection to the note about its key. Each change copies a part, so the collection can have any
-   * length.
-   */
+  /** Copies a large collection into the marker of its key. Each update copies one part, so the collection can have any size. */
   async #copyTrees(
     group: Uint8Array,
     key: Uint8Array,
@@ -211,7 +207,7 @@ export class OutsideKeys {
     decide: (tree: GroupTree, dot: Dot) => { readonly change: Change; readonly answer: Answer },
   ): Promise<ChangeOutcome<Answer>> {
     const { treeOf } = this.#options;
-    // Later changes must not get an earlier version than the key that is taken in.
+    // Later updates must not get an earlier version than the migrated key.
     return this.#changeRecord({
       key: group,
       isLatest: true,
@@ -224,15 +220,15 @@ export class OutsideKeys {
   }
 }
 
-/** The keys of one request that may lie outside of their group. It begins again once they are taken in. */
+/** The keys of one request that may be outside of their group. The request restarts once they are migrated. */
 export class OutsideDoubts {
   readonly #group: Uint8Array;
   readonly #isWhole: boolean;
-  /** Keys that have been taken in, by their bytes as text. True if they may also leave the group. */
+  /** The migrated keys, by their bytes as text. True if they may also be removed from the group. */
   readonly #settled = new Map<string, boolean>();
   readonly #open = new Map<string, { readonly key: Uint8Array; readonly ends: boolean }>();
 
-  /** `isWhole` if no key lies outside. */
+  /** `isWhole` means that the migration is complete, so no key is outside. */
   constructor(group: Uint8Array, isWhole: boolean) {
     this.#group = group;
     this.#isWhole = isWhole;
@@ -242,18 +238,18 @@ export class OutsideDoubts {
     return this.#open.size > 0;
   }
 
-  /** Notes a key that is read, if it may lie outside. */
+  /** Registers a key that is read, if it may be outside. */
   onRead(tree: GroupTree, key: Uint8Array): void {
     if (!this.#isWhole && !tree.isHere(key)) this.#doubt(key, false);
   }
 
-  /** Notes keys that are changed, if they may lie outside. Returns `mayBeOutside` for `GroupTree.changed`. */
+  /** Registers the changed keys that may be outside. Returns `mayBeOutside` for `GroupTree.changed`. */
   onChange(tree: GroupTree, changes: readonly KeyChange[]): ChangedAt['mayBeOutside'] {
     if (this.#isWhole) return undefined;
-    // Only a delete outside clears the mark: where a read has found nothing, a hinted write may still arrive.
+    // Only a delete outside clears the flag: where a read has found nothing, a hinted write may still arrive.
     const mayBeOutside = (key: Uint8Array): boolean =>
       this.#isOpen(key, true) && tree.placeOf(key).mayBeOutside;
-    // An old value outside must not come to light when the key is deleted, or when the whole group expires with it.
+    // An old value outside must not reappear when the key is deleted, or when the whole group expires with it.
     const ends = (change: Change): boolean =>
       change.kind === 'delete' || (change.kind !== 'keep' && (change.expiresAtMs ?? 0) > 0);
     for (const { key, change } of changes)
@@ -271,7 +267,7 @@ export class OutsideDoubts {
     if (this.#isOpen(key, ends)) this.#open.set(keyText(keyBytes(key)), { key: copyOf(key), ends });
   }
 
-  /** Takes all noted keys in; resolves to the reason if that fails. */
+  /** Migrates all registered keys. Resolves to a refusal if that fails. */
   async settle(outside: Pick<OutsideKeys, 'takeIn'>): Promise<Refusal | undefined> {
     const open = [...this.#open];
     const problems = await Promise.all(
@@ -283,7 +279,7 @@ export class OutsideDoubts {
   }
 }
 
-/** The value that a read found; of a key that kept siblings the newest one. */
+/** The value that a read found. For a key that formerly kept siblings, the newest sibling. */
 export function valueRead(
   read: Exclude<ReadOutcome, { readonly kind: 'unavailable' }>,
   nowMs: number,
@@ -295,10 +291,7 @@ export function valueRead(
   return { ...held, value, contentType, expiresAtMs };
 }
 
-/**
- * Some entries from a position on, with their values. Together they have at most `bytesMax` bytes, unless the first is
- * longer.
- */
+/** Some entries from a position on, with their values. Together they have at most `bytesMax` bytes, unless the first alone is larger. */
 function entriesFrom(tree: PageTree, start: number, bytesMax: number): readonly Entry[] {
   const entries = tree.slice(start, start + replicaLimits.entriesCopiedAtOnce);
   const bytesOf = ({ key, value }: (typeof entries)[number]): number =>
@@ -316,8 +309,11 @@ function problemOf(outcome: ReadOutcome | ChangeOutcome<unknown>): Refusal | und
   return hasFailed ? refusalFor(outcome) : undefined;
 }
 
-/** The client's own request has not begun yet. */
+/** A failed migration is a refusal, because the client's own request has not started yet. */
 function refusalFor(outcome: Refusal | { readonly kind: 'repeated' }): Refusal {
   assert('code' in outcome, 'a move names no earlier attempts');
-  return { code: outcome.code, message: `the key could not be taken into its group: ${outcome.message}` };
+  return {
+    code: outcome.code,
+    message: `the key could not be migrated into its key group: ${outcome.message}`,
+  };
 }

@@ -1,6 +1,6 @@
 /**
- * Reads keys at one moment, whichever records they are in. A request need not name all of its keys: if it asks for another
- * one, it lacks something, like a page, and runs again once all records have been read anew.
+ * Reads a consistent snapshot of keys in any number of records (T7 in docs/consensus.md). A request need not name all its keys in advance.
+ * An unknown key is treated like a missing page: all records are read again, and the request reruns.
  */
 
 import { isValueOf } from '../../core/record/history.ts';
@@ -18,15 +18,15 @@ type Unavailable = Extract<ReadOutcome, { readonly kind: 'unavailable' }>;
 type Found = Exclude<ReadOutcome, Unavailable>;
 
 export type KeysRead = Extract<ReadTogether, { readonly kind: 'read' }> & {
-  /** The pages of a long value in the first record. */
+  /** The pages of a large value in the first record. */
   readonly pagesOf: (held: HeldValue) => TreePages | undefined;
 };
 
 export interface ReadingOptions {
   readonly records: Pick<RecordRequests, 'wallNow' | 'pagesOf'>;
-  /** The records that are known so far, the first one first. */
+  /** The records known so far, starting with that of the first key. */
   readonly known: readonly Uint8Array[];
-  /** Must ask a majority of the owners where there may be several records. */
+  /** Must be a majority read if there may be several records. */
   readonly read: (record: Uint8Array) => Promise<ReadOutcome>;
   readonly timeoutMs: number | undefined;
   /** Lets other requests run between the parts of a large read. */
@@ -76,12 +76,12 @@ export async function readTogether(
   const load = async (): Promise<boolean> => {
     if (!isOutdated()) {
       if (await view.pages.load()) return true;
-      // Calls to peers end when the members change, and pages of an older version may be gone.
+      // RPCs fail during a membership change, and pages of an older version may have been deleted.
       if (hasFailed) return false;
       hasFailed = true;
     }
     if ((await request.takeIn()) !== undefined) return false;
-    // Only the newest versions have the keys that were taken in.
+    // Only the newest versions contain the migrated keys.
     const next = await look();
     if ('kind' in next) return false;
     view = viewOf(next);
@@ -100,7 +100,7 @@ export async function readTogether(
   };
 }
 
-/** Reads records until two reads in a row find the same versions: all of these existed together at a moment in between. */
+/** Reads the records until two consecutive passes find the same versions, which then all existed at one moment in between. */
 async function lookTwice(
   keys: readonly Uint8Array[],
   { read, pause }: Pick<ReadingOptions, 'read' | 'pause'>,
@@ -126,14 +126,14 @@ async function lookTwice(
     if (now.every((each, at) => isSame(before[at], each)))
       return now.filter((each) => each.kind !== 'unavailable');
     if (!hasTime()) {
-      const message = 'the keys changed each time that they were read. Try again later';
+      const message = 'the keys kept changing during the atomic read. Try again later';
       return { kind: 'unavailable', code: 'QUORUM_NOT_MET', answered: 0, required: 0, message };
     }
     before = now;
   }
 }
 
-/** Whether a key has not been changed between two reads. Its owners may have written the same value again. */
+/** Whether a key is unchanged between two reads. A rewrite does not count as a change. */
 function isSame(before: ReadOutcome | undefined, now: ReadOutcome): boolean {
   if (before === now) return true;
   if (before === undefined || before.kind === 'unavailable' || now.kind === 'unavailable') return false;
