@@ -1,6 +1,6 @@
 /**
- * The channels for which a node may have subscribers, as a bit set over hashes of their names: a Bloom filter with one hash. A pattern
- * may match any channel, so it sets all bits.
+ * The pub/sub channels for which a node may have subscribers, as a Bloom filter with one hash function. A pattern may match any channel, so
+ * it sets all bits.
  */
 
 import { tokenOf } from '../../core/ring/token.ts';

@@ -1,8 +1,8 @@
 /**
- * Keeps one publishing peer's copy of this node's channel filter up to date, for the life of one connection.
+ * Keeps a publishing peer's copy of this node's pub/sub channel filter up to date, for the duration of one connection.
  *
- * A peer without a filter sends all its messages. It gets one when it sends a message that the present filter excludes. From then on
- * it must acknowledge a new filter before a subscription that the old one excludes is confirmed.
+ * A peer without a filter sends all its messages. It gets a filter when it sends a message that the current filter excludes. From then on,
+ * a subscription that the peer's filter excludes is confirmed only after the peer has acknowledged a new filter.
  */
 
 import { hasBit } from './channel-filter.ts';
@@ -31,7 +31,7 @@ export class FilterUpdates {
       void this.#sendAll([]);
   }
 
-  /** Resolves once the peer sends messages of a bit, or of all bits. Undefined if it does already. */
+  /** Resolves once the peer's filter includes this bit, or all bits. Undefined if it already does. */
   include(bit: number | 'all'): Promise<void> | undefined {
     const sent = this.#sent;
     if (sent === undefined || this.#isOver) return undefined;

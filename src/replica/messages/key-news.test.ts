@@ -1,4 +1,4 @@
-/** Nodes tell each other which keys clients change, on a simulated cluster. */
+/** Key change notifications between nodes, on a simulated cluster. */
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -7,7 +7,7 @@ import { playOnStage, second, type Stage } from '../../../test/support/replica/s
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();
 
-/** Listens at a node, and returns the list in which its news arrives. */
+/** Listens at a node, and returns the list that collects its notifications. */
 async function listen(stage: Stage, node: number): Promise<string[]> {
   const heard: string[] = [];
   await stage.node(node).messages.keyNews.listen({
@@ -17,7 +17,7 @@ async function listen(stage: Stage, node: number): Promise<string[]> {
   return heard;
 }
 
-test('a node hears of each change at any node, of single keys and of those in groups', () =>
+test('a node is notified of each change at any node, for single keys and for keys in groups', () =>
   playOnStage({}, async (stage) => {
     const heard = await listen(stage, 1);
     const value = encoder.encode('1');
@@ -45,7 +45,7 @@ test('a node hears of each change at any node, of single keys and of those in gr
     assert.deepEqual(heard, expected);
   }));
 
-test('a node learns that it may have missed something: another one was away, or it stood still itself', () =>
+test('a node detects that it may have missed notifications: a peer was down, or it stalled itself', () =>
   playOnStage({}, async (stage) => {
     const heard = await listen(stage, 1);
     await stage.world.sleep(10 * second);
@@ -72,7 +72,7 @@ test('a node learns that it may have missed something: another one was away, or 
     assert.equal(gaps(), 0);
   }));
 
-test('records of another region are news, and of a group nobody knows which keys have changed', () =>
+test('records from another region cause notifications, and the record of a group causes a gap', () =>
   playOnStage({}, async (stage) => {
     const key = encoder.encode('far');
     await stage.node(2).put({ key, value: encoder.encode('1') });

@@ -1,11 +1,10 @@
 /**
- * Key news: tells nodes which keys clients change, at any node. It serves clients' caches, and clients that wait until a
- * key expires.
+ * Key change notifications ("news") between nodes, for writes through any node. They serve client-side caching, and clients that block
+ * until a key expires.
  *
- * An interested node says so to all every second. The other nodes then tell it, and no other node, of each change that has, or may have,
- * taken effect. Without an interested node no message is sent. Messages may get lost with a connection, so
- * they are numbered, and one comes every second even without news. A missing number, or a silence, shows a
- * node that it may have missed changes.
+ * An interested node announces its interest to all nodes every second. The other nodes then notify only the interested nodes of each write
+ * that has, or may have, taken effect. Without an interested node nothing is sent. Notifications may be lost with a connection, so they are
+ * numbered, and one is sent every second even without changes. A missing number or a silence shows a node that it may have missed changes.
  */
 
 import type { NodeId } from '../../core/config.ts';
@@ -38,9 +37,9 @@ interface Messages {
 }
 
 export interface KeyNewsListener {
-  /** A key has another value, which expires at this time; 0 means never. Undefined if the key is deleted. */
+  /** A key has a new value. `expiresAtMs` is its expiry, 0 for none, or undefined if the key was deleted. */
   onChange(key: Uint8Array, expiresAtMs: number | undefined): void;
-  /** Other changes may have been missed. */
+  /** Some changes may have been missed. */
   onGap(): void;
 }
 
@@ -54,15 +53,15 @@ export interface UsedKeysListener {
   onUse(key: KeyBytes, dot: Dot): void;
 }
 
-/** Changed keys, with a character for each byte, and when they expire. */
+/** A changed key, with one character for each byte, and its expiry. */
 type Changed = readonly [key: string, expiresAtMs: number | null];
 
 interface News {
   readonly node: string;
   readonly incarnation: number;
   /**
-   * Counts the messages with changes, this one included, and every gap: a time without news, or an untold
-   * change.
+   * A sequence number. It counts the messages with changes, including this one, and every gap: a period without notifications, or a change
+   * that was not reported.
    */
   readonly number: number;
   readonly wants: boolean;
@@ -75,9 +74,9 @@ interface Heard extends Pick<News, 'incarnation' | 'number'> {
 
 const channel = new TextEncoder().encode('key-news');
 const beatMs = 1_000;
-/** After a node was silent for this long, some of its news may have been lost. */
+/** After a node was silent for this long, some of its notifications may have been lost. */
 const silenceMs = 2_500;
-/** How long a node goes on sending news after it was last asked, so that a late message makes no gap. */
+/** How long a node keeps sending notifications after the last announcement of interest, so that a late announcement causes no gap. */
 const wantedMs = 5_000;
 
 export class KeyNews {
@@ -91,7 +90,7 @@ export class KeyNews {
   readonly #heard = new Map<string, Heard>();
   /** In monotonic time. */
   #wantedUntilMs = -Infinity;
-  /** Until when each interested peer wants news. */
+  /** Until when each interested peer wants notifications. */
   readonly #wantedBy = new Map<string, number>();
   #listensSinceMs = 0;
   #number = 0;
@@ -113,7 +112,7 @@ export class KeyNews {
     });
   }
 
-  /** Resolves once every node that answers in time has begun to tell this one of changes. */
+  /** Resolves once every node that replies in time has started to notify this node. */
   async listen(listener: KeyNewsListener): Promise<void> {
     if (this.#listeners.size === 0) {
       this.#listensSinceMs = this.#clock.monotonicNow();
@@ -132,7 +131,7 @@ export class KeyNews {
     return this.#listeners.size > 0 || this.#clock.monotonicNow() < this.#wantedUntilMs;
   }
 
-  /** Listens to keys that caches evict, and tells interested nodes and `goneKeys`. */
+  /** A listener for cache evictions, which notifies interested nodes and `goneKeys`. */
   get ofGoneKeys(): GoneKeysListener {
     const isEventWanted = (): boolean => this.goneKeys?.isWanted === true;
     const isNewsWanted = (): boolean => this.isWanted;
@@ -167,7 +166,7 @@ export class KeyNews {
     });
   }
 
-  /** Runs a change, and tells interested nodes of it. */
+  /** Runs an atomic update, and notifies interested nodes of it. */
   changeTogether<Answer>(
     request: ChangeTogetherRequest<Answer>,
     run: (request: ChangeTogetherRequest<Answer>) => Promise<ChangeOutcome<Answer>>,
@@ -183,7 +182,7 @@ export class KeyNews {
   ): Promise<ChangeOutcome<Answer>> {
     const { usedKeys } = this;
     let changed: readonly Changed[] = [];
-    // Collects uses over all runs: a step that goes on after a pause does not read the same keys again.
+    // Collect uses over all runs: a resumed change function does not read the same keys again.
     const uses = new Map<string, { readonly key: KeyBytes; readonly dot: Dot }>();
     const note = (name: Uint8Array, dot: Dot): void => {
       const key = keyBytes(name);
@@ -199,23 +198,23 @@ export class KeyNews {
       },
     });
     if (outcome.kind !== 'refused') this.#tell(changed);
-    // A key that has changed is new already.
+    // A key that was just written needs no renewal.
     for (const [name] of changed) uses.delete(name);
     if (outcome.kind === 'done') for (const { key, dot } of uses.values()) usedKeys?.onUse(key, dot);
     return outcome;
   }
 
-  /** Wraps keys that were read at one moment: each counts as used when its value is looked up. */
+  /** Wraps a snapshot of keys, so that each key counts as used when its value is looked up. */
   notingUses(read: HeldKeys): HeldKeys {
     const { usedKeys } = this;
     return usedKeys === undefined ? read : noting(read, (key, dot) => usedKeys.onUse(keyBytes(key), dot));
   }
 
-  /** Takes records that have come from another region, which has changed their keys. */
+  /** Reports the keys of records that have arrived from another region. */
   onArrival(records: readonly StoredRecord[], isOfGroup: (record: StoredRecord) => boolean): void {
     if (!this.isWanted) return;
     if (records.some(isOfGroup)) {
-      // The record of a group does not tell which of its keys have changed. Other nodes notice the missing number.
+      // The record of a group does not show which of its keys have changed. Other nodes notice the missing number.
       this.#missed();
       this.#number++;
       this.#clock.nextTurn(() => void this.#send());
@@ -232,7 +231,7 @@ export class KeyNews {
     this.#pass(changed);
     if (this.#clock.monotonicNow() >= this.#wantedUntilMs) return;
     this.#waiting.push(...changed);
-    // Changes of one turn of the event loop share a message.
+    // Changes of one tick share a message.
     if (this.#waiting.length === changed.length) this.#clock.nextTurn(() => void this.#send());
   }
 
@@ -242,7 +241,7 @@ export class KeyNews {
     }
   }
 
-  /** Only a beat of an interested node goes to all. */
+  /** Only the periodic announcement of an interested node goes to all nodes. */
   #send(isBeat = false): Promise<number> {
     const changed = this.#waiting;
     this.#waiting = [];

@@ -21,7 +21,7 @@ async function valueAt(stage: Stage, node: number): Promise<string | undefined> 
   return outcome.kind === 'found' ? new TextDecoder().decode(outcome.version.value) : undefined;
 }
 
-/** Reads the key and watches it, and notes each value that it finds at news. */
+/** Reads the key and watches it, and records the value that it finds at each notification. */
 async function follow(
   stage: Stage,
   node: number,
@@ -43,7 +43,7 @@ async function put(stage: Stage, node: number, text: string): Promise<void> {
   assert.equal((await stage.node(node).put({ key, value: value(text) })).kind, 'stored');
 }
 
-test('whoever watches a key hears of each change at once, whichever node takes it, and else of nothing', () =>
+test('a watcher is notified immediately of each change through any node, and of nothing else', () =>
   playOnStage({ nodes: 5 }, async (stage) => {
     await put(stage, 1, 'before');
     await stage.world.sleep(second);
@@ -68,7 +68,7 @@ test('whoever watches a key hears of each change at once, whichever node takes i
     );
   }));
 
-test('a change between the look and the watch is heard of', () =>
+test('a change between the read and the watch is noticed', () =>
   playOnStage({}, async (stage) => {
     await put(stage, 1, 'before');
     const outcome = await stage.node(2).get({ key });
@@ -86,7 +86,7 @@ test('a change between the look and the watch is heard of', () =>
     again();
   }));
 
-test('a watch goes on while nodes end, come back, stand still and are cut off', () =>
+test('a watch continues while nodes exit, return, stall and are cut off', () =>
   playOnStage({}, async (stage) => {
     const { cluster, world, machine } = stage;
     const following = await follow(stage, 1);
@@ -131,7 +131,7 @@ test('a watch follows the key to its new owners', () =>
     assert.equal(following.seen.at(-1), 'moved');
   }));
 
-test('clients look for themselves while an owner takes no questions, as nodes of level 1 do', async () => {
+test('clients poll the key while a replica does not support watches, like nodes of level 1', async () => {
   const clock = new ManualClock();
   const takes = new Map<string, boolean>();
   const watch = new KeyWatch({

@@ -1,10 +1,9 @@
 /**
- * Key watch: tells a waiting client when a key has another version, written through any node.
+ * Key watches for blocking commands: notifies a waiting client when a key gets a new version, written through any node.
  *
- * The client's node asks every owner for another version than the known one, and an owner answers once it has one. An
- * acknowledged write is at enough owners, and each question names the known version. So every change is noticed, even
- * between two questions, or while an owner restarts. A key that does not change costs only a repeated question now and
- * then.
+ * The client's node sends a long poll to every replica, naming the version that it knows, and a replica replies once it has a different
+ * version. An acknowledged write is on enough replicas, and each poll names the known version. So every change is noticed, even between two
+ * polls, or while a replica restarts. A key that does not change costs only an occasional repeated poll.
  */
 
 import type { NodeId } from '../../core/config.ts';
@@ -30,7 +29,7 @@ export interface KeyWatchOptions {
   readonly clockReading: () => HlcTime;
   readonly peerIncarnation: (peer: NodeId) => number | undefined;
   readonly ownersOf: (token: Token) => readonly NodeId[];
-  /** True if a peer takes such questions; nodes of level 1 don't. Undefined before it was heard. */
+  /** True if a peer supports watch requests; nodes of compatibility level 1 don't. Undefined before its first heartbeat. */
   readonly takesQuestions: (peer: NodeId) => boolean | undefined;
   /** The versions that this node's store holds under a list of tokens. */
   readonly fingerprints: (tokens: readonly number[]) => MaybePromise<Fingerprints>;
@@ -40,11 +39,11 @@ export interface KeyWatchOptions {
 interface Watched {
   readonly token: Token;
   readonly listeners: Set<() => void>;
-  /** Owners with an open question, and the version that each told last. */
+  /** The replicas with a pending poll, and the version that each reported last. */
   readonly asked: Map<NodeId, Fingerprints>;
 }
 
-/** An open question to this node. */
+/** A pending poll at this node. */
 interface WatchQuestion extends Pick<WatchRequest, 'token' | 'known'> {
   readonly answer: (held: Fingerprints) => void;
 }
@@ -54,9 +53,9 @@ export class KeyWatch {
   readonly #calls: RemoteCalls;
   /** The watched keys, by their tokens as text. */
   readonly #watched = new Map<string, Watched>();
-  /** Questions that could not be asked, with the known versions. */
+  /** Polls that could not be sent, with the known versions. */
   readonly #missed = new Map<NodeId, Map<Watched, Fingerprints>>();
-  /** The open questions, by the lower halves of their tokens. */
+  /** The pending polls, by the lower halves of their tokens. */
   readonly #questions = new Map<number, Set<WatchQuestion>>();
 
   constructor(options: KeyWatchOptions) {
@@ -65,8 +64,8 @@ export class KeyWatch {
   }
 
   /**
-   * Calls `onNews` once an owner holds another version than `known`, and after each further version. `NodeApi.watch` tells
-   * how to use it. Returns the function that ends the watch.
+   * Calls `onNews` once a replica holds a version other than `known`, and after each further version. See `NodeApi.watch` for its use.
+   * Returns the function that cancels the watch.
    */
   watch(key: Uint8Array, known: VersionDigest | undefined, onNews: () => void): () => void {
     const token = tokenOf(key);
@@ -77,7 +76,7 @@ export class KeyWatch {
     const fingerprint = fingerprintOf(known);
     const isBehind = [...watched.asked.values()].some((told) => !told.isSame(0, fingerprint));
     this.#askOwners(watched, fingerprint);
-    // An owner has told of another version before this client listened.
+    // A replica reported another version before this client started to listen.
     if (isBehind) void Promise.resolve().then(() => watched.listeners.has(onNews) && onNews());
     return () => {
       watched.listeners.delete(onNews);
@@ -85,19 +84,19 @@ export class KeyWatch {
     };
   }
 
-  /** The keys with listeners or open questions. */
+  /** The number of keys with listeners or pending polls. */
   get size(): number {
     return this.#watched.size;
   }
 
-  /** Asks the new owners, after owners have changed. */
+  /** Polls the new replicas after a placement change. */
   moveTo(): void {
     for (const watched of this.#watched.values()) {
       if (watched.listeners.size > 0) this.#askOwners(watched, fingerprintOf(undefined));
     }
   }
 
-  /** Sends a peer that is up again the questions that it missed. */
+  /** Sends a peer that is up again the polls that it missed. */
   onPeerUp(peer: NodeId): void {
     const missed = this.#missed.get(peer) ?? [];
     this.#missed.delete(peer);
@@ -114,7 +113,7 @@ export class KeyWatch {
     this.#calls.onReply(from, header, reply);
   }
 
-  /** This node holds another version of a key. */
+  /** Called when this node stores a new version of a key. */
   onVersion(token: Token): void {
     if (this.#questions.size === 0) return;
     for (const question of this.#questions.get(token.low) ?? []) this.#look(question);
@@ -138,7 +137,7 @@ export class KeyWatch {
         },
       };
       const cancelTimer = this.#options.clock.startTimer(timeoutMs, () => question.answer(known));
-      // The question is listed before the store is read, so it also gets a version that comes in between.
+      // Register the poll before reading the store, so that it also sees a version that arrives in between.
       ofToken.add(question);
       this.#look(question);
     });
@@ -157,14 +156,14 @@ export class KeyWatch {
 
   #askOwners(watched: Watched, known: Fingerprints): void {
     for (const owner of this.#options.ownersOf(watched.token)) {
-      // An open question already names the owner's last version.
+      // A pending poll already names the replica's last version.
       if (!watched.asked.has(owner)) this.#ask(watched, owner, known);
     }
   }
 
   /**
-   * A question stays open after its last listener has left. Most watches are short, so only the questions about a quiet key get a
-   * longer timeout: otherwise abandoned ones would pile up faster than they expire.
+   * A poll stays pending after its last listener has left. Most watches are short, so only polls for a quiet key get a longer timeout:
+   * otherwise abandoned polls would pile up faster than they expire.
    */
   #ask(
     watched: Watched,
@@ -211,13 +210,13 @@ export class KeyWatch {
     }
   }
 
-  /** How long a question stays open before it is repeated. The time grows with the number of watched keys. */
+  /** The timeout of a poll for a quiet key. It grows with the number of watched keys. */
   get #patienceMs(): number {
     const { watchMsMin, watchesPerSecond } = replicaLimits;
     return Math.max(watchMsMin, Math.ceil((1_000 * this.#watched.size) / watchesPerSecond));
   }
 
-  /** Forgets a key without listeners, unless questions are open: these serve the next client that watches it. */
+  /** Forgets a key without listeners, unless polls are pending: they serve the next client that watches the key. */
   #dropIfUnused(watched: Watched): void {
     const { token, listeners, asked } = watched;
     if (listeners.size > 0 || asked.size > 0) return;

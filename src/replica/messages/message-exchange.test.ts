@@ -1,4 +1,4 @@
-/** Messages between clients of different nodes, as small stories on a simulated cluster of real nodes. */
+/** Pub/sub between clients of different nodes, on a simulated cluster of real nodes. */
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -43,7 +43,7 @@ test('a message reaches all subscriptions at all nodes once, and its publisher l
     assert.deepEqual(shard, ['news: b']);
   }));
 
-test('messages keep their order although short ones overtake a long one on the way', () =>
+test('messages keep their order although small ones overtake a large one in transit', () =>
   playOnStage({}, async (stage) => {
     const heard = listen(stage, 2, 'news');
     const { network } = stage.cluster;
@@ -70,7 +70,7 @@ test('a lost message holds up the others for some seconds at most', () =>
     assert.deepEqual(heard, ['news: 1', 'news: 3']);
   }));
 
-test('messages go on while owners change, and once a node is back', () =>
+test('pub/sub continues during a rebalance, and after a node returns', () =>
   playOnStage({}, async (stage) => {
     const heard = listen(stage, 2, 'news');
     await join(stage, 4);
@@ -96,7 +96,7 @@ test('messages go on while owners change, and once a node is back', () =>
     assert.deepEqual(again, ['news: back']);
   }));
 
-test('a node that stands still keeps no publisher waiting, and catches up in order', () =>
+test('a stalled node keeps no publisher waiting, and catches up in order', () =>
   playOnStage({}, async (stage) => {
     const heard = listen(stage, 2, 'news');
     const { scope } = stage.machine(2);

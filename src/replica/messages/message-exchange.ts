@@ -1,13 +1,12 @@
 /**
- * Messages between clients: from a publisher at any node to the subscribers at all nodes.
+ * Pub/sub between nodes: delivers a message from a publisher on any node to the subscribers on all nodes.
  *
- * A message goes to every peer that may have subscribers, and each delivers it to its own. A peer is left out only if it has sent a
- * filter that excludes the channel, and it replaces that before it confirms a subscription (filter-updates.ts). Messages
- * are never stored or repeated: a subscriber gets each at most once, and the messages of one node in the
- * order in which that node took them. While a peer is cut off, its subscribers miss the messages of other
- * nodes.
+ * A message goes to every peer that may have subscribers, and each peer delivers it to its own. A peer is skipped only if it has sent a
+ * filter that excludes the channel, and it replaces that filter before it confirms a subscription (filter-updates.ts). Messages are never
+ * stored or resent: a subscriber gets each at most once, and the messages of one node in the order in which they were published there.
+ * While a peer is cut off, its subscribers miss the messages of other nodes.
  *
- * Messages involve no keys, so they go on while owners change: their calls belong to no epoch.
+ * Pub/sub involves no keys, so it continues during a placement change: its RPCs have no epoch.
  */
 
 import { equalBytes } from '../../core/bytes.ts';
@@ -37,7 +36,7 @@ import { MessageOrder } from './message-order.ts';
 import { SubscriberCensus } from './subscriber-census.ts';
 import { Subscriptions, type ListenerKind, type Subscriber } from './subscriptions.ts';
 
-/** Messages as frontends see them. */
+/** The frontends' interface to pub/sub. */
 export interface MessagesApi {
   /**
    * Sends a message to all subscribers, and resolves to the number of deliveries that nodes report in time. Throws
@@ -48,18 +47,18 @@ export interface MessagesApi {
   reachHere(message: ChannelMessage): number;
   /** Throws `KEY_TOO_LARGE`. */
   subscribe(kind: ListenerKind, name: Uint8Array, subscriber: Subscriber): void;
-  /** Resolves once the subscriptions so far hold at all nodes that are up, and may be confirmed. Undefined if they do already. */
+  /** Resolves once the subscriptions so far are in effect on all live nodes, and may be confirmed. Undefined if they already are. */
   whenSubscribed(): Promise<void> | undefined;
   unsubscribe(kind: ListenerKind, name: Uint8Array, subscriber: Subscriber): void;
   /** How many channels or patterns have subscribers at this node. */
   count(kind: SubscriptionKind): number;
   /** Counts the subscribers at all nodes. */
   readonly census: Pick<SubscriberCensus, 'take'>;
-  /** Tells which keys clients change, at all nodes. */
+  /** Key change notifications from all nodes. */
   readonly keyNews: KeyNews;
 }
 
-/** Another node that takes messages. */
+/** A peer that supports pub/sub. */
 export interface MessagePeer {
   readonly id: NodeId;
   /** True if publishers wait for the peer's answer. */
@@ -75,7 +74,7 @@ interface Sent {
   number: number;
   /** True if the peer's latest answer is overdue: publishers then don't wait for the peer. */
   isSilent: boolean;
-  /** The channels for which the peer may have subscribers; undefined until it has told them on this connection. */
+  /** The channels for which the peer may have subscribers; undefined until it has sent a filter on this connection. */
   filter: { readonly bits: Uint8Array; readonly number: number } | undefined;
   readonly updates: FilterUpdates;
 }
@@ -83,7 +82,7 @@ interface Sent {
 /** The channel on which a node sends its filter. Earlier releases have no subscriber for it, and send none. */
 const filterChannel = new TextEncoder().encode('channel-filter');
 
-/** Messages from one life of a peer. */
+/** The messages from one incarnation of a peer. */
 interface Arrivals {
   readonly incarnation: number;
   readonly order: MessageOrder<() => void>;
@@ -119,7 +118,7 @@ export class MessageExchange implements MessagesApi {
     readonly peers: () => readonly MessagePeer[];
     /** Whether this node has stalled just now. Peers may have confirmed subscriptions without it meanwhile. */
     readonly wasStalled: () => boolean;
-    /** How long a subscription waits for a silent peer: as long as that counts as up. */
+    /** How long a subscription waits for a silent peer: as long as that peer counts as up. */
     readonly confirmMsMax: number;
   }) {
     this.#wasStalled = options.wasStalled;
@@ -258,7 +257,7 @@ export class MessageExchange implements MessagesApi {
       else sent.isSilent = result.kind === 'timeout';
       onEnd(result.kind === 'published' ? result.deliveries : undefined);
     });
-    // Only a message that has left takes a number, or the peer would wait for an unsent one.
+    // Only a message that was sent uses up a number, or the peer would wait for an unsent message.
     if (hasLeft) sent.number++;
   }
 
@@ -270,7 +269,7 @@ export class MessageExchange implements MessagesApi {
     const arrivals = this.#arrivalsFrom(from);
     const isFilter = this.#noteFilter(from.id, message, place.number);
     const deliver = (): void => onEnd({ kind: 'published', deliveries: this.#deliver(message) });
-    // A subscription waits for the answer to a filter, so that does not wait for earlier messages.
+    // A subscription waits for the acknowledgement of a filter, so a filter does not wait for earlier messages.
     if (isFilter) deliver();
     for (const next of arrivals.order.take(place, isFilter ? () => undefined : deliver)) next();
     if (arrivals.order.waiting > replicaLimits.messagesHeldMax) this.#giveUp(arrivals);
@@ -282,7 +281,7 @@ export class MessageExchange implements MessagesApi {
     }
   }
 
-  /** Takes a peer's filter and returns true, or sends this node's if the peer's message shows that it needs one. */
+  /** If the message is a peer's filter, stores it and returns true. Otherwise sends this node's filter if the peer needs it. */
   #noteFilter(peer: NodeId, { channel, content, isForNodes }: ChannelMessage, number: number): boolean {
     const sent = this.#sent.get(peer);
     if (sent === undefined) return false;

@@ -1,9 +1,8 @@
 /**
- * Puts the messages of one peer into the order in which it sent them, each at most once.
+ * Restores the order in which one peer sent its pub/sub messages, and drops duplicates.
  *
- * Connections keep the order of frames, except that short ones may pass a long one. So an early message waits for the
- * messages before it. A broken connection may lose messages for good. They are skipped, at the latest when the next
- * stream begins.
+ * Connections keep the order of frames, except that small frames may overtake a large one. So an early message waits for the messages
+ * before it. A broken connection may lose messages permanently. They are skipped, at the latest when the next stream starts.
  */
 
 /** The place of a message, see `PublishRequest`. */
@@ -23,7 +22,7 @@ export class MessageOrder<Item> {
     return this.#held.size;
   }
 
-  /** Returns the items that may be delivered now, in order: none if this one is early, doubled or too late. */
+  /** Returns the items that may be delivered now, in order: none if this item is early, a duplicate or too late. */
   take({ stream, number }: MessagePlace, item: Item): Item[] {
     if (stream < this.#stream) return [];
     const before = stream > this.#stream ? this.giveUp() : [];
@@ -36,7 +35,7 @@ export class MessageOrder<Item> {
     return [...before, ...this.#ready()];
   }
 
-  /** Gives up missing messages, and returns the others. */
+  /** Skips the missing messages, and returns the waiting ones. */
   giveUp(): Item[] {
     const [...numbers] = this.#held.keys();
     const items: Item[] = [];

@@ -1,4 +1,4 @@
-/** Puts together the parts of a node that talk to peers in every epoch: pub/sub, and watches of keys. */
+/** Wires up the components whose RPCs continue across epochs: pub/sub and key watches. */
 
 import type { NodeId } from '../../core/config.ts';
 import type { Token } from '../../core/ring/token.ts';
@@ -34,7 +34,7 @@ export function createMessaging(
     clockReading: () => nodeClock.last,
     peerIncarnation: (peer: NodeId) => health.incarnationOf(peer),
   };
-  // Nodes of earlier releases take no messages, and their heartbeats lack the field.
+  // Nodes of earlier releases don't support pub/sub, and their heartbeats lack the field.
   const takesMessages = (peer: NodeId): boolean | undefined => health.conditionOf(peer)?.takesMessages;
   const stateOf = (id: NodeId): MessagePeer => {
     const isUp = health.isUp(id, clock.monotonicNow());

@@ -1,4 +1,4 @@
-/** Counts subscribers over all nodes: asks each node, and adds up the answers. */
+/** Counts pub/sub subscribers in the whole cluster: asks each node, and adds up the replies. */
 
 import type { NodeId } from '../../core/config.ts';
 import { matchesGlob } from '../../core/glob.ts';
@@ -31,7 +31,7 @@ export class SubscriberCensus {
     this.#subscriptions = options.subscriptions;
   }
 
-  /** The number of subscribers for each name: for the names in the question or for all names. */
+  /** The number of subscribers for each name in the query, or for all names. */
   async take({ at, ...asked }: CensusQuestion): Promise<ReadonlyMap<string, number>> {
     const timeoutMs = replicaLimits.messageAnswerMs;
     const request = { kind: 'subscriptions', timeoutMs, ...asked } as const;
@@ -45,7 +45,7 @@ export class SubscriberCensus {
     return sumOf([...(isAsked(this.#id) ? [this.answer(request)] : []), ...ofPeers.flat()]);
   }
 
-  /** Answers a peer's census question, for this node alone. */
+  /** Returns this node's own counts. */
   answer({ kind, of, names, matching }: SubscriptionsRequest): SubscriptionsReply {
     const counts = this.#subscriptions.counts(of, names);
     const pattern = matching === undefined ? undefined : bytesOf(matching);

@@ -1,4 +1,4 @@
-/** The listeners at this node: subscribers by channel, by pattern and by sharded channel, and its own frontend. */
+/** The pub/sub listeners on this node: subscribers by channel, by pattern and by sharded channel, and the node's internal listeners. */
 
 import { matchesGlob } from '../../core/glob.ts';
 import { keyBytes, keyText } from '../../core/record/key-bytes.ts';
@@ -6,7 +6,7 @@ import type { ChannelMessage, SubscriptionKind } from '../../protocol/channel-me
 import { allChannels, ChannelCounts } from './channel-filter.ts';
 
 export interface Subscriber {
-  /** Takes a message, with the pattern if it came by one. Must not throw. A result of false does not count as a delivery. */
+  /** Receives a message, with the pattern if it matched one. Must not throw. A result of false does not count as a delivery. */
   receive(message: ChannelMessage, pattern: Uint8Array | undefined): unknown;
 }
 
@@ -80,7 +80,7 @@ export class Subscriptions {
       .length;
   }
 
-  /** The subscribers that get a message, each with the pattern if it comes by one. */
+  /** The subscribers that get a message, each with the pattern if it matched one. */
   receiversOf({
     channel,
     isSharded,
