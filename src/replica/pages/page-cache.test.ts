@@ -57,7 +57,7 @@ test('two trees may have pages of one name, since keys that change together have
   assert.notEqual(cache.get(tree, name), undefined);
 });
 
-test('pages that are read again stay, and others make room for new ones', () => {
+test('pages that are read again stay cached, and other pages are evicted', () => {
   const cache = new PageCache();
   const names = Array.from({ length: 8_000 }, (_, wallMs) =>
     new NewPages({ ...dot, wallMs }).add(new Uint8Array(0)),

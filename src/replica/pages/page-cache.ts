@@ -1,9 +1,9 @@
 /**
- * Caches pages that were read lately. Each read of a tree passes its inner pages, and a node that does not own the tree
- * would fetch them each time. Pages never change, so cached ones stay right.
+ * A cache of recently read B+tree pages. Every read of a tree passes its inner pages, and a node that is no replica of the tree would fetch
+ * them each time. Pages are immutable, so the cache needs no invalidation.
  *
- * A page is cached under its own name and that of its tree: a step over several keys gives all of them the same
- * version, so page names are unique only within one tree.
+ * A page is cached under its own name and that of its tree: a multi-key transaction gives all its keys the same version, so page names are
+ * unique only within one tree.
  */
 
 import { textOfName, type PageName } from '../../core/pages/page-name.ts';
@@ -13,9 +13,9 @@ import type { StoredRecord } from '../../core/record/record.ts';
 
 /** Some 6 MiB: the inner pages of a tree with a million entries, and a few others. */
 const innerMax = 4_096;
-/** Leaves that a few requests read again and again. */
+/** Enough for the hot leaves of a few requests. */
 const leavesMax = 1_024;
-/** Pages that are longer have long names or values, and are not cached. */
+/** Larger pages have large names or values, and are not cached. */
 const bytesMax = 2_048;
 
 export class PageCache {
@@ -32,9 +32,7 @@ export class PageCache {
     return bytes && decodePage(bytes);
   }
 
-  /**
-   * Keeps the bytes of a page unless it is long, and returns them. A decoded page would take several times the memory.
-   */
+  /** Caches the bytes of a page unless it is large, and returns them. A decoded page would take several times the memory. */
   keep(tree: TreeName, { key: name, version: { value } }: StoredRecord): Uint8Array {
     if (value.length > bytesMax) return value;
     // The bytes may be a part of a much larger buffer.

@@ -1,6 +1,6 @@
 /**
- * Serves the pages of trees that this node has, and fetches missing ones by their names. A page never changes, so any
- * node that has it will do. Such a node also has all pages below it.
+ * Serves this node's B+tree pages to peers, and fetches missing pages by name. Pages are immutable, so any node that has a page can supply
+ * it. Such a node also has all pages below it.
  */
 
 import type { NodeId } from '../../core/config.ts';
@@ -18,7 +18,7 @@ import type { RegionPeers } from '../regions/region-peers.ts';
 import { PageCache } from './page-cache.ts';
 import { pagesOfTree, type PageSources, type TreePages } from './tree-pages.ts';
 
-/** Bytes of pages in one message. Only unusually long pages reach this. */
+/** The maximum bytes of pages in one reply. Only unusually large pages reach this. */
 const pagesBytesMax = 1024 * 1024;
 
 export interface PageExchangeOptions extends Pick<
@@ -70,8 +70,8 @@ export class PageExchange implements PageSources {
   }
 
   /**
-   * Fetches pages until all are found or all nodes were asked: first the owners of the key, then all others, and last
-   * its owners in other regions. Returns the pages that were found. Never rejects.
+   * Fetches pages until all are found or all nodes were asked: first the replicas of the key, then all other members, and last its replicas
+   * in other regions. Returns the pages that were found. Never rejects.
    */
   async fetch(tree: TreeName, names: readonly PageName[]): Promise<readonly StoredRecord[]> {
     const found: StoredRecord[] = [];

@@ -1,4 +1,4 @@
-/** The trees of several stores that no node serves, such as those of a backup. Each may have pages that others lack. */
+/** Reads B+tree pages from stores outside of a running node, such as those of a backup. Each store may have pages that the others lack. */
 
 import { pageLimits } from '../../core/pages/page-tree.ts';
 import type { PageName } from '../../core/pages/page-name.ts';

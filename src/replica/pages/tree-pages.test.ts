@@ -12,7 +12,7 @@ import { encodeRecord } from '../../core/record/record.ts';
 import { PageCache } from './page-cache.ts';
 import { TreePages, withPages } from './tree-pages.ts';
 
-test('pages that were just written are at hand, although the disk may not have them yet', () => {
+test('pages that were just written are available, although the disk may not have them yet', () => {
   const dot = { wallMs: 1_000, counter: 0, actor: 'n1.a' };
   const written = new NewPages(dot);
   const name = written.add(encodePage({ kind: 'leaf', entries: [] }));
@@ -34,7 +34,7 @@ test('pages that were just written are at hand, although the disk may not have t
   assert.equal(next.isLacking, false);
 });
 
-test('who looks at one entry after the other begins a few times, and not once for each page', async () => {
+test('a command that reads entry after entry reruns a few times, not once for each page', async () => {
   const dot = { wallMs: 1_000, counter: 0, actor: 'n1.a' };
   const keyAt = (index: number): Uint8Array => new TextEncoder().encode(`job:${index}`);
   const entries = Array.from({ length: 3_000 }, (_, index) => {

@@ -1,9 +1,9 @@
 /**
- * The pages of one tree while a request reads or changes it.
+ * Loads the pages of one copy-on-write B+tree while a request reads or updates it.
  *
- * Commands run without waiting, on pages that are in memory. If a command lacks a page, its result means nothing, and
- * it runs again once `load` has brought the page. Each `load` also brings more of the next pages than the one before.
- * So a long script that reads page after page runs a few times, instead of once for each page.
+ * Commands run synchronously, on pages that are in memory. If a command lacks a page, its result is discarded, and it runs again once
+ * `load` has fetched the page. Each `load` also prefetches more pages than the previous one. So a script that reads page after page runs a
+ * few times, instead of once for each page.
  */
 
 import { textOfName, type PageName } from '../../core/pages/page-name.ts';
@@ -18,16 +18,16 @@ import type { PageLimits } from '../../core/pages/page-cut.ts';
 import type { PageStore } from '../../storage/pages/page-store.ts';
 import type { PageCache } from './page-cache.ts';
 
-/** A collection up to this length is written whole, which costs no more than some pages. */
+/** A collection up to this size is written whole, which costs no more than a few pages. */
 export const treesFromBytes = 8_192;
 
 /**
- * Decoded pages that are kept. A command reads some pages several times, but a walk through a long collection reads
- * each of them once.
+ * The number of decoded pages that are kept. A command reads some pages several times, but a walk through a large collection reads each
+ * page once.
  */
 const decodedMax = 1_024;
 
-/** Loads that a command needs to go down one tree. Later ones bring further pages too. */
+/** The loads that a command needs to descend one tree. Later loads also prefetch. */
 const loadsWithoutMore = 3;
 /** Pages of about 8 MiB. */
 const morePagesMax = 8_192;
@@ -37,9 +37,9 @@ export interface PageSources {
   /** Pages on this disk. */
   readonly store: Pick<PageStore, 'get'>;
   readonly cache: PageCache;
-  /** How long new pages become. */
+  /** The size limits of new pages. */
   readonly limits: PageLimits;
-  /** Fetches pages from other places. The result lacks those that can't be had. */
+  /** Fetches pages from elsewhere. The result omits unavailable pages. */
   fetch(tree: TreeName, names: readonly PageName[]): Promise<readonly StoredRecord[]>;
 }
 
@@ -89,7 +89,7 @@ export class TreePages implements PageSource {
     return page;
   }
 
-  /** Reads a page from this disk; undefined if the disk has to be waited for. */
+  /** Reads a page from the local store; undefined if that would need to wait for the disk. */
   #read(name: PageName): Page | undefined {
     const { cache, store } = this.#sources;
     const record = store.get(this.name, name);
@@ -103,7 +103,7 @@ export class TreePages implements PageSource {
     return this.#missing.size > 0;
   }
 
-  /** Brings missing pages, from this disk or from other nodes. False if some page can't be had now. */
+  /** Loads the missing pages, from this disk or from other nodes. False if some page is unavailable. */
   async load(): Promise<boolean> {
     const { store } = this.#sources;
     const missing = [...this.#missing.values()];
@@ -117,10 +117,7 @@ export class TreePages implements PageSource {
     return missing.every((name) => this.#decoded.has(textOfName(name)));
   }
 
-  /**
-   * Further pages that are not in memory: the next ones behind the missing pages in the order of the tree, and then
-   * those from its start.
-   */
+  /** Pages to prefetch: those that follow the missing pages in tree order and are not in memory, wrapping around to the start. */
   #behindMissing(count: number): Iterable<PageName> {
     const found = new Map<string, PageName>();
     let isBehind = false;
@@ -138,7 +135,7 @@ export class TreePages implements PageSource {
     return found.values();
   }
 
-  /** Keeps pages that were just written: the next change needs them, perhaps before they are on this disk. */
+  /** Caches pages that were just written: the next update needs them, perhaps before they are on this disk. */
   remember(pages: readonly RunPage[]): void {
     for (const { record } of pages) this.#sources.cache.keep(this.name, record);
   }
@@ -149,8 +146,8 @@ export class TreePages implements PageSource {
 }
 
 /**
- * Runs a function on a tree again and again until it lacks no page. Undefined if a page can't be had; a promise only if
- * one must be waited for.
+ * Runs a function on a tree repeatedly until it lacks no page. Undefined if a page is unavailable. Returns a `Promise` only if a page must
+ * be loaded.
  */
 export function withPages<Result>(
   pages: LoadedPages | undefined,
@@ -159,7 +156,7 @@ export function withPages<Result>(
   return pages === undefined ? { result: run() } : (runOnce(pages, run) ?? runWhenThere(pages, run));
 }
 
-/** The reason to give where `withPages` has no result. */
+/** The error to report when `withPages` has no result. */
 export const restIsAway = {
   code: 'QUORUM_NOT_MET',
   message: 'no node that has the rest of this value can be reached',

@@ -77,7 +77,7 @@ function torn(store: PageStore, name: TreeName, pages: ReadonlyMap<string, Store
   return [...pages.values()].filter((page) => store.has(name, page.key) && isTorn(page)).length;
 }
 
-test('wherever fetching a tree is broken off, no page is there without those below it', async () => {
+test('wherever a fetch is interrupted, no page is stored without the pages below it', async () => {
   const { root, pages } = longValue();
   const name = treeName(root.token, began);
   for (let answers = 0; ; answers++) {
@@ -131,7 +131,7 @@ test('pages that came with a version count, unless they need others that are mis
   assert.equal(trees.isWhole(root), true);
 });
 
-test('an owner that has stored a version looks for no older page of those made from it', async () => {
+test('a replica that has stored a version does not check older pages of versions derived from it', async () => {
   const first = longValue();
   const second = appended(first, 2_000);
   const all = new Map([...first.pages, ...second.pages]);
@@ -163,7 +163,7 @@ test('an owner that has stored a version looks for no older page of those made f
   assert.ok(looked.some((name) => first.pages.has(name)));
 });
 
-test('a partition is whole once the versions are that were let in without pages', async () => {
+test('a partition is whole only once the versions that were accepted without pages are whole', async () => {
   const first = longValue();
   const second = appended(first, 2_000);
   const store = await openTestStore(new SimDisk().session());

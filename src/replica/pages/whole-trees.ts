@@ -1,12 +1,12 @@
 /**
- * Keeps the rule on which all else rests: an owner that holds a version holds all pages below it.
+ * Maintains the invariant of paged values: a replica that holds a version holds all pages below it. Such a tree is "whole".
  *
- * Pages are stored from the leaves up. So a node that has a page has all pages below it, and the uppermost pages of a
- * version show what is missing. An owner that was away reads and fetches new pages only.
+ * Pages are stored from the leaves up. So a node that has a page has all pages below it, and the top pages of a version show what is
+ * missing. A replica that was down reads and fetches only new pages.
  *
- * A future owner takes versions from the start, even if it lacks some of their pages: otherwise changes of a long value
- * would wait until the value has been fetched. The former owners have the pages meanwhile. Before the future owner
- * vouches for the partition, it fetches all trees, and from the last round on it takes only whole ones.
+ * A pending owner accepts versions from the start, even if it lacks some of their pages: otherwise updates of a large value would wait
+ * until the value has been fetched. The former owners have the pages meanwhile. Before the pending owner vouches for the partition, it
+ * fetches all trees, and from the final pass on it accepts only whole trees.
  */
 
 import { textOfName, type PageName } from '../../core/pages/page-name.ts';
@@ -38,9 +38,9 @@ export class WholeTrees {
   readonly #checksum: Checksum;
   /** Partitions in which this node takes only whole trees, although it does not vouch for them yet. */
   readonly #strict = new Set<number>();
-  /** The last whole version of each tree that was stored here. The tree that has rested longest comes first. */
+  /** The last whole version of each tree that was stored here, least recently written first. */
   readonly #stored = new Map<TreeName, Dot>();
-  /** The last fill of each tree that is under way. */
+  /** The latest `fill` in flight for each tree. */
   readonly #filling = new Map<TreeName, Promise<boolean>>();
 
   constructor(options: { readonly exchange: PageSupply; readonly checksum: Checksum }) {
@@ -82,9 +82,8 @@ export class WholeTrees {
   }
 
   /**
-   * Stores the missing pages of a version. `pages` came with it, and the others are fetched. False if one can't be had.
-   * Versions of one tree take turns, because they share most pages: after a lost disk, several arrive while the first
-   * is fetched.
+   * Stores the missing pages of a version. `pages` came with it, and the rest are fetched. False if a page is unavailable. Versions of one
+   * tree are filled sequentially, because they share most pages: after a lost disk, several arrive while the first is fetched.
    */
   async fill(record: StoredRecord, pages: readonly RunPage[] = []): Promise<boolean> {
     if (record.isOpen) {
@@ -123,15 +122,15 @@ export class WholeTrees {
   }
 
   /**
-   * Makes all trees of a partition whole, even after a lost disk. False if a page can't be had, or the signal has
-   * aborted. `arrived` resolves once all versions that were taken before are in the store.
+   * Makes all trees of a partition whole, even after a lost disk. False if a page is unavailable, or the signal has aborted. `arrived`
+   * resolves once all versions that were accepted earlier are in the store.
    */
   async fillPartition(
     partition: number,
     signal: AbortSignal,
     arrived: () => Promise<void>,
   ): Promise<boolean> {
-    // The first round fetches most pages, while new versions still come without theirs. So the last round is short.
+    // The first pass fetches most pages, while new versions are still accepted without their pages. So the final pass is short.
     if (!this.#strict.has(partition) && !(await this.#fillAll(partition, signal))) return false;
     this.#strict.add(partition);
     await arrived();
@@ -165,7 +164,7 @@ export class WholeTrees {
     return true;
   }
 
-  /** Reads a page, and fetches it again if it has rotted. */
+  /** Reads a page, and fetches it again if it is corrupt. */
   async #read(tree: TreeName, name: PageName): Promise<Page | undefined> {
     const { store } = this.#exchange;
     let record = await store.get(tree, name);
@@ -193,7 +192,7 @@ export class WholeTrees {
     return (await look(uppermost)) ? names : undefined;
   }
 
-  /** Stores pages that come before their version, as far as this node has all below them. Never rejects. */
+  /** Stores pages that arrive before their version, if this node has all pages below them. Never rejects. */
   async keep(pages: readonly RunPage[]): Promise<void> {
     const given = new Set<string>();
     const kept = pages.filter(({ tree, record }) => {
