@@ -29,7 +29,7 @@ async function found(stage: Stage, name: string, count: number, node = 1): Promi
   return (await Promise.all(reads)).filter(({ kind }) => kind === 'found').length;
 }
 
-test('a cache stays within its size, the oldest keys go first, and others stay', () =>
+test('a cache stays within its size by evicting its oldest keys, and keys outside of it stay', () =>
   playOnStage({ caches: [{ prefix: 'cache:', bytes: 50_000 }] }, async (stage) => {
     const { world } = stage;
     await write(stage, 'cart/', 30);
@@ -69,7 +69,7 @@ test('a cache stays within its size after clocks were two hours ahead, and keeps
     assert.deepEqual([await found(stage, 'unused', 10), await found(stage, 'round 95 ', 2)], [0, 2]);
   }));
 
-test('what is read stays, though it is old', () =>
+test('an old key that is read is not evicted', () =>
   playOnStage({ caches: [{ prefix: '', bytes: 50_000 }] }, async (stage) => {
     const { world } = stage;
     await stage.node(1).put({ key: bytes('used'), value });
@@ -91,7 +91,7 @@ test('what is read stays, though it is old', () =>
     assert.ok(areLevel(stage));
   }));
 
-test('an owner that was away does not bring back what has gone', () =>
+test('a replica that was down does not bring back evicted keys', () =>
   playOnStage({ caches: [{ prefix: 'cache:', bytes: 30_000 }] }, async (stage) => {
     const { world } = stage;
     await write(stage, 'cache:a', 20);
@@ -109,7 +109,7 @@ test('an owner that was away does not bring back what has gone', () =>
     assert.ok(areLevel(stage));
   }));
 
-test('a command changes the caches of all nodes, also of one that was away', () =>
+test('a command changes the caches on all nodes, including a node that was down', () =>
   playOnStage({ caches: [] }, async (stage) => {
     const { world } = stage;
     const settings = (): unknown[] =>
@@ -136,7 +136,7 @@ test('a command changes the caches of all nodes, also of one that was away', () 
     );
   }));
 
-test('nothing goes while so few members are up that a read may meet none that knows of it', () =>
+test('nothing is evicted while so few members are up that a read could miss the cutoff', () =>
   playOnStage({ caches: [{ prefix: 'cache:', bytes: 10_000 }], nodes: 5 }, async (stage) => {
     const { world } = stage;
     await write(stage, 'cache:', 40);
@@ -155,7 +155,7 @@ test('nothing goes while so few members are up that a read may meet none that kn
     assert.ok(cutAt(1) > before && cutAt(1) === cutAt(5));
   }));
 
-test('what was written in the last seconds stays, however much it is', () =>
+test('keys written in the last seconds are never evicted, whatever their size', () =>
   playOnStage({ caches: [{ prefix: 'cache:', bytes: 5_000 }] }, async (stage) => {
     for (let round = 0; round < 10; round++) {
       await write(stage, `cache:${round} `, 10);
@@ -165,7 +165,7 @@ test('what was written in the last seconds stays, however much it is', () =>
     assert.equal(await found(stage, 'cache:0 ', 10), 0);
   }));
 
-test('in a cache of all keys a queue stays, and keys that share a tag go together', () =>
+test('in a cache of all keys a queue is never evicted, and keys that share a tag are evicted together', () =>
   playOnStage({ caches: [{ prefix: '', bytes: 30_000 }], groups: ['{}', 'bull:'] }, async (stage) => {
     for (const name of ['bull:a', 'bull:b', '{x}a', '{x}b']) await write(stage, name, 1);
     for (let round = 0; round < 5; round++) {
@@ -176,7 +176,7 @@ test('in a cache of all keys a queue stays, and keys that share a tag go togethe
     assert.deepEqual(await Promise.all(left), [1, 1, 0, 0, 0]);
   }));
 
-test('a read waits while only some owners know that its key has gone', () =>
+test('a read waits while only some replicas know that its key is evicted', () =>
   playOnStage({ caches: [{ prefix: 'cache:', bytes: 20_000 }] }, async (stage) => {
     const { world } = stage;
     await write(stage, 'cache:a', 20);

@@ -1,13 +1,13 @@
 /**
- * Keeps caches within their size. The members agree on a time, the cut, and all of them drop the keys that were last
- * used before it (docs/decisions/0044-a-cache-forgets-by-one-time.md).
+ * Evicts keys to keep caches within their size. The members share an eviction cutoff (a "cut" in the code), and all of them drop the keys
+ * that were last used before it (docs/decisions/0044-a-cache-forgets-by-one-time.md).
  *
- * Every second, each node reports to the first member that is up: the bytes that the caches take in its partitions, by age, and its
- * cuts. A partition is counted by the first of its owners that is up. That member adds the reports up, raises the cuts of caches that
- * are too large, and sends cuts and totals to all. A node that is cut off from it gets them from the one that it reports to. The
- * greatest cut that any node has told counts, so any number of nodes may trim.
+ * Every second, each node reports to the first live member: the bytes of each cache in its partitions, by age, and its cutoffs. A partition
+ * is counted by its first live replica. That member adds up the reports, raises the cutoffs of caches that are too large, and sends cutoffs
+ * and totals to all nodes. A node that can't reach it gets them from the member that it reports to instead. The highest cutoff from any
+ * node applies, so any number of nodes may evict.
  *
- * Ages and cuts are on the scale of timestamps, which continues from the latest one after all clocks were set back.
+ * Ages and cutoffs are on the scale of timestamps, which continues from the latest timestamp after all clocks were set back.
  */
 
 import { ageToKeep, bytesOfPieces, joinedPieces, type AgePiece } from '../../core/caches/age-bytes.ts';
@@ -41,7 +41,7 @@ export interface CacheTrimmerOptions {
   readonly observer: Observer;
 }
 
-/** The caches of the whole cluster, in the order of the settings. Null stands for a figure that is unknown. */
+/** The statistics of all caches in the cluster, in the order of the settings. Null means unknown. */
 interface Totals {
   readonly usedBytes: readonly (number | null)[];
   /** The age at which the older half of each cache begins; null if it is less than half full. */
@@ -52,7 +52,7 @@ interface Totals {
 
 interface Report {
   readonly node: string;
-  /** The member that this node takes for the first one that is up. */
+  /** The member that this node considers the first live member. */
   readonly reportsTo?: string | undefined;
   readonly totals?: Totals | undefined;
   readonly settings: CacheSettings;
@@ -75,11 +75,11 @@ interface Heard extends Report {
 const channel = new TextEncoder().encode('caches');
 const idleMs = 1_000;
 const roundMs = { min: 1_000, max: 5_000 };
-/** More than clients write in a millisecond. A cache can't fill up within its free bytes divided by this. */
+/** An upper bound on the bytes that clients write per millisecond. It gives the earliest time at which a cache can be full. */
 const grownBytesPerMs = 200_000;
 /** Measuring may take this share of a node's time. */
 const measuringShare = 0.05;
-/** The greatest share of a cache that is kept free for its growth until the next round. */
+/** The maximum share of a cache that is kept free for its growth until the next check. */
 const growthShareMax = 0.1;
 /** Timestamps further ahead than this are from clocks that were set back, and advance at `aheadRate`. */
 const aheadMsMin = 60_000;
@@ -108,7 +108,7 @@ export class CacheTrimmer implements CachesApi {
     this.#task = new BackgroundTask({ name: 'caches', clock, observer, step, pauseAfterErrorMs: idleMs });
   }
 
-  /** `founding` are the caches of the nodes file, which count until a command says otherwise. */
+  /** `founding` are the caches of the nodes file, which apply until an operator sets others. */
   async start(founding: readonly CacheLimit[] = []): Promise<void> {
     const { node, caches } = this.#options;
     await caches.follow({ caches: founding, setAtMs: 0 });
@@ -125,24 +125,24 @@ export class CacheTrimmer implements CachesApi {
     return this.#options.caches.settings;
   }
 
-  /** The cut of the cache that a key is in; undefined if it is in none. */
+  /** The eviction cutoff of the key's cache; undefined if the key is in no cache. */
   cutFor(key: KeyBytes): number | undefined {
     return this.#options.caches.cutFor(key);
   }
 
-  /** Sets the caches of the whole cluster. Throws `BAD_REQUEST` if they are not possible. */
+  /** Sets the caches of the whole cluster. Throws `BAD_REQUEST` if they are invalid. */
   async set(limits: readonly CacheLimit[]): Promise<void> {
     const { node, caches } = this.#options;
     const problem = problemWithCaches(limits, node.members.settings);
-    if (problem !== undefined) throw badRequest(`these can't be the caches: ${problem}`);
+    if (problem !== undefined) throw badRequest(`invalid cache settings: ${problem}`);
     if (node.members.record.regions !== undefined) {
       throw badRequest(
-        'there can be no caches while there are two regions: the other one would keep what goes here',
+        'caches are not supported with two regions: the other region would keep the keys that are evicted here',
       );
     }
     if (!node.takesSteps) {
       const message =
-        'caches can be set once all members run this version and the upgrade has ended: "mini-dynamo members" says what ' +
+        'caches can be set once all members run this version and the upgrade has finished: "mini-dynamo members" says what ' +
         'it waits for';
       throw new StoreError('BAD_REQUEST', message, { retryable: true });
     }
@@ -169,9 +169,7 @@ export class CacheTrimmer implements CachesApi {
     };
   }
 
-  /**
-   * Values that were written before this time are in the older half of their cache; 0 if that is less than half full.
-   */
+  /** Values written before this time are in the older half of their cache; 0 if the cache is less than half full. */
   oldBefore(key: KeyBytes): number {
     return this.#oldMs.size === 0 ? 0 : (this.#oldMs.get(this.#options.caches.cuts.nameOf(key)) ?? 0);
   }
@@ -181,7 +179,7 @@ export class CacheTrimmer implements CachesApi {
     return this.#oldMs.size > 0;
   }
 
-  /** From the reports of all members if they come here, or else from the member that this node reports to. */
+  /** The cluster's totals: added up here if this node collects the reports, otherwise from the member that it reports to. */
   #totals(record: ClusterRecord): Totals | undefined {
     const [first = ''] = this.#up(record);
     const isCollecting = first === this.#options.node.id || record.level < levelFor.cacheTotals;
@@ -249,7 +247,7 @@ export class CacheTrimmer implements CachesApi {
     return Math.max(this.#restMs(), measure.tookMs / measuringShare);
   }
 
-  /** The members that this node takes to be up, in the order of the record. */
+  /** The members that this node considers up, in the order of the cluster record. */
   #up({ members }: ClusterRecord): readonly string[] {
     const { node } = this.#options;
     const up = new Set<string>(node.peers().flatMap((peer) => (peer.up ? [peer.id] : [])));
@@ -264,7 +262,7 @@ export class CacheTrimmer implements CachesApi {
     return new Set(record.owners.flatMap((owners, partition) => (isOwn(owners) ? [partition] : [])));
   }
 
-  /** A group that is named by the beginning of its keys is one value, and stays: its keys do not belong to a cache. */
+  /** A key group that is defined by a prefix is one value, and is never evicted: its keys do not belong to a cache. */
   #cutsOfGroups(): readonly CacheCut[] {
     const { node, caches } = this.#options;
     const { settings } = caches;
@@ -277,7 +275,7 @@ export class CacheTrimmer implements CachesApi {
       });
   }
 
-  /** The first member that is up reports to all. Any other reports to that one, and to those that report to it. */
+  /** The first live member reports to all nodes. Any other node reports to that member, and to the nodes that report to itself. */
   async #report(record: ClusterRecord, measured: NonNullable<Report['measured']>): Promise<void> {
     const { node, caches, clock } = this.#options;
     const [reportsTo = node.id] = this.#up(record);
@@ -297,7 +295,7 @@ export class CacheTrimmer implements CachesApi {
     const { node, caches } = this.#options;
     const report: Report = { node: node.id, settings: caches.settings, cuts: caches.cuts.all, ...news };
     const content = new TextEncoder().encode(JSON.stringify(report));
-    // This node hears it like all others.
+    // This node receives its own report too.
     await node.messages.publish({ channel, content, isSharded: false, isForNodes: true }, to);
   }
 
@@ -312,16 +310,16 @@ export class CacheTrimmer implements CachesApi {
     if (cuts.length < report.cuts.length) observer.count('caches.cuts-refused');
     const isNews = caches.cuts.higher(cuts).some(({ cutMs }) => cutMs > 0);
     Promise.all([caches.follow(report.settings), caches.raise(cuts)]).then(
-      // The next step begins at once, so that all owners forget the keys at the same time.
+      // Run the next iteration immediately, so that all replicas evict the keys at the same time.
       () => isNews && this.#task.nudge(),
       (error: unknown) => {
-        const message = `what the members agree on for caches can't be noted: ${errorMessageOf(error)}`;
+        const message = `the cache settings and eviction cutoffs can't be saved: ${errorMessageOf(error)}`;
         observer.log('warn', 'caches.not-saved', message);
       },
     );
   }
 
-  /** Values that are younger than this always stay: they may still be on their way, or rest on a claim. */
+  /** Younger values are never evicted: they may still be in flight, or a running round may depend on them. */
   get #youngestMs(): number {
     const { requestTimeoutMs, clockSkewMsMax } = this.#options.timing;
     return 3 * requestTimeoutMs * this.#timestampRate + 2 * clockSkewMsMax;
@@ -333,13 +331,13 @@ export class CacheTrimmer implements CachesApi {
     return node.timestampNow() - node.wallNow() > aheadMsMin ? aheadRate : 1;
   }
 
-  /** The reports of all members that are up, heard after a time; undefined if one is missing. */
+  /** The reports of all live members that arrived after `afterMs`; undefined if any is missing. */
   #reportsOf(record: ClusterRecord, afterMs: number): readonly Heard[] | undefined {
     const reports = this.#up(record).map((id) => this.#reports.get(id));
     return reports.every(this.#isCurrent(record, afterMs)) ? reports : undefined;
   }
 
-  /** Returns a test for reports that were heard after a time, and have the present members and settings. */
+  /** Returns a predicate for reports that arrived after `afterMs`, and match the current cluster record and settings. */
   #isCurrent(record: ClusterRecord, afterMs: number): (report: Heard | undefined) => report is Heard {
     const { caches, clock } = this.#options;
     const settings = JSON.stringify(caches.settings);
@@ -357,20 +355,20 @@ export class CacheTrimmer implements CachesApi {
     const told = reports.flatMap(({ measured, atMs, atTimestampMs }) => {
       const pieces = measured?.ages[index] ?? undefined;
       if (measured === undefined || pieces === undefined) return [];
-      // Timestamps that lie ahead advance more slowly than time.
+      // Timestamps that are in the future advance more slowly than real time.
       const agoMs = measured.agoMs + Math.min(nowMs - atMs, Math.max(0, timestampMs - atTimestampMs));
       return [pieces.map(([ageMs, bytes]): AgePiece => [ageMs + agoMs, bytes])];
     });
     return told.length === reports.length ? joinedPieces(told) : undefined;
   }
 
-  /** Raises the cuts of caches that are too large. Returns whether there were any. */
+  /** Raises the cutoffs of caches that are too large. Returns whether there were any. */
   async #trim(record: ClusterRecord): Promise<boolean> {
     const { node, caches, clock, observer } = this.#options;
     const reports = this.#reportsOf(record, this.#trimmedAtMs);
     const up = new Set(this.#up(record));
     const { r } = node.ring().quorum;
-    // Every read must meet an owner that knows of the cut.
+    // Every read quorum must include a replica that knows the cutoff.
     const isEnough = record.owners.every(
       (owners) => owners.filter((owner) => up.has(owner)).length > owners.length - r,
     );
@@ -392,14 +390,14 @@ export class CacheTrimmer implements CachesApi {
     });
     const higher = caches.cuts.higher(cuts);
     if (higher.length === 0) return false;
-    // Reads of these keys wait while only some owners know the new cut, so all of them learn it at once.
+    // Reads of these keys wait while only some replicas know the new cutoff, so all replicas get it at the same time.
     await Promise.all([this.#publish({ cuts: [...caches.cuts.all, ...higher] }), caches.raise(higher)]);
     this.#trimmedAtMs = clock.monotonicNow();
     observer.count('caches.trimmed', higher.length);
     return true;
   }
 
-  /** The pause before the next round. A cache that is nearly full is looked at every second. */
+  /** The delay before the next check. A cache that is nearly full is checked every second. */
   #restMs(): number {
     const room = this.status().caches.map(({ bytes, usedBytes = bytes }) => bytes - usedBytes);
     return Math.min(roundMs.max, Math.max(roundMs.min, Math.min(...room, Infinity) / grownBytesPerMs));

@@ -3,18 +3,18 @@
 import type { CacheLimit, CacheSettings } from '../../core/caches/cache-limits.ts';
 
 export interface CacheStatus extends CacheLimit {
-  /** Keys and values, each counted once; undefined until all nodes have told. */
+  /** The bytes of keys and values, without replication; undefined until all nodes have reported. */
   readonly usedBytes: number | undefined;
-  /** Keys that were last used before this time are gone (wall milliseconds); 0 if none are. */
+  /** The eviction cutoff: keys last used before this time (wall milliseconds) are evicted. 0 if none are. */
   readonly cutMs: number;
 }
 
 export interface CachesStatus {
   readonly caches: readonly CacheStatus[];
-  /** Keys that have gone since the nodes started, and their bytes on the disk of one owner. */
+  /** The keys evicted since the nodes started, and their bytes on the disk of one replica. */
   readonly goneKeys: number;
   readonly goneBytes: number;
-  /** The keys among them that this node has counted. */
+  /** The evicted keys that this node has counted. */
   readonly ownGoneKeys: number;
 }
 

@@ -1,4 +1,4 @@
-/** Sizes of caches that would leave hardly any of their keys, on a simulated cluster of real nodes. */
+/** Cache sizes that would evict nearly all keys, on a simulated cluster of real nodes. */
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -23,14 +23,14 @@ async function found({ node }: Stage): Promise<number> {
   return reads.filter(({ kind }) => kind === 'found').length;
 }
 
-test('a size that would empty a cache counts only when it is asked for twice', () =>
+test('a size that would empty a cache is applied only when it is requested twice', () =>
   playOnStage({ caches: [] }, async (stage) => {
     await fill(stage);
     const { caches } = stage.node(1);
     assert.ok(caches !== undefined);
     const typo = [{ prefix: 'cache:', bytes: 2 }];
     const refused =
-      /the keys under "cache:" take some (5\d|6\d)(\.\d)? kB, and nearly all would go for a size of 2 bytes/;
+      /the keys under "cache:" take about (5\d|6\d)(\.\d)? kB, and nearly all would be evicted at a size of 2 bytes/;
     await assert.rejects(caches.set(typo), refused);
     await stage.world.sleep(70 * second);
     await assert.rejects(caches.set(typo), refused, 'that is another day');
@@ -48,7 +48,7 @@ test('a size that would empty a cache counts only when it is asked for twice', (
     assert.equal(await found(stage), keys.length / 2);
   }));
 
-test('a nodes file with such a size is refused, where keys are there', () =>
+test('a nodes file with a size that would empty an existing cache is refused', () =>
   playOnStage({}, async (stage) => {
     const { cluster } = stage;
     await fill(stage);
@@ -59,7 +59,7 @@ test('a nodes file with such a size is refused, where keys are there', () =>
       return cluster.startAll(2 * second);
     };
     assert.equal(await restartWith(2), false);
-    assert.match(cluster.failedStarts.join(), /the keys under "cache:" take some/);
+    assert.match(cluster.failedStarts.join(), /the keys under "cache:" take about/);
     assert.equal(await restartWith(2_000_000), true);
     await stage.world.sleep(2 * second);
     assert.equal(await found(stage), keys.length);

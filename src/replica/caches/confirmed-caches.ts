@@ -1,6 +1,6 @@
 /**
- * Has operators confirm a size that would empty a cache. A size without its unit, such as 2 for 2 GB, would do so
- * within seconds. So a size that is far below that of the present keys counts only when it is asked for twice.
+ * Makes operators confirm a size that would empty a cache. A size without its unit, such as 2 for 2 GB, would do so within seconds. So a
+ * size far below the current usage is applied only when it is requested twice.
  */
 
 import type { CacheLimit, CacheSettings } from '../../core/caches/cache-limits.ts';
@@ -11,7 +11,7 @@ import type { StoreCaches } from '../../storage/caches/store-caches.ts';
 import type { NodeApi } from '../node-api.ts';
 import type { CachesApi, CachesStatus } from './caches-api.ts';
 
-/** A size must be confirmed if the present keys take more than this many times as much. */
+/** A size must be confirmed if the current usage exceeds it by this factor. */
 const leastShare = 10;
 const confirmWithinMs = 60_000;
 
@@ -20,7 +20,7 @@ interface Parts {
   readonly caches: Pick<StoreCaches, 'estimate'>;
 }
 
-/** Tells which cache would lose nearly all of its keys; undefined if none would. */
+/** Describes a cache that would lose nearly all of its keys; undefined if none would. */
 export async function lossBy(
   limits: readonly CacheLimit[],
   { node, caches }: Parts,
@@ -31,7 +31,7 @@ export async function lossBy(
     const usedBytes = own === 0 ? 0 : (await caches.estimate(prefix)) * (owners.length / own);
     if (bytes * leastShare >= usedBytes) continue;
     const keys = prefix === '' ? 'all keys' : `the keys under ${JSON.stringify(prefix)}`;
-    return `${keys} take some ${roundedSize(usedBytes)}, and nearly all would go for a size of ${roundedSize(bytes)}`;
+    return `${keys} take about ${roundedSize(usedBytes)}, and nearly all would be evicted at a size of ${roundedSize(bytes)}`;
   }
   return undefined;
 }
@@ -63,7 +63,7 @@ export class ConfirmedCaches implements CachesApi {
     if (loss !== undefined) {
       this.#refused = asked;
       throw badRequest(
-        `${loss}. Sizes have units, such as 2GB. If it is meant so, ask for the same again within a minute`,
+        `${loss}. Sizes have units, such as 2GB. To confirm, repeat the request within a minute`,
       );
     }
     await this.#kept.set(limits);

@@ -41,7 +41,7 @@ async function used(machine: SimNode, key: Uint8Array): Promise<() => void> {
     new UsedKeys({ node, trimmer, observer: silentObserver }).onUse(keyBytes(key), read.version.dot);
 }
 
-/** Tells these nodes alone that everything written until then is evicted. */
+/** Informs only these nodes that everything written until then is evicted. */
 async function evict(nodes: readonly SimNode[], agoMs = 0): Promise<void> {
   const cutMs = Math.max(...nodes.map((node) => apiOf(node).wallNow())) - agoMs;
   for (const node of nodes) await cachesOf.get(node.store)?.raise([{ prefix: 'cache:', cutMs }]);

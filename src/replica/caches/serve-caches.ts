@@ -1,4 +1,4 @@
-/** Connects the parts that keep the caches of a node, for the program and for the simulator. */
+/** Wires up a node's cache eviction, for the server and for the simulator. */
 
 import type { NodeConfig } from '../../core/config.ts';
 import { StoreError } from '../../core/errors.ts';
@@ -11,7 +11,7 @@ import { CacheTrimmer } from './cache-trimmer.ts';
 import { ConfirmedCaches, lossBy } from './confirmed-caches.ts';
 import { UsedKeys } from './used-keys.ts';
 
-/** Starts the caches of one life of a node, and has `opened` stop them at its end. */
+/** Starts cache eviction for one incarnation of a node, and registers its shutdown with `opened`. */
 export async function serveCaches(
   parts: {
     readonly node: NodeApi;

@@ -8,7 +8,7 @@ import { UsedKeys } from './used-keys.ts';
 
 const key = bytes('cache:a');
 
-test('a value that is written again loses against a write that its reader did not see', () =>
+test('a renewal loses to a write that its reader did not see', () =>
   playOnStage({}, async (stage) => {
     const node = stage.node(1);
     const first = await node.put({ key, value: bytes('old') });
@@ -32,7 +32,7 @@ test('a value that is written again loses against a write that its reader did no
     for (const number of [1, 2, 3]) assert.equal(textOf(await stage.node(number).get({ key })), 'new');
   }));
 
-test('what a command only reads is used, also if it could change the key, and what is read at one moment', () =>
+test('a key counts as used when an update only reads it, and when an atomic read does', () =>
   playOnStage({ caches: [{ prefix: '', bytes: 20_000 }] }, async ({ node, world }) => {
     const [first, second_, unused] = [bytes('first'), bytes('second'), bytes('unused')];
     for (const each of [first, second_, unused]) await node(1).put({ key: each, value: bytes('old') });

@@ -1,11 +1,11 @@
 /**
- * Writes old values of a cache again when they are read, so that used keys stay.
+ * Approximates LRU eviction: renews old values of a cache when they are read, so that keys in use are not evicted.
  *
- * A value is old if it lies in the older half of its cache. So it is written at most twice while all others are
- * replaced, and the cache keeps nearly the same keys as one that evicts by last use.
+ * A value is old if it is in the older half of its cache. So it is renewed at most twice while all other values are replaced, and the cache
+ * keeps nearly the same keys as with exact LRU.
  *
- * A renewal must lose against every write of a client, even one that only hints hold so far. A plain write can't, since it needs
- * a later timestamp than the value. So a renewal is a rewrite by consensus, which keeps the time at which the value was written.
+ * A renewal must lose to every client write, even one that so far exists only in hints. A plain write can't guarantee that, since it needs
+ * a later timestamp than the value. So a renewal is a rewrite by consensus, which keeps the value's write time.
  */
 
 import type { Dot } from '../../core/record/dot.ts';
@@ -23,7 +23,7 @@ export interface UsedKeysOptions {
   readonly observer: Observer;
 }
 
-/** Values that are written at the same time. Others are written at their next use. */
+/** The maximum renewals in flight. Further values are renewed at their next use. */
 const underWayMax = 64;
 
 export class UsedKeys implements UsedKeysListener {
@@ -53,7 +53,7 @@ export class UsedKeys implements UsedKeysListener {
     void this.#renew(copyOf(keyOf(key)), dot).finally(() => this.#underWay.delete(name));
   }
 
-  /** Writes a value again. If that fails, its next use tries it. */
+  /** Renews a value. If that fails, its next use retries. */
   async #renew(key: Uint8Array, dot: Dot): Promise<void> {
     const { node, observer } = this.#options;
     // A key of a group has a dot of its own, which a rewrite of the group's record would not advance.
