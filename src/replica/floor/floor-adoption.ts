@@ -1,10 +1,9 @@
 /**
- * Follows the stability floors of other nodes: all owners agreed on them, this node included.
+ * Adopts the stability floors of other nodes. A floor is valid for all replicas, including this node, since all were in sync up to it.
  *
- * This node raises its own floors to them. While it does not vouch for a partition, it still takes the older versions
- * that it lacks. Before it vouches again, it drops its strays: versions below the floor that only its old disk has. The
- * owners had agreed up to the floor, so a version that one of them lacks was deleted and forgotten while this disk was
- * away. Versions above the floor are left to anti-entropy.
+ * While this node does not vouch for a partition, it still accepts the older versions that it lacks. Before it vouches again, it drops its
+ * strays: versions below the floor that only its old disk has. If another replica lacks such a version, the key was deleted and its
+ * tombstone purged while this disk was away. Versions above the floor are left to anti-entropy.
  */
 
 import { errorMessageOf } from '../../core/errors.ts';
@@ -44,8 +43,8 @@ export async function adoptFloors(
 }
 
 /**
- * Drops the versions below the floor that another owner lacks. That owner must vouch for the partition. Returns the
- * number of dropped versions, and throws the errors of the exchange.
+ * Drops the versions below the floor that another replica lacks. That replica must vouch for the partition. Returns the number of dropped
+ * versions, and throws the errors of the exchange.
  */
 export async function dropStrays(options: {
   readonly store: Store;

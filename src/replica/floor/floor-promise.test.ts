@@ -15,7 +15,7 @@ interface Made {
   readonly nodeClock: NodeClock;
   readonly writesUnderWay: WritesUnderWay;
   readonly promise: FloorPromise;
-  /** The greatest bound that was made durable. */
+  /** The highest bound that was saved. */
   readonly boundMs: () => number;
 }
 
@@ -63,8 +63,8 @@ function isRefused(promise: FloorPromise, stamp: number): boolean {
   }
 }
 
-describe('a promise', () => {
-  test('leaves room for old values that are written again, whatever the nodes file says', async () => {
+describe('the closed timestamp', () => {
+  test('stays below the timestamps of imported values, whatever the nodes file says', async () => {
     const { clock, promise } = await make({ floorLagMs: 1 });
     for (let round = 0; round < 20; round++) {
       await promise.extend();
@@ -78,7 +78,7 @@ describe('a promise', () => {
     }
   });
 
-  test('follows the wall clock at its distance, and is kept', async () => {
+  test('trails the wall clock, and is enforced', async () => {
     const { clock, promise } = await make();
     assert.equal(isRefused(promise, 1), false);
     assert.equal(await promise.extend(), wallMs - 3_000);
@@ -88,7 +88,7 @@ describe('a promise', () => {
     assert.equal(await promise.extend(), wallMs - 2_000);
   });
 
-  test('stays below every write that is under way', async () => {
+  test('stays below every write in flight', async () => {
     const { clock, promise, writesUnderWay } = await make();
     writesUnderWay.begin(wallMs);
     writesUnderWay.begin(wallMs + 5);
@@ -113,7 +113,7 @@ describe('a promise', () => {
     assert.ok(Math.abs((await promise.extend()) - (wallMs - 3_000)) <= 1);
   });
 
-  test('never sinks, even if the wall clock does', async () => {
+  test('never decreases, even if the wall clock does', async () => {
     const { clock, promise } = await make();
     clock.advance(5_000);
     const promised = await promise.extend();
@@ -122,7 +122,7 @@ describe('a promise', () => {
     assert.equal(promise.promisedMs, promised);
   });
 
-  test('is kept by the next life, which knows no more than its clock bound', async () => {
+  test('is enforced after a restart, from the clock bound alone', async () => {
     const first = await make();
     first.clock.advance(7_777);
     const promised = await first.promise.extend();
@@ -131,12 +131,12 @@ describe('a promise', () => {
     assert.equal(isRefused(next.promise, promised), true);
   });
 
-  test('is no less than the floor that came of one', async () => {
+  test('is never below a floor that was derived from it', async () => {
     const { promise } = await make({ floorMaxMs: 12_345 });
     assert.equal(promise.promisedMs, 12_345);
   });
 
-  test('lies before every write that is stamped after it', async () => {
+  test('is below every later write', async () => {
     const { nodeClock, promise, clock } = await make();
     clock.advance(100);
     const promised = await promise.extend();

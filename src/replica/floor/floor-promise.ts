@@ -1,11 +1,10 @@
 /**
- * This node's promise for the stability floor: up to the promised time it coordinates no more writes, and refuses new
- * writes and new hints with such a stamp.
+ * This node's closed timestamp, called its floor promise: up to that time it coordinates no more writes, and refuses new writes and new
+ * hints. The stability floor can't rise above it.
  *
- * The promise follows the wall clock at a distance that ordinary writes never need, and stays below every
- * write that is still under way here. The promise needs no file of its own. Each promise first mints a clock
- * reading, so the node's next life starts from a clock bound above it, and takes over everything that could
- * have been promised.
+ * The closed timestamp trails the wall clock by more than an ordinary write ever needs, and stays below every write in flight here. It
+ * needs no file of its own. Each advance first mints a timestamp, so after a restart the clock's durable bound is above it, and the node
+ * treats everything that could have been closed as closed.
  */
 
 import type { Timing } from '../../core/config.ts';
@@ -17,14 +16,14 @@ import type { NodeClock } from '../peers/node-clock.ts';
 import type { NodeIdentity } from '../peers/node-identity.ts';
 
 /**
- * The stamps of unfinished writes that this node coordinates. Until a write can no longer reach an owner or
- * become a hint, the stability floor stays below it.
+ * The timestamps of the unfinished writes that this node coordinates. The stability floor stays below a write until it can no longer reach
+ * a replica or become a hint.
  */
 export class WritesUnderWay {
-  /** How many writes carry each stamp. */
+  /** The number of writes with each timestamp. */
   readonly #counts = new Map<number, number>();
 
-  /** The earliest stamp; undefined when nothing is under way. */
+  /** The earliest timestamp; undefined when no write is in flight. */
   get oldestMs(): number | undefined {
     let oldest: number | undefined;
     for (const wallMs of this.#counts.keys()) {
@@ -54,9 +53,9 @@ export class FloorPromise {
   constructor(options: {
     /** Writes and hints that are `floorLagMs` behind the wall clock may be refused. */
     readonly config: { readonly timing: Timing };
-    /** Supplies the clock bound from which this life began. */
+    /** Supplies the clock bound from which this incarnation started. */
     readonly identity: Pick<NodeIdentity, 'clockBoundAtStartMs'>;
-    /** Supplies the greatest floor, which earlier promises led to. */
+    /** Supplies the highest floor, which is a lower bound of the earlier closed timestamps. */
     readonly store: { status(): Pick<StoreStatus, 'floorMaxMs'> };
     readonly clock: Clock;
     readonly nodeClock: NodeClock;
@@ -66,8 +65,8 @@ export class FloorPromise {
     this.#nodeClock = options.nodeClock;
     this.#writesUnderWay = options.writesUnderWay;
     const { timing } = options.config;
-    // Values that are written again get stamps of the past. If these lay below the promise, owners would
-    // refuse the values, and only their coordinator would have them.
+    // Imported values get timestamps in the past. If those were below the closed timestamp, replicas would refuse the values, and only
+    // their coordinator would have them.
     this.#lagMs = Math.max(timing.floorLagMs, formerMsMax(timing));
     const formerMs = options.identity.clockBoundAtStartMs - this.#lagMs;
     this.#promisedMs = Math.max(0, formerMs, options.store.status().floorMaxMs);
@@ -78,27 +77,27 @@ export class FloorPromise {
   }
 
   /**
-   * Raises the promise as far as possible, and resolves to the time up to which the floor may rise. Rejects when the clock
-   * bound can't be made durable.
+   * Advances the closed timestamp as far as possible, and resolves to the time up to which the floor may rise. Rejects if the clock bound
+   * can't be saved.
    */
   async extend(): Promise<number> {
-    // A reading of a wrong clock would stay on the disk, and keep this node from writing until its time has come.
+    // A timestamp from a wrong clock would stay on disk, and keep this node from writing until real time has caught up.
     if (!this.#nodeClock.hasHeardMajority) return 0;
     await this.#nodeClock.reserve();
     this.#nodeClock.mint();
     const nowMs = Math.min(this.#clock.wallNow(), this.#nodeClock.last.wallMs);
     const oldestMs = this.#writesUnderWay.oldestMs ?? Number.MAX_SAFE_INTEGER;
     this.#promisedMs = Math.max(this.#promisedMs, Math.min(nowMs - this.#lagMs, oldestMs - 1));
-    // The promise lies ahead after clocks were set back. A floor up there would drop values that have not expired.
+    // After clocks were set back, the closed timestamp is in the future. A floor there would drop values that have not expired.
     return Math.max(0, Math.min(this.#promisedMs, this.#clock.wallNow() - this.#lagMs));
   }
 
-  /** Throws `STALE_VERSION` for a new write or hint whose stamp lies within the promised time. */
+  /** Throws `STALE_VERSION` for a new write or hint at or below the closed timestamp. */
   check(wallMs: number): void {
     if (wallMs > this.#promisedMs) return;
     throw new StoreError(
       'STALE_VERSION',
-      `a new write stamped ${wallMs} comes after this node promised to take none up to ` +
+      `a new write with timestamp ${wallMs} is too old: this node accepts only timestamps above ` +
         `${this.#promisedMs}. Check the clocks (NTP) of both machines, or raise timing.floorLagMs.`,
     );
   }

@@ -1,4 +1,4 @@
-/** The promises of the stability floor, each as a small story on a simulated cluster of real nodes. */
+/** The guarantees of the stability floor, on a simulated cluster of real nodes. */
 
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
@@ -50,8 +50,8 @@ function reasonsOf(node: NodeApi): Set<string> {
   return new Set(node.floor().partitions.map(({ reason }) => reason));
 }
 
-describe('a delete', () => {
-  test('is forgotten by all owners once it lies below the floor, and stays one', () =>
+describe('a tombstone', () => {
+  test('is purged by all replicas once it is below the floor, and the key stays deleted', () =>
     playOnStage({ timing }, async (stage) => {
       await writeAll(stage.node(1));
       await deleteAll(stage.node(2));
@@ -65,7 +65,7 @@ describe('a delete', () => {
       assert.equal(keysHeld(stage), 3 * keys, 'the keys can be written again');
     }));
 
-  test('of values that stay is all that goes', () =>
+  test('is purged without touching live values', () =>
     playOnStage({ timing }, async (stage) => {
       await writeAll(stage.node(1));
       await stage.node(2).delete({ key: keyOf(0), w: 3 });
@@ -89,7 +89,7 @@ describe('a delete', () => {
       }
       await stage.cluster.startAll(10 * second);
       await stage.world.sleep(second);
-      // While the floor rises a tombstone may be forgotten between a read's digest and its record.
+      // While the floor rises, a tombstone may be purged between a read's digest and its record.
       await assertNoneFound(stage.node(3));
       await stage.world.sleep(20 * second);
       assert.equal(keysHeld(stage), 0);
@@ -97,7 +97,7 @@ describe('a delete', () => {
       assert.deepEqual([...reasonsOf(stage.node(1))], ['']);
     }));
 
-  test('is no reason for concern once the last member of a young cluster has come', () =>
+  test('raises no warning once the last member of a new cluster has started', () =>
     playOnStage({ timing: { ...timing, floorMs: 60 * second } }, async (stage) => {
       stage.machine(3).crash({ kind: 'killed', unsynced: 'lose' });
       await stage.world.sleep(70 * second);
@@ -107,7 +107,7 @@ describe('a delete', () => {
       for (const number of [1, 2]) assert.deepEqual([...reasonsOf(stage.node(number))], ['']);
     }));
 
-  test('stays one although a node comes back with a disk from before it', () =>
+  test('keeps its key deleted even if a node returns with an older disk', () =>
     playOnStage({ timing }, async (stage) => {
       await writeAll(stage.node(1));
       await stage.world.sleep(second);
@@ -137,7 +137,7 @@ describe('a delete', () => {
       assert.equal(stage.node(3).floor().straysDropped, keys);
     }));
 
-  test('is kept while a hint for it is on its way', () =>
+  test('is kept while a hint for it is pending', () =>
     playOnStage({ nodes: 4, timing }, async (stage) => {
       const [owner = 'n1'] = stage.node(1).placementOf(keyOf(0)).owners;
       const down = Number(owner.slice(1));
@@ -158,8 +158,8 @@ describe('a delete', () => {
     }));
 });
 
-describe('an owner', () => {
-  test('that missed a floor raises it when it compares with one that has it', () =>
+describe('a replica', () => {
+  test('that missed a floor raises it when it compares with a replica that has it', () =>
     playOnStage({ timing: { ...timing, floorMs: 3_600_000 } }, async (stage) => {
       await writeAll(stage.node(1));
       await deleteAll(stage.node(2));
@@ -175,7 +175,7 @@ describe('an owner', () => {
       assert.equal(stage.machine(3).store?.status().floorMinMs, floorMs);
     }));
 
-  test('that refuses a version as past makes a read take it for absent', () =>
+  test('that refuses a version as stale makes a read treat it as absent', () =>
     playOnStage({ timing: { ...timing, floorMs: 3_600_000 }, antiEntropy: false }, async (stage) => {
       const wallMs = Date.UTC(2020, 0);
       const fields = { key: keyOf(0), value: someValue, wallMs, counter: 0, writerId: 'n2', deleted: false };
@@ -194,7 +194,7 @@ describe('an owner', () => {
       assert.ok(Math.max(...refused) > 0, 'some read met the old version');
     }));
 
-  test('refuses a new hint stamped within its promised time', () =>
+  test('refuses a new hint at or below its closed timestamp', () =>
     playOnStage({ timing }, async (stage) => {
       await stage.world.sleep(6 * second);
       const { promiseMs } = stage.node(1).floor();
@@ -207,7 +207,7 @@ describe('an owner', () => {
         writerId: 'n2',
         deleted: false,
       };
-      await assert.rejects(stage.node(1).local.put(fields, 'n3'), /promised to take none/);
+      await assert.rejects(stage.node(1).local.put(fields, 'n3'), /accepts only timestamps above/);
       assert.equal(stage.node(1).floor().lateWritesRefused, 1);
     }));
 });

@@ -1,17 +1,17 @@
 /**
- * The stability floor: below it the owners of a partition forget deletes, because no member can bring an older version
- * any more (docs/decisions/0012-deletes-need-no-timer.md).
+ * The stability floor (tombstone floor): below it the replicas of a partition purge tombstones, because no member can still deliver an
+ * older version (docs/decisions/0012-deletes-need-no-timer.md).
  *
- * The first owner of a partition leads it. Every `floorMs` it takes three steps:
+ * The first replica of a partition is the leader for its floor. Every `floorMs` it does the following:
  *
- * 1. It asks every member for its oldest hint, and for its promise: a time up to which it brings nothing new.
- * 2. It compares the owners' versions up to the earliest of these times.
- * 3. If all owners are complete and equal, it tells all members the new floor.
+ * 1. It asks every member for its oldest hint, and for its closed timestamp (floor-promise.ts), up to which it delivers nothing new.
+ * 2. It compares the replicas' versions up to the earliest of these times.
+ * 3. If all replicas vouch for the partition and are equal, it sends the new floor to all members.
  *
- * Nodes of other regions may bring older versions too, and their owners must be equal as well. So the leader asks them
- * like members, and each region has its own leaders.
+ * Nodes of other regions may deliver older versions too, and their replicas must be equal as well. So the leader asks them like members,
+ * and each region has its own leaders.
  *
- * An owner that misses the message raises its floor at its next comparison. Operators can see why a floor stands still.
+ * A replica that misses the new floor raises its floor at its next comparison. Operators can see why a floor is blocked.
  */
 
 import type { NodeId } from '../../core/config.ts';
@@ -58,7 +58,7 @@ export class StabilityFloor {
   readonly #led: readonly number[];
   /** Partitions that only other nodes own. */
   readonly #foreign: readonly number[];
-  /** Why the floor of each partition that this node leads stood still at the last attempt. */
+  /** For each partition that this node leads, why its floor was blocked at the last attempt. */
   readonly #reasons = new Map<number, string>();
   /** All other regions at the beginning of this attempt. A region that falls silent meanwhile still counts. */
   #regions: readonly HeardRegion[] = [];
@@ -86,7 +86,7 @@ export class StabilityFloor {
     });
   }
 
-  /** Answers a leader. Never throws. */
+  /** Serves a floor leader's request. Never throws. */
   async answer(request: FloorRequest): Promise<Reply> {
     try {
       if (request.kind === 'floor-report') return await this.#report();
@@ -117,10 +117,7 @@ export class StabilityFloor {
     };
   }
 
-  /**
-   * Why the floor of a partition stands still; empty if it rises. Only its leader raises it, so a leader that is down
-   * is a reason too.
-   */
+  /** Why the floor of a partition is blocked; empty if it rises. Only its leader raises it, so a leader that is down is a reason too. */
   #reasonOf(partition: number): string {
     const { nodeContext, silentMs } = this.#options;
     const [leader = nodeContext.config.id] = nodeContext.placement.owners(partition);
@@ -144,7 +141,7 @@ export class StabilityFloor {
     return Math.min(floorMs, 2 * peerDownAfterMs);
   }
 
-  /** Tells which node or region is silent now; undefined if all are heard. */
+  /** Names a node or region that is unreachable; undefined if all are reachable. */
   #absence(): string | undefined {
     const { nodeContext, beyond } = this.#options;
     const { config, isUp } = nodeContext;
@@ -171,7 +168,7 @@ export class StabilityFloor {
     return silentMs(id) ?? beyond?.silentMs(id);
   }
 
-  /** The owners of a partition in all regions; the owners in this region come first. */
+  /** The replicas of a partition in all regions, starting with this region. */
   #ownersOf(partition: number): readonly NodeId[] {
     const { placement } = this.#options.nodeContext;
     return [...placement.owners(partition), ...this.#regions.flatMap(({ ownersOf }) => ownersOf(partition))];
@@ -229,7 +226,7 @@ export class StabilityFloor {
     return await Promise.all(answers);
   }
 
-  /** The sums of each owner of these partitions, over the versions up to a time. */
+  /** Each replica's sums of these partitions, over the versions up to `upToMs`. */
   async #askOwners(
     partitions: readonly number[],
     upToMs: number,
@@ -255,8 +252,8 @@ export class StabilityFloor {
   }
 
   /**
-   * Tells every member: owners forget their deletes, and the others refuse hints from below the floor. A
-   * member that misses the message learns of the floors later.
+   * Sends the floors to every member: replicas purge their tombstones, and other nodes refuse hints from below the floor. A member that
+   * misses the RPC learns the floors later.
    */
   async #raise(floors: readonly PartitionFloor[], signal: AbortSignal): Promise<void> {
     const { config, calls } = this.#options.nodeContext;
@@ -280,7 +277,7 @@ export class StabilityFloor {
   async #report(): Promise<FloorReport> {
     const { store, promise } = this.#options;
     const promiseMs = await promise.extend();
-    // A hint accepted before the promise may still be on its way into the store.
+    // A hint accepted before the closed timestamp advanced may not be in the store yet.
     await store.sync();
     const foreign = this.#foreign.filter((partition) => store.partitionSum(partition).count > 0);
     return { kind: 'floor-report', promiseMs, oldestHint: await store.oldestHint(), foreign };
