@@ -1,5 +1,5 @@
 /**
- * Decides which node is named to clients that want a single address (docs/decisions/0050-one-node-is-named.md).
+ * Decides which node is advertised (the "named" node) to clients that want a single address (docs/decisions/0050-one-node-is-named.md).
  *
  * This is no leader election: every node takes writes, so nodes that disagree for a moment lose nothing. Each node gossips its choice,
  * and the highest term wins. The named node stays while any reachable node sees that it is healthy, so neither a node that returns
@@ -14,7 +14,7 @@ import type { Naming } from '../../protocol/messages.ts';
 export type Choice = Pick<Naming, 'term' | 'named' | 'seesNamed'>;
 
 export interface NamingView {
-  /** Each member, this one included. `node` is the node of which it is a worker, or else its id. */
+  /** Each member, including this one. `node` is the node of which the member is a worker, or else the member's own id. */
   readonly members: readonly { readonly node: NodeId; readonly isFit: boolean }[];
   /** The choices of the peers that are up. */
   readonly heard: readonly Choice[];
@@ -32,7 +32,7 @@ export function chooseNamed(own: Choice, { members, heard, hasQuorum }: NamingVi
   return { term: term + 1, named: healthy[0], seesNamed: true };
 }
 
-/** The choice of a node that can't gossip: the first healthy node. Without a quorum it can't tell which that is. */
+/** The choice of a node that can't gossip: the first healthy node. Without a quorum it chooses none. */
 export function chooseFirst({ members, hasQuorum }: NamingView): Choice {
   const [named] = hasQuorum ? healthyNodes(members) : [];
   return { term: 0, named, seesNamed: named !== undefined };
@@ -44,8 +44,8 @@ export function isConfirmed(choice: Choice, heard: readonly Choice[]): boolean {
 }
 
 /**
- * Whether a node reaches a quorum of the replicas of most partitions. Readiness asks for all partitions: in a large cluster with two
- * nodes down no node is ready, although nearly all keys are available.
+ * Whether a node reaches a quorum of the replicas of most partitions. Readiness is too strict here, because it requires all partitions: in
+ * a large cluster with two nodes down no node is ready, although nearly all keys are available.
  */
 export function reachesQuorum(
   placement: PlacementTable,

@@ -1,5 +1,6 @@
 /**
- * Keeps this node's choice of the named node current (`choose-named.ts`), and tells peers and frontends when it changes.
+ * Keeps this node's choice of the named node, which is advertised to clients, up to date (`choose-named.ts`), and notifies peers and
+ * frontends when it changes.
  *
  * The choice travels in the answers to heartbeats. Once a client has asked any node, each change is announced at once, by a
  * rumour about this node. Until then a cluster sends no additional message.
@@ -97,7 +98,7 @@ export class NodeNaming implements NamingApi {
     const nowMs = lasting.clock.monotonicNow();
     const up = new Map<NodeId, Naming | undefined>();
     for (const { id } of members) {
-      // A peer counts once it has told its choice: a node that starts must not replace the named node.
+      // A peer counts only once it has reported its choice: a node that starts must not replace the named node.
       const condition = lasting.health.isUp(id, nowMs) ? lasting.health.conditionOf(id) : undefined;
       if (condition !== undefined || id === self) up.set(id, condition?.naming);
     }
