@@ -95,7 +95,7 @@ describe('why', () => {
       assert.equal(ways(await apiOf(nodes[0]).operator.why(key))['n3'], 'read from n2');
     }));
 
-  test('a key that no node has is level, and has no newest version', () =>
+  test('a key that no node has is in sync, and has no newest version', () =>
     playOnStage({}, async ({ nodes }) => {
       const trace = await apiOf(nodes[0]).operator.why(key);
       assert.equal(trace.newest, undefined);
@@ -103,7 +103,7 @@ describe('why', () => {
     }));
 });
 
-test('the siblings of a key are named, and how each came', () => {
+test('the siblings of a key are listed, with how each arrived', () => {
   const siblings = [{ prefix: 'ca', redis: 'refuse' }] as const;
   return playOnStage({ siblings }, async ({ nodes, world }) => {
     await apiOf(nodes[0]).siblings.write({ key, value: new Uint8Array(3) });
@@ -125,7 +125,7 @@ test('the siblings of a key are named, and how each came', () => {
   });
 });
 
-test('owners are level only if all answered and hold the newest, to the checksum', () => {
+test('replicas are in sync only if all answered and hold the newest version with the same checksum', () => {
   const digest = {
     dot: { wallMs: 5, counter: 0, actor: 'n1.a' },
     tombstone: false,

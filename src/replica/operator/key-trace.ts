@@ -1,9 +1,8 @@
 /**
- * Explains to an operator why a key reads as it does: the versions on each owner, the hints on their way,
- * and how each came there.
+ * Explains to an operator why a key reads as it does: the versions on each replica, the pending hints, and how each got there.
  *
- * Every member is asked, since any of them may keep a hint. Each answers for its own disk, nothing is
- * changed, and no clocks are compared. The result marks nodes that are down, or silent until the deadline.
+ * Every member is asked, since any member may store a hint. Each reports on its own disk, nothing is changed, and no clocks are compared.
+ * The result marks nodes that are down, or did not reply by the deadline.
  */
 
 import { decodeTreeValue, pagesOf, storedBytes } from '../../core/pages/tree-value.ts';
@@ -33,13 +32,13 @@ export interface TracedNode {
 export interface KeyTrace {
   readonly token: Token;
   readonly partition: number;
-  /** Owners first, in order of preference. */
+  /** Replicas first, in order of preference. */
   readonly nodes: readonly TracedNode[];
   /** The latest version among all copies and hints. */
   readonly newest: VersionDigest | undefined;
-  /** True if all owners answered and hold the newest version with the same checksum, or all hold nothing. */
+  /** In sync: all replicas replied and hold the newest version with the same checksum, or all hold nothing. */
   readonly isLevel: boolean;
-  /** When the question was asked. */
+  /** When the trace was requested. */
   readonly wallMs: number;
 }
 
@@ -100,7 +99,7 @@ export class KeyTracer {
       if (id === config.id) {
         return { id, role, state: 'answered', message: '', answer: await this.answer(key) };
       }
-      if (!isUp(id)) return { ...without, state: 'down', message: 'it has not been heard of lately' };
+      if (!isUp(id)) return { ...without, state: 'down', message: 'no recent heartbeat' };
       const timeoutMs = config.timing.requestTimeoutMs;
       const result = await calls.askOne(id, { kind: 'trace-key', timeoutMs, key }, timeoutMs);
       switch (result.kind) {
@@ -118,7 +117,7 @@ export class KeyTracer {
     }
   }
 
-  /** Describes a stored copy. Undefined if a step would have created the key, but took no effect. */
+  /** Describes a stored copy. Undefined if it is the intent of an uncommitted transaction that would create the key. */
   async #copyOf(stored: StoredRecord): Promise<TracedCopy | undefined> {
     const record = stored.isOpen ? await this.#countingIn(stored) : stored;
     if (record === undefined) return undefined;
@@ -135,7 +134,7 @@ export class KeyTracer {
       valueBytes: sibling.value.length,
       arrival: replica.arrivals.findWrite({ token: record.token, ...sibling.dot }),
     }));
-    // A joined record came into being here, by the last of its writes.
+    // A record of joined siblings was created here, by the last of its writes.
     const lastWrite = siblings
       .flatMap(({ arrival }) => arrival ?? [])
       .toSorted((left, right) => right.atWallMs - left.atWallMs)[0];
@@ -147,18 +146,18 @@ export class KeyTracer {
     };
   }
 
-  /** The record that counts while a step over several keys changes this one: its new value, or the one before the step. */
+  /** Resolves an intent: its after image if the transaction has committed, otherwise its before image. */
   async #countingIn(open: StoredRecord): Promise<StoredRecord | undefined> {
     const { clock, config } = this.#nodeContext;
     const { ledger, before, behind } = openVersionOf(open);
-    // The asking node waits for one request timeout in all.
+    // The requesting node waits for one request timeout in total.
     const untilMs = clock.monotonicNow() + config.timing.requestTimeoutMs / 2;
     const read = await readLedger(this.#nodeContext, { ledger, dot: open.version.dot }, untilMs);
     return read?.entry?.tookEffect === true ? behind : before;
   }
 }
 
-/** The approximate size of a long collection's pages, capped because messages have 32 bits for it. */
+/** The approximate size of a large collection's pages, capped because the reply has 32 bits for it. */
 function bytesBelow(value: Uint8Array): number {
   return Math.min(2 ** 31, storedBytes(pagesOf(decodeTreeValue(value))));
 }
@@ -176,7 +175,7 @@ export function newestOf(nodes: readonly Pick<TracedNode, 'answer'>[]): VersionD
   return newest;
 }
 
-/** True if every owner answered and holds the newest version. */
+/** True if the replicas are in sync: every replica replied and holds the newest version. */
 export function isLevel(
   nodes: readonly Pick<TracedNode, 'role' | 'answer'>[],
   newest: VersionDigest | undefined,

@@ -71,5 +71,5 @@ export class NodeInspection implements LocalInspection {
 function memberNamed(config: NodeConfig, id: string, field: string): NodeId {
   if (isMember(config, id)) return id;
   const members = config.members.map((member) => member.id).join(', ');
-  throw new StoreError('UNKNOWN_NODE', `${field} "${id}" is no member of this cluster (${members})`);
+  throw new StoreError('UNKNOWN_NODE', `${field} "${id}" is not a member of this cluster (${members})`);
 }

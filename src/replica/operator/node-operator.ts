@@ -1,6 +1,4 @@
-/**
- * Passes an operator's requests to the parts of the node that carry them out, and owns the loop of scrubs.
- */
+/** Dispatches an operator's requests to the node's components, and owns the scrub loop. */
 
 import type { NodeId } from '../../core/config.ts';
 import type { ScrubReport, Store } from '../../storage/store.ts';
@@ -16,7 +14,7 @@ import { ScrubLoop, type ScrubStatus } from '../healing/scrub-loop.ts';
 
 export interface NodeOperatorOptions extends Pick<SpareCheckOptions, 'store' | 'readinessWith'> {
   readonly store: Store;
-  /** The parts that change with the owners. */
+  /** The components that are replaced with each placement. */
   readonly present: () => {
     readonly nodeContext: NodeContext;
     readonly antiEntropy: AntiEntropy;
@@ -40,7 +38,7 @@ export class NodeOperator implements OperatorApi, CopiesWithOthers {
     this.#scrubs.start();
   }
 
-  /** Ends the repair and the scrub under way. */
+  /** Stops any running repair and scrub. */
   async stop(): Promise<void> {
     this.#stopping.abort();
     await this.#scrubs.stop();
@@ -84,7 +82,7 @@ export class NodeOperator implements OperatorApi, CopiesWithOthers {
   async holdLedgers(msMax: number): Promise<() => boolean> {
     const { replica, clock } = this.#options.present().nodeContext;
     const release = await replica.ledgerHold.begin(clock, msMax);
-    // If owners have changed meanwhile, the hold did not cover the present replica.
+    // If the placement has changed meanwhile, the freeze did not cover the current `Replica`.
     return () => release() && this.#options.present().nodeContext.replica === replica;
   }
 }

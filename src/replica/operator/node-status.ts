@@ -60,11 +60,11 @@ export function peerStatusOf(id: NodeId, { health, suspicion, hints, nowMs }: Pe
   };
 }
 
-/** The problem of a store that refuses writes, or takes them slowly; undefined if it has none. */
+/** The health problem of a store that refuses writes or is slow; undefined if it has none. */
 export function problemOfStorage({ state, reason, slowCommitMs }: StoreStatus): Health | undefined {
   if (state === 'open') {
     if (slowCommitMs === undefined) return undefined;
-    const message = `the disk takes ${durationText(slowCommitMs)} for each write: change it, or see what else uses it`;
+    const message = `the disk takes ${durationText(slowCommitMs)} for each write: replace it, or check what else is using it`;
     return { ok: false, code: 'DISK_SLOW', message };
   }
   if (state === 'full') return { ok: false, code: 'DISK_FULL', message: reason };

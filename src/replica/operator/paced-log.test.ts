@@ -5,7 +5,7 @@ import type { LogFields } from '../../ports/observer.ts';
 import { ManualClock } from '../../../test/support/sim/manual-clock.ts';
 import { PacedLog } from './paced-log.ts';
 
-test('ten thousand failures make one line a second, which counts those left out', () => {
+test('ten thousand failures log one line a second, with the number suppressed', () => {
   const clock = new ManualClock();
   const lines: [string, LogFields | undefined][] = [];
   let counted = 0;
@@ -31,7 +31,7 @@ test('ten thousand failures make one line a second, which counts those left out'
   assert.equal(counted, 10_000);
 });
 
-test('an event that goes on for hours makes a line a minute, and after a pause it is told at once', () => {
+test('an event that continues for hours logs one line a minute, and after a pause it is logged immediately', () => {
   const clock = new ManualClock();
   let lines = 0;
   const log = new PacedLog({ log: () => lines++, count: () => undefined }, clock);

@@ -1,9 +1,8 @@
 /**
- * Tells whether a read and a write with the configured quorums would succeed now, for any key.
+ * Computes readiness: whether a read and a write with the configured quorums would succeed now, for every key.
  *
- * A read needs owners that can vouch for their partition. Fallbacks are left out: they count only if they hold a hint,
- * which can't be known beforehand. A write under `sloppy` may count any node that takes records once. Peers report both
- * abilities with their heartbeats.
+ * A read needs replicas that vouch for their partition. Fallbacks are excluded: they count only if they hold a hint, which can't be known
+ * in advance. With a sloppy quorum, a write may count any writable node once. Peers report both abilities in their heartbeats.
  */
 
 import type { NodeConfig, NodeId } from '../../core/config.ts';
@@ -22,13 +21,13 @@ export interface ReadinessOptions {
   readonly config: NodeConfig;
   readonly placement: PlacementTable;
   readonly isUp: (node: NodeId) => boolean;
-  /** True if that owner vouches for the partition. */
+  /** True if that replica vouches for the partition. */
   readonly vouches: (node: NodeId, partition: number) => boolean;
   readonly takesRecords: (node: NodeId) => boolean;
   /** Why this node refuses all requests, or all writes; undefined when it does not. */
   readonly refusal: string | undefined;
   readonly writeRefusal: string | undefined;
-  /** The region that takes the writes, if it is another one and can't be reached. It makes `write` false, but not `ready`. */
+  /** The home region, if it is another region and is unreachable. It makes `write` false, but not `ready`. */
   readonly home?: string | undefined;
 }
 
@@ -61,12 +60,11 @@ export function readinessOf(options: ReadinessOptions): Readiness {
   if (full.length > 0) reasons.push(`cannot write to disk: ${full.join(', ')}`);
   if (vouchingMin < r) {
     reasons.push(
-      `of the ${n} owners of some partition ${vouchingMin} can vouch for what they hold, ` +
-        `and a read needs ${r}`,
+      `some partition has only ${vouchingMin} of ${n} replicas up and in sync, ` + `and a read needs ${r}`,
     );
   }
-  if (home !== undefined) reasons.push(`region ${home} can't be reached, which takes the writes`);
-  if (holders < w) reasons.push(`${holders} nodes can take a write, and it needs ${w}`);
+  if (home !== undefined) reasons.push(`the home region, ${home}, is unreachable`);
+  if (holders < w) reasons.push(`only ${holders} of the required ${w} nodes can store a write`);
   const ready = read && writeRefusal === undefined && holdersUp >= w;
   return { ready, read, write, message: reasons.join('; ') || 'all nodes are up' };
 }

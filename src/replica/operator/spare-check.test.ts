@@ -61,7 +61,7 @@ test('a rolling restart under steady writes loses no write and refuses none', ()
     assert.ok((await writing) > 300);
   }));
 
-test('a node may go only when all others are up and have received their hints', () =>
+test('a node may stop only when all others are up and have received their hints', () =>
   playOnStage({}, async ({ cluster, machine, node, slowDown, world }) => {
     const everybody = { spare: true, possible: true, waitingFor: [] };
     assert.deepEqual(await node(1).operator.spare(), everybody);
@@ -85,14 +85,14 @@ test('a node may go only when all others are up and have received their hints', 
     assert.deepEqual(await node(2).operator.spare(), everybody);
   }));
 
-test('a node may not go while the disk of another one is full or slow', () =>
+test('a node may not stop while the disk of another node is full or slow', () =>
   playOnStage({}, async ({ machine, node, world }) => {
     const { disk } = machine(1);
     disk.capacityBytes = disk.usedBytes;
     const longValue = new Uint8Array(90_000);
     for (let index = 0; node(1).health().ok; index++)
       await node(1).put({ key: keyOf(index), value: longValue });
-    // No heartbeat has told of it yet.
+    // No heartbeat has reported it yet.
     assert.deepEqual((await node(2).operator.spare()).waitingFor, ['n1 cannot write to its disk']);
     await world.sleep(20 * second);
     assert.deepEqual((await node(2).operator.spare()).waitingFor, ['n1 cannot write to its disk']);
@@ -114,7 +114,7 @@ test('a node may not go while the disk of another one is full or slow', () =>
     );
   }));
 
-test('a slow disk holds up the others also while it has nothing to write', () =>
+test('a slow disk keeps other nodes from stopping, even while it is idle', () =>
   playOnStage({}, async ({ machine, node, world }) => {
     const slow = machine(3);
     const usual = slow.latency;
@@ -137,7 +137,7 @@ test('a slow disk holds up the others also while it has nothing to write', () =>
     assert.equal((await node(2).operator.spare()).spare, true);
   }));
 
-test('a node whose disk was lost holds up the others until it has compared all it owns', () =>
+test('a node whose disk was lost keeps other nodes from stopping until it is in sync', () =>
   playOnStage({}, async ({ cluster, machine, node, world }) => {
     for (let index = 0; index < 100; index++) await node(1).put({ key: keyOf(index), value: someValue });
     machine(3).replaceDisk();
@@ -152,25 +152,25 @@ test('a node whose disk was lost holds up the others until it has compared all i
     // By then the node has learned from the others that its disk is an old one.
     await world.sleep(second);
     const { waitingFor } = await node(2).operator.spare();
-    assert.match(waitingFor.join(), /^n3 still compares \d+ of its partitions$/);
+    assert.match(waitingFor.join(), /^n3 is still syncing \d+ of its partitions$/);
     await world.sleep(20 * second);
     assert.equal((await node(2).operator.spare()).spare, true);
   }));
 
-test('where quorums need every node none may ever go, and the reason says so', () =>
+test('if quorums need every node, none may ever stop, and the reason says so', () =>
   playOnStage({ quorum: { n: 3, r: 1, w: 3 } }, async ({ node }) => {
     const status = { spare: false, possible: false, waitingFor: ['writes (w = 3 of 3) need every node'] };
     assert.deepEqual(await node(1).operator.spare(), status);
   }));
 
-test('a node may not go while the others do not hear each other', () =>
+test('a node may not stop while the other nodes cannot reach each other', () =>
   playOnStage({}, async ({ cluster, node, world }) => {
     const [, n2, n3] = cluster.nodes.map(({ id }) => [id]);
     cluster.network.partition(n2 ?? [], n3 ?? []);
     await world.sleep(10 * second);
     assert.deepEqual((await node(1).operator.spare()).waitingFor, [
-      'n2 does not hear n3',
-      'n3 does not hear n2',
+      'n2 cannot reach n3',
+      'n3 cannot reach n2',
     ]);
     cluster.network.heal();
     await world.sleep(5 * second);

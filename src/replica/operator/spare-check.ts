@@ -1,18 +1,16 @@
 /**
- * Tells whether the cluster can spare this node now, for an operator who wants to
- * restart, upgrade or drain it.
+ * Checks whether the cluster can spare this node now, for an operator who wants to restart, upgrade or drain it.
  *
- * It can when clients would miss nothing:
- * - Every other member is up and hears all others, vouches for all its partitions, and can write to its disk without
- *   delay. After a restart some of them may have found this node, but not each other.
+ * It can if clients would not be affected:
+ * - Every other member is up and reaches all other members, vouches for all its partitions, and can write to its disk without delay. After
+ *   a restart some members may have connected to this node, but not to each other.
  * - Both quorums can still be met for every partition.
- * - No node keeps a hint for longer than a write may be under way, since hints count toward W and may hold
- *   the only copy that an owner lacks. Steady writes do not delay the answer, because their hints are young.
+ * - No node has a hint older than a write can be in flight, since hints count toward W and may be the only copy of a write that a replica
+ *   lacks. Steady writes do not delay the result, because their hints are recent.
  *
- * Two nodes that ask at the same time may both get a yes, so restart nodes one after the other.
+ * Two nodes that check at the same time may both get a yes, so restart nodes one after the other.
  *
- * The questions to peers are heartbeats and messages of anti-entropy and the stability floor, so members of
- * other versions answer too.
+ * The check uses only the RPCs of heartbeats, anti-entropy and the stability floor, so members of other versions reply too.
  */
 
 import type { NodeId } from '../../core/config.ts';
@@ -24,15 +22,15 @@ import type { NodeContext } from '../node-context.ts';
 import type { Readiness } from './readiness.ts';
 import { readinessOf } from './readiness.ts';
 
-/** A disk is slow if its sync takes this long: clients would wait for it at each write that needs the node. */
+/** A disk is slow if an fsync takes this long: clients would wait for it at each write that needs the node. */
 const slowSyncMs = 500;
 
 export interface SpareStatus {
-  /** True if the node may go now. */
+  /** True if the node may be stopped now. */
   readonly spare: boolean;
   /** False if the quorums need this node even with all others up; waiting does not change that. */
   readonly possible: boolean;
-  /** Reasons to wait, a sentence each; empty when the node may go. */
+  /** The reasons to wait, one sentence each; empty when the node may be stopped. */
   readonly waitingFor: readonly string[];
 }
 
@@ -88,7 +86,7 @@ export class SpareCheck {
     return { spare: waitingFor.length === 0, possible: true, waitingFor };
   }
 
-  /** This node and the other workers of the same entry in the nodes file: they go together. */
+  /** This node and the other workers of the same entry in the nodes file, which stop together. */
   #leaving(): ReadonlySet<NodeId> {
     const { id, members } = this.#nodeContext.config;
     const own = members.find((member) => member.id === id)?.node;
@@ -108,7 +106,7 @@ export class SpareCheck {
     const known = await calls.askOne(peer, { kind: 'record', step: 'ask', timeoutMs }, timeoutMs);
     if (known.kind !== 'record') return [`${peer} does not answer`];
     const silent = others.filter((other) => other !== peer && !known.hears.includes(other));
-    if (silent.length > 0) return [`${peer} does not hear ${silent.join(', ')}`];
+    if (silent.length > 0) return [`${peer} cannot reach ${silent.join(', ')}`];
     const askedAtMs = clock.monotonicNow();
     const report = calls
       .askOne(peer, { kind: 'floor-report', timeoutMs }, timeoutMs)
@@ -123,14 +121,14 @@ export class SpareCheck {
       doubted += reply.states.filter(({ vouched }) => vouched !== 'yes').length;
     }
     const { reply, tookMs } = await report;
-    // The report waits for a sync. That reveals a busy, slow disk whose node has not noticed it yet, or is of an earlier release.
+    // The report waits for an fsync. That reveals a busy, slow disk whose node has not noticed it yet, or runs an earlier release.
     if (tookMs > slowSyncMs) return [slowDisk];
     if (reply.kind !== 'floor-report') return [`${peer} does not answer`];
     const hints = this.#oldHintsOf(peer, reply.oldestHint);
-    return doubted === 0 ? hints : [`${peer} still compares ${doubted} of its partitions`, ...hints];
+    return doubted === 0 ? hints : [`${peer} is still syncing ${doubted} of its partitions`, ...hints];
   }
 
-  /** Asks anew, since a disk may have become full or slow after the last heartbeat. */
+  /** Asks the peer again, since its disk may have become full or slow after the last heartbeat. */
   async #diskNow(peer: NodeId): Promise<Pick<NodeCondition, 'takesRecords' | 'hasSlowDisk'>> {
     const { calls, config } = this.#nodeContext;
     const ping = { kind: 'ping', logEntries: this.#store.status().logEntries } as const;
