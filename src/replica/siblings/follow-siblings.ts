@@ -1,4 +1,4 @@
-/** Follows the setting that names the keys with siblings. Members may change it while they serve. */
+/** Applies the setting of the key prefixes that keep siblings, which can change at run time. */
 
 import type { NodeConfig } from '../../core/config.ts';
 import type { SiblingKeys, SiblingPrefix } from '../../core/siblings/sibling-keys.ts';
@@ -13,7 +13,7 @@ export function followSiblings(
   const [before, now] = [describePrefixes(keys.prefixes), describePrefixes(siblings)];
   keys.follow(siblings);
   if (before === now) return;
-  const message = `the members have agreed on other keys that keep siblings: ${now}, and before ${before}`;
+  const message = `the key prefixes that keep siblings have changed to ${now} (before: ${before})`;
   observer.log('info', 'settings.changed', message);
 }
 

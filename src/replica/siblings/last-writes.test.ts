@@ -6,7 +6,7 @@ import { LastWrites } from './last-writes.ts';
 
 const encoder = new TextEncoder();
 
-test('contexts of keys that take turns grow by one span for about each round through all slots', () => {
+test('contexts of keys that are written alternately grow by about one span for each pass through all slots', () => {
   const slots = 1 << 12;
   const rounds = 16;
   const lastWrites = new LastWrites(slots);

@@ -1,11 +1,10 @@
 /**
- * Remembers when this node last wrote each key that keeps siblings. So its next write can say that the node
- * made no write of the key in between, and contexts stay short (`core/siblings/seen.ts`).
+ * Remembers when this node last wrote each key that keeps siblings. Its next write can then state that the node made no write of the key in
+ * between, which keeps causal contexts short (`core/siblings/seen.ts`).
  *
- * Keys share a slot by their hash, and a slot has the latest write of any of them. That is the last write of the key or
- * a later one, so every write is noticed. If it is later, the context gets one more span. This happens about once in
- * `siblingWriteSlots` writes of the node, however many keys there are. The slots are empty after a restart, and after
- * plain writes, which are not noted.
+ * Keys share slots by hash, and a slot has the time of the latest write to any of its keys. That is the key's last write or a later time,
+ * so no write is missed. If it is later, the context gets one more span. This happens about once in `siblingWriteSlots` writes of the node,
+ * however many keys there are. The slots are cleared by a restart, and by plain writes, which are not recorded.
  */
 
 import { readUint16, readUint48, writeUint16, writeUint48 } from '../../core/bytes.ts';
@@ -30,8 +29,8 @@ export class LastWrites {
   }
 
   /**
-   * Notes a write. Returns a time after which this write is the node's only one of the key; undefined if no
-   * such time is known. Each time must be later than the one before.
+   * Records a write. Returns a time after which this is the node's only write of the key; undefined if no such time is known. Times must
+   * increase from call to call.
    */
   note(key: Uint8Array, { wallMs, counter }: HlcTime): HlcTime | undefined {
     const times = (this.#times ??= new Uint8Array(this.#slots * slotBytes));

@@ -7,7 +7,7 @@ import type { SiblingPrefix } from '../../core/siblings/sibling-keys.ts';
 const siblings: readonly SiblingPrefix[] = [{ prefix: 'cart/', redis: 'refuse' }];
 const encoder = new TextEncoder();
 const [cart, gone] = [encoder.encode('cart/1'), encoder.encode('cart/gone')];
-/** Only requests heal the writes that a node has missed. */
+/** Only requests repair the writes that a node has missed. */
 const unhealed = { hintedHandoff: false, antiEntropy: false };
 
 async function put({ node }: Stage, value: string, at = 1): Promise<void> {
@@ -86,7 +86,7 @@ test('keys begin to keep siblings while nodes serve, and one that was down then 
   });
 });
 
-test('keys that keep siblings no more show the newest value, and do not lose what only one owner has', async () => {
+test('keys that no longer keep siblings show the newest value, and do not lose a value that only one replica has', async () => {
   await playOnStage({ ...unhealed, siblings }, async (stage) => {
     const { network } = stage.cluster;
     const write = async (at: number, value: string): Promise<void> => {
@@ -124,14 +124,14 @@ test('keys that keep siblings no more show the newest value, and do not lose wha
       assert.deepEqual(await valuesAt(stage, at), ['plain']);
       assert.deepEqual(await valuesAt(stage, at, encoder.encode('cart/count')), ['1']);
     }
-    // A value on which the owners have agreed is like any other, right after the change too.
+    // A consensus value behaves like any other, even right after the change.
     const beside = { key: encoder.encode('cart/count'), value: encoder.encode('2') };
     assert.equal((await stage.node(2).siblings.write(beside)).kind, 'stored');
     assert.deepEqual(await valuesAt(stage, 1, beside.key), ['1', '2']);
   });
 });
 
-test('a node that wrote a key plainly meanwhile does not take that write for one that it has replaced', async () => {
+test('a node does not treat its own intervening plain write as one that it has replaced', async () => {
   await playOnStage({ siblings }, async (stage) => {
     const { members, siblings: requests } = stage.node(1);
     const write = async (value: string): Promise<void> => {
@@ -142,7 +142,7 @@ test('a node that wrote a key plainly meanwhile does not take that write for one
     await put(stage, 'plain');
     await members.set({ siblings });
     await write('second');
-    // Stands for a plain write that was still on its way.
+    // Stands for a plain write that was still in flight.
     await put(stage, 'plain, and late');
     await write('third');
     assert.deepEqual(await valuesAt(stage, 2), ['second', 'plain, and late', 'third']);

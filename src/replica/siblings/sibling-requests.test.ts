@@ -15,7 +15,7 @@ async function write(stage: Stage, bytes: number): Promise<SiblingWriteOutcome> 
   return outcome;
 }
 
-test('a write that makes the siblings of a key too long is refused with the reason', async () => {
+test('a write that makes the siblings of a key too large is refused with the reason', async () => {
   await playOnStage({ siblings }, async (stage) => {
     assert.equal((await write(stage, 20_000)).kind, 'stored');
     const refused = await write(stage, 20_000);
@@ -25,7 +25,7 @@ test('a write that makes the siblings of a key too long is refused with the reas
   });
 });
 
-test('if an owner may yet get such a write, its outcome is unknown, and the reason is told', async () => {
+test('if a replica may still get an oversized sibling write, its outcome is unknown, with the reason', async () => {
   await playOnStage({ siblings }, async (stage) => {
     assert.equal((await write(stage, 20_000)).kind, 'stored');
     stage.machine(3).crash({ kind: 'killed', unsynced: 'lose' });

@@ -1,8 +1,8 @@
 /**
  * Coordinates reads and writes of keys that keep siblings (DeCandia et al. 2007, §4.4).
  *
- * A write is an ordinary one whose value names the versions that its writer has seen. Each owner joins it with its own
- * siblings (`storage/write/sibling-merger.ts`), so any node can coordinate it, without reading first.
+ * A sibling write is an ordinary write whose value lists the versions that its writer has seen. Each replica joins it with its own siblings
+ * (`storage/write/sibling-merger.ts`), so any node can coordinate it without reading first.
  */
 
 import type { Checksum } from '../../core/crc32.ts';
@@ -94,8 +94,7 @@ export class SiblingRequests implements SiblingsApi {
   #seenOf({ key, context }: WriteRequest): Seen | Extract<WriteOutcome, { readonly kind: 'refused' }> {
     if (context === undefined || context.trim() === '') return nothingSeen;
     const seen = seenOf(key, context.trim(), this.#checksum) ?? this.#seenByTags(key, context);
-    const message =
-      'this is no causal context of this key: return the one that its last read gave, unchanged';
+    const message = 'this is no causal context of this key: send the context from its last read, unchanged';
     return seen ?? { kind: 'refused', code: 'BAD_REQUEST', message };
   }
 
@@ -124,7 +123,7 @@ export class SiblingRequests implements SiblingsApi {
     const { key, value, contentType = '', expiresAtMs = 0, context: _, ...options } = request;
     const sibling = { dot: dotOfRecord, contentType, expiresAtMs, value };
     const encoded = encodeSiblings({ siblings: isDelete ? [] : [sibling], seen }, true);
-    // Siblings that are stamped before their key began to keep siblings give way to a later plain write.
+    // Siblings with timestamps from before their key started to keep siblings would lose to a later plain write.
     const began = { wallMs: this.keys.sinceMs(keyBytes(key)), counter: 0 };
     const latest = [latestSeen(seen) ?? began, began].reduce((one, other) =>
       compareTimes(one, other) > 0 ? one : other,

@@ -11,10 +11,7 @@ export type SiblingsOutcome =
       readonly siblings: readonly Sibling[];
       /** A write that sends this context back replaces exactly these siblings. */
       readonly context: string;
-      /**
-       * True if the only sibling is a long collection from before the key kept siblings. Only a plain read
-       * gives all of it.
-       */
+      /** True if the only sibling is a large collection from before the key kept siblings. Only a plain read returns all of it. */
       readonly isLong: boolean;
       readonly answered: number;
       readonly required: number;
@@ -28,9 +25,7 @@ export type SiblingWriteOutcome = WriteOutcome & { readonly context?: string };
 type Options = Omit<RequestOptions, 'context' | 'writtenAs' | 'onStamped'>;
 
 export interface SiblingsApi {
-  /**
-   * Tells which keys keep siblings. These keys must be read and written here, and all other keys elsewhere.
-   */
+  /** Which keys keep siblings. Only these keys may be read and written through this interface, and they must use no other. */
   readonly keys: SiblingKeys;
   read(request: Options & { readonly key: Uint8Array }): Promise<SiblingsOutcome>;
   /** Replaces the siblings that the context names. All others stay beside the new one. */
