@@ -26,7 +26,7 @@ function noteIn(
   memory.note(arrived, memory.originOf(path, from as NodeId), atWallMs);
 }
 
-test('an arrival is told with its path, its sender and its time', () => {
+test('an arrival is recorded with its path, its sender and its time', () => {
   const memory = new ArrivalMemory(members, 16);
   for (const path of arrivalPaths) {
     for (const from of members) {
@@ -38,7 +38,7 @@ test('an arrival is told with its path, its sender and its time', () => {
   }
 });
 
-test('only the very version that arrived is found', () => {
+test('only the exact version that arrived is found', () => {
   const memory = new ArrivalMemory(members, 16);
   noteIn(memory, version);
   const others: SummedVersion[] = [
@@ -58,7 +58,7 @@ test('a node that is no member leaves no trace', () => {
   assert.equal(memory.find(version), undefined);
 });
 
-test('the latest arrivals are found, as many as the memory holds, and each as it came last', () => {
+test('the latest arrivals are found up to the capacity, each with its last origin', () => {
   const arrivals = fc.array(fc.record({ low: fc.nat(12), from: fc.constantFrom(...members) }), {
     maxLength: 40,
   });
@@ -76,7 +76,7 @@ test('the latest arrivals are found, as many as the memory holds, and each as it
   );
 });
 
-test('a memory that grows forgets nothing on the way', () => {
+test('growing the buffer loses no arrival', () => {
   const memory = new ArrivalMemory(members, 4_096);
   const arrived = Array.from({ length: 4_096 }, (_, low) => ({ ...version, token: { high: low, low } }));
   for (const one of arrived) noteIn(memory, one);

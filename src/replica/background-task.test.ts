@@ -6,7 +6,7 @@ import { BackgroundTask } from './background-task.ts';
 
 const settled = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 
-test('a task does a round, waits as long as the round said, and goes on', async () => {
+test('a task runs an iteration, waits for the returned time, and continues', async () => {
   const clock = new ManualClock();
   let rounds = 0;
   const task = new BackgroundTask({
@@ -31,7 +31,7 @@ test('a task does a round, waits as long as the round said, and goes on', async 
   assert.equal(clock.timers, 0);
 });
 
-test('a round that fails is shown, and tried again after its pause', async () => {
+test('a failed iteration is reported, and retried after its pause', async () => {
   const clock = new ManualClock();
   let rounds = 0;
   const task = new BackgroundTask({
@@ -51,7 +51,7 @@ test('a round that fails is shown, and tried again after its pause', async () =>
   await task.stop();
 });
 
-test('a nudge during a round is not lost', async () => {
+test('a nudge during an iteration is not lost', async () => {
   const clock = new ManualClock();
   let rounds = 0;
   const task: BackgroundTask = new BackgroundTask({

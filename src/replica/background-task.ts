@@ -1,9 +1,8 @@
 /**
- * The one shape of every background loop: named, owned, abortable, and awaited by `stop()`.
+ * The common form of every background loop: named, owned, abortable, and awaited by `stop()`.
  *
- * A task's step returns how long to wait until the next one, and `nudge` ends the wait early. A
- * step that throws is counted, shown to the operator as `lastError`, and tried again after a pause:
- * no loop dies silently.
+ * Each iteration (`step`) returns how long to wait until the next, and `nudge` cuts the wait short. An iteration that throws is counted,
+ * shown to the operator as `lastError`, and retried after a pause, so no loop dies silently.
  */
 
 import { errorMessageOf } from '../core/errors.ts';
@@ -27,10 +26,10 @@ export class BackgroundTask {
     readonly name: string;
     readonly clock: Clock;
     readonly observer: Observer;
-    /** Does one round and returns the milliseconds to wait before the next. */
+    /** Runs one iteration, and returns the milliseconds to wait before the next. */
     readonly step: (signal: AbortSignal) => Promise<number>;
     readonly pauseAfterErrorMs: number;
-    /** Wait before the first round, such as the time that peers need to connect; a nudge ends it too. */
+    /** The delay before the first iteration, such as the time that peers need to connect. A nudge cuts it short too. */
     readonly firstAfterMs?: number;
   }) {
     this.name = options.name;
@@ -41,7 +40,7 @@ export class BackgroundTask {
     this.#firstAfterMs = options.firstAfterMs ?? 0;
   }
 
-  /** Why the newest step failed; empty when it went well. */
+  /** Why the latest iteration failed; empty if it succeeded. */
   get lastError(): string {
     return this.#lastError;
   }
@@ -50,13 +49,13 @@ export class BackgroundTask {
     this.#running ??= this.#run();
   }
 
-  /** Ends the current wait, or skips the next one when a step is under way. */
+  /** Cuts the current wait short, or skips the next wait if an iteration is running. */
   nudge(): void {
     this.#nudged = true;
     this.#endWait();
   }
 
-  /** Aborts the signal of the step under way, and resolves once that step has ended. */
+  /** Aborts the signal of the running iteration, and resolves once that has finished. */
   async stop(): Promise<void> {
     this.#abort.abort();
     this.#endWait();
@@ -73,10 +72,7 @@ export class BackgroundTask {
     }
   }
 
-  /**
-   * `nudge` ends the wait by a plain function, not an abort signal, as it runs for every
-   * message of a returning peer.
-   */
+  /** `nudge` interrupts the wait by a plain function, not an abort signal, because it runs for every message of a returning peer. */
   #wait(pauseMs: number): Promise<void> {
     return new Promise((resolve) => {
       const cancel = this.#clock.startTimer(pauseMs, resolve);

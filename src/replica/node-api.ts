@@ -41,7 +41,7 @@ import type { Refusal } from './requests/version-check.ts';
 import type { SiblingsApi } from './siblings/siblings-api.ts';
 import type { RequestDurations } from './requests/request-durations.ts';
 
-/** Several keys at one moment. Reading their values needs `withPages`. */
+/** A consistent snapshot of several keys. Reading their values needs `withPages`. */
 export type ReadTogether =
   | {
       readonly kind: 'read';
@@ -56,8 +56,8 @@ export type ReadTogether =
 export interface LocalInspection {
   get(key: Uint8Array): Promise<StoredRecord | undefined>;
   /**
-   * Merges a record stamped by the caller, here only, or keeps it as a hint for another member. Throws
-   * `CLOCK_SKEW` for a stamp too far ahead, `UNKNOWN_NODE` for a hint target or writer that is not a member.
+   * Merges a record with the caller's timestamp on this node only, or stores it as a hint for another member. Throws `CLOCK_SKEW` for a
+   * timestamp too far ahead, and `UNKNOWN_NODE` for a hint target or writer that is not a member.
    */
   put(record: InspectionRecord, hintFor?: string): Promise<{ readonly changed: boolean }>;
   keys(options: {
@@ -113,25 +113,22 @@ export interface KeyPlacement {
 
 /** Stability floors of the partitions that a node owns; times in wall ms. */
 export interface FloorStatus {
-  /** The node refuses new writes and hints that are stamped up to this time. */
+  /** The closed timestamp: the node refuses new writes and hints with timestamps up to this time. */
   readonly promiseMs: number;
   readonly partitions: readonly {
     readonly partition: number;
     /** 0 for none. */
     readonly floorMs: number;
     readonly leader: NodeId | undefined;
-    /**
-     * Why the floor stood still at the last attempt, if this node leads the partition. A leader that is down
-     * is a reason too. Empty otherwise.
-     */
+    /** Why the floor was blocked at the last attempt, if this node leads the partition, or that its leader is down. Otherwise empty. */
     readonly reason: string;
   }[];
   /** Versions from below a floor that were refused, or dropped before the node vouched again. */
   readonly straysRefused: number;
   readonly straysDropped: number;
-  /** New writes and hints with a stamp within the promised time. */
+  /** New writes and hints that were refused because they were not above the closed timestamp. */
   readonly lateWritesRefused: number;
-  /** Keys forgotten since the start, and the bytes that they still take on the disk. */
+  /** Keys purged since the start, and the bytes that they still occupy on disk. */
   readonly collectedKeys: number;
   readonly collectedBytes: number;
 }
@@ -141,44 +138,41 @@ export interface HintStatus {
   readonly count: number;
   readonly bytes: number;
   readonly targets: readonly HintSummary[];
-  /** The earliest stamp among the hints for each target. */
+  /** The earliest timestamp among the hints for each target. */
   readonly oldest: readonly OldestHint[];
   readonly written: number;
   readonly delivered: number;
-  /** Hints dropped because their owner had acknowledged the write after all. */
+  /** Hints dropped because their target had acknowledged the write after all. */
   readonly cancelled: number;
-  /** Hints dropped because their owner refused them as older than the stability floor. */
+  /** Hints dropped because their target refused them as older than the stability floor. */
   readonly stale: number;
-  /** Hints that no node could keep, and hints left out because their owner is up but overloaded. */
+  /** Hints that no node could store, and hints skipped because their target is up but overloaded. */
   readonly refused: number;
   readonly leftOut: number;
-  /** Hints refused here because a limit of bytes was reached; anti-entropy takes over. */
+  /** Hints refused here because the size limit was reached. Anti-entropy repairs those writes. */
   readonly full: number;
   readonly lastError: string;
 }
 
-/**
- * The operations of an operator: explain a key, check whether the node may go, and look after stored data.
- */
+/** Operator actions: explain a key, check whether the node may be stopped, and maintain stored data. */
 export interface OperatorApi {
   /** Tells whether the cluster can do without this node now. Asks every other member; never rejects. */
   spare(): Promise<SpareStatus>;
-  /** Shows every member's versions of a key, the hints on their way, and how each came. Never rejects. */
+  /** Shows every member's versions and hints of a key, and how each arrived. Never rejects. */
   why(key: Uint8Array): Promise<KeyTrace>;
   /**
-   * Compares now with every other owner that is up, in both directions, even if the sums in heartbeats are
-   * equal or anti-entropy is switched off. `partitions` limits the repair to some partitions. Resolves when
-   * all owners are done; never rejects.
+   * Syncs now with every live peer that shares partitions, in both directions, even if the sums in heartbeats are equal or anti-entropy is
+   * switched off. `partitions` limits the repair to some partitions. Resolves when all peers are done; never rejects.
    */
   repair(options: {
     readonly partitions?: readonly number[] | undefined;
     readonly onProgress?: (report: RepairReport) => void;
   }): Promise<RepairReport>;
-  /** Reads all stored data again now, quickly. Rejects with `OVERLOADED` while a scrub is under way. */
+  /** Re-reads all stored data now, at high speed. Rejects with `OVERLOADED` while a scrub is running. */
   scrub(onProgress?: (report: ScrubReport) => void): Promise<ScrubReport>;
   /** The state of this node's scrubs, automatic and requested. */
   scrubbing(): ScrubStatus;
-  /** Frees the disk space of superseded and forgotten versions. */
+  /** Frees the disk space of superseded and purged versions. */
   compact(): Promise<void>;
   /** Makes a consistent copy of the store in a new folder of the data directory, by hard links. */
   backup(path: string): Promise<void>;
@@ -189,17 +183,15 @@ export interface MemberStatus {
   readonly member: ClusterMember;
   readonly owns: number;
   readonly isUp: boolean;
-  /** Milliseconds since this node heard the member; undefined if never. */
+  /** Milliseconds since this node's last contact with the member; undefined if there was none. */
   readonly silentMs: number | undefined;
-  /** Other members that hear this member. */
+  /** The other members that reach this member. */
   readonly heardBy: readonly NodeId[];
-  /** Partitions that the member has still to fetch; undefined if it has not said. */
+  /** The partitions that the member still has to fetch; undefined if it has not reported that. */
   readonly toFetch: number | undefined;
-  /** The version of its program; undefined if it does not say. */
+  /** Its program version; undefined if it does not report one. */
   readonly program: string | undefined;
-  /**
-   * The latest cluster level that both the member and this node speak; undefined while the member is away.
-   */
+  /** The highest compatibility level that both the member and this node support; undefined while the member is down. */
   readonly speaks: number | undefined;
 }
 
@@ -208,7 +200,7 @@ export interface RemovedMember {
   readonly member: ClusterMember;
   readonly isUp: boolean;
   readonly silentMs: number | undefined;
-  /** Records and hints that the member has still to hand over; undefined while it is away. */
+  /** The records and hints that the member still has to hand over; undefined while it is down. */
   readonly toHandOver: number | undefined;
 }
 
@@ -221,7 +213,7 @@ export interface MembersApi {
   readonly regions: RegionsApi;
   /** The version of this node's program. */
   readonly program: string | undefined;
-  /** Asks every other member which members it hears. */
+  /** Asks every other member which members it reaches. */
   status(): Promise<readonly MemberStatus[]>;
   /** Former members that may come back. */
   removed(): readonly RemovedMember[];
@@ -229,7 +221,7 @@ export interface MembersApi {
   /** Adds members that own nothing yet. Resolves to the record with which they can start. */
   join(members: readonly ClusterMember[]): Promise<ClusterRecord>;
   wish(wishes: ReadonlyMap<NodeId, MemberWish>): Promise<ClusterRecord>;
-  /** Begins the change that the plan of this version shows. */
+  /** Starts the rebalance that `plan` shows for this version of the record. */
   apply(options: { readonly version: number; readonly acceptLoss: boolean }): Promise<ClusterRecord>;
   cancel(): Promise<ClusterRecord>;
   /** The shared settings in force. `record.settings` has only the settings that `set` has changed. */
@@ -239,11 +231,11 @@ export interface MembersApi {
    * If `from` is given, this has an effect only while its settings are still the present ones.
    */
   set(settings: SharedSettings, from?: Pick<ClusterRecord, 'settings'>): Promise<ClusterRecord>;
-  /** Raises the level as far as all members speak it, see `core/ring/cluster-level.ts`. */
+  /** Raises the compatibility level to the highest that all members support; see `core/ring/cluster-level.ts`. */
   upgrade(): Promise<ClusterRecord>;
   /**
-   * Removes members that are lost for good, even if the others are no majority. Records that only they had are lost.
-   * If such a member runs after all, the others refuse it.
+   * Removes members that are permanently lost, even if the remaining members are no majority. Records that only the lost members had are
+   * lost. If such a member is running after all, the remaining members refuse it.
    */
   giveUp(lost: readonly NodeId[]): Promise<ClusterRecord>;
 }
@@ -252,15 +244,15 @@ export interface NodeApi {
   readonly members: MembersApi;
   readonly id: NodeId;
   readonly incarnation: number;
-  /** Wall milliseconds as the members agree on them; values expire by this time. */
+  /** The cluster time in wall milliseconds. Values expire by this time. */
   wallNow(): number;
   /** The time by which atomic updates set and judge expiries. */
   timeBounds(): TimeBounds;
-  /** The present on the scale of timestamps: ahead of `wallNow` after all clocks were ahead and set back. */
+  /** The current time on the scale of timestamps, which is ahead of `wallNow` after all clocks were ahead and were set back. */
   timestampNow(): number;
-  /** Takes client requests in lists: all requests of one event-loop turn in one call. */
+  /** Takes client requests in batches: all requests of one tick in one call. */
   readonly requests: ClientRequests;
-  /** `put`, `get` and `delete` send a lone request and return a promise. */
+  /** `put`, `get` and `delete` send a single request and return a `Promise`. */
   put(request: PutRequest): Promise<WriteOutcome>;
   get(request: RequestOptions & { readonly key: Uint8Array }): Promise<ReadOutcome>;
   delete(request: RequestOptions & { readonly key: Uint8Array }): Promise<WriteOutcome>;
@@ -268,26 +260,25 @@ export interface NodeApi {
   /** Reads and writes of keys that keep siblings. */
   readonly siblings: SiblingsApi;
 
-  /** Messages of clients to clients, which are not stored. */
+  /** Pub/sub. */
   readonly messages: MessagesApi;
 
-  /** The node that all nodes name to clients that want a single address. */
+  /** The node that the cluster advertises to clients that want a single address. */
   readonly naming: NamingApi;
 
   /** Set by `serveCaches`. */
   caches: CachesApi | undefined;
 
   /**
-   * Calls `onNews` once an owner of the key holds another version than `known`, and after each further version. Some
-   * calls come without a new version. A caller that reads the key first, and again at each call, misses no change.
-   * Returns the function that ends the watch.
+   * Calls `onNews` once a replica of the key holds a version other than `known`, and after each further version. Some calls are spurious. A
+   * caller that reads the key first, and again at each call, misses no change. Returns the function that cancels the watch.
    */
   watch(key: Uint8Array, known: VersionDigest | undefined, onNews: () => void): () => void;
 
-  /** The number of watched keys. A key counts until its owners have answered, which is some time after its last watch ended. */
+  /** The number of watched keys. A key counts until its replicas have replied, which is some time after its last watch was cancelled. */
   watchedKeys(): number;
 
-  /** Gives access to the pages of a long collection that was read; undefined for any other value. */
+  /** Gives access to the pages of a large collection that was read; undefined for any other value. */
   pagesOf(outcome: ReadOutcome): TreePages | undefined;
   /** Collections of more bytes are written as trees. Infinity while some member can't read trees. */
   readonly treesFromBytes: number;
@@ -296,32 +287,32 @@ export interface NodeApi {
   /** True if this node acknowledges a write only after its fsync. */
   readonly acknowledgesSynced: boolean;
 
-  /** Derives a new value from the present one in one atomic step, on which the owners of the key agree. */
+  /** An atomic read-modify-write of one key, by consensus among its replicas. */
   change<Answer>(request: ChangeRequest<Answer>): Promise<ChangeOutcome<Answer>>;
-  /** Changes several keys in one atomic step. */
+  /** An atomic update of several keys. */
   changeTogether<Answer>(request: ChangeTogetherRequest<Answer>): Promise<ChangeOutcome<Answer>>;
-  /** Reads several keys as of one moment. `key` is any of them, and `keys` lists the others as far as they are known. */
+  /** Reads a consistent snapshot of several keys. `key` is any of them, and `keys` lists the rest as far as they are known. */
   readTogether(request: KeyRequest & Pick<ChangeTogetherRequest<unknown>, 'keys'>): Promise<ReadTogether>;
-  /** True if `changeTogether` and `readTogether` take keys without a common group, which every member must support. */
+  /** True if every member supports transactions, so that `changeTogether` and `readTogether` take keys without a common key group. */
   readonly takesSteps: boolean;
   /** The name of the group of a key; undefined for a key that is in none. */
   groupOf(key: Uint8Array): Uint8Array | undefined;
 
-  /** True if each region writes the key by itself. `change` refuses such a key. */
+  /** True for an active-active key, which every region writes independently. `change` refuses such a key. */
   isFree(key: Uint8Array): boolean;
   /** True if this node is a replica of a key that takes no plain writes. An atomic update is then no slower than a write. */
   isUnderConsensus(key: Uint8Array): boolean;
   /**
-   * Resolves once W owners in another region hold the present version of a key, or a later one. Resolves to a refusal
-   * if that can't be confirmed in time.
+   * Resolves once W replicas in another region hold the current version of a key, or a later one. Resolves to a refusal if that can't be
+   * confirmed in time.
    */
   reachRegion(
     request: Pick<RequestOptions, 'timeoutMs'> & { readonly key: Uint8Array },
   ): Promise<Refusal | undefined>;
 
   /**
-   * Lists keys from a token on; each partition shows the keys that R of its owners know. A page ends once it
-   * has `limit` keys. It may have many more, or none although a next page exists.
+   * Lists keys from a token on, reading each partition from R of its replicas. A page stops once it has `limit` keys. It may have many
+   * more, or none even though a next page exists.
    */
   scan(request: ScanRequest): Promise<ScanOutcome>;
   /** The first segments of the cluster's keys, with estimated counts. Reads no record but those of key groups. */
@@ -334,20 +325,22 @@ export interface NodeApi {
   ring(): RingStatus;
   placementOf(key: Uint8Array): KeyPlacement;
   hints(): HintStatus;
-  /** The stability floors, up to which deletes are forgotten, and why a floor stands still. */
+  /** The stability floors, up to which tombstones are purged, and why a floor is blocked. */
   floor(): FloorStatus;
   antiEntropy(): AntiEntropyStatus;
   peers(): readonly PeerStatus[];
   storage(): StoreStatus;
-  /** How many client requests are under way and waiting, and how many may be. */
+  /** The client requests in flight and queued, and the concurrency limit. */
   admission(): AdmissionStatus;
-  /** True if so many requests wait that frontends should stop reading from connections with one under way. */
+  /** True if so many requests are queued that frontends should stop reading from connections with a pending request. */
   readonly isCrowded: boolean;
   /** Calls `listener` with the number of stalls of this process so far: now, and after each further one. */
   followStalls(listener: (stalls: number) => void): void;
-  /** True if the client has gone, and its request may be older than the end of a recent stall. Such a request must not run. */
+  /**
+   * True if the client has disconnected, and its request may have been sent before a recent stall was over. Such a request must not run.
+   */
   isLeftBehind(client: WaitingClient): boolean;
-  /** How long client requests took since the start. */
+  /** The latencies of client requests since the start. */
   readonly durations: Pick<RequestDurations, 'read' | 'write' | 'change'>;
   /** Counters since the start, by name. */
   counters(): Readonly<Record<string, number>>;

@@ -1,4 +1,4 @@
-/** The coordinator's promises, each as a small story on a simulated cluster of real nodes. */
+/** The coordinator's guarantees, on a simulated cluster of real nodes. */
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -88,7 +88,7 @@ test('an owner that hangs gets a hint at the deadline', () =>
     assert.equal(await held(last), 'a');
   }));
 
-test('what fallbacks took can be read while the owners are away', () =>
+test('writes stored on fallbacks can be read while the replicas are down', () =>
   play({ nodes: 5 }, async ({ world, owners, others }) => {
     kill(owners[0]);
     kill(owners[1]);
@@ -98,7 +98,7 @@ test('what fallbacks took can be read while the owners are away', () =>
     assert.equal(textOf(await get(owners[2])), 'a');
   }));
 
-test('a fallback that holds nothing does not prove that there is nothing', () =>
+test('a fallback that holds nothing does not prove that a key is missing', () =>
   play({ nodes: 5 }, async ({ world, owners, others }) => {
     assert.equal((await put(owners[0], 'a')).kind, 'stored');
     kill(owners[0]);
@@ -173,7 +173,7 @@ test('a version that fewer than R hold is written back before a read shows it', 
     assert.equal(textOf(await get(third)), 'half');
   }));
 
-test('reads find an owner that lags although no quorum needs it, and repair it', () =>
+test('reads find and repair a lagging replica, even if no quorum needs it', () =>
   play({}, async ({ world, owners }) => {
     const [first, second_, third] = owners;
     const fields = { key, value: bytes('new'), counter: 0, writerId: 'n1', deleted: false };
@@ -222,7 +222,7 @@ for (const [where, offsetMs] of [
   ['ahead', 3_600_000],
   ['behind', -3_600_000],
 ] as const) {
-  test(`a node whose clock is an hour ${where} writes by the time of the others: the later write wins`, () =>
+  test(`a node whose clock is an hour ${where} uses the cluster time: the later write wins`, () =>
     play({ nodes: 5, clockOffsetMs: (id) => (id === 'n3' ? offsetMs : 0) }, async ({ nodes }) => {
       const [n1, , n3] = nodes;
       for (const [node, value] of [
@@ -239,7 +239,7 @@ for (const [where, offsetMs] of [
     }));
 }
 
-test('what a node stamped alone by a clock an hour ahead holds it up, and nobody else', () =>
+test('timestamps that a lone node took from a clock an hour ahead block only that node', () =>
   play({}, async ({ world, cluster, nodes }) => {
     const [n1, n2, n3] = nodes;
     for (const node of nodes) kill(node);
@@ -262,7 +262,7 @@ test('what a node stamped alone by a clock an hour ahead holds it up, and nobody
     assert.equal((await put(n3, 'c')).kind, 'stored');
   }));
 
-test('a node that has just started lets clients wait for its peers, and refuses what it can do for nobody', () =>
+test('a node that has just started makes clients wait for its peers, and refuses requests that need them', () =>
   play({}, async ({ world, cluster, nodes }) => {
     const [n1, n2, n3] = nodes;
     for (let restart = 0; restart < 3; restart++) {
@@ -292,13 +292,13 @@ test('a node that has just started lets clients wait for its peers, and refuses 
     );
   }));
 
-test('nodes whose disks were all full are ready once there is room, although nobody writes meanwhile', () =>
+test('nodes whose disks were all full become ready once there is space, even without writes', () =>
   play({}, async ({ world, cluster }) => {
     const { nodes } = cluster;
     const canWrite = (): boolean => nodes.every((node) => apiOf(node).readiness().write);
     assert.equal((await put(nodes[0], 'a')).kind, 'stored');
     for (const { disk } of nodes) disk.capacityBytes = disk.usedBytes;
-    // More than the log has room for.
+    // More than the log has space for.
     assert.notEqual((await put(nodes[0], 'b'.repeat(70_000))).kind, 'stored');
     await world.sleep(3 * second);
     assert.equal(canWrite(), false);
@@ -308,7 +308,7 @@ test('nodes whose disks were all full are ready once there is room, although nob
     assert.equal((await put(nodes[0], 'c')).kind, 'stored');
   }));
 
-test('a node says what a read and a write through it would get', () =>
+test('readiness reports whether a read and a write through the node would succeed', () =>
   play({}, async ({ world, cluster, nodes }) => {
     const [n1, n2, n3] = nodes;
     const ready = (): string => {
@@ -342,7 +342,7 @@ test('a node says what a read and a write through it would get', () =>
     assert.deepEqual([ready(), await outcomes()], ['read false, write true', 'read false, write true']);
   }));
 
-test('a stamp of the year 9999 is refused and not adopted', () =>
+test('a timestamp of the year 9999 is refused and not adopted', () =>
   play({}, async ({ owners }) => {
     const node = apiOf(owners[0]);
     const farAhead = {
@@ -362,7 +362,7 @@ test('a write with the context of what it replaces wins, however slow the clock 
   // A clock that is further off would be outvoted.
   play({ clockOffsetMs: (id) => (id === 'n1' ? 200 : 0) }, async ({ cluster, nodes }) => {
     const [n1, n2] = nodes;
-    // This write puts the second coordinator's clock bound on disk, so its next write is stamped at once.
+    // This write saves the second coordinator's clock bound, so its next write gets its timestamp immediately.
     await apiOf(n2).put({ key: bytes('other'), value: bytes('x') });
     // It hears nothing of the first write, so only the context can tell it.
     cluster.network.block('n1' as NodeId, 'n2' as NodeId, 'hold');
@@ -375,7 +375,7 @@ test('a write with the context of what it replaces wins, however slow the clock 
     assert.equal(textOf(await get(n1)), 'b');
   }));
 
-test('a read goes on when the replica it asked first falls silent', () =>
+test('a read continues when the replica that it asked first falls silent', () =>
   play({ nodes: 5 }, async ({ world, owners, others }) => {
     await put(owners[0], 'a');
     owners[0]?.scope?.pause();
@@ -385,7 +385,7 @@ test('a read goes on when the replica it asked first falls silent', () =>
     owners[0]?.scope?.resume();
   }));
 
-test('a hint is refused for a node that is no member, a record by a node that does not own it', () =>
+test('a hint for a non-member is refused, and so is a record that the node does not own', () =>
   play({ nodes: 5 }, async ({ owners, others }) => {
     const fields = { key, value: bytes('x'), wallMs: 1, counter: 0, writerId: 'n1', deleted: false };
     await assert.rejects(apiOf(owners[0]).local.put(fields, 'n99'), { code: 'UNKNOWN_NODE' });
@@ -421,7 +421,7 @@ test('quorums out of range, empty and oversized keys are refused before anything
     assert.equal(await held(owners[0]), 'nothing');
   }));
 
-test('a stopped node leaves hints behind for what its peers had not acknowledged', () =>
+test('a stopped node leaves hints for the writes that its peers had not acknowledged', () =>
   play({}, async ({ world, cluster, owners }) => {
     const [first, , last] = owners;
     last.scope?.pause();

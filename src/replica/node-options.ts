@@ -16,7 +16,7 @@ import type { NodeIdentity } from './peers/node-identity.ts';
 export interface NodeOptions {
   readonly config: NodeConfig;
   readonly identity: NodeIdentity;
-  /** True while the cluster is new: only this release has used the disk, and the members have yet to agree on a record. */
+  /** True while the cluster is new: only this release has used the disk, and the members have not chosen a cluster record yet. */
   readonly isNew: boolean;
   readonly store: Store;
   readonly transport: Transport;
@@ -26,11 +26,11 @@ export interface NodeOptions {
   readonly checksum: Checksum;
   /** The version of the program, for operators. */
   readonly program?: string | undefined;
-  /** The latest cluster level that the node speaks; by default the latest of this release. */
+  /** The highest compatibility level that the node supports; by default the highest of this release. */
   readonly speaks?: number | undefined;
   /** Receives the spans of traced requests; absent if tracing is off. */
   readonly tracing?: Tracing | undefined;
-  /** Gets the lengths of peers' logs, by which their next start is judged. */
+  /** Receives the lengths of peers' logs, which reveal a rolled-back disk at their next start. */
   readonly onPeerLog: OnPeerLog;
   readonly members: Pick<MembershipOptions, 'file' | 'founded' | 'diskOf' | 'adoptedId' | 'onGone'> & {
     /** Called before this node serves another record. */

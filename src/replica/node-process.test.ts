@@ -40,7 +40,7 @@ async function openIdentity(machine: SimDisk): Promise<NodeIdentity> {
   });
 }
 
-test('a store that began empty was lost, one that had something was rolled back', async () => {
+test('a store that starts empty counts as lost, and one with data as rolled back', async () => {
   const disk = new SimDisk();
   const identity = await openIdentity(disk);
   const store = await openStore(disk);

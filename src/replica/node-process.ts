@@ -1,13 +1,12 @@
 /**
- * The life cycle of a node's process: the order in which its parts are opened and closed, and the next life that
- * begins when its disk turns out to be an old copy.
+ * The life cycle of a node's process: the order in which its components are opened and closed, and the in-process restart after its disk
+ * turns out to be an old copy.
  *
- * The program (`cli/node/compose-node.ts`) and the simulator (`sim/sim-node.ts`) both start their nodes with
- * it, so simulated crashes hit the same order of steps as in production.
+ * The server (`cli/node/compose-node.ts`) and the simulator (`sim/sim-node.ts`) both start their nodes with it, so simulated crashes hit
+ * the same sequence as in production.
  *
- * A process may serve several lives. When a peer shows that the disk was lost or set back, the
- * store stays open, while node and connections are made anew, so no message of the former life can
- * pass for one of the next.
+ * A process may run several lives (incarnations). When a peer shows that the disk was lost or rolled back, the store stays open, while the
+ * node and its connections are re-created, so no message of the former life can be mistaken for one of the next.
  */
 
 import type { NodeConfig, NodeId } from '../core/config.ts';
@@ -40,10 +39,10 @@ import { ClusterIdentity } from './peers/cluster-identity.ts';
 import { LifeAdmission } from './peers/life-admission.ts';
 import { loadOwnState, NodeIdentity } from './peers/node-identity.ts';
 
-/** The connections of one life to peers and clients, made anew for each life. */
+/** The connections to peers and clients, which are re-created for each life. */
 export interface LifePorts {
   readonly transport: Transport;
-  /** Lets clients in, once the node answers; adds the steps that shut them out again to `opened`. */
+  /** Starts to accept clients once the node serves, and adds the matching shutdown to `opened`. */
   readonly openToClients: (node: DynamoNode, opened: ClosingOrder) => Promise<void>;
 }
 
@@ -59,10 +58,7 @@ export interface Machine extends Pick<
   /** The record with which a node joins a cluster. A disk that already has a record keeps its own. */
   readonly joined?: ClusterRecord | undefined;
   readonly disk: Disk;
-  /**
-   * Takes the data directory for this process alone, or refuses the start; adds the step that
-   * releases it to `opened`.
-   */
+  /** Locks the data directory for this process, or refuses the start. Adds the unlock to `opened`. */
   readonly claimDisk: (opened: ClosingOrder) => Promise<void>;
   /** Converts the data of an earlier version; may begin another generation of its log. */
   readonly convertData?: () => Promise<void>;
@@ -70,14 +66,14 @@ export interface Machine extends Pick<
   readonly portsFor: (life: {
     readonly self: Introduction;
     readonly admission: Admission;
-    /** The cluster as this life begins. */
+    /** The cluster record at the start of this life. */
     readonly record: ClusterRecord;
     /** The other members. */
     readonly peers: readonly PeerPlace[];
   }) => LifePorts;
-  /** The process must end: another one has its id, or its next life can't begin. */
+  /** The process must exit: another process has its id, or its next life can't start. */
   readonly onFatal: (reason: string) => void;
-  /** The node has left the cluster, or was removed: the process must end. `onFatal` by default. */
+  /** The node has left the cluster, or was removed, so the process must exit. `onFatal` by default. */
   readonly onGone?: (reason: string) => void;
 }
 
@@ -85,8 +81,8 @@ export interface Machine extends Pick<
 export class FormerMember extends StoreError {
   constructor(reason: string) {
     const remedy =
-      'To take it in again, start it with --join and an empty data directory, or without --join where its whole region begins anew';
-    super('CONFIG_INVALID', `${reason}. ${remedy}; nothing of this one is used`);
+      'To add it again, start it with --join and an empty data directory, or without --join if its whole region is being re-created';
+    super('CONFIG_INVALID', `${reason}. ${remedy}; this data directory can't be used`);
   }
 }
 
@@ -101,7 +97,7 @@ export class NodeProcess {
   /** Parts of the present life. */
   readonly #lifeParts = new ClosingOrder();
   #node: DynamoNode | undefined;
-  /** The change to the next life that is under way, if any; it never rejects. */
+  /** The switch to the next life, if one is in progress. It never rejects. */
   #changing: Promise<void> = Promise.resolve();
   #isStopping = false;
 
@@ -137,7 +133,7 @@ export class NodeProcess {
       processParts.add(() => store.close());
       if (clusterFile.isDamaged) {
         const message =
-          'cluster.json is damaged: all partitions are compared anew, and a vote may be forgotten';
+          'cluster.json is corrupt: all partitions are synced again, and a membership vote may have been lost';
         observer.log('warn', 'cluster-file.rejected', message);
         // Other members then know that this disk may have voted before.
         await beginGeneration(disk, random);
@@ -155,7 +151,7 @@ export class NodeProcess {
         foundingLevel !== firstLevel &&
         upgrade !== 'manual'
       ) {
-        // Until the members agree on a record, this head shows that no earlier release has served on this disk.
+        // Until the members choose a cluster record, this head shows that no earlier release has served on this disk.
         const head = { version: foundingVersion, level: foundingLevel ?? firstLevel };
         await clusterFile.update((state) => ({ ...state, head }));
       }
@@ -180,7 +176,10 @@ export class NodeProcess {
     return this.#node;
   }
 
-  /** Has another node named, answers the requests in flight, closes the store with a checkpoint, and releases the disk. */
+  /**
+   * Hands the advertised address to another node, answers the requests in flight, closes the store with a checkpoint, and releases the
+   * disk.
+   */
   async stop(): Promise<void> {
     this.#isStopping = true;
     await this.#changing;
@@ -249,7 +248,7 @@ export class NodeProcess {
     begun.resolve();
   }
 
-  /** Ends this node for good, and marks its disk: a restart with it would bring back deleted keys. */
+  /** Stops this node permanently, and marks its disk: a restart with it would bring back deleted keys. */
   async #leave(reason: string): Promise<void> {
     const { observer, onFatal, onGone = onFatal } = this.#machine;
     try {
@@ -282,7 +281,7 @@ export class NodeProcess {
     await this.#lifeParts.closeAll();
   }
 
-  /** Handles a disk that was lost or set back: the node goes on as a new actor that vouches for nothing. */
+  /** Handles a disk that was lost or rolled back: the node continues as a new actor that vouches for nothing. */
   async #changeLife(identity: NodeIdentity, by: NodeId, known: NodeLife): Promise<void> {
     if (this.#isStopping) return;
     const { observer, onFatal } = this.#machine;
@@ -290,8 +289,8 @@ export class NodeProcess {
       'error',
       'node.rolled-back',
       `the data directory was lost or set back to an older copy: this is ${describeLife(identity.self)}, ` +
-        `but ${by} has met ${describeKnownLife(known, identity.self)}. It goes on as a new actor, and its ` +
-        'answers prove nothing until it has been compared with the other owners',
+        `but ${by} has met ${describeKnownLife(known, identity.self)}. It continues as a new actor, and its ` +
+        'replies do not count toward read quorums until it is in sync with the other replicas',
     );
     try {
       await this.#endLife();
@@ -302,14 +301,14 @@ export class NodeProcess {
         incarnation: next.incarnation,
       });
     } catch (error) {
-      onFatal(`it cannot begin its next life: ${errorMessageOf(error)}`);
+      onFatal(`it cannot restart as a new incarnation: ${errorMessageOf(error)}`);
     }
   }
 }
 
 /**
- * Refuses a nodes file that drops every owner that some keys may have had. No node could fetch the records of these
- * keys, and this node would answer that they don't exist.
+ * Refuses a nodes file that drops every replica that some keys may have had. No node could fetch the records of these keys, and this node
+ * would report that they don't exist.
  */
 function refuseLosingCopies(
   config: NodeConfig,
@@ -324,13 +323,13 @@ function refuseLosingCopies(
   const names = gone.join(', ');
   throw new StoreError(
     'CONFIG_INVALID',
-    `the nodes file lists ${names} no more, and ${gone.length === 1 ? 'it' : 'they'} may have the only copies of some ` +
+    `the nodes file no longer lists ${names}, and ${gone.length === 1 ? 'it' : 'they'} may have the only copies of some ` +
       `keys (n is ${quorum.n}). List ${names} again and start all nodes, then run "mini-dynamo leave ${gone.join(' ')}", or ` +
       '"mini-dynamo remove" if a disk is lost',
   );
 }
 
-/** The agreed version and level of the cluster, while the nodes file still determines its members. */
+/** The chosen version and compatibility level of the cluster, while the nodes file still determines its members. */
 function headOf(
   state: ClusterState | undefined,
   { foundingLevel }: Pick<NodeConfig, 'foundingLevel'>,
@@ -364,13 +363,11 @@ export class ClosingOrder {
 }
 
 /**
- * Begins the life after `known`, a life that a peer has met and this disk has no record of. The node of the
- * former life must have stopped.
+ * Starts the life after `known`, a life that a peer has seen and this disk has no record of. The node of the former life must have stopped.
  *
- * The order matters. The store first records durably that this node vouches for nothing, and only then does the
- * node get the incarnation that its peers admit. In the other order, a crash in between would leave a disk
- * that lacks acknowledged writes under an incarnation that every peer admits. This way a crash before the
- * end leaves the old incarnation, and peers refuse the next start like this one.
+ * The order matters. The store first records durably that this node vouches for nothing, and only then does the node get the incarnation
+ * that its peers admit. In the other order, a crash in between would leave a disk that lacks acknowledged writes under an incarnation that
+ * every peer admits. In this order, such a crash leaves the old incarnation, and peers refuse the next start too.
  */
 export async function beginNextLife(
   identity: NodeIdentity,

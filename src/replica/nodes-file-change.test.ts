@@ -14,7 +14,7 @@ import {
 const keys = Array.from({ length: 30 }, (_, index) => keyOf(index));
 const quickFloors = { floorMs: 300, floorLagMs: 3_040 };
 
-/** Writes all keys, and waits until deletes from before would be forgotten. */
+/** Writes all keys, and waits until earlier tombstones would be purged. */
 async function fill({ node, world }: Stage): Promise<void> {
   for (const key of keys) assert.equal((await node(1).put({ key, value: bytes('kept') })).kind, 'stored');
   await world.sleep(5 * second);
@@ -56,7 +56,7 @@ test('a node refuses a nodes file that takes out the only owner of keys, and sta
   playOnStage({ quorum: { n: 1, r: 1, w: 1 } }, async (stage) => {
     await fill(stage);
     assert.equal(await restartWith(stage, [1, 2]), false);
-    assert.match(stage.cluster.failedStarts[0] ?? '', /lists n3 no more.*"mini-dynamo leave n3"/);
+    assert.match(stage.cluster.failedStarts[0] ?? '', /no longer lists n3.*"mini-dynamo leave n3"/);
     assert.equal(await restartWith(stage, [1, 2, 3]), true);
     await stage.world.sleep(2 * second);
     assert.equal(await foundOf(stage), keys.length * stage.cluster.nodes.length);

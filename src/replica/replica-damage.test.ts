@@ -1,7 +1,4 @@
-/**
- * A replica does not acknowledge a record that loses against an unreadable one, since that one may be given
- * up.
- */
+/** A replica does not acknowledge a record that loses to an unreadable version, since that version may be dropped. */
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -20,7 +17,7 @@ const n2 = 'n2' as NodeId;
 const config = configWith({ n: 2, r: 1, w: 2 });
 const older = recordOf({ key: 'k', value: 'older', wallMs: 1_500 });
 
-/** A replica whose newer version of the key has rotted, and which knows it. */
+/** A replica that knows that its newer version of the key is corrupt. */
 async function rotten(): Promise<Replica> {
   const harness = new LogStoreHarness();
   const newer: StoredRecord = recordOf({ key: 'k', value: 'newer', wallMs: 1_600 });
@@ -34,20 +31,20 @@ async function rotten(): Promise<Replica> {
 }
 
 for (const path of ['write', 'read', 'handoff'] as const) {
-  test(`a ${path} that loses against what can't be read is not acknowledged`, async () => {
+  test(`a ${path} that loses to an unreadable version is not acknowledged`, async () => {
     const replica = await rotten();
     const refusals = await replica.put(runOf([older]), { origin: replica.arrivals.originOf(path, n2) });
     assert.equal(refusals[0]?.code, 'RECORD_CORRUPT');
   });
 }
 
-test('what anti-entropy brings is taken, and lost: nobody waits for it', async () => {
+test('a record from anti-entropy that loses to an unreadable version is no error', async () => {
   const replica = await rotten();
   const origin = replica.arrivals.originOf('anti-entropy', n2);
   assert.deepEqual(await replica.put(runOf([older]), { origin }), []);
 });
 
-test('a newer version heals, and is acknowledged', async () => {
+test('a newer version replaces the unreadable one, and is acknowledged', async () => {
   const replica = await rotten();
   const newest = recordOf({ key: 'k', value: 'newest', wallMs: 1_700 });
   const origin = replica.arrivals.originOf('write', n2);

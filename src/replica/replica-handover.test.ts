@@ -1,4 +1,4 @@
-/** A node syncs the records that another one hands over and then drops, at every level of durability. */
+/** A node fsyncs the records that another node hands over and then deletes, whatever the durability setting. */
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -24,7 +24,7 @@ const clock = { ...testClock, startTimer: () => () => undefined };
 const levels = [{ mode: 'never' }, { mode: 'interval', intervalMs: 60_000 }, { mode: 'always' }] as const;
 
 for (const durability of levels) {
-  test(`what was taken over survives a power cut at durability ${durability.mode}`, async () => {
+  test(`a handed-over record survives a power cut at durability ${durability.mode}`, async () => {
     const disk = new SimDisk();
     const store = await openTestStore(disk.session(), { clock, durability });
     const records = ['one', 'two', 'three'].map(recordOf);
@@ -40,7 +40,7 @@ for (const durability of levels) {
   });
 }
 
-test('what is taken over is refused for a sync that fails, not lost', async () => {
+test('a handed-over record is refused, not lost, if the fsync fails', async () => {
   const disk = new SimDisk();
   const store = await openTestStore(disk.session(), { clock, durability: { mode: 'never' } });
   disk.beforeOperation = (operation) => {
@@ -56,7 +56,7 @@ test('what is taken over is refused for a sync that fails, not lost', async () =
   );
 });
 
-test('a late acknowledgement takes a hint back only where it was for a synced copy', async () => {
+test('a late acknowledgement cancels a hint only if it was for an fsynced copy', async () => {
   for (const durability of levels) {
     const store = await openTestStore(new SimDisk(), { clock, durability });
     const replica = replicaOn(store);

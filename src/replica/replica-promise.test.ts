@@ -1,4 +1,4 @@
-/** A replica keeps its node's promise for the stability floor, and refuses nothing else. */
+/** A replica enforces its node's closed timestamp, and refuses nothing else. */
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -53,7 +53,7 @@ async function refusalOf(
   return refusal?.code;
 }
 
-test('a new write from the time that was promised away is refused, and not stored', async () => {
+test('a new write at or below the closed timestamp is refused, and not stored', async () => {
   const { replica, store, counters } = await start();
   assert.equal(await refusalOf(replica, recordAt(promisedMs), fresh), 'STALE_VERSION');
   assert.equal(store.status().keys, 0);
@@ -61,14 +61,14 @@ test('a new write from the time that was promised away is refused, and not store
   assert.equal(counters.read('floor.late-writes-refused'), 1);
 });
 
-test('so is a new hint', async () => {
+test('a new hint at or below the closed timestamp is refused', async () => {
   const { replica, store } = await start();
   assert.equal(await refusalOf(replica, recordAt(promisedMs), hint), 'STALE_VERSION');
   assert.deepEqual(store.hints(), []);
   assert.equal(await refusalOf(replica, recordAt(promisedMs + 1), hint), undefined);
 });
 
-test('what another owner holds is taken whenever it was stamped, but not from below the floor', async () => {
+test('a record from another replica is accepted whatever its timestamp, unless it is below the floor', async () => {
   const { replica, store, counters } = await start();
   const record = recordAt(promisedMs - 5);
   assert.equal(await refusalOf(replica, record, { origin: 0 }), undefined);

@@ -1,4 +1,4 @@
-/** Many records in one message: each is judged by itself, and refusals name the right ones. */
+/** Many records in one RPC: each is validated separately, and refusals name the right records. */
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -18,7 +18,7 @@ import { treeRun } from '../../test/support/pages/tree-run.ts';
 import { replicaLimits } from './replica-limits.ts';
 import type { Arrival } from './replica.ts';
 
-test('what is refused is named, whether the replica or its store refused it, and the rest is stored', async () => {
+test('refused records are named, whether the replica or its store refused them, and the rest is stored', async () => {
   const store = await openTestStore(new SimDisk().session(), { valueBytesMax: 64 });
   const replica = replicaOn(store);
   const records = [
@@ -41,7 +41,7 @@ test('what is refused is named, whether the replica or its store refused it, and
   );
 });
 
-test('a plain write of a key that is in a group is refused, and what healing brings from before is taken', async () => {
+test('a plain write of a key in a group is refused, but an older record from anti-entropy is accepted', async () => {
   const replica = replicaOn(await openTestStore(new SimDisk().session()), { groups: ['{}'] });
   const run = runOf([recordOf({ key: '{a}1', wallMs }), recordOf({ key: 'a', wallMs })]);
   const refusals = await replica.put(run, { origin: 0, path: 'write' });
@@ -52,7 +52,7 @@ test('a plain write of a key that is in a group is refused, and what healing bri
   assert.deepEqual(await replica.put(run, { origin: 0, path: 'handoff' }), []);
 });
 
-test('a replica tells what it holds of many keys only where it can vouch for it', async () => {
+test('a replica reports fingerprints only where it vouches', async () => {
   const store = await openTestStore(new SimDisk().session());
   const records = Array.from({ length: 40 }, (_, index) => recordOf({ key: `key ${index}`, wallMs }));
   await store.mergeRun(runOf(records));
@@ -86,7 +86,7 @@ test('a replica tells what it holds of many keys only where it can vouch for it'
   assert.ok(records.every((_, index) => !afterwards.isSure(index)));
 });
 
-test('a replica that vouches again while its store looks does not vouch for what was found', async () => {
+test('a replica that starts to vouch during a read does not vouch for the result', async () => {
   const store = await openTestStore(new SimDisk().session());
   const slow = storeWith(store, { fingerprints: (tokens) => Promise.resolve(store.fingerprints(tokens)) });
   let vouches = false;
@@ -97,7 +97,7 @@ test('a replica that vouches again while its store looks does not vouch for what
   assert.equal((await replica.reads.fingerprints([1, 1])).isSure(0), true);
 });
 
-test('of a run that was damaged on its way the damaged records are refused, and the rest is stored', async () => {
+test('in a run that was corrupted in transit only the corrupt records are refused', async () => {
   const store = await openTestStore(new SimDisk().session());
   const replica = replicaOn(store);
   const records = ['a', 'b', 'c'].map((key) => recordOf({ key, wallMs, value: 'as it was written' }));
@@ -117,7 +117,7 @@ test('of a run that was damaged on its way the damaged records are refused, and 
   );
 });
 
-test('an agreed version counts nobody who has lost something, and nobody whom it reaches too late', async () => {
+test('an accept is refused by a replica that has lost data, and when it arrives too late', async () => {
   const store = await openTestStore(new SimDisk().session());
   let vouches = false;
   const replica = replicaOn(store, { vouchesFor: () => vouches });
@@ -130,12 +130,12 @@ test('an agreed version counts nobody who has lost something, and nobody whom it
   vouches = true;
   assert.equal(await codeOf({ path: 'write', waitedMs: 60_000 }), 'REQUEST_TIMEOUT');
   assert.equal(await codeOf({ path: 'write' }), undefined);
-  // Healing fills the gap, and no coordinator counts the answer.
+  // Repair fills the gap, and no coordinator counts the reply.
   vouches = false;
   assert.equal(await codeOf({ path: 'handoff' }), undefined);
 });
 
-test('an owner to be grants claims and takes agreed versions, and tells only once it vouches what it holds', async () => {
+test('a pending owner promises and accepts, but returns its records only once it vouches', async () => {
   const store = await openTestStore(new SimDisk().session());
   const { members, partitions } = pairConfig;
   const [self, other] = members.map(({ id }) => [id]);
@@ -165,7 +165,7 @@ test('an owner to be grants claims and takes agreed versions, and tells only onc
   assert.equal(await toldOf(2), wallMs);
 });
 
-test('a write that loses against a version which no read believes is not acknowledged', async () => {
+test('a write that loses to a version which reads reject is not acknowledged', async () => {
   const store = await openTestStore(new SimDisk().session());
   const replica = replicaOn(store);
   await store.merge(
@@ -178,7 +178,7 @@ test('a write that loses against a version which no read believes is not acknowl
   );
 });
 
-test('while an owner fetches a long value, few of its next versions wait, and others are refused at once', async () => {
+test('while a replica fetches a large value, few of its next versions wait, and the rest are refused immediately', async () => {
   const store = await openTestStore(new SimDisk().session());
   const fetched = openPromise<readonly []>();
   const replica = replicaOn(store, { fetch: () => fetched.promise });

@@ -144,7 +144,7 @@ test('a record is stored and read back, and its owner vouches for it', async () 
   assert.ok(record !== undefined && isVouched);
 });
 
-test('a long record is sent from where it lies, and arrives whole', async () => {
+test('a large record is sent without a copy, and arrives whole', async () => {
   const { ask } = await startHandler();
   const long = recordOf('x'.repeat(limits.peerPieceBytes));
   assert.deepEqual(await ask(putOf(long)), stored);
@@ -152,7 +152,7 @@ test('a long record is sent from where it lies, and arrives whole', async () => 
   assert.ok(record !== undefined && Buffer.compare(record.bytes, long.bytes) === 0);
 });
 
-test('how a version came is remembered from its first arrival', async () => {
+test('the first arrival of a version is remembered', async () => {
   const { ask, replica } = await startHandler();
   const record = recordOf('apples');
   const arrivalPath = () => replica.arrivals.find(record)?.path;
@@ -174,7 +174,7 @@ test('a request of an earlier epoch is refused, one of a later epoch waits for i
   assert.equal(await store.get(key, tokenOf(key)), undefined);
 });
 
-test('what only asks is dropped when its asker has given up on the way; what brings a record is carried out', async () => {
+test('a query is dropped if its sender has timed out, but a request with a record is executed', async () => {
   const { store, ask, counters, clock } = await startHandler();
   await ask(get);
   clock.advance(5_000);
@@ -189,7 +189,7 @@ test('what only asks is dropped when its asker has given up on the way; what bri
   assert.ok((await store.get(key, tokenOf(key))) !== undefined);
 });
 
-test('what waited on its way for less than its asker does is answered', async () => {
+test('a request that was delayed for less than its timeout is answered', async () => {
   const { ask, counters, clock } = await startHandler();
   await ask(get);
   clock.advance(5_000);
@@ -197,7 +197,7 @@ test('what waited on its way for less than its asker does is answered', async ()
   assert.equal(counters.read('requests.expired'), 0);
 });
 
-test('a write that has waited on its way is no sign of a clock that lags; one that has not is', async () => {
+test('an old timestamp counts as a lagging clock only if the write was not delayed in transit', async () => {
   const { ask, clock } = await startHandler();
   await ask(get);
   clock.advance(5_000);
@@ -207,7 +207,7 @@ test('a write that has waited on its way is no sign of a clock that lags; one th
   assert.deepEqual(await ask(write, foundingVersion, clock.monotonicNow() - 4_000), stored);
 });
 
-test('a record that was damaged on the way is refused, and nothing is stored', async () => {
+test('a record that was corrupted in transit is refused, and nothing is stored', async () => {
   const { store, ask } = await startHandler();
   const bytes = recordOf('apples').bytes.slice();
   bytes.set([0x41], bytes.length - 1);
@@ -227,7 +227,7 @@ test('a node whose disk has lost something still answers, but does not vouch for
   assert.ok(record !== undefined && !isVouched);
 });
 
-test('a frame that does not parse is counted and answered by nothing', async () => {
+test('a frame that does not parse is counted and gets no reply', async () => {
   const { handler, counters } = await startHandler();
   handler.onFrame({ id: n2, incarnation: 1, life: 1 }, Uint8Array.of(1, 2, 3));
   assert.equal(counters.read('frames.refused'), 1);

@@ -1,14 +1,13 @@
 /**
- * Decides when this node may answer.
+ * Decides when this node may serve clients.
  *
- * - **After a start** clients wait until the node has met its peers, instead of being answered `unknown`. The gate for
- *   their requests opens once a majority of all members has answered and told its time, enough are up for the
- *   configured quorums, and the node serves the epoch of the peers that it has met. It opens after `firstContactMsMax`
- *   at the latest, and a client that can't wait so long is refused and asks another node. A node that has met no peer
- *   by then serves the requests that it can fulfil alone. It refuses requests that need more holders than are up: they
- *   would only leave a copy here, stamped by a clock that no peer has confirmed. A member that owns nothing
- *   serves only once an owner has answered, since its timestamps might lie below those that the owners store.
- * - **While owners change** clients wait too. Peers that serve the next epoch already are answered once this node does.
+ * - **After a start**, clients wait until the node has reached its peers, instead of getting `unknown`. The admission gate opens once a
+ *   majority of all members has replied with its time, enough members are up for the configured quorums, and the node serves the same epoch
+ *   as those peers. It opens after `firstContactMsMax` at the latest, and a client that can't wait that long is refused and tries another
+ *   node. A node that has reached no peer by then serves the requests that it can fulfil alone. It refuses requests that need more nodes
+ *   than are up: they would only leave a copy here, with a timestamp from a clock that no peer has confirmed. A member that owns nothing
+ *   serves only once an owner has replied, since its timestamps might be below those that the owners store.
+ * - **During a switch to a new placement**, clients wait too. Peers that already serve the next epoch are answered once this node does.
  */
 
 import type { NodeConfig, NodeId } from '../core/config.ts';
@@ -25,7 +24,7 @@ interface ServingOptions {
   readonly membersUp: () => number;
   /** False until this node has the cluster's latest timestamp: from its own disk if it is an owner, or else from an owner. */
   readonly hasHeardOwner: () => boolean;
-  /** True if a later record is about to come: a peer serves it, or the cluster is new and has not begun. */
+  /** True if a later cluster record is expected: a peer serves it, or the cluster is still being founded. */
   readonly awaitsRecord: () => boolean;
 }
 
@@ -60,7 +59,7 @@ export class Serving {
     this.#look();
   }
 
-  /** True if a quorum needs peers that this node has yet to meet after its start. */
+  /** True if a quorum needs peers that this node has not reached since its start. */
   isOutOfReach(quorum: number): boolean {
     if (this.#hasMetPeers || this.#waitsForPeers) return false;
     return this.#options.membersUp() < quorum || !this.#options.hasHeardOwner();

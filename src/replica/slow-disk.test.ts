@@ -1,4 +1,4 @@
-/** A node whose disk takes over a second for each sync, in a simulated cluster of real nodes. */
+/** A node whose disk takes over a second for each fsync, in a simulated cluster of real nodes. */
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';

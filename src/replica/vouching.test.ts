@@ -40,7 +40,7 @@ interface Setup {
   readonly foreignAt?: VouchingOptions['foreignAt'];
 }
 
-/** A node whose life began at 1,000, and for which a request of its life before may go on until 1,500. */
+/** A node that started at 1,000, so that a request from before its restart may be in flight until 1,500. */
 function vouchingOf(setup: Setup): { readonly vouching: Vouching; readonly notes: unknown[] } {
   const {
     n = 3,
@@ -112,7 +112,7 @@ test('a node whose disk lost nothing vouches for the partitions that it owns', (
   assert.equal(vouching.doubted, undefined);
 });
 
-test('a node that lost its disk vouches once it has compared enough owners that do', async () => {
+test('a node that lost its disk vouches once it has compared with enough vouching replicas', async () => {
   for (const cause of ['lost', 'rolled-back', 'damaged'] as const) {
     assert.equal(await vouchesAfter({ n: 3, w: 2, cause }, []), false);
     assert.equal(await vouchesAfter({ n: 3, w: 2, cause }, ['yes']), false);
@@ -123,7 +123,7 @@ test('a node that lost its disk vouches once it has compared enough owners that 
   }
 });
 
-test('a removed node can find out from nobody what its disk has lost, and a member that owns nothing needs not', () => {
+test('a removed node whose disk lost data never vouches, but a member that owns nothing does', () => {
   const vouches = (cause: DoubtCause | undefined, isRemoved = true): boolean =>
     vouchingOf({ w: 2, cause, isRemoved, self: n4 }).vouching.vouchesForAll;
   assert.ok(vouches(undefined) && vouches('fresh'));
@@ -148,7 +148,7 @@ test('a node vouches for all its partitions except those just gained, and notes 
   assert.deepEqual([vouching.doubted, vouching.toFetch], [undefined, 0]);
 });
 
-test('an owner that lost something itself counts only when all have been compared', async () => {
+test('a replica that lost data itself counts only when all replicas have been compared', async () => {
   assert.equal(await vouchesAfter({ n: 3, w: 3, cause: 'lost' }, ['no']), false);
   assert.equal(await vouchesAfter({ n: 3, w: 2, cause: 'damaged' }, ['no', 'no']), true);
   assert.equal(await vouchesAfter({ n: 3, w: 1, cause: 'lost' }, ['yes']), false);
@@ -214,7 +214,7 @@ test('an owner that is up is waited for', async () => {
   assert.equal(await vouchesAfter({ n: 3, w: 2, cause: 'lost' }, ['yes', 'yes'], isUp), true);
 });
 
-test('a comparison that began while requests of the life before may go on proves nothing', async () => {
+test('a comparison that started while requests from before the restart may be in flight proves nothing', async () => {
   const vouches = async (cause: DoubtCause, beganAtMs: number): Promise<boolean> => {
     const { vouching } = vouchingOf({ n: 3, w: 3, cause });
     for (const peer of [n2, n3]) vouching.compared(0, { peer, theirs: 'yes', beganAtMs });
@@ -275,7 +275,7 @@ function table(isMoving: boolean): PlacementTable {
   return placementOf({ epoch: 2, replicas: 3, members, owners, nextOwners });
 }
 
-test('an owner to be compares itself with former owners that have, between them, everything', async () => {
+test('a pending owner compares with enough former owners to find every write', async () => {
   const isDone = async (r: number, w: number, compared: number): Promise<boolean> => {
     const { vouching } = vouchingOf({ r, w, self: n4, placement: table(true), saved: [] });
     for (const peer of [n1, n2, n3].slice(0, compared)) {
@@ -293,7 +293,7 @@ test('an owner to be compares itself with former owners that have, between them,
   assert.deepEqual([await isDone(1, 3, 2), await isDone(1, 3, 3)], [false, true]);
 });
 
-test('where a member has gone before, either of two owners may have what the other lacks', async () => {
+test('after a member was removed, either of two replicas may have what the other lacks', async () => {
   const members = [n1, n2, n4].map((id) => ({ id, weight: 1, zone: '' }));
   const [owners, nextOwners] = [[[n1, n2]], [[n1, n2, n4]]];
   const placement = placementOf({ epoch: 3, replicas: 3, members, owners, nextOwners });
@@ -308,14 +308,14 @@ test('where a member has gone before, either of two owners may have what the oth
   }
 });
 
-test('a new disk vouches for what it owns, and another one only for what it vouched for before', () => {
+test('a new disk vouches for what it owns, and an existing disk only for what it vouched for before', () => {
   assert.deepEqual([...vouchedAtStart(undefined, table(false), n4)], [1]);
   assert.deepEqual([...vouchedAtStart(undefined, table(true), n4)], []);
   assert.deepEqual([...vouchedAtStart(new Set([0]), table(false), n4)], []);
   assert.deepEqual([...vouchedAtStart(new Set([0, 1]), table(false), n2)], [0, 1]);
 });
 
-test('what an owner to be has fetched counts after the move, but not in the next one', () => {
+test('what a pending owner has fetched counts after this move, but not in the next', () => {
   assert.deepEqual([...vouchedAtStart(new Set([1]), table(true), n4)], [1], 'over a restart');
   assert.deepEqual([...keptVouched(new Set([1]), table(false), n4)], [1]);
   assert.deepEqual([...keptVouched(new Set([1]), table(true), n4)], []);

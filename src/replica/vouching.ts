@@ -1,31 +1,28 @@
 /**
- * Vouching decides whether this node is believed when it says that it holds no version of a key.
+ * Vouching decides whether this node's "not found" counts toward a quorum.
  *
- * A node vouches for a partition as long as it holds every write that it may have acknowledged there. There are
- * two kinds of doubt, and both outlive a restart:
- * - Its disk was empty, lost, damaged or set back. The store remembers that (`StoreStatus.doubt`).
- * - A change of owners has just given it the partition (`gained`). `cluster.json` lists the partitions that it vouches for.
+ * A node vouches for a partition as long as it holds every write that it may have acknowledged there. There are two reasons for doubt, and
+ * both outlive a restart:
+ * - Its disk was empty, lost, corrupt or rolled back. The store remembers that (`StoreStatus.doubt`).
+ * - A rebalance has just given it the partition (`gained`). `cluster.json` lists the partitions that it vouches for.
  *
- * The node vouches again once it has compared itself with enough other owners. An acknowledged write lies on W
- * owners. This node may have been one of them, so the write lies on at least W - 1 others. It is therefore found in
- * any N - W + 1 others that vouch for the partition, and in all the others together. Where W owners are fresh, and at
- * least two, any acknowledged write must have lost W holders already. The decision waits while an owner that is
- * connected has not been compared.
+ * The node vouches again once it has synced with enough other replicas. An acknowledged write is on W replicas. This node may have been one
+ * of them, so the write is on at least W - 1 others. It is therefore found on any N - W + 1 other replicas that vouch for the partition,
+ * and on all other replicas together. If W replicas, and at least two, have fresh disks, any acknowledged write must already have lost W
+ * copies. The decision waits while a connected replica has not been compared.
  *
- * If a partition moves to this node while requests go on, this node has acknowledged no write there, so a write may
- * lie on any W others. Versions that reads have shown, which lie on R owners, must move too, and so must the owners'
- * agreed versions.
+ * If a partition moves to this node while requests are served, this node has acknowledged no write there, so a write may be on any W other
+ * replicas. Versions that reads have returned, which are on R replicas, must move too, and so must chosen consensus versions.
  *
- * **An edited nodes file** gives partitions to other owners at once, while all nodes are stopped. Acknowledged writes may
- * then lie on former owners, which hand them over (healing/ownership-hygiene.ts). So if too few owners vouch, all members
- * but W - 1 must have been compared, or have reported that they hold no record of the partition.
+ * **An edited nodes file** reassigns partitions at once, while all nodes are stopped. Acknowledged writes may then be on former owners,
+ * which hand them over (healing/ownership-hygiene.ts). So if too few replicas vouch, all members but W - 1 must have been compared, or have
+ * reported that they hold no record of the partition.
  *
- * **Other regions** (core/ring/regions.ts) have the data that this one has lost. So if too few owners here vouch for a
- * partition, N - W + 1 owners of each other region are compared too, and empty disks prove nothing. A region that begins
- * to follow is filled in the same way.
+ * **Other regions** (core/ring/regions.ts) have the data that this region has lost. So if too few replicas here vouch for a partition, N -
+ * W + 1 replicas of each other region are compared too, and empty disks prove nothing. A new region is filled in the same way.
  *
- * A write that this node acknowledged in its former life may still be on its way to the others, which count that
- * acknowledgement. A comparison therefore counts only if it starts at least two request timeouts after this life did.
+ * A write that this node acknowledged before its restart may still be in flight to the other replicas, and that acknowledgement still
+ * counts. A comparison therefore counts only if it starts at least two request timeouts after this incarnation did.
  */
 
 import type { NodeConfig, NodeId, Timing } from '../core/config.ts';
@@ -51,11 +48,9 @@ export interface VouchingOptions {
   readonly isRemoved: boolean;
   /** The vouching under the former owners. A partition that the node vouched for there stays vouched for. */
   readonly former?: Pick<Vouching, 'vouchesFor'> | undefined;
-  /** The owners of a partition in each other region; undefined if there is no other one. */
+  /** The replicas of a partition in each other region; undefined if there is no other region. */
   readonly beyond?: OwnersBeyond | undefined;
-  /**
-   * Asks a member of which partitions it holds records without owning them; undefined without an answer. Never rejects.
-   */
+  /** Asks a member for the partitions that it holds records of but does not own; undefined without a reply. Never rejects. */
   readonly foreignAt: (member: NodeId) => Promise<readonly number[] | undefined>;
 }
 
@@ -63,7 +58,7 @@ export interface VouchingOptions {
 type OwnersBeyond = (partition: number) => readonly (readonly NodeId[])[] | undefined;
 
 interface DoubtedPartition extends Pick<OwnedPartition, 'others' | 'isNew'> {
-  /** Any such number of other owners that vouch for the partition hold, together, all its acknowledged writes. */
+  /** Any this many other replicas that vouch for the partition together hold all its acknowledged writes. */
   readonly needed: number;
   /** True if former owners that the placement does not name may still hold records of the partition. */
   readonly isFromFile: boolean;
@@ -82,7 +77,7 @@ export class Vouching {
   readonly #doubted = new Map<number, DoubtedPartition>();
   /** The number of gained partitions that the vouched list on disk still lacks. */
   #gained = 0;
-  /** The partitions of which each member held records without owning them, when it was asked last. */
+  /** For each member, the partitions that it held records of but did not own, when it was last asked. */
   readonly #foreign = new Map<NodeId, readonly number[]>();
   readonly #asking = new Set<NodeId>();
 
@@ -98,8 +93,8 @@ export class Vouching {
     // Without anti-entropy, a first start vouches at once, but a node that has lost data stays in doubt.
     const isStart = doubt === 'fresh' && config.antiEntropy === false;
     this.#doubt = doubt === false || isStart ? undefined : doubt;
-    // Only a node with a former life may have acknowledged writes that are still under way. A request may be
-    // a claim and then a write.
+    // Only a restarted node may have acknowledged writes that are still in flight. A request may take two timeouts: a prepare and then an
+    // accept.
     const formerRequestMs = this.#doubt === 'fresh' ? 0 : 2 * config.timing.requestTimeoutMs;
     this.#countsFromMs = lifeBeganAtMs + formerRequestMs;
     const saved = clusterFile.state?.vouched;
@@ -119,15 +114,12 @@ export class Vouching {
     }
   }
 
-  /**
-   * True if this node may be believed when it holds no version of a key; false for partitions that it does
-   * not own.
-   */
+  /** True if this node's "not found" counts in the partition; false for partitions that it does not own. */
   vouchesFor(partition: number): boolean {
     return this.#vouched[partition] === 1;
   }
 
-  /** Tells other owners whether this node vouches for the partition, and if not, whether its disk began empty. */
+  /** Reports to other replicas whether this node vouches for the partition, and if not, whether its disk started empty. */
   answerFor(partition: number): Vouched {
     if (this.vouchesFor(partition)) return 'yes';
     return this.#doubt === 'fresh' ? 'fresh' : 'no';
@@ -161,7 +153,7 @@ export class Vouching {
     return this.#doubt === 'fresh' && this.#doubted.get(partition)?.isNew === false;
   }
 
-  /** True if a comparison with the owner would help this node to vouch for the partition. */
+  /** True if a comparison with this peer would help this node to vouch for the partition. */
   needs(partition: number, peer: NodeId): boolean {
     const doubted = this.#doubted.get(partition);
     return doubted !== undefined && doubted.compared.get(peer) !== 'yes';
@@ -191,8 +183,8 @@ export class Vouching {
   }
 
   /**
-   * Vouches for the partitions that were compared with enough owners. Once it vouches for all, it saves that on disk.
-   * `isUp` tells which other owners could still be compared. Rejects if the disk refuses; the next call tries again.
+   * Vouches for the partitions that were compared with enough replicas. Once it vouches for all, it saves that on disk. `isUp` shows which
+   * other replicas could still be compared. Rejects if the save fails; the next call retries.
    */
   async settle(isUp: (node: NodeId) => boolean): Promise<void> {
     const { store, clusterFile, observer } = this.#options;
@@ -215,7 +207,7 @@ export class Vouching {
     observer.log(
       'info',
       'evidence.restored',
-      'what this node lacked was compared with the other owners and is here',
+      'in sync with the other replicas; a "not found" from this node now counts toward read quorums',
     );
   }
 
@@ -229,7 +221,7 @@ export class Vouching {
     if (beyond !== undefined) {
       const isEnough = (owners: readonly NodeId[]): boolean =>
         vouchingAmong(owners) >= Math.min(needed, owners.length);
-      // An absent owner may have the only copy of a write that is still on its way to the other regions.
+      // A replica that is down may have the only copy of a write that is still in flight to the other regions.
       const areAllHeard = others.every((owner) => compared.has(owner));
       return vouching >= needed || (areAllHeard && beyond(partition)?.every(isEnough) === true);
     }
@@ -242,7 +234,7 @@ export class Vouching {
     return !isFromFile || this.#isHandedOver(partition, doubted, isUp);
   }
 
-  /** True once former owners have handed over the writes that they acknowledged. Asks the members that have yet to say so. */
+  /** True once former owners have handed over the writes that they acknowledged. Asks the members that have not confirmed that yet. */
   #isHandedOver(
     partition: number,
     { others, compared }: DoubtedPartition,
@@ -260,7 +252,7 @@ export class Vouching {
     return silent.length < config.quorum.w || silent.every(({ id }) => others.includes(id));
   }
 
-  /** Asks a member for the partitions of which it holds records without owning them. The next `settle` uses the answer. */
+  /** Asks a member for the partitions that it holds records of but does not own. The next `settle` uses the reply. */
   async #ask(member: NodeId): Promise<void> {
     if (this.#asking.has(member)) return;
     this.#asking.add(member);
