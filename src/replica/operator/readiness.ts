@@ -60,7 +60,7 @@ export function readinessOf(options: ReadinessOptions): Readiness {
   if (full.length > 0) reasons.push(`cannot write to disk: ${full.join(', ')}`);
   if (vouchingMin < r) {
     reasons.push(
-      `some partition has only ${vouchingMin} of ${n} replicas up and in sync, ` + `and a read needs ${r}`,
+      `some partition has only ${vouchingMin} of ${n} replicas up and in sync, and a read needs ${r}`,
     );
   }
   if (home !== undefined) reasons.push(`the home region, ${home}, is unreachable`);
