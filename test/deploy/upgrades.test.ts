@@ -56,7 +56,7 @@ test('containers are replaced one by one, each when its node can be spared', (t)
 });
 
 test('services on several machines are restarted one by one, each when its node can be spared', (t) => {
-  const called = calledBy(t, commandsBelow('Restart one after the other', 'docs/operations.md'));
+  const called = calledBy(t, commandsBelow('Rolling restart', 'docs/operations.md'));
   const expected = ['n1', 'n2', 'n3'].flatMap((node) => {
     const ask = (page: string): string => `curl -sf http://${node}:9001/${page}`;
     const restart = `ssh ${node} sudo systemctl restart mini-dynamo`;
@@ -66,7 +66,7 @@ test('services on several machines are restarted one by one, each when its node 
 });
 
 test('the new image goes to the container of the StatefulSet', () => {
-  const commands = commandsBelow('The steps', 'docs/upgrades.md');
+  const commands = commandsBelow('Rolling upgrade', 'docs/upgrades.md');
   const [, set, container] = /set image statefulset\/(\S+) ([^=]+)=/.exec(commands) ?? [];
   const named = z.object({ name: z.string() });
   const template = z.object({ spec: z.object({ containers: z.array(named) }) });

@@ -32,13 +32,13 @@ test('the pages about Redis name the limits that hold', () => {
   const text = `${guide}${page}`.replaceAll(/\s+/g, ' ');
   const grouped = (value: number): string => value.toLocaleString('en-US');
   for (const limit of [
-    `Inline commands up to ${clientLimits.redisLineBytesMax / 1024} KiB`,
-    `${grouped(clientLimits.redisArgumentsMax)} words a request`,
-    `together ${clientLimits.redisRequestBytesMax / 1024 ** 2} MiB`,
-    `${clientLimits.clientPipelineMax} requests of a connection`,
+    `inline commands | up to ${clientLimits.redisLineBytesMax / 1024} KiB`,
+    `${grouped(clientLimits.redisArgumentsMax)} arguments, totalling`,
+    `totalling ${clientLimits.redisRequestBytesMax / 1024 ** 2} MiB`,
+    `${clientLimits.clientPipelineMax} requests in flight per connection`,
     `up to ${clientLimits.clientOutputBytesMax / 1024 ** 2} MiB`,
-    `may take ${clientLimits.stepMsMax / 1_000} s of processor time`,
-    `A script has ${clientLimits.unpausedMsMax / 1_000} s where it can't pause`,
+    `may take ${clientLimits.stepMsMax / 1_000} s of CPU time`,
+    `A script has ${clientLimits.unpausedMsMax / 1_000} s where it cannot yield`,
     `for ${clientLimits.clientReadStallMs / 1_000} seconds`,
     `past ${grouped(clientLimits.redisKeysListedMax)} keys`,
     `A script has ${clientLimits.scriptMemoryBytesMax / 1024 ** 2} MiB`,
