@@ -192,7 +192,7 @@ test('a hint stays until its owner has acknowledged the record', () =>
     await world.sleep(second);
     await put(first, 'a');
     await world.sleep(second);
-    // The owner is back and can be heard, but receives nothing.
+    // The owner is back and its messages arrive, but it receives nothing.
     const deaf = { ...healthyLink, lossPerMillion: 1_000_000 };
     cluster.network.setLink(first.id, last.id, deaf);
     cluster.start(last);
@@ -256,7 +256,7 @@ test('timestamps that a lone node took from a clock an hour ahead block only tha
     const { read, write } = apiOf(n3).readiness();
     assert.deepEqual({ read, write }, { read: true, write: false });
     assert.equal(textOf(await get(n2)), 'a');
-    // The other clocks reach that hour, so the node takes part again.
+    // The other clocks reach that hour, so the node can write again.
     for (const node of nodes) node.hardware.jump(3_600_000);
     await world.sleep(5 * second);
     assert.equal((await put(n3, 'c')).kind, 'stored');
@@ -333,7 +333,7 @@ test('readiness reports whether a read and a write through the node would succee
     await world.sleep(2 * second);
     assert.deepEqual([apiOf(n1).health().ok, ready()], [true, 'read true, write true']);
 
-    // One node is off, and another has lost its disk. Only one is left that can vouch for its records.
+    // One node is down, and another has lost its disk. Only one node is left that vouches for its records.
     kill(n3);
     n2.replaceDisk();
     cluster.start(n2);
@@ -359,12 +359,12 @@ test('a timestamp of the year 9999 is refused and not adopted', () =>
   }));
 
 test('a write with the context of what it replaces wins, however slow the clock of its coordinator', () =>
-  // A clock that is further off would be outvoted.
+  // A clock with a larger offset would be outvoted.
   play({ clockOffsetMs: (id) => (id === 'n1' ? 200 : 0) }, async ({ cluster, nodes }) => {
     const [n1, n2] = nodes;
     // This write saves the second coordinator's clock bound, so its next write gets its timestamp immediately.
     await apiOf(n2).put({ key: bytes('other'), value: bytes('x') });
-    // It hears nothing of the first write, so only the context can tell it.
+    // That coordinator never sees the first write, so only the context can advance its clock.
     cluster.network.block('n1' as NodeId, 'n2' as NodeId, 'hold');
     cluster.network.block('n3' as NodeId, 'n2' as NodeId, 'hold');
     const first = await put(n1, 'a');

@@ -27,7 +27,7 @@ function restartWith({ cluster }: Stage, numbers: readonly number[]): Promise<bo
   return cluster.startAll(2 * second);
 }
 
-/** How many of all reads at all nodes find their key; none may call it missing. */
+/** Counts the reads at all nodes that find their key. No read may report it as missing. */
 async function foundOf({ cluster }: Stage): Promise<number> {
   const reads = cluster.nodes.flatMap(({ api }) => keys.map((key) => api?.get({ key })));
   const kinds = (await Promise.all(reads)).map((outcome) => outcome?.kind);

@@ -76,7 +76,7 @@ test('a replica reports fingerprints only where it vouches', async () => {
     records.filter((_, index) => !held.unsure.has(index)),
     vouched,
   );
-  // Records are returned also from partitions where the node may have lost something.
+  // Records are returned even from partitions where the node may have lost data.
   assert.equal(
     held.records.filter((record) => record !== undefined).length,
     records.filter(({ token }) => replica.owns(token)).length,
@@ -150,7 +150,7 @@ test('a pending owner promises and accepts, but returns its records only once it
   });
   let vouches = false;
   const replica = replicaOn(store, { placement, vouchesFor: () => vouches });
-  // It may have kept this from an earlier time as an owner.
+  // It may have kept this record from an earlier time as an owner.
   await store.merge(recordOf({ key: 'a', wallMs: wallMs - 1, agreed: true }));
   const toldOf = async (counter: number): Promise<unknown> => {
     const claim = recordOf({ key: 'a', wallMs, counter });

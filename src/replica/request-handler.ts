@@ -1,12 +1,11 @@
 /**
- * Decodes, checks and answers messages from peers.
+ * Decodes, validates and serves RPCs from peers.
  *
- * A frame that does not parse is logged and dropped. A request from an earlier placement epoch is refused, and one
- * from a later epoch waits until this node serves that epoch. Requests are idempotent merges and reads, so a doubled
- * frame does no harm.
+ * A frame that does not parse is logged and dropped. A request from an earlier placement epoch is refused, and a request from a later epoch
+ * waits until this node serves that epoch. Requests are idempotent merges and reads, so a duplicate frame does no harm.
  *
- * A request without values is dropped if it was on its way for longer than its asker waits. This saves useless
- * answers after a pause or a network partition. A request that brings values is carried out however late it is.
+ * A request without values is dropped if it was in transit for longer than its sender's timeout. This saves useless replies after a pause
+ * or a network partition. A request that carries values is executed however late it is.
  */
 
 import type { NodeId } from '../core/config.ts';
@@ -48,7 +47,7 @@ export interface OtherEpochs {
   hearOfLater(peer: NodeId): void;
   /** Keeps a request of a later epoch until this node serves that epoch. */
   keep(from: PeerIdentity, frame: Uint8Array): void;
-  /** Answers a question about the cluster record, in any epoch. */
+  /** Serves a request about the cluster record, in any epoch. */
   answer(request: RecordRequest): Promise<Reply>;
 }
 
@@ -60,13 +59,13 @@ interface RequestHandlerOptions {
   readonly healing: Pick<HealingRequests, 'onPing' | 'answer'>;
   /** Answers the leaders of stability floors. */
   readonly floor: Pick<StabilityFloor, 'answer'>;
-  /** Gives turns to nodes that want the same key. */
+  /** Grants leases on contended keys. */
   readonly turns: Pick<TurnKeeper, 'take' | 'end'>;
-  /** Takes messages for subscribers, in every epoch. */
+  /** Receives pub/sub messages, in every epoch. */
   readonly messages: Pick<MessageExchange, 'answer' | 'onReply'>;
   /** Answers nodes that watch a key, in every epoch. */
   readonly keyWatch: Pick<KeyWatch, 'answer' | 'onReply'>;
-  /** Serves the pages of long collections. */
+  /** Serves the pages of large collections. */
   readonly pages: Pick<PageExchange, 'answer'>;
   readonly nodeClock: NodeClock;
   readonly observer: Observer;
@@ -98,7 +97,7 @@ export class RequestHandler {
     const { nodeClock, observer, epoch, otherEpochs, requestAge, clock, tracing } = this.#options;
     try {
       const message = decodeMessage(frame);
-      // Keeps the clocks of talking nodes together. A reading too far ahead is not followed.
+      // Keeps the clocks of communicating nodes close. A timestamp too far ahead is not adopted.
       if (!nodeClock.observePeer(from.id, message.header.clock)) observer.count('clock.refused');
       if (message.type === 'reply') {
         this.#callsOf(message).onReply(from, message.header, message.reply);
@@ -112,7 +111,7 @@ export class RequestHandler {
           return;
         }
       }
-      // Heartbeats are measured too: they show the usual time on the way when little else travels.
+      // Heartbeats are measured too: they show the usual transit time when there is little other traffic.
       const ageMs = requestAge.of(from.id, header, clock.monotonicNow());
       if (isTooLate(request, ageMs)) {
         observer.count('requests.expired');
@@ -207,7 +206,7 @@ export class RequestHandler {
           .take(request.key, from.id)
           .then((given) =>
             given === 'none'
-              ? refused('OVERLOADED', 'another node keeps its turn at this key: ask again')
+              ? refused('OVERLOADED', 'another node holds the lease on this key: ask again')
               : { kind: 'turn', isWanted: given === 'after others' },
           );
       case 'end-turn':
@@ -244,7 +243,7 @@ export class RequestHandler {
     }
   }
 
-  /** Adds the time on the way to the allowed age, so that a late write does not look like a lagging clock. */
+  /** Adds the transit time to the allowed age, so that a late write does not look like a lagging clock. */
   #put(
     from: PeerIdentity,
     { run, path, hintFor, ageMsMax }: PutRequest,
@@ -276,7 +275,7 @@ function refused(code: ErrorCode, message: string): Reply {
   return { kind: 'refused', code, message };
 }
 
-/** True for a request whose asker has given up. A request that brings values is never too late. */
+/** True for a request whose sender has timed out. A request that carries values is never too late. */
 function isTooLate(request: Request, ageMs: number): boolean {
   switch (request.kind) {
     case 'get':

@@ -23,7 +23,7 @@ test('clients of a node with a slow disk are answered as soon as the others have
         answer: index,
       });
       await answeredSoon(node(3).change({ key: keyOf(-1), decide }), 'done');
-      // The last ones come after long pauses.
+      // The last writes come after long pauses.
       await world.sleep(index < 15 ? second / 10 : 40 * second);
     }
     assert.equal(late, 1, 'only the first write, while the node found out');

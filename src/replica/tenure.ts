@@ -1,16 +1,15 @@
 /**
- * A tenure: the parts of a node that depend on who owns which partition. These are its replica, vouching,
- * healing, floors, and calls to peers. They belong to one version of the cluster record. When the members
- * agree on another version, these parts are made anew, like after a restart, while clients stay connected.
+ * A tenure: the components of a node that depend on who owns which partition, namely its replica, vouching, repair, floors and RPCs to
+ * peers. They belong to one version of the cluster record. When the members choose another version, these components are re-created, as
+ * after a restart, while clients stay connected.
  *
- * A change of tenure keeps every acknowledged write, by its order:
- * 1. `stopServing`: answers stop counting, from peers and from this node's own share. Requests under way begin
- *    again in the next tenure.
- * 2. `drain`: waits until all records that were let in are in the store. Comparisons of the next tenure then see
- *    them, and no later write of this epoch is let in.
- * 3. The new version is on disk, and the next tenure starts.
+ * This order keeps every acknowledged write during the switch:
+ * 1. `stopServing`: replies stop counting, from peers and from this node itself. Requests in flight restart in the next tenure.
+ * 2. `drain`: waits until all accepted records are in the store. Comparisons of the next tenure then see them, and no later write of this
+ *    epoch is accepted.
+ * 3. The new version is saved, and the next tenure starts.
  *
- * Clocks, the health of peers, counters and the line of waiting clients outlive a tenure (`LastingParts`).
+ * Clocks, peer health, counters and the admission queue outlive a tenure (`LastingParts`).
  */
 
 import type { NodeConfig, NodeId } from '../core/config.ts';
@@ -89,7 +88,7 @@ export interface Terms {
   readonly placement: PlacementTable;
   /** Former members that may come back with writes that only they have. */
   readonly removed: readonly NodeId[];
-  /** True if this node was removed: it hands over its records, and ends. */
+  /** True if this node was removed: it hands over its records, and exits. */
   readonly isRemoved: boolean;
   /** True if this node owns nothing any more, and leaves the cluster as soon as it has reported that it holds nothing. */
   readonly isOnItsWayOut: boolean;
@@ -103,7 +102,7 @@ export function termsOf(config: NodeConfig, record: ClusterRecord): Terms {
   const { removed = [] } = record;
   const self = removed.filter(({ id }) => id === config.id);
   return {
-    // Only the record begins groups, so the groups of the nodes file are left out.
+    // Only the cluster record enables key groups, so the groups of the nodes file are ignored.
     config: { ...config, groups: [], ...record.settings, members: [...record.members, ...self] },
     removed: removed.map(({ id }) => id).filter((id) => id !== config.id),
     isRemoved: self.length > 0,
@@ -271,7 +270,7 @@ export class Tenure {
     }
   }
 
-  /** Questions to peers without an answer yet. */
+  /** The number of RPCs in flight. */
   get callsInFlight(): number {
     return this.#calls.inFlight;
   }
@@ -280,13 +279,13 @@ export class Tenure {
     this.#calls.onDisconnected(peer);
   }
 
-  /** Stops serving peers, and ends all calls to them: later answers don't count. */
+  /** Stops serving peers, and cancels all RPCs to them: later replies don't count. */
   stopServing(): void {
     this.handler.stopServing();
     this.#calls.stop();
   }
 
-  /** Ends the loops, and resolves once all records that were let in are in the store. */
+  /** Stops the loops, and resolves once all accepted records are in the store. */
   async drain(): Promise<void> {
     await this.stopLoops();
     await this.replica.whenIdle();

@@ -159,7 +159,7 @@ test('W fresh owners vouch for all: a new cluster serves at once', async () => {
   assert.equal(await vouchesAfter({ n: 3, w: 2, cause: 'fresh' }, []), false);
   assert.equal(await vouchesAfter({ n: 3, w: 2, cause: 'fresh' }, ['fresh']), true);
   assert.equal(await vouchesAfter({ n: 3, w: 3, cause: 'fresh' }, ['fresh']), false);
-  // Alone it may be a new member of a cluster that has data.
+  // A single fresh node may be a new member of a cluster that has data.
   assert.equal(await vouchesAfter({ n: 3, w: 1, cause: 'fresh' }, []), false);
   assert.equal(await vouchesAfter({ n: 3, w: 1, cause: 'fresh' }, ['fresh']), true);
   assert.equal(await vouchesAfter({ n: 3, w: 2, cause: 'lost' }, ['fresh']), false);

@@ -110,8 +110,8 @@ test('a request that needs a single value is refused with advice, and nothing is
     ['DELETE', path, { 'X-Retry-Of': '"1-0-n1.a"' }, /^X-Retry-Of needs/],
     ['POST', `${path}?add=1`, {}, /^\?add= needs/],
     ['PUT', `${path}?W=1`, {}, /unknown query parameter "W"/],
-    ['PUT', path, { 'X-Causal-Context': '"1-0-n1.a", "1-0"' }, /no causal context of this key/],
-    ['DELETE', path, { 'X-Causal-Context': 'AAAA' }, /no causal context of this key/],
+    ['PUT', path, { 'X-Causal-Context': '"1-0-n1.a", "1-0"' }, /not a causal context of this key/],
+    ['DELETE', path, { 'X-Causal-Context': 'AAAA' }, /not a causal context of this key/],
   ] as const;
   for (const [method, target, headers, message] of refusals) {
     const parts = method === 'PUT' ? { headers, body: 'x' } : { headers };

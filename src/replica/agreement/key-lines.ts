@@ -1,11 +1,11 @@
 /**
- * The lines in which changes wait at this node: a change stands in the line of each of its records. Lines only save
- * time, since rounds of one node would refuse each other. Claims and promises alone keep the records correct.
+ * Per-key queues of the updates that this node coordinates. An update waits in the queue of each of its records. The queues are only an
+ * optimization, since concurrent rounds of one node would refuse each other. Safety comes from Paxos alone.
  *
- * - At the end of a turn of the event loop, all changes begin that are first in each of their lines and find these free.
- *   Changes with a common record share a hold, and so a round.
- * - A record whose owners are away must not stop others. So a hold of several records frees them after a short time, and
- *   a change that waits for a slow hold lets later ones pass in its other lines.
+ * - At the end of a tick, every update starts that is at the head of all its queues, if none of them is locked. Updates with a common
+ *   record form one batch (`Hold`), which shares a round.
+ * - A record whose replicas are down must not block other records. So a batch of several records unlocks its queues after a short time, and
+ *   an update that waits for a slow batch lets later updates pass in its other queues.
  */
 
 import { RenewedMap } from '../../core/renewed-map.ts';
@@ -26,15 +26,15 @@ interface Line<Change extends LinedChange> {
 export class KeyLines<Change extends LinedChange> {
   readonly #clock: Clock;
   readonly #begin: (hold: Hold<Change>) => void;
-  /** Lines that are held or have changes, by the names of their records. */
+  /** The queues that are locked or not empty, by record name. */
   readonly #lines = new RenewedMap<string, Line<Change>>();
-  /** Lines in which something may begin. */
+  /** Queues in which an update may be able to start. */
   #due: Line<Change>[] = [];
-  /** Free lines whose first change waits for another record. */
+  /** Unlocked queues whose first update waits for another record. */
   readonly #blocked = new Set<Line<Change>>();
   readonly #ofHolds: HeldLines<Change>;
 
-  /** `begin` must end its hold. */
+  /** `begin` must eventually call `end` on its batch. */
   constructor(clock: Clock, begin: (hold: Hold<Change>) => void) {
     this.#clock = clock;
     this.#begin = begin;
@@ -74,7 +74,7 @@ export class KeyLines<Change extends LinedChange> {
     this.#due = [];
     const nowMs = this.#clock.monotonicNow();
     const holds: Hold<Change>[] = [];
-    // The list grows meanwhile: a change that leaves its other lines makes room there too.
+    // `due` grows during the loop: starting an update also advances its other queues.
     for (const line of due) {
       for (
         let change = this.#firstOf(line, nowMs);
@@ -95,7 +95,7 @@ export class KeyLines<Change extends LinedChange> {
     return records.length === 1 ? [known] : records.flatMap(({ name }) => this.#lines.get(name) ?? []);
   }
 
-  /** The next change of a line; undefined while a round has its record. */
+  /** The next update of a queue; undefined while a running batch has locked the queue. */
   #firstOf(line: Line<Change>, nowMs: number): Change | undefined {
     if (line.hold?.hasBegun === true) return undefined;
     while (line.waiting[0]?.isSettled === true) line.waiting.shift();
@@ -107,14 +107,14 @@ export class KeyLines<Change extends LinedChange> {
     return undefined;
   }
 
-  /** Adds a change to the hold of its lines, which may join several holds. False if it doesn't fit. */
+  /** Adds an update to the batch of its queues, which may merge several batches. False if the update doesn't fit. */
   #take(change: Change, lines: readonly Line<Change>[], holds: Hold<Change>[]): boolean {
     let hold = lines.find((line) => line.hold !== undefined)?.hold;
     if (hold === undefined) holds.push((hold = new Hold(this.#ofHolds)));
     return hold.take(change, lines);
   }
 
-  /** Drops a line that is empty, and looks at any other again once the hold that it waits for counts as slow. */
+  /** Drops an empty queue. Checks a blocked queue again once the batch that it waits for counts as slow. */
   #leaveFree(line: Line<Change>): void {
     if (line.waiting.length === 0) return this.#lookAt(line);
     if (this.#blocked.size === 0) {
@@ -133,7 +133,7 @@ interface HeldLines<Change extends LinedChange> {
   readonly onFree: (line: Line<Change>) => void;
 }
 
-/** Changes that share rounds, and the lines that they hold meanwhile. */
+/** A batch: updates that share rounds, and the queues that they lock meanwhile. */
 export class Hold<Change extends LinedChange> {
   readonly #all: HeldLines<Change>;
   #changes: Change[] = [];
@@ -146,7 +146,7 @@ export class Hold<Change extends LinedChange> {
     this.#all = all;
   }
 
-  /** Changes without an outcome. */
+  /** The updates that have no outcome yet. */
   get left(): readonly Change[] {
     if (this.#changes.some(isSettled)) this.#changes = this.#changes.filter((change) => !change.isSettled);
     return this.#changes;
@@ -164,7 +164,7 @@ export class Hold<Change extends LinedChange> {
     return nowMs - (this.#beganAtMs ?? nowMs) >= replicaLimits.turnMsMax;
   }
 
-  /** Takes a change from its lines, with the other holds of these. False if all of that is too much for a round. */
+  /** Dequeues an update into this batch, and merges in the other batches of its queues. False if the result would not fit a round. */
   take(change: Change, lines: readonly Line<Change>[]): boolean {
     const others: Hold<Change>[] = [];
     let changes = this.#changes.length + 1;
@@ -200,7 +200,7 @@ export class Hold<Change extends LinedChange> {
     this.#lines.push(line);
   }
 
-  /** False if another hold has taken its changes. */
+  /** False if this batch was merged into another. */
   begin(nowMs: number): boolean {
     if (this.#changes.length === 0) return false;
     this.#beganAtMs = nowMs;
@@ -208,7 +208,7 @@ export class Hold<Change extends LinedChange> {
     return true;
   }
 
-  /** Takes changes that have arrived meanwhile, if they want no other records and may share a claim from before. */
+  /** Adds updates that were queued meanwhile, if they need no other records and no prepare phase of their own. */
   board(): boolean {
     const before = this.left.length;
     const held = new Map(this.#lines.map((line) => [line.name, line]));
@@ -220,7 +220,7 @@ export class Hold<Change extends LinedChange> {
     return this.#changes.length > before;
   }
 
-  /** Tells the waiting changes that a round is done. */
+  /** Extends the timeouts of the queued updates, because a round has succeeded. */
   onDone(): void {
     for (const { waiting } of this.#lines) {
       if (waiting.length === 0) continue;
@@ -229,7 +229,7 @@ export class Hold<Change extends LinedChange> {
     }
   }
 
-  /** Tells all changes that a long decision goes on, here or at another node. The hold keeps its lines for it. */
+  /** Extends all timeouts while a slow change function runs, here or on another node. The batch keeps its queues locked. */
   onLong(): void {
     const nowMs = this.#all.clock.monotonicNow();
     for (const change of this.#changes) change.renew(nowMs, 'own');
@@ -237,7 +237,7 @@ export class Hold<Change extends LinedChange> {
     this.#freeLater();
   }
 
-  /** Frees the lines. Changes without an outcome are first in theirs. */
+  /** Unlocks the queues. Updates without an outcome return to the head of their queues. */
   end(): void {
     if (!this.#changes.every(isSettled))
       for (const change of this.left.toReversed()) this.#all.putBack(change);
@@ -250,7 +250,7 @@ export class Hold<Change extends LinedChange> {
     this.#cancelTimer = this.#all.clock.startTimer(replicaLimits.turnMsMax, () => this.free());
   }
 
-  /** Lets other changes begin, while these go on. */
+  /** Unlocks the queues while this batch continues, so that other updates can start. */
   free(): void {
     this.#cancelTimer?.();
     const lines = this.#lines;

@@ -1,8 +1,7 @@
 /**
- * A change on its way through rounds of the owners, until its client has an outcome.
+ * The state of one atomic update across its Paxos rounds, until its client has an outcome.
  *
- * It gives up after its timeout. That time begins anew whenever other changes of its records get on, since it only
- * waits for them then.
+ * The update fails after its timeout. The timeout restarts whenever the updates queued ahead of it make progress.
  */
 
 import { equalBytes } from '../../core/bytes.ts';
@@ -20,49 +19,49 @@ import type { Refusal } from '../requests/version-check.ts';
 
 export type Outcome = ChangeOutcome<unknown>;
 
-/** The key of a record. `source` is a copy of the key alone, and `name` its text. */
+/** The key of a record. `source` is a private copy of the key, and `name` is its text. */
 export interface NamedKey extends TokenKey {
   readonly name: string;
 }
 
 /**
- * Why a change is made.
+ * Why an update runs.
  *
- * - `request`: a client wants it.
- * - `plain write`: the owners have refused a plain write. It counts as done if another plain write has replaced it unseen.
- * - `ledger`: a step enters or leaves its ledger.
- * - `last version`: it replaces the open version that a step has left.
- * - `settling`: it ends claims that other nodes left open, or settles a late write.
+ * - `request`: a client asked for it.
+ * - `plain write`: the replicas refused a plain write (W6). It counts as done if a later plain write has overwritten it.
+ * - `ledger`: it adds a transaction record to a ledger, or removes one.
+ * - `last version`: it resolves a transaction's intent.
+ * - `settling`: it clears promises that other proposers abandoned, or adopts a late write.
  */
 export type Purpose = 'request' | 'plain write' | 'ledger' | 'last version' | 'settling';
 
 export interface WantedChange {
-  /** Its keys are those of records. */
+  /** Its keys are record keys: a key group appears as the key of its record. */
   readonly request: ChangeTogetherRequest<unknown>;
   readonly purpose: Purpose;
   readonly timeoutMs: number;
   /** A plain write from a hint, which the round adopts unless it is superseded. Only for `settling`. */
   readonly late?: StoredRecord | undefined;
-  /** Called once. `written` is the version that the owners hold of a lone record, if the change is done. */
+  /** Called once. `written` is the chosen version, if the update is done and its round had a single record. */
   readonly onOutcome: (outcome: Outcome, written?: StoredRecord) => void;
 }
 
-/** A write of one record that too few owners have confirmed. It may take effect, and then its outcome holds. */
+/** A proposal for one record that no accept quorum has confirmed. It may still be chosen, and then `outcome` applies. */
 export interface Attempt {
   readonly key: NamedKey;
   readonly dot: Dot;
   readonly outcome: Outcome;
-  /** All owners refused it. */
+  /** All replicas refused the proposal. */
   isRefused: boolean;
 }
 
 export interface PendingGround {
   readonly clock: Clock;
-  /** Names the owners of a key for a message, such as `n1, n2, n3; down: n2`. */
+  /** Lists the replicas of a key for an error message, such as `n1, n2, n3; down: n2`. */
   readonly ownersOf: (key: TokenKey) => string;
-  /** The owners of a key that are down, or from which nothing has come for this long. A call probes the quiet ones. */
+  /** The replicas of a key that are down, or have been silent for this long. Calling it also probes the quiet replicas. */
   readonly silentOwners: (key: TokenKey, forMs: number) => readonly NodeId[];
-  /** Counts a change that has timed out in the queue of a key. */
+  /** Counts an update that has timed out in the queue of a key. */
   readonly onQueueTimeout?: () => void;
 }
 
@@ -71,18 +70,18 @@ const none: readonly never[] = [];
 export class PendingChange {
   readonly request: ChangeTogetherRequest<unknown>;
   readonly purpose: Purpose;
-  /** Its different records so far, in the order of their names. */
+  /** The distinct records that the update is known to need, sorted by name. */
   records: readonly NamedKey[];
-  /** Further records that `decide` has asked for. They are kept over its runs, since a long decision asks once. */
+  /** Additional records that `decide` has asked for. They are kept across its runs, since a resumed change function asks only once. */
   wanted: Uint8Array[] = [];
   attempts: Attempt[] = [];
-  /** The versions that it has made in a step whose ledger has not answered. */
+  /** The versions that the update wrote in a transaction whose commit is still unconfirmed. */
   entering: readonly Dot[] = none;
-  /** Whether its rounds begin with a claim, for example to look for an earlier attempt. */
+  /** Whether the update needs a prepared round, for example to look for an earlier attempt. */
   needsClaim: boolean;
-  /** Whether its rounds must have no other record. */
+  /** Whether its rounds must not include any other record. */
   isSolitary: boolean;
-  /** Rounds that ended without an outcome for it. */
+  /** The number of its rounds that have failed. */
   failures = 0;
   isSettled = false;
 
@@ -93,7 +92,7 @@ export class PendingChange {
   readonly #beganAtMs: number;
   #deadlineMs: number;
   #hasWaitedForAnswer = false;
-  /** Whether the queue ahead of it was still moving when its wait ran out. */
+  /** Whether the queue ahead of the update was still making progress when its wait timed out. */
   #hasWaitedTooLong = false;
   #cancelTimer: CancelTimer;
 
@@ -112,7 +111,7 @@ export class PendingChange {
     this.#cancelTimer = ground.clock.startTimer(timeoutMs / 2, () => this.#onHalfTime());
   }
 
-  /** Attempts of earlier requests for this change. */
+  /** The attempts that earlier requests made for this update. */
   get retryOf(): readonly Dot[] {
     return this.request.retryOf ?? none;
   }
@@ -125,14 +124,14 @@ export class PendingChange {
     return this.records.length > 1;
   }
 
-  /** Adds records. */
+  /** Adds records to the update. */
   want(keys: readonly Uint8Array[]): void {
     this.records = inOrder([...this.records, ...keys.map(namedKey)]);
     this.#byName = new Map(this.records.map((record) => [record.name, record]));
     this.wanted = [];
   }
 
-  /** One of its records. Notes any other key as wanted. */
+  /** Looks up one of the update's records. Any other key is added to `wanted`. */
   recordOf(key: Uint8Array): NamedKey | undefined {
     const first = this.records[0];
     if (first !== undefined && equalBytes(first.source, key)) return first;
@@ -152,7 +151,7 @@ export class PendingChange {
     this.settle(this.outcomeWithout(refusal));
   }
 
-  /** The outcome if the owners do not agree. Attempts that were sent may still take effect. */
+  /** The outcome of a failed update: `refused` if nothing was sent, otherwise `unknown`, since an attempt may still be chosen. */
   outcomeWithout({ code, message }: Refusal, silence?: Silence): Outcome {
     const attempts = [...this.retryOf, ...this.attempts.map(({ dot }) => dot), ...this.entering];
     const cause = { code, ...(silence && { silence }) };
@@ -171,8 +170,8 @@ export class PendingChange {
   }
 
   /**
-   * Restarts its timeout. It waits for `lineWaitMsMax` at most behind short changes, and for `queueWaitMsMax` behind a long one.
-   * A long decision of its own batch takes as long as it needs.
+   * Restarts the timeout. The update waits at most `lineWaitMsMax` behind fast updates, and `queueWaitMsMax` behind a slow one.
+   * A slow change function in its own batch has no limit.
    */
   renew(nowMs: number, behind: 'short' | 'long' | 'own'): void {
     const { timeoutMs } = this.#wanted;
@@ -186,7 +185,7 @@ export class PendingChange {
     this.#deadlineMs = Math.max(this.#deadlineMs, fromMs + timeoutMs);
   }
 
-  /** Probes the quiet owners, so that it is known at the deadline which of them are silent. */
+  /** Probes the quiet replicas, so that the timeout error can name those that are silent. */
   #onHalfTime(): void {
     const { clock, silentOwners } = this.#ground;
     for (const key of this.records) silentOwners(key, 0);
@@ -204,7 +203,7 @@ export class PendingChange {
       this.attempts.length + this.entering.length > 0
     ) {
       this.#hasWaitedForAnswer = true;
-      // The answer to a write without a claim may have been awaited all the time, so no round has looked for it yet.
+      // A fast-path accept may have used the whole timeout, so allow time for a prepared round to look for it.
       const lookMs = this.needsClaim ? 0 : this.#wanted.timeoutMs / 2;
       this.#deadlineMs = nowMs + lookMs + (this.request.patienceMs ?? 0);
     }
@@ -223,13 +222,13 @@ export class PendingChange {
   }
 }
 
-/** Copies the key, since its buffer may be used again before the change is made. */
+/** Copies the key, since the caller may reuse its buffer before the update runs. */
 function namedKey(key: Uint8Array): NamedKey {
   const source = copyOf(key);
   return { source, keyStart: 0, keyLength: key.length, token: tokenOf(key), name: keyText(keyBytes(source)) };
 }
 
-/** The different records of some changes, in the order of their names. */
+/** The distinct records of these updates, sorted by name. */
 export function recordsOf(changes: readonly PendingChange[]): readonly NamedKey[] {
   const first = changes[0];
   return first !== undefined && changes.length === 1

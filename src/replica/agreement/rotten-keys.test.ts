@@ -85,7 +85,7 @@ describe('a value that no majority of the replicas can read', () => {
       ]) {
         assert.equal(await change(node(1), () => ({ kind: 'put', value: bytes('precious') })), 'done');
         await rot(machine(1), 'precious');
-        // A node continues from the value that it has just written, even if its disk loses that.
+        // A node continues from the value that it has just written, even if its disk loses that value.
         await world.sleep(2 * second);
         const refused = [
           append,

@@ -278,7 +278,7 @@ export class Round {
     turns.note(key);
     const needed = Math.max(this.#owners.needed.toClaim, this.#owners.needed.toWrite);
     if (fewestOwners(holdersOf(key.token), this.#nodeContext.isUp) >= needed) return;
-    const message = `${needed} owners of the key must be up to agree (${ownersOf(key)})`;
+    const message = `no quorum: ${needed} replicas of the key must be up (${ownersOf(key)})`;
     for (const change of this.#hold.left) {
       if (change.attempts.length === 0 && change.records.some(({ name }) => name === key.name))
         change.fail({ code: 'QUORUM_NOT_MET', message });

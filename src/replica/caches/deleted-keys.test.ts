@@ -120,7 +120,7 @@ for (const [path, isLatest] of [
       await key.update(a, () => ({ kind: 'delete' }));
       await evict([a, b]);
       await stage.world.sleep(3 * second);
-      // Its trimmer would hear of the cutoff within a second.
+      // Otherwise its trimmer would learn the cutoff within a second.
       await c.caches?.stop();
       await key.split([b]);
       const outcome = await apiOf(c).change({

@@ -45,7 +45,7 @@ test('a key counts as used when an update only reads it, and when an atomic read
       await node(3).changeTogether({
         key: second_,
         decide: (held) => {
-          // Redis commands ask once, and remember the answer in further rounds.
+          // Redis commands look a key up once, and reuse the value in later runs.
           isHeld ||= held(second_) !== undefined;
           return { changes: [], answer: undefined };
         },

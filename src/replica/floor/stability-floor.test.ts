@@ -39,7 +39,7 @@ async function assertAllMissing(node: NodeApi): Promise<void> {
   }
 }
 
-/** A node that has just started may have no answer yet. */
+/** A node that has just started may not have a status yet. */
 async function assertNoneFound(node: NodeApi): Promise<void> {
   for (let index = 0; index < keys; index++) {
     assert.notEqual((await node.get({ key: keyOf(index) })).kind, 'found');

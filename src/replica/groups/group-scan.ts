@@ -1,8 +1,8 @@
 /**
- * Lists keys of groups among all others. A group stands at the place of its record, and its keys follow in their order.
+ * Expands key groups in a scan. A group is listed at the token of its record, with its keys in order.
  *
- * A page may end within a group, and the next page continues behind the last key. So a key that exists all the time is
- * listed once, whatever happens to others.
+ * A page may stop within a group, and the next page continues after the last key. So a key that exists throughout the scan is listed
+ * exactly once, whatever happens to other keys.
  */
 
 import { compareBytes, equalBytes } from '../../core/bytes.ts';
@@ -24,7 +24,7 @@ import { restIsAway, withPages, type TreePages } from '../pages/tree-pages.ts';
 import { replicaLimits } from '../replica-limits.ts';
 import type { GroupTree, ListedKey } from './group-tree.ts';
 
-/** The keys of a record with a group, or the reason why it could not be read. */
+/** The keys of a group's record, or the reason why it could not be read. */
 export type GroupRead =
   | {
       readonly kind: 'read';
@@ -60,7 +60,7 @@ export class GroupScan {
     const prefix = request.prefix?.length === 0 ? undefined : request.prefix?.subarray(0, limits.keyBytesMax);
     const filter = prefix && keys.filterFor(prefix);
     const page = await records.scan({ ...request, filter });
-    // Groups may begin while the request waits.
+    // Groups may be enabled while the request waits.
     if (page.kind !== 'page' || !keys.isAny) return page;
     if (prefix !== undefined && !hasSameGroups(filter, keys.filterFor(prefix)))
       return await this.page(request);
@@ -108,7 +108,7 @@ export class GroupScan {
       const group = this.#options.keys.groupOf(keyBytes(entry.key));
       if (group === undefined) return [{ entry, group: undefined }];
       if (equalBytes(group, entry.key)) return [{ entry, group: await this.#options.read(group, options) }];
-      // A key that lies outside of its group is listed until all have been taken in.
+      // A key that is stored outside of its group is listed until the migration is complete.
       return this.#options.keys.isWhole ? [] : [{ entry, group: undefined }];
     });
     return (await Promise.all(read)).flat();
@@ -121,8 +121,8 @@ function hasSameGroups(before: KeyFilter | undefined, now: KeyFilter): boolean {
 }
 
 /**
- * Up to `limit` keys with a prefix, behind another key or from a position on, and whether there are more. Undefined if a page can't
- * be had.
+ * Up to `limit` keys with a prefix, after a given key or from a position, and whether there are more. Undefined if a page is
+ * unavailable.
  */
 async function listKeys(
   { tree, pages }: Extract<GroupRead, { readonly kind: 'read' }>,

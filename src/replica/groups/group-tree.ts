@@ -1,5 +1,5 @@
 /**
- * The keys of a group and their values, as the one value on which the owners agree: a tree ordered by key.
+ * The keys and values of a key group, stored as one consensus value: a tree ordered by key.
  *
  * An entry has the expiry of its key, and as its value
  *
@@ -11,14 +11,14 @@
  *  11       from level 5, for a value from outside: u48 · u16 time at which it was written
  *           actor, content type, value
  *
- * A long collection has its own trees inside of the entry (core/pages/page.ts), and the other fields beside them. So it
- * takes a few pages to rename, copy or delete a key, however long its value is.
+ * A large collection has its own trees inside the entry (core/pages/page.ts), with the other fields beside them. So renaming, copying or
+ * deleting a key touches only a few pages, however large its value is.
  *
- * A key that is being taken in from outside has an expiry that no other key has, so it is hidden. Its value is the part
- * of a long collection that has been copied.
+ * A key that is being migrated into the group has a reserved expiry, which hides it. Its value is the part of a large collection that has
+ * been copied so far.
  *
- * A deleted key leaves nothing behind. Expired keys are hidden, and the next changes remove them. Once all keys have
- * expired, so has the record.
+ * A deleted key leaves no tombstone. Expired keys are hidden, and later updates remove them. Once all keys have expired, the record expires
+ * too.
  */
 
 import { readUint16, readUint48, writeUint16, writeUint48 } from '../../core/bytes.ts';
@@ -33,14 +33,14 @@ import { actorTexts, contentTypes, readText, writeText } from '../../core/record
 import { replicaLimits } from '../replica-limits.ts';
 import type { Change, HeldValue, KeyChange } from '../requests/change-request.ts';
 
-/** Tells a group from a value that lay under the key of its record before there were groups. */
+/** The content type that distinguishes a group from a value stored under the same key before groups were enabled. */
 export const groupType = 'application/vnd.mini-dynamo.group';
 
 const headBytes = 11;
 const maybeOutside = 1;
 const writtenFollows = 2;
 const writtenBytes = 8;
-/** The expiry of a key that is being taken in. */
+/** The reserved expiry of a key that is being migrated. */
 const takenInMs = 1;
 const noValue = new Uint8Array(0);
 
@@ -61,13 +61,13 @@ export interface KeyPlace {
   readonly mayBeOutside: boolean;
   /** When the value that the group has was written, even if it has expired. */
   readonly written?: HlcTime;
-  /** Names the attempt to take it in. */
+  /** Identifies the migration attempt. */
   readonly takenInAs?: Dot;
-  /** The part of a long collection that this attempt has copied. */
+  /** The part of a large collection that this attempt has copied. */
   readonly copied?: readonly PageTree[] | undefined;
 }
 
-/** Some entries of a long collection that is being taken in. */
+/** Some entries of a large collection that is being migrated. */
 export interface CopiedPart {
   readonly takenInAs: Dot;
   /** Index of the tree within the collection. */
@@ -90,7 +90,7 @@ export class GroupTree {
     this.#tree = tree;
   }
 
-  /** `held` is the value of the record with this key; `limits` are for a group that begins. */
+  /** `held` is the value of the record with this key. `limits` apply to a new group. */
   static of(held: HeldValue | undefined, record: Uint8Array, limits: PageLimits): GroupTree {
     if (held === undefined) return new GroupTree(PageTree.of([], noPages, limits));
     const [tree] = held.trees ?? [];
@@ -112,13 +112,13 @@ export class GroupTree {
     return new GroupedValue(this.#tree, entry);
   }
 
-  /** Whether the group has a value for this key, perhaps an expired one. Then nothing outside of the group counts. */
+  /** Whether the group has a value for this key, even an expired one. Any value outside of the group is then ignored. */
   isHere(key: Uint8Array): boolean {
     const entry = this.#tree.find(key);
     return entry !== undefined && !isBeingTakenIn(entry);
   }
 
-  /** The group's note about a key that may lie outside of it. */
+  /** The migration state of a key. */
   placeOf(key: Uint8Array): KeyPlace {
     const entry = this.#tree.find(key);
     if (entry === undefined) return { isHere: false, mayBeOutside: true };
@@ -130,8 +130,8 @@ export class GroupTree {
   }
 
   /**
-   * Puts a key from outside into the group. Without a value, notes that the key is being taken in. `written` is for a value whose
-   * version may be the ballot of a rewrite.
+   * Stores a migrated key in the group. Without a value, marks the key as being migrated. `written` is for a value whose version may be the
+   * ballot of a rewrite.
    */
   takenIn(key: Uint8Array, held: HeldValue | undefined, dot: Dot, written?: HlcTime): Change {
     const entry =
@@ -141,7 +141,7 @@ export class GroupTree {
     return changeTo(this.#tree.put(entry));
   }
 
-  /** Adds a part of a long collection behind those before it, if the key is still being taken in by this attempt. */
+  /** Appends a part of a large collection, if this attempt is still migrating the key. */
   copied(key: Uint8Array, part: CopiedPart, limits: PageLimits): Change {
     const { takenInAs, copied = [] } = this.placeOf(key);
     if (takenInAs === undefined || compareDots(takenInAs, part.takenInAs) !== 0) return { kind: 'keep' };
@@ -154,7 +154,7 @@ export class GroupTree {
     return changeTo(this.#tree.put(entryOf(key, content, takenInAs, maybeOutside)));
   }
 
-  /** Some keys in their order, from the first one behind `after` or from a position on, expired ones included. */
+  /** Some keys in order, starting after the key `after` or at that position, including expired keys. */
   keysAfter(after: Uint8Array | number | undefined, limit: number): readonly ListedKey[] {
     const start = after instanceof Uint8Array ? this.#tree.rankOf(Uint8Array.of(...after, 0)) : (after ?? 0);
     return this.#tree.slice(start, start + limit);
@@ -165,12 +165,10 @@ export class GroupTree {
     return this.#tree.rankOf(key);
   }
 
-  /**
-   * The change of the record that makes these changes, each of a different key. `dot` is the version that it becomes.
-   */
+  /** Combines changes of distinct keys into one `Change` of the group's record. `dot` is the record's new version. */
   changed(changes: readonly KeyChange[], { dot, nowMs, mayBeOutside, absent }: ChangedAt): Change {
     const edits = new Map<string, KeyEdit>();
-    // Keys that are being taken in seem to have expired, and must stay.
+    // Keys that are being migrated look expired, but must stay.
     const isWhole = mayBeOutside === undefined;
     const expiredMax = changes.length + replicaLimits.expiredPerChange;
     for (const { key } of isWhole ? this.#tree.expired(nowMs, expiredMax) : []) {
@@ -186,7 +184,7 @@ export class GroupTree {
       edits.set(keyText(keyBytes(key)), { key, entry });
     }
     if (!isChanged) return { kind: 'keep' };
-    // A delete of a missing key is a change too: it keeps out an earlier write that is still unanswered.
+    // A delete of a missing key also counts as a change: it keeps out an earlier write that is still in flight.
     const tree = this.#tree.edit([...edits.values()]);
     return changeTo(tree);
   }
@@ -194,7 +192,7 @@ export class GroupTree {
 
 function changeTo(tree: PageTree): Change {
   if (tree.length === 0) return { kind: 'delete' };
-  // A key that is being taken in does not expire.
+  // A key that is being migrated does not expire.
   const expiresAtMs = tree.expiresAtMs === takenInMs ? 0 : tree.endsAtMs;
   return { kind: 'put-trees', trees: [tree], contentType: groupType, expiresAtMs };
 }
@@ -213,7 +211,7 @@ type Content = Pick<HeldValue, 'value' | 'trees'> & {
   readonly written?: undefined;
 };
 
-/** The dot of a value that was brought in tells when it was first written. */
+/** The dot of an imported value, which encodes its original write time. */
 function dotOfFormer(written: HlcTime, { wallMs, actor }: Dot): Dot {
   return formerDot({ ...written, actor }, { held: undefined, beforeMs: wallMs, actor });
 }

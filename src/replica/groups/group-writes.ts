@@ -1,9 +1,9 @@
 /**
- * Plain writes of keys in groups. The owners agree on each of them, and several writes of one client share a change.
+ * Plain writes of keys in key groups. Each write runs as an atomic update of the group, and several writes of one client share an update.
  *
- * If a client writes a key several times without waiting for answers, the last write wins. So its writes to a group
- * follow one another, and other clients don't wait for them. While keys may still lie outside of their groups, all
- * writes to a group follow one another: a write that has to look outside would come late, and win.
+ * If a client pipelines writes of a key, the last write must win. So each client's writes to a group run in order, and other clients don't
+ * wait for them. While keys may still be stored outside of their groups, all writes to a group run in order: otherwise a write that must
+ * first look outside would finish late, and win.
  */
 
 import { countWithin } from '../../core/bytes.ts';
@@ -24,7 +24,7 @@ import {
 import { writeToldTo, type WriteRequest } from '../requests/client-request.ts';
 import { problemWithVersion, refusalOf } from '../requests/version-check.ts';
 
-/** Times the wait of writes, and counts those that are refused for it. */
+/** Measures how long writes are queued, and counts the writes that time out in the queue. */
 export interface QueueClock {
   readonly nowMs: () => number;
   readonly onTimeout: () => void;
@@ -32,7 +32,7 @@ export interface QueueClock {
 
 export interface GroupWritesOptions {
   readonly valueBytesMax: () => number;
-  /** False while keys may lie outside of their groups. */
+  /** False while keys may be stored outside of their groups. */
   readonly areWhole: () => boolean;
   readonly clock: QueueClock;
   readonly change: (request: ChangeTogetherRequest<Dots>) => Promise<ChangeOutcome<Dots>>;
@@ -45,7 +45,7 @@ type Dots = readonly Dot[];
 
 export class GroupWrites {
   readonly #options: GroupWritesOptions;
-  /** The writes of each client that have not begun, by group. A write without a client has a line of its own. */
+  /** The queued writes, by group and client. A write without a client has its own queue. */
   readonly #lines = new Map<string, Map<object, QueuedWrite[]>>();
 
   constructor(options: GroupWritesOptions) {
@@ -69,7 +69,7 @@ export class GroupWrites {
       else {
         lines.set(writer, [queued(write, queuedAtMs)]);
         this.#lines.set(name, lines);
-        // Begins after this loop, so that all writes of the call can share a change.
+        // Start after this loop, so that all writes of the call can share an update.
         void Promise.resolve().then(() => this.#writeAll(name, writer));
       }
     }
@@ -114,7 +114,7 @@ export class GroupWrites {
   }
 }
 
-/** The share of a write in a change: each may change a page of its own. */
+/** The bytes that a write adds to an update: each write may change a different page. */
 function bytesOf({ value, keyLength }: WriteRequest): number {
   return value.length + keyLength + pageLimits.pageBytesMax;
 }
@@ -138,8 +138,7 @@ function decisionOn(held: HeldKeys, writes: readonly WriteRequest[], dot: Dot): 
     else dots.set(write, newer);
   }
   const answer = writes.map((write) => {
-    // Clients tell versions apart by dots. A write that a later one of this change replaces gets a dot that no value
-    // has.
+    // Clients identify versions by dots. A write that a later write of the same update replaces gets a dot that no value has.
     const isLast = last.get(keyText(write))?.write === write;
     return dots.get(write) ?? (isLast ? dot : dotBefore(dot));
   });
@@ -153,7 +152,7 @@ function dotBefore({ wallMs, counter, actor }: Dot): Dot {
 }
 
 /**
- * The version to report if a write of former content must have no effect: the key was written or deleted since the client read it.
+ * For an imported write that must have no effect, because the key was written or deleted since the client read it: the version to report.
  */
 function newerThan(write: WriteRequest, heldOf: HeldKeys): Dot | undefined {
   const { options } = write;

@@ -178,7 +178,7 @@ test(
     const client = { isGone: false };
     const outcomes: WriteOutcome[] = await new Promise((resolve) => {
       const got: WriteOutcome[] = [];
-      // Neighbours come far apart, so later writes change most pages.
+      // Adjacent keys are written far apart in time, so later writes change most pages.
       const writes = Array.from({ length: count }, (_, number) => {
         const key = bytes(`bull:${10_000 + ((number * 7) % count)}`);
         return writeFor({ key, value: bytes('x'.repeat(100)), client }, (outcome) => {

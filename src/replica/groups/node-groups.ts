@@ -1,4 +1,4 @@
-/** The groups of a node: their names, the requests for their keys, and the loop that takes in older keys. */
+/** Wires up a node's key groups: their configuration, the requests for their keys, and the task that migrates existing keys. */
 
 import type { NodeConfig, NodeId } from '../../core/config.ts';
 import type { GroupKeys } from '../../core/groups/group-keys.ts';
@@ -72,7 +72,7 @@ export class NodeGroups extends GroupedKeys {
     });
   }
 
-  /** Other nodes may want to hear which keys change. */
+  /** Also reports the changed keys to nodes that listen (messages/key-news.ts). */
   override changeTogether<Answer>(request: ChangeTogetherRequest<Answer>): Promise<ChangeOutcome<Answer>> {
     return this.#options.node.messages.keyNews.changeTogether(request, (told) => super.changeTogether(told));
   }
@@ -85,8 +85,8 @@ export class NodeGroups extends GroupedKeys {
   }
 
   /**
-   * Takes a late write into the group that its key has joined since, unless the key was written or deleted there. Resolves to
-   * whether the write is settled, which it is at once for a key outside of groups.
+   * Applies a late write to the group that its key has joined since, unless the key was written or deleted there. Resolves to whether the
+   * write is settled, which is always true for a key without a group.
    */
   replay(write: StoredRecord): Promise<boolean> {
     const group = this.groupOf(write);
@@ -108,7 +108,7 @@ export class NodeGroups extends GroupedKeys {
     const { groups = [], wholeGroups = [] } = level >= levelFor.groups ? config : {};
     const { file, isNew } = this.#options;
     const { groups: wanted = [] } = file;
-    // An older cluster serves without these groups until they begin.
+    // An existing cluster serves without these groups until they are enabled.
     if (groups.length === 0 && wanted.length > 0 && isNew()) this.#keys.follow(wanted, [], true);
     else this.#keys.follow(groups, wholeGroups);
     this.#beganAtMs = this.#options.clock.monotonicNow();
@@ -125,7 +125,7 @@ export class NodeGroups extends GroupedKeys {
   /** Whether all writes from before the groups have arrived. */
   async #isSettled(): Promise<boolean> {
     const { clock, file, node } = this.#options;
-    // The longest time that a write and its hints may be under way.
+    // The maximum time that a write and its hints may be in flight.
     const underWayMs = 2 * file.timing.requestTimeoutMs + file.timing.clockSkewMsMax;
     if (clock.monotonicNow() - this.#beganAtMs < underWayMs) return false;
     const { spare, possible } = await node.operator.spare();

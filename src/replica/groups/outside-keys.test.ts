@@ -25,7 +25,7 @@ test('a slow attempt to migrate a key does not restore an old value', async () =
   const treeOf = (value: HeldValue | undefined): GroupTree => GroupTree.of(value, group, pageLimits);
   const change = <Answer>(request: ChangeRequest<Answer>): Promise<ChangeOutcome<Answer>> => {
     const isGroup = group.equals(request.key);
-    // The group changed last before the key did.
+    // The group's last update is older than the key's.
     const wallMs = isGroup && request.isLatest !== true && !isTakenIn ? 500 : 2_000;
     const dot = { wallMs, counter: ++counter, actor: 'n1.a' };
     const lying = outside.kind === 'found' ? heldValueOf(outside.record, 5) : undefined;
@@ -43,7 +43,7 @@ test('a slow attempt to migrate a key does not restore an old value', async () =
   let reads = 0;
   const slowRead = async (): Promise<ReadOutcome> => {
     const seen = outside;
-    // The second read of the slower attempt takes long.
+    // The second read of the slower attempt is delayed.
     if (++reads === 2) await new Promise<void>((resolve) => (letGo = resolve));
     return seen;
   };

@@ -45,7 +45,7 @@ function causeOf(node: SimNode): false | DoubtCause {
   return node?.store?.status().doubt ?? 'lost';
 }
 
-/** The answer of this node alone: the read goes to it with R = 1 while all others are cut off. */
+/** The answer of this node alone: a read with R = 1 while all other nodes are cut off. */
 function get(node: SimNode, key: string): Promise<ReadOutcome> {
   return apiOf(node).get({ key: bytes(key) });
 }
@@ -103,7 +103,7 @@ describe('replicas converge without hints and without reads', () => {
       kill(empty);
       emptyDisk(empty);
       await world.sleep(2 * second);
-      // A page takes a quarter of a second now.
+      // Fetching one page now takes a quarter of a second.
       for (const { id } of [first, second_]) {
         cluster.network.setLink(id, empty.id, {
           ...healthyLink,
@@ -175,7 +175,7 @@ describe('replicas converge without hints and without reads', () => {
       kill(second_);
       const log = second_.disk.paths().find((path) => path.startsWith('log/'));
       assert.ok(log !== undefined);
-      // In the value of one record.
+      // Corrupt the value of one record.
       const text = Buffer.from(second_.disk.readNow(log) ?? []).indexOf('key-9 v');
       second_.disk.corrupt(log, text, 0xff);
       assert.equal(await cluster.startAll(10 * second), true);
@@ -198,7 +198,7 @@ describe('a node that lost its disk does not vouch until it is filled again', ()
       await world.sleep(second);
       kill(nodes[2]);
       emptyDisk(nodes[2]);
-      // Only the empty node and one other are up: two answers would be enough for a read.
+      // Only the empty node and one other are up: two replies would be enough for a read.
       kill(nodes[1]);
       await world.sleep(second);
       const [first, , empty] = nodes;
@@ -212,8 +212,8 @@ describe('a node that lost its disk does not vouch until it is filled again', ()
           assert.notEqual(outcome.kind, 'missing', `look ${look} at ${node.id}`);
         }
       }
-      // With one complete owner of three and W = 2, it can't know which writes the third acknowledged
-      // together with it.
+      // With one vouching replica of three and W = 2, the empty node can't know which writes it acknowledged together with the third
+      // replica.
       assert.notEqual(causeOf(empty), false);
       assert.equal((await apiOf(empty).local.keys({ limit: 1_000 })).entries.length, 200);
       assert.equal(await cluster.startAll(10 * second), true);
@@ -342,7 +342,7 @@ describe('sessions that fail', () => {
       kill(last);
       await world.sleep(2 * second);
       await writeAll(first, keysNamed(30), 'v');
-      // The first node's messages to the last are mostly lost, although the two hear each other now and then.
+      // The first node's messages to the last node are mostly lost, although the two reach each other now and then.
       cluster.network.setLink(first.id, last.id, { ...healthyLink, lossPerMillion: 900_000 });
       cluster.start(last);
       const isFilled = (): boolean => last.store?.status().keys === 30;

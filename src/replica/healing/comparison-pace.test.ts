@@ -75,7 +75,7 @@ test('a peer that stalls, falls back or gains too little is compared', () => {
   assert.equal(catchUp.onLead(10 * gain - gain + 1, 1_500), false);
 });
 
-test('ground that was lost in between does not count as gained', () => {
+test('regaining a lost position does not count as catching up', () => {
   const catchUp = new CatchUp(0);
   catchUp.onLead(10 * gain, 0);
   catchUp.onLead(20 * gain, 500);

@@ -300,7 +300,7 @@ describe('a version that is corrupt here', () => {
 
   test('stays whenever W replicas have held it, even if some of them have lost it', () => {
     const owner = fc.record({
-      /** Took the version. `vouches` is false if its disk has lost or damaged records by now. */
+      /** Whether this replica stored the version. `vouches` is false if its disk has lost or corrupted records since. */
       took: fc.boolean(),
       vouches: fc.boolean(),
       newestMs: fc.integer({ min: 0, max: 99 }),

@@ -127,7 +127,7 @@ export class DamageInquiry {
 
   /**
    * Reads the versions again, because a read error may have been transient. Such a version counts as intact only after a successful read,
-   * and no client may ever read it.
+   * and there may never be a client read.
    */
   async #readAgain(found: readonly FoundDamage[]): Promise<void> {
     const { store } = this.#options;

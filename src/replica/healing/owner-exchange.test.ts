@@ -110,7 +110,7 @@ describe('an invalid reply is rejected', () => {
   });
 });
 
-test('a refusal keeps its code, silence is retryable', async () => {
+test('a refusal keeps its error code, and a timeout is retryable', async () => {
   const refusal = { kind: 'refused', code: 'NOT_OWNER', message: 'no' } as const;
   await assert.rejects(exchangeOf(refusal).exchange.compareNow(1, []), { code: 'NOT_OWNER' });
   for (const kind of ['timeout', 'unreachable'] as const) {

@@ -18,7 +18,7 @@ const partition = 5;
 interface Stage {
   readonly world: World;
   readonly cluster: SimCluster;
-  /** A node with records in its store that it does not own. */
+  /** A node whose store has records that it does not own. */
   readonly stranger: SimNode;
   readonly records: readonly StoredRecord[];
   readonly owners: readonly SimNode[];

@@ -17,7 +17,7 @@ import {
 
 const key = keyOf(1);
 
-/** Enough reads for one to ask all three replicas, which also compares the one that no quorum needs. */
+/** Enough reads that one of them asks all three replicas, and so also compares the replica outside the quorum. */
 const readsUntilAllAreAsked = 300;
 
 test('an owner that missed a delete gets the tombstone by being read', () =>

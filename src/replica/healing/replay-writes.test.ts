@@ -221,7 +221,7 @@ test('a hinted write survives when its target is no replica of the key any more'
   }));
 
 describe('a hinted write of a key that has joined a group since', () => {
-  /** Leaves a write in hints, and names a group for its key that has a quorum without their holders. */
+  /** Leaves a write in hints, and configures a group for its key that has a quorum without the hint holders. */
   async function hintThenGroup(
     key: SplitReplicas,
     hinted: readonly (string | undefined)[] = ['new'],

@@ -1,8 +1,8 @@
 /**
- * Answers owners that heal themselves from this node: sums, lists and records of the partitions that it owns.
+ * The server side of anti-entropy: returns Merkle sums, version lists and records of the partitions that this node owns.
  *
- * These answers change no records. Every reply is bounded and says where it stopped, so a peer that asks for
- * everything gets it in pages at its own pace.
+ * These requests change no records. Every reply is bounded and says where it stopped, so a peer that asks for everything gets it in pages
+ * at its own pace.
  */
 
 import type { NodeId } from '../../core/config.ts';
@@ -29,13 +29,10 @@ import type { Observer } from '../../ports/observer.ts';
 import type { Vouching } from '../vouching.ts';
 import { adoptFloors } from '../floor/floor-adoption.ts';
 
-/**
- * The requests answered here. `compare-now` goes to the task that heals this node, and
- * `trace-key` to the key tracer.
- */
+/** The requests served here. `compare-now` goes to this node's anti-entropy task, and `trace-key` to the key tracer. */
 export type TreeRequest = Exclude<HealingRequest, { readonly kind: 'compare-now' | 'trace-key' }>;
 
-/** A cutoff that includes all versions: later than any stamp of 48 bits. */
+/** A cutoff that includes all versions: later than any 48-bit timestamp. */
 const noCutoffMs = Number.MAX_SAFE_INTEGER;
 
 export class TreeResponder {
@@ -55,7 +52,7 @@ export class TreeResponder {
     readonly vouching: Pick<Vouching, 'answerFor'>;
     readonly observer: Observer;
     readonly valueBytesMax: number;
-    /** The longest frame that peers take. Stored values may be longer than `valueBytesMax`, if that was greater before. */
+    /** The largest frame that peers accept. Stored values may exceed `valueBytesMax`, if that limit was lowered. */
     readonly frameBytesMax: number;
   }) {
     this.#self = options.self;
@@ -157,10 +154,7 @@ export class TreeResponder {
     return { tokens, next: undefined };
   }
 
-  /**
-   * Looks for damage before and after listing the versions, since a version may turn damaged
-   * or be healed in between.
-   */
+  /** Checks for corruption before and after listing the versions, since a version may become corrupt or be repaired in between. */
   async #testify(token: Token): Promise<Testimony> {
     const range = { first: token, last: token };
     const vouched = this.#vouching.answerFor(partitionOf(token, this.#placement.partitions));
@@ -176,8 +170,7 @@ export class TreeResponder {
   async #partitionSums(request: PartitionSumsRequest): Promise<HealingReply> {
     const partitions = request.partitions.map(({ partition }) => partition);
     for (const partition of partitions) this.#checkOwner(partition);
-    // The asker's floors are valid here too. A sum up to a given time serves to raise floors, so its versions
-    // must be durable.
+    // The requester's floors are valid here too. A sum up to a given time is used to raise floors, so its versions must be durable.
     await adoptFloors({ store: this.#store, observer: this.#observer }, request.partitions);
     if (request.upToMs !== undefined) await this.#store.sync();
     const unreadableBefore = await this.#unreadableIn(partitions, request.upToMs);
@@ -230,7 +223,7 @@ export class TreeResponder {
     throw new StoreError('NOT_OWNER', `${this.#self} does not own partition ${partition}`);
   }
 
-  /** All records of one token travel together, which fails if they are too long for a frame. */
+  /** All records of one token are sent together, which fails if they exceed a frame. */
   #checked(page: {
     readonly records: readonly StoredRecord[];
     readonly next: Token | undefined;

@@ -94,7 +94,7 @@ test('a node whose first attempt to join failed joins with the next one', () =>
     for (const number of [2, 3]) await restart(stage, number);
     await join(stage, 4);
     await begin(stage);
-    // It fails once more, now while it fetches, and loses its disk.
+    // The join fails again, this time during the fetch, and the node loses its disk.
     stage.machine(4).replaceDisk();
     await stage.node(1).members.cancel();
     await restart(stage, 4);
@@ -218,7 +218,7 @@ test('a node that missed many changes continues under the newest record', () =>
     // Node 3 has never met two of the members.
     await until(stage, () => stage.node(3).readiness().ready);
     await assertAllFound(stage, [3]);
-    // Node 3 hands over the records that only others own by now.
+    // Node 3 hands over the records that it no longer owns.
     await until(stage, () => copiesIn(stage) === 3 * keys);
   }));
 

@@ -51,7 +51,7 @@ test('a node that was down, or has lost its disk, learns that the level has rise
     cluster.start(stage.machine(3));
     await until(stage, () => heads(stage).length === 3);
     await until(stage, haveAll(stage, `2 at level ${latestLevel}`));
-    // With an empty disk it needs both others for a read.
+    // With an empty disk, the node needs both other replicas for a read.
     await until(stage, () => stage.node(3).readiness().read);
     await assertAllFound(stage, [1, 2, 3]);
     assert.equal(stage.node(1).members.record.members[2]?.id, id(3));

@@ -60,7 +60,7 @@ test('a member that may leave at any moment acknowledges no write by a hint', ()
     const leaving = stage.node(4);
     stage.machine(3).crash({ kind: 'killed', unsynced: 'lose' });
     await stage.world.sleep(3 * second);
-    // This hint keeps it in the cluster.
+    // This hint keeps the member in the cluster.
     await leaving.put({ key: keyOf(0), value: someValue });
     await stage.node(1).members.wish(new Map([[id(4), { go: 'leave' }]]));
     await stage.world.sleep(3 * second);
@@ -105,7 +105,7 @@ test('a change that would leave the members without a majority waits for those t
 test('a rebalance does not finish before the new owners have a majority', () =>
   playJoined({}, async (stage) => {
     const { members } = stage.node(2);
-    // n4 gets everything that n2 and n3 have, and n1 lacks nothing.
+    // n4 fetches everything from n2 and n3, and n1 lacks nothing.
     await members.wish(new Map([2, 3].map((number) => [id(number), { go: 'leave' }])));
     await members.apply({ version: members.plan().version, acceptLoss: false });
     stage.machine(1).crash({ kind: 'killed', unsynced: 'lose' });
@@ -217,7 +217,7 @@ test('after most members are permanently lost, the rest continue with the data t
     const found = await Promise.all(
       Array.from({ length: keys }, (_, index) => stage.node(5).get({ key: keyOf(index) })),
     );
-    // One of the ten sets of three owners has lost all three.
+    // One of the ten replica sets has lost all three of its replicas.
     const kept = found.filter(({ kind }) => kind === 'found').length;
     assert.ok(
       kept > keys / 2 && found.every(({ kind }) => kind !== 'unavailable'),
@@ -306,7 +306,7 @@ function copiesIn(stage: Stage, numbers: readonly number[]): number {
 
 const quickFloors = { floorMs: 1_000, floorLagMs: 5_000 };
 
-test('what removed members acknowledged while they were cut off is handed over when they come back', () =>
+test('writes that removed members acknowledged while they were cut off are handed over when they return', () =>
   playOnStage({ nodes: 5, timing: quickFloors }, async (stage) => {
     await removeCutOff(stage);
     await stage.world.sleep(60 * second);
@@ -319,7 +319,7 @@ test('what removed members acknowledged while they were cut off is handed over w
     await assert.rejects(stage.machine(4).start(), /was removed while it was cut off, and has handed over/);
   }));
 
-/** Node 3 is cut off, and removed with all that only it has. */
+/** Node 3 is cut off, and is removed although some writes exist only there. */
 async function removeOnlyOwner(stage: Stage): Promise<void> {
   stage.cluster.network.partition([id(3)], [1, 2].map(id));
   await stage.world.sleep(4 * second);
@@ -354,7 +354,7 @@ test('a removed member with an old disk exits, and creates no versions of the re
     stage.cluster.start(stage.machine(3));
     stage.cluster.network.heal();
     await until(stage, () => !stage.machine(3).isRunning);
-    // A new version of the record says that the others have stopped waiting for it.
+    // A new version of the record shows that the members no longer wait for the removed member.
     assert.equal(stage.node(1).members.record.version, version + 1);
   }));
 

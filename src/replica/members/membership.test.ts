@@ -38,7 +38,7 @@ class Cluster {
   isUp: (id: NodeId) => boolean = () => true;
   /** The highest compatibility level that a member supports. */
   speaks: (id: NodeId) => number = () => 1;
-  /** Members whose nodes file leaves the rise of the level to the operator. */
+  /** The members that are set to manual upgrades. */
   readonly manual = new Set<NodeId>();
   floorsForgotten = 0;
   /** How long an answer takes. */
@@ -123,7 +123,7 @@ class Cluster {
     return [...this.members.values()].map(({ record }) => `${record.version} at level ${record.level}`);
   }
 
-  /** Lets time pass until the promise has settled. */
+  /** Lets time pass until the `Promise` has settled. */
   async settled<Value>(promise: Promise<Value>): Promise<Value> {
     let isSettled = false;
     void promise.catch(() => undefined).then(() => (isSettled = true));
@@ -136,7 +136,7 @@ class Cluster {
   }
 }
 
-/** Lets everything happen that needs no time. */
+/** Runs all work that is ready, without advancing the clock. */
 async function turns(): Promise<void> {
   for (let turn = 0; turn < 40; turn++) await new Promise((resolve) => setImmediate(resolve));
 }
@@ -162,7 +162,7 @@ test('competing members choose one record after the other', async () => {
 
 test('a record that two of three have accepted is chosen, even if its proposer has crashed', async () => {
   const cluster = await Cluster.start();
-  // The other members don't hear of the decision, and n1 gets no answer.
+  // The other members don't learn of the decision, and n1 gets no reply.
   cluster.loses = (_, to, step) => step === 'tell' || (step === 'accept' && to === n3);
   void cluster
     .of(n1)
@@ -181,7 +181,7 @@ test('a record that two of three have accepted is chosen, even if its proposer h
 
 test('a change that another member completed is reported as made, and is not made again', async () => {
   const cluster = await Cluster.start();
-  // Only n1 itself hears the record that it wants the others to accept.
+  // Only n1 itself receives its accept request.
   cluster.loses = (from, _, step) => from === n1 && step === 'accept';
   const once = cluster.of(n1).change((record) => {
     if (record.version === 1) return weigh(7)(record);
@@ -252,7 +252,7 @@ test('without a majority a change fails with a reason', async () => {
   );
 });
 
-test('a stop while the disk is full leaves no rejection behind', async () => {
+test('a stop while the disk is full causes no unhandled rejection', async () => {
   const cluster = await Cluster.start();
   const rejections: unknown[] = [];
   const note = (error: unknown): void => void rejections.push(error);
@@ -281,7 +281,7 @@ test('a member exits when peers with a later record reject it as unknown, unless
   cluster.isUp = (id) => id === n3;
   hear(1);
   assert.deepEqual(cluster.gone, []);
-  // Once is not enough, since it may have just started; nor is another time after it was with a majority.
+  // One rejection is not enough, since the node may have just started. Reaching a majority resets the grace period.
   member.unknownTo(n1, 2);
   cluster.isUp = () => true;
   member.onHeartbeat();
@@ -311,7 +311,7 @@ test('a region that begins empty has no floors, and vouches for nothing', async 
   await cluster.settled(cluster.of(n1).change((record) => withRegions(record, regions)));
   assert.equal(cluster.floorsForgotten, 3);
   assert.deepEqual((await savedBy(n1)).state?.vouched, new Set());
-  // The next version changes nothing of that.
+  // The next version keeps that state.
   await cluster.settled(cluster.of(n1).change(weigh(2)));
   assert.equal(cluster.floorsForgotten, 3);
 });

@@ -99,7 +99,7 @@ export class KeyTracer {
       if (id === config.id) {
         return { id, role, state: 'answered', message: '', answer: await this.answer(key) };
       }
-      if (!isUp(id)) return { ...without, state: 'down', message: 'no recent heartbeat' };
+      if (!isUp(id)) return { ...without, state: 'down', message: 'it has not been heard of lately' };
       const timeoutMs = config.timing.requestTimeoutMs;
       const result = await calls.askOne(id, { kind: 'trace-key', timeoutMs, key }, timeoutMs);
       switch (result.kind) {

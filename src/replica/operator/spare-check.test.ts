@@ -12,8 +12,7 @@ import {
 } from '../../../test/support/replica/stage-harness-contract.ts';
 
 /**
- * Writes one key after the other, each through the nodes in turn until one takes it, and reads
- * acknowledged writes back.
+ * Writes one key after the other, trying each node until one accepts the write, and reads acknowledged writes back.
  */
 async function writeSteadily({ cluster, world }: Stage, isOver: () => boolean): Promise<number> {
   let written = 0;
@@ -41,7 +40,7 @@ async function writeSteadily({ cluster, world }: Stage, isOver: () => boolean): 
 }
 
 test('a rolling restart under steady writes loses no write and refuses none', () =>
-  // Under `sloppy` a read may miss a write whose hint is on its way.
+  // With a sloppy quorum a read may miss a write that is still in a hint.
   playOnStage({ nodes: 4, quorumMode: 'strict' }, async (stage) => {
     const { cluster, world } = stage;
     let isOver = false;
@@ -149,7 +148,7 @@ test('a node whose disk was lost keeps other nodes from stopping until it is in 
       ),
       true,
     );
-    // By then the node has learned from the others that its disk is an old one.
+    // By then the node has learned from its peers that its disk was rolled back.
     await world.sleep(second);
     const { waitingFor } = await node(2).operator.spare();
     assert.match(waitingFor.join(), /^n3 is still syncing \d+ of its partitions$/);

@@ -1,4 +1,4 @@
-/** Long lists on running nodes: every owner has all pages of its versions, and few others. */
+/** Large lists on running nodes: every replica has all pages of its versions, and few dead pages. */
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -110,7 +110,7 @@ test('an owner with a slow disk waits for its own pages, and fetches none of the
     assert.equal(node(3).counters()['pages.fetched'] ?? 0, 0);
   }));
 
-test('pages that one message does not hold go ahead, up to a limit', () =>
+test('pages that exceed one RPC are sent ahead, up to a limit', () =>
   playOnStage({}, async ({ node }) => {
     await Promise.all([0, 1, 2, 3, 4].map((part) => append(node(1), numbersFrom(600 * part, 600))));
     await append(node(1), numbersFrom(3_000, 3_000));
@@ -140,7 +140,7 @@ test('a node that owns nothing of a list reads and changes it', () =>
     }
   }));
 
-test('dead pages end, also those of a list that was deleted', () =>
+test('dead pages are deleted, including those of a deleted list', () =>
   playOnStage({}, async (stage) => {
     const { node, world } = stage;
     await append(node(1), numbersFrom(0, 200));
@@ -170,7 +170,7 @@ test('a node whose disk is lost gets whole lists before it vouches again', () =>
     assert.equal(await lengthAt(node(2)), 1_000);
   }));
 
-test('an owner to be has whole lists before the change of owners ends, while changes go on', () =>
+test('a pending owner has whole lists before the rebalance finishes, while updates continue', () =>
   playOnStage({}, async (stage) => {
     const { node, world } = stage;
     await append(node(1), numbersFrom(0, 1_000));

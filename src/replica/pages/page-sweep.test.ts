@@ -44,7 +44,7 @@ async function write(store: LogStore, wallMs: number, limits = pageLimits): Prom
   return root;
 }
 
-/** A version that is written again, as the owners do when they agree that it is the newest. */
+/** A rewrite of a version, as a round makes it to confirm the newest version. */
 function recordAt({ version }: StoredRecord, wallMs: number): StoredRecord {
   const history = { ancestors: [], isWhole: true, repeats: true };
   const dot = { wallMs, counter: 0, actor: 'n1.a' };
@@ -61,7 +61,7 @@ async function sweep(
   await sweepOf(store, () => decided, options).sweep(new AbortController().signal);
 }
 
-/** A sweep for which the owners agree that `decided` is the newest version. `meanwhile` happens while this node waits for it. */
+/** A sweep whose round chooses `decided` as the newest version. `meanwhile` runs while this node waits for it. */
 function sweepOf(
   store: LogStore,
   decided: () => StoredRecord | undefined,
@@ -92,7 +92,7 @@ function sweepOf(
   return new PageSweep({ nodeContext, store, trees, vouchesFor: () => true });
 }
 
-test('pages are forgotten only behind a version that the owners agreed on and this node holds', async () => {
+test('pages are deleted only up to a chosen version that this node holds', async () => {
   const store = await openTestStore(new SimDisk().session());
   const [first, second, last] = [await write(store, 10), await write(store, 20), await write(store, 30)];
   const pages = (): number => store.pages.held()[0]?.pages ?? 0;
@@ -110,7 +110,7 @@ test('pages are forgotten only behind a version that the owners agreed on and th
   assert.equal(pages(), ofVersion);
 });
 
-test('a node whose disk is the slowest of all owners forgets pages too', async () => {
+test('a node whose disk is the slowest of all replicas deletes pages too', async () => {
   const store = await openTestStore(new SimDisk().session());
   await write(store, 10);
   const decided = recordAt(await write(store, 20), 30);

@@ -1,10 +1,10 @@
 /**
- * Forgets pages that no version needs any more, once a tree has half as many dead pages as live ones, or its key has
- * another value.
+ * Garbage collection of B+tree pages: deletes the pages that no version needs any more, once a tree has half as many dead pages as live
+ * ones, or its key has another value.
  *
- * An owner can't tell by its own version alone: that version may never take effect, and then the next one needs the
- * pages of the one before. So the owners write the newest version again. Once this node holds that version, or a later
- * one, the only live pages are those below it and those with later names. All others are dead for ever.
+ * A replica can't decide that from its own version: that version may never be chosen, and the next version then needs the pages of its
+ * predecessor. So the newest version is rewritten by a consensus round first. Once this node holds that version, or a later one, the only
+ * live pages are those below it and those with later names. All other pages are dead for ever.
  *
  * A tree is read once after a start or a change of members, and then only after its pages or its key have changed.
  */
@@ -26,10 +26,10 @@ import type { WholeTrees } from './whole-trees.ts';
 const deadShareMax = 1 / 2;
 const deadMin = 8;
 const lookMs = 10_000;
-/** How long to wait for this node's own disk, which may be the slowest of all owners. */
+/** How long to wait for this node's own disk, which may be the slowest of all replicas. */
 const ownWriteMs = 500;
 
-/** Trees that are visited between two turns of the event loop: a millisecond or two if they are read. */
+/** The trees visited per event-loop tick: a millisecond or two if they are read. */
 const treesPerTurn = 64;
 
 /** When a tree needs its next visit: at the next sweep, once it has changed, or also once its stability floor has risen. */
@@ -42,7 +42,7 @@ interface SettledTree {
   readonly floorMs: number | undefined;
 }
 
-/** Sorts behind all actors, so a dot with it is later than any version of its time. */
+/** Sorts after all actors, so a dot with it is later than any version of the same time. */
 const lastActor = '\u007e';
 
 export class PageSweep {
@@ -123,7 +123,7 @@ export class PageSweep {
       if (records.length === 0) await this.#store.pages.forget(tree, { live: [], until: endOf(Infinity) });
       return records.length === 0 ? 'next-sweep' : 'changed';
     }
-    // An open version may need the pages of two versions. It ends within moments.
+    // An intent may need the pages of two versions. It will be resolved shortly.
     if (!this.#vouchesFor(partition) || records.some(({ isOpen }) => isOpen)) return 'next-sweep';
     if (root !== undefined) {
       const isWhole = damaged === 0 || (await this.#trees.mend(root));
@@ -135,7 +135,7 @@ export class PageSweep {
     if (others.length > 0) return 'changed';
     let until = endOf(this.#store.floorOf(partition));
     let live: Awaited<ReturnType<WholeTrees['namesBelow']>> = [];
-    // Without a version that the owners agreed on, all pages up to the stability floor are dead.
+    // Without a consensus version, all pages up to the stability floor are dead.
     if (record?.agreed === true) {
       const decided = await this.#decided(record, signal);
       if (decided === undefined) return 'next-sweep';
@@ -149,12 +149,12 @@ export class PageSweep {
   }
 
   /**
-   * The newest version of a key, if the owners have just agreed on it and this node holds it, or a later one that was made
-   * from it. They agree once most of them have it, so it may still be on its way to this disk.
+   * Rewrites a key and returns the chosen version, if this node holds it or a later version derived from it. A version is chosen once a
+   * quorum has it, so it may still be on its way to this disk.
    */
   async #decided(key: StoredRecord, signal: AbortSignal): Promise<StoredRecord | undefined> {
     const { agreement, config, clock, homes } = this.#nodeContext;
-    // Later versions are plain or come from the region that decides, and bring their own pages.
+    // Later versions are plain or come from the home region, and bring their own pages.
     if (homes?.isAgreedHere(key) === false) return key;
     const written = await agreement.settle(key, config.timing.requestTimeoutMs, signal);
     if (written === undefined) return undefined;

@@ -27,7 +27,7 @@ interface LongValue {
   readonly pages: ReadonlyMap<string, StoredRecord>;
 }
 
-/** A version that is a tree with some levels, and its pages as other owners have them. */
+/** A version that is a tree of several levels, and its pages as other replicas have them. */
 function longValue(): LongValue {
   const entries = Array.from({ length: 60 }, (_, number) => {
     const value = new TextEncoder().encode(`${number}`.repeat(12));
@@ -70,7 +70,7 @@ function fetchingFrom(
   return async (_, names) => (left-- > 0 ? names.flatMap((name) => pages.get(textOfName(name)) ?? []) : []);
 }
 
-/** The pages that a store has although it lacks some below them. */
+/** The pages that a store has although it lacks some of their children. */
 function torn(store: PageStore, name: TreeName, pages: ReadonlyMap<string, StoredRecord>): number {
   const isTorn = (page: StoredRecord): boolean =>
     namesIn(decodePage(page.version.value)).some((below) => !store.has(name, below));
@@ -118,7 +118,7 @@ test('versions of one tree that come at once fetch the pages that they share onc
   assert.equal(fetched.length, all.size);
 });
 
-test('pages that came with a version count, unless they need others that are missing', async () => {
+test('pages that came with a version count, unless pages below them are missing', async () => {
   const { root, pages } = longValue();
   const tree = treeName(root.token, began);
   const { pages: store } = await openTestStore(new SimDisk().session());

@@ -28,7 +28,7 @@ async function write(stage: Stage, through: number, value: string, w?: number): 
   return outcome.dot;
 }
 
-/** Plays a story after `key` was written two hours ahead, and the clocks were set right. */
+/** Runs a test after `key` was written with clocks two hours ahead, and the clocks were corrected. */
 function playSetBack(options: StageOptions, story: (stage: Stage, old: Dot) => Promise<void>): Promise<void> {
   const { nodes = 3 } = options;
   const clockOffsetMs = (node: string): number => (Number(node.slice(1)) <= nodes ? aheadMs : 0);
@@ -80,7 +80,7 @@ for (const nodes of [2, 3, 5]) {
     }));
 }
 
-test('a timestamp that one node took from its own clock alone is passed on to nobody', () =>
+test('a timestamp that one node took only from its own clock is not spread to other nodes', () =>
   playOnStage({}, async (stage) => {
     stage.cluster.network.partition([id(1)], [id(2), id(3)]);
     stage.machine(1).hardware.setOffset(aheadMs);

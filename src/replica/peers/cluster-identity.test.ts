@@ -14,7 +14,7 @@ import { first, playInRegions } from '../../../test/support/sim/two-regions.ts';
 import { isClusterId } from '../../core/ring/cluster-id.ts';
 import { firstLevel, latestLevel, levelFor } from '../../core/ring/cluster-level.ts';
 
-/** Founded as in production: at the first level, with a rise at once. */
+/** Founded as in production: at the first compatibility level, which rises immediately. */
 const founded = { foundingLevel: undefined } as const;
 
 /** Waits until all nodes serve, are connected, and have one id. */

@@ -6,7 +6,7 @@ import { HintAdmission } from './hint-admission.ts';
 
 const [n2, n3] = ['n2' as NodeId, 'n3' as NodeId];
 
-test('for each owner, a second of refusals leaves at most the limit and the burst in hints', () => {
+test('for each replica, a second of refusals causes at most the rate limit plus the burst in hints', () => {
   const admission = new HintAdmission();
   let admitted = 0;
   for (let nowMs = 0; nowMs < 1_000; nowMs += 0.1) {

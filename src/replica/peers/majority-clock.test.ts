@@ -85,7 +85,7 @@ for (const key of ['lock', '{group}lock']) {
         const take = async (): Promise<void> => {
           for (const request of requests) await client?.ask(request.replaceAll('@', name));
           assertWithin(Number(await ask(1, `PTTL ${name}`)), 950, 1_000, 'PTTL');
-          // By the clock of n3 the lease is over soon. A write of a group drops its expired keys.
+          // By the clock of n3 the lease expires soon. An update of a group drops its expired keys.
           await stage.world.sleep(850_000);
           await ask(3, `INCR ${key}:other`);
           await ask(3, `SET ${name} renewed XX KEEPTTL`);
@@ -151,7 +151,7 @@ test('five of nine nodes down stop no lease, except at a node that has never hea
     assert.match(JSON.stringify(await ask(4, `EXPIRE ${key} 5`)), /TRYAGAIN .*majority/);
   }));
 
-test('a TTL counts from before a step back for as long as other nodes may trust readings from before it', () => {
+test('after a clock steps back, a TTL counts from the earlier time while other nodes may still trust earlier readings', () => {
   const { peerDownAfterMs, heartbeatMs } = defaultTiming;
   const clock = new MajorityClock(defaultTiming);
   const peers = [id(2), id(3)];

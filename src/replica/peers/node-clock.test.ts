@@ -96,7 +96,7 @@ test('a future time that no clock shows any more blocks a lone member, and none 
   assert.equal(node.mint(), undefined);
   assert.equal(node.problem?.code, 'CLOCK_AHEAD');
   assert.equal(node.observe({ wallMs: 13_600_000, counter: 0 }), false);
-  // The bounds of members differ by some seconds, and a full millisecond carries over into the next.
+  // The bounds of members differ by some seconds, and a counter overflow carries into the next millisecond.
   assert.equal(node.observePeer(n2, { wallMs: 13_598_000, counter: 7 }), true);
   for (let round = 0; round < 3; round++) assert.ok(node.mint(0xffff) !== undefined);
   assert.ok(node.last.wallMs > 13_600_000);

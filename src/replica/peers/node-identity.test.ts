@@ -47,14 +47,14 @@ test('a start on an empty disk is incarnation 1 at any clock time, so peers noti
   assert.equal((await open(new SimDisk())).incarnation, 1);
 });
 
-test('two starts are two lives, also from copies of one disk', async () => {
+test('two starts are two distinct incarnations, even from copies of one disk', async () => {
   const first = await open(new SimDisk(), { seed: 1 });
   const second = await open(new SimDisk(), { seed: 2 });
   assert.equal(first.incarnation, second.incarnation);
   assert.notEqual(first.self.life, second.self.life);
 });
 
-test('the next life is durable, a new actor, and later than the one that a peer knows', async () => {
+test('the next life is durable, has a new actor, and is later than the life that a peer knows', async () => {
   const disk = new SimDisk();
   const first = await open(disk);
   await first.saveClockBound(5_000_000);

@@ -110,7 +110,7 @@ test('regions reconnect after all nodes of one were replaced while they were apa
     await writeAll(first(eu));
     await regions.join();
     await until(() => areLevel(regions));
-    // Also to the nodes that join.
+    // This also applies to the nodes that join.
     const joining = ['e4', 'e5', 'e6'] as NodeId[];
     eu.network.partition(
       joining,

@@ -120,12 +120,12 @@ describe('a home region', () => {
         Uint8Array,
       ];
       for (const key of [from, to, lone, late]) assert.equal(await sumIn(eu, key), 1);
-      // Changes that both regions have are not lost.
+      // Updates that both regions have are not lost.
       assert.equal(await move(eu, [from, late]), 'done');
       await until(() => areLevel(regions));
       await world.sleep(15 * second);
       regions.cut();
-      // Before the keys are taken, and after that.
+      // Once before the failover, and once after it.
       assert.equal(await move(eu, [from, to, fresh]), 'done');
       assert.equal(await sumIn(eu, to), 12);
       const { regions: api } = first(us).members;

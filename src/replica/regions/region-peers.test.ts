@@ -104,7 +104,7 @@ test('a region that another region has removed since they connected shuts down b
     () => undefined,
     (by) => told.push(by),
   );
-  // Its record names a former life of this region, which does not count.
+  // A removal from before the regions connected does not count.
   peers.unknownTo(u1, 3);
   peers.beat();
   assert.equal(peers.dueEdit(record), undefined);

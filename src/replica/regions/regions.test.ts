@@ -75,7 +75,7 @@ describe('a region that follows', () => {
       await first(eu).put({ key: bytes('late'), value: someValue });
       await until(() => others.every(({ store }) => store?.status().keys === keys + 1));
       regions.cut();
-      // Two of three owners have nothing, and the third never had the last write.
+      // Two of three replicas have nothing, and the third never had the last write.
       for (const node of others) node.replaceDisk();
       assert.ok(await us.startAll(10 * second));
       await world.sleep(20 * second);

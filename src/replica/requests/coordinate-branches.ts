@@ -1,5 +1,5 @@
 /**
- * The branches of all records in the cluster (core/key-branch.ts). Every member that is up tells those of its index, so nothing is
+ * The branches of all records in the cluster (core/key-branch.ts). Every live member reports the branches in its index, so nothing is
  * read from a disk. The counts are estimates: each key is on N members.
  */
 

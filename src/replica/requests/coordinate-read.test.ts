@@ -331,7 +331,7 @@ test('a record that was corrupted in transit is requested from the next replica'
   const damagedBytes = record.bytes.slice();
   damagedBytes.set([0x41], damagedBytes.length - 1);
   const damaged = decodeRecord(damagedBytes);
-  // The first peer that is asked for the record sends a damaged one, the next peer an undamaged one.
+  // The first peer that is asked for the record sends a corrupt copy, and the next peer an intact copy.
   const handedOut: NodeId[] = [];
   const { ask, read } = await startCoordinator((peer, want) => {
     if (want === 'fingerprints') return record;
@@ -404,7 +404,7 @@ test('while a key moves, a pending owner cannot prove that it is missing', async
   assert.equal((await reading).kind, 'unavailable');
 });
 
-test('while a key moves, a node that holds a hint for an owner that is down counts as at other times', async () => {
+test('while a key moves, a hint for a replica that is down still counts toward the read quorum', async () => {
   const [leaving, joining] = ['n4' as NodeId, 'n5' as NodeId];
   const held = recordAt(1, 'held');
   const stage = await startCoordinator((peer) => (peer === n2 ? held : never));

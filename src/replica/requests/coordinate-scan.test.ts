@@ -95,7 +95,7 @@ test('a record that this node cannot read comes from another owner', () => {
   });
 });
 
-test('a node shows what the others have and it lacks itself, in its newest version', () =>
+test('a scan shows the newest version of keys that this node lacks', () =>
   playOnStage({ hintedHandoff: false, antiEntropy: false }, async (stage) => {
     const { node, cluster, machine, world } = stage;
     await writeKeys(node(1), 0, 20);
@@ -113,7 +113,7 @@ test('a node shows what the others have and it lacks itself, in its newest versi
     );
   }));
 
-test('where answers are cut because values are long, no key is passed over', () =>
+test('no key is skipped when replies are truncated because values are large', () =>
   playOnStage({ hintedHandoff: false, antiEntropy: false }, async (stage) => {
     const { node, cluster, machine, world } = stage;
     const long = new Uint8Array(90_000);
@@ -129,7 +129,7 @@ test('where answers are cut because values are long, no key is passed over', () 
     assert.deepEqual(namesOf(entries), names(0, 90));
   }));
 
-test('one owner that is down does not matter, a quorum that is does', () =>
+test('a scan works with one replica down, but not without a quorum', () =>
   playOnStage({}, async (stage) => {
     const { node, machine, world } = stage;
     await writeKeys(node(1), 0, 30);
@@ -143,7 +143,7 @@ test('one owner that is down does not matter, a quorum that is does', () =>
     assert.equal((await node(1).scan({ from: begin, limit: 10, r: 1 })).kind, 'page');
   }));
 
-test('an owner that has lost something is asked, and is not vouched for', () =>
+test('a replica that has lost data is asked, but does not count', () =>
   playOnStage({ antiEntropy: false }, async (stage) => {
     const { node, cluster, machine, world } = stage;
     await writeKeys(node(1), 0, 30);

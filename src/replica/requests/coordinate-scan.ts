@@ -1,17 +1,15 @@
 /**
- * One page of a scan over the whole cluster: living keys in token order, each partition as R of its owners
- * vouch for it.
+ * Reads one page of a scan over the whole cluster: live keys in token order, with R replicas vouching for each partition.
  *
- * 1. The owners send the sums of many partitions at once. Where R of them have this node's sum, they hold the
- *    same versions, so this node lists the partition itself.
- * 2. In the other partitions all owners list their versions, and the page ends where the shortest list ends.
- *    Up to there every key that was acknowledged before the scan is in a list. The exception is a key that R
- *    other owners know only as hints that wait elsewhere.
- * 3. The records are read: from one owner where all list the same version, else from all that list one.
+ * 1. The replicas send the sums of many partitions at once. Where R of them have this node's sum, they hold the same versions, so this
+ *    node lists the partition itself.
+ * 2. In the other partitions all replicas list their versions, and the page stops where the shortest list stops. Up to that token, every
+ *    key acknowledged before the scan is in some list, unless R other replicas lack it because it still waits in hints.
+ * 3. The records are read from one replica if all list the same version, otherwise from every replica that lists a version.
  *
- * With a filter the owners list only the tokens that it selects, so the other keys are neither read nor sent.
+ * With a filter the replicas list only the tokens that it selects, so the other keys are neither read nor sent.
  *
- * Values travel along. A scan is for operators and migrations, not for serving requests.
+ * Values are transferred too, so a scan is for operators and migrations, not for serving requests.
  */
 
 import type { NodeId } from '../../core/config.ts';
@@ -41,28 +39,28 @@ import type { TreeRequest, TreeResponder } from '../healing/tree-responder.ts';
 
 export interface ScanPageRequest {
   readonly from: Token;
-  /** The page ends at this number of keys. It may have fewer although there is a next page. */
+  /** The maximum number of keys. A page may have fewer even if it is not the last. */
   readonly limit: number;
   readonly filter?: KeyFilter | undefined;
   readonly r: number;
   readonly timeoutMs: number;
 }
 
-/** A partition for which enough owners vouch. */
+/** A partition for which enough replicas vouch. */
 interface AnsweredPartition {
   readonly partition: number;
-  /** The vouching owners that hold the same versions as this node; undefined if they are fewer than R. */
+  /** The vouching replicas that hold the same versions as this node; undefined if there are fewer than R. */
   readonly equals: readonly NodeId[] | undefined;
 }
 
-/** The versions that one owner lists. */
+/** The versions that one replica lists. */
 interface Listing {
   readonly owner: NodeId;
   readonly versions: readonly SummedVersion[];
   readonly next: Token | undefined;
 }
 
-/** A token for which some owner holds a version. */
+/** A token for which some replica holds a version. */
 interface HeldToken {
   readonly token: Token;
   readonly holders: readonly NodeId[];
@@ -82,7 +80,7 @@ interface ReadRecords {
 }
 
 type OwnerStates = ReadonlyMap<NodeId, ReadonlyMap<number, PartitionState>>;
-/** Answers for this node's own share. */
+/** Serves the scan's requests to this node locally. */
 export type OwnShare = Pick<TreeResponder, 'answer' | 'listLiving'>;
 
 /** Never rejects. */
@@ -94,8 +92,7 @@ export async function coordinateScan(
   const scan = new PageScan(nodeContext, own, request);
   const entries: KeyEntry[] = [];
   let from: Token | undefined = request.from;
-  // A short page usually needs few partitions. If these partitions are empty, the next rounds ask for as many
-  // as possible.
+  // A small page usually needs few partitions. If those are empty, the next iterations ask for as many as possible.
   let partitions = Math.min(
     Math.max(request.limit, replicaLimits.scanPartitionsMin),
     limits.treeRangesPerRequest,
@@ -119,7 +116,7 @@ class PageScan {
   readonly #filter: KeyFilter | undefined;
   readonly #r: number;
   readonly #timeoutMs: number;
-  /** Owners that failed during this page. Their earlier answers no longer count. */
+  /** Replicas that failed during this page. Their earlier replies no longer count. */
   readonly #failed = new Set<NodeId>();
 
   constructor(nodeContext: NodeContext, own: OwnShare, request: ScanPageRequest) {
@@ -170,9 +167,7 @@ class PageScan {
     return { kind: 'page', entries: held.map(({ key, version }) => ({ key, digest: version })), next };
   }
 
-  /**
-   * If a step over several keys is changing a key, replaces its open version by the version that counts now.
-   */
+  /** Replaces each write intent by its before or after image. */
   async #withoutOpen(records: readonly StoredRecord[]): Promise<readonly StoredRecord[]> {
     if (!records.some(({ isOpen }) => isOpen)) return records;
     const deadlineMs = this.#nodeContext.clock.monotonicNow() + this.#timeoutMs;
@@ -181,7 +176,7 @@ class PageScan {
       records.map(async (record) => {
         if (!record.isOpen) return record;
         const read = await readOpen(this.#nodeContext, answered, record, deadlineMs);
-        // A key whose step can't be looked up now is listed too: it may exist.
+        // A key whose transaction record is unavailable is still listed, because it may exist.
         return read.kind === 'unavailable' ? record : read.record;
       }),
     );
@@ -204,11 +199,11 @@ class PageScan {
       code: 'QUORUM_NOT_MET',
       answered,
       required: this.#r,
-      message: `${answered} of the required ${this.#r} owners of partition ${partition} answered the scan. Try again when more nodes are up.`,
+      message: `${answered} of the required ${this.#r} replicas of partition ${partition} answered the scan. Try again when more nodes are up.`,
     };
   }
 
-  /** The owners that are up, each with its share of the given partitions. */
+  /** The live replicas, each with those of the given partitions that it owns. */
   #shares(partitions: Iterable<number>): ReadonlyMap<NodeId, readonly number[]> {
     const { placement, isUp } = this.#nodeContext;
     const shares = new Map<NodeId, number[]>();
@@ -223,10 +218,7 @@ class PageScan {
     return shares;
   }
 
-  /**
-   * Asks the owners for their sums from partition `first` to before `behind`. Owners that don't answer are
-   * left out.
-   */
+  /** Asks the replicas for the sums of the partitions from `first` up to, but excluding, `behind`. Omits replicas that don't reply. */
   async #askStates(first: number, behind: number): Promise<OwnerStates> {
     const timeoutMs = this.#timeoutMs;
     const partitions = Array.from({ length: behind - first }, (_, index) => first + index);
@@ -246,7 +238,7 @@ class PageScan {
     return states;
   }
 
-  /** Owners that still hold every write that they ever acknowledged in a partition. */
+  /** Replicas that still hold every write that they ever acknowledged in a partition. */
   #vouchingOwners(partition: number, states: OwnerStates): readonly NodeId[] {
     const owners = presentOwners(this.#nodeContext.placement, partition);
     return owners.filter((owner) => states.get(owner)?.get(partition)?.vouched === 'yes');
@@ -265,7 +257,7 @@ class PageScan {
     return equals.length >= this.#r ? equals : undefined;
   }
 
-  /** Lists this node's tokens in partitions where enough owners hold the same versions. */
+  /** Lists this node's tokens in the partitions where enough replicas hold the same versions. */
   async #listOwn(from: Token, answered: readonly AnsweredPartition[], limit: number): Promise<HeldTokens> {
     const { placement } = this.#nodeContext;
     const equals = new Map(answered.map(({ partition, equals: owners }) => [partition, owners]));
@@ -284,7 +276,7 @@ class PageScan {
     return { tokens: held, next };
   }
 
-  /** Lists the tokens before `before` that the owners hold in all other partitions. */
+  /** Lists the replicas' tokens below `before` in the partitions where they differ. */
   async #listOthers(
     from: Token,
     answered: readonly AnsweredPartition[],
@@ -369,7 +361,7 @@ class PageScan {
   #ask(owner: NodeId, request: TreeRequest): Promise<CallResult> {
     const { calls, config } = this.#nodeContext;
     if (owner === config.id) {
-      // A scan treats a failing store like an owner that does not answer.
+      // A scan treats a failing store like a replica that does not reply.
       return this.#own.answer(request).catch(() => ({ kind: 'unreachable' }) as const);
     }
     return calls.askOne(owner, request, request.timeoutMs);
@@ -407,7 +399,7 @@ function merged(records: readonly StoredRecord[], next: Token | undefined): read
   const newest: StoredRecord[] = [];
   for (const record of records.toSorted((left, right) => compareTokens(left.token, right.token))) {
     if (next !== undefined && compareTokens(record.token, next) >= 0) break;
-    // Versions of one key lie among the versions of its token. Hardly any token has a second key.
+    // The versions of a key are among those of its token. Tokens very rarely have a second key.
     let same = newest.length - 1;
     while (same >= 0 && isOfToken(newest[same], record.token) && !isOfKey(newest[same], record.key)) same--;
     if (!isOfToken(newest[same], record.token)) newest.push(record);

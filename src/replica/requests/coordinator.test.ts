@@ -367,7 +367,7 @@ test('the last write of a client to a key wins, even if the writes are queued', 
   playOnStage({}, async ({ world, node }) => {
     const client = { isGone: false };
     const waiting = limits.admissionLimitStart - 5;
-    // Nothing is stored before the gate is full. The rest waits until the newest goes first.
+    // Nothing is stored before the concurrency limit is reached. The remaining writes wait until the queue switches to LIFO.
     const others = put(node(1), putsOf(waiting));
     const writes = Array.from({ length: 40 }, (_, index) => ({
       key: keyOf(9_999),

@@ -1,7 +1,6 @@
 /**
- * Three times as many writes as a simulated cluster of real nodes can take. What clients are told stays true,
- * queues stay bounded, and the cluster soon recovers. Each store takes one record at a time, and some
- * milliseconds for each.
+ * Three times as many writes as a simulated cluster of real nodes can take. Outcomes stay correct, queues stay bounded, and the cluster
+ * soon recovers. Each store writes one record at a time, in a few milliseconds.
  */
 
 import assert from 'node:assert/strict';

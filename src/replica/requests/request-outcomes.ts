@@ -1,8 +1,7 @@
 /**
- * Clients' requests for their keys, and the outcomes that they get.
+ * The types of clients' reads, writes and scans, and of their outcomes.
  *
- * Outcomes never lie: a write that missed its quorum is `unknown`, because some replicas may have it;
- * `refused` means that it was certainly applied nowhere.
+ * A write that missed its quorum is `unknown`, because some replicas may have it. `refused` means that it was certainly applied nowhere.
  */
 
 import type { NodeConfig, NodeId } from '../../core/config.ts';
@@ -18,21 +17,21 @@ import type { WaitingClient } from './admission-gate.ts';
 export interface RequestOptions {
   readonly r?: number | undefined;
   readonly w?: number;
-  /** Under `strict` only owners count; under `sloppy` also nodes that keep a hint for one. */
+  /** Under `strict` only replicas count; under `sloppy` nodes that store a hint count too. */
   readonly quorumMode?: NodeConfig['quorumMode'];
   readonly timeoutMs?: number | undefined;
-  /** The newest version of this key that the client has seen: its write is stamped later. */
+  /** The newest version of this key that the client has seen. The write gets a later timestamp. */
   readonly context?: Dot | undefined;
   /**
-   * The version under which this content was written before, here or in another cluster. The write is stamped as of some
-   * seconds ago, and loses against all later writes (core/record/former-dot.ts). `context` is the version that it replaces.
+   * The version under which this content was originally written, here or in another cluster. The write gets a timestamp some seconds in the
+   * past, and loses to all later writes (core/record/former-dot.ts). `context` is the version that it replaces.
    */
   readonly writtenAs?: Dot | undefined;
-  /** Called with the dot of a write before its value is encoded, which may still be changed then. */
+  /** Called with the dot of a write before its value is encoded, so the callback may still modify the value. */
   readonly onStamped?: (dot: Dot) => void;
-  /** The client that waits for the answer. If it leaves while its request waits, the request is dropped. */
+  /** The waiting client. If it disconnects while its request is queued, the request is dropped. */
   readonly client?: WaitingClient | undefined;
-  /** Reads the record under this name, even if the key's value lies in the record of its group. */
+  /** Reads the record with this name, even if the key's value is stored in the record of its key group. */
   readonly ofRecord?: true;
 }
 
@@ -47,7 +46,7 @@ export interface PutRequest extends RequestOptions {
 
 /** Why a write missed its quorum. */
 export interface Silence {
-  /** False if it was given up earlier, because too few replicas were left to ask. */
+  /** False if the write failed before its timeout, because too few replicas were left to ask. */
   readonly isTimeout: boolean;
   /** The replicas that did not answer. */
   readonly replicas: readonly NodeId[];
@@ -57,7 +56,7 @@ export type WriteOutcome =
   | {
       readonly kind: 'stored';
       readonly dot: Dot;
-      /** Durable holders that had answered when the quorum was met. */
+      /** The number of durable copies when the quorum was met. */
       readonly acknowledged: number;
       readonly required: number;
     }
@@ -82,11 +81,11 @@ export type ReadOutcome =
   | {
       readonly kind: 'found';
       readonly version: Version;
-      /** The record of the version, where it is at hand. A key of a group has none. */
+      /** The record of the version, if available. A key in a key group has none. */
       readonly record?: StoredRecord;
-      /** The trees of a long collection in a group; see `NodeApi.pagesOf`. */
+      /** The trees of a large collection in a key group; see `NodeApi.pagesOf`. */
       readonly pages?: TreePages | undefined;
-      /** The number of replicas whose answers this outcome rests on. */
+      /** The number of replies on which this outcome is based. */
       readonly answered: number;
       readonly required: number;
     }
@@ -95,7 +94,7 @@ export type ReadOutcome =
       readonly kind: 'missing';
       /** The tombstone or expired version, where there is one. */
       readonly digest: VersionDigest | undefined;
-      /** The record of that version, if it is at hand. */
+      /** The record of that version, if available. */
       readonly record?: StoredRecord | undefined;
       readonly answered: number;
       readonly required: number;
@@ -108,7 +107,7 @@ export type ReadOutcome =
       readonly message: string;
     };
 
-/** The newest version that a read has met, even a tombstone or an expired one. */
+/** The newest version that a read found, even if it is a tombstone or has expired. */
 export function newestOf(read: ReadOutcome): VersionDigest | undefined {
   return read.kind === 'found' ? read.version : read.kind === 'missing' ? read.digest : undefined;
 }
@@ -125,7 +124,7 @@ export interface KeyEntry {
 
 /** The place at which a page of a scan begins. */
 export interface ScanPlace extends Token {
-  /** The page begins behind this key, within the group at this place. */
+  /** The page starts after this key, within the key group at this place. */
   readonly behind?: Uint8Array;
 }
 
@@ -141,7 +140,7 @@ export interface ScanRequest extends Pick<RequestOptions, 'r' | 'timeoutMs' | 'c
   readonly filter?: KeyFilter | undefined;
   /** True if a page may end within a group; its `next` then has `behind`. Otherwise groups are listed whole. */
   readonly cutsGroups?: boolean;
-  /** A group of more keys than this is one entry, which tells their number. */
+  /** A group with more keys than this is returned as one entry with its key count. */
   readonly countsGroupsAbove?: number;
   /** Returns the position at which to begin in a group with this number of keys; the first by default. */
   readonly startInGroup?: (keys: number) => number;

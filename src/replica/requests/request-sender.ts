@@ -1,21 +1,18 @@
 /**
- * Sends requests that have begun to the nodes that hold their keys. Requests with the same replicas are coordinated
- * together, and all share one message to each peer. A lone request is a batch of one.
+ * Sends admitted requests to the replicas of their keys. Requests with the same replicas are coordinated as a batch, and share one RPC to
+ * each peer.
  *
- * A write gets a dot later than anything that this node or the client's context has seen. A write that is
- * refused before it gets its dot was applied nowhere.
+ * A write gets a dot later than anything that this node or the client's context has seen. A write that is refused before it gets its dot
+ * was applied nowhere.
  *
- * A write of a key under consensus would be refused by its replicas. If this node is one of them, it knows that, and runs the round at
- * once.
+ * Replicas would refuse a plain write of a key under consensus. If this node is one of them, it knows that, and starts with a round (W6).
  *
- * When the owners change, requests under way begin again among the new ones (`moveTo`). A write keeps its dot,
- * so it takes effect once.
+ * When the placement changes, requests in flight restart on the new replicas (`moveTo`). A write keeps its dot, so it takes effect once.
  *
- * If a key gets another home while a write is under way, the write waits for the move. It begins again only if the new
- * home is here.
+ * If a key moves to another home region while a write is in flight, the write waits for the move. It restarts only if this region is the
+ * new home.
  *
- * A group may begin while a request for one of its keys waits. The request then ends here without effect, and goes to
- * the group.
+ * A key group may be created while a request for one of its keys waits. The request then has no effect here, and is passed to the group.
  */
 
 import type { Holders } from '../../core/quorum.ts';
@@ -56,7 +53,7 @@ export class RequestSender {
   readonly #actor: string;
   readonly #groupKeys: Pick<GroupKeys, 'has'>;
   #routes: RequestRoutes;
-  /** Requests that wait for the new owners. */
+  /** Requests that wait for the new placement. */
   readonly #onMoved: (() => void)[] = [];
   readonly #order = new WriteOrder();
   #stopping = false;
@@ -74,8 +71,8 @@ export class RequestSender {
   }
 
   /**
-   * Moves to other owners. Requests whose answers rest on the former owners begin again; their calls must have ended
-   * before.
+   * Switches to a new placement. Requests that depend on replies of the former replicas restart; their RPCs must already have been
+   * cancelled.
    */
   moveTo(nodeContext: NodeContext): void {
     this.#nodeContext = nodeContext;
@@ -84,7 +81,7 @@ export class RequestSender {
     for (const go of this.#onMoved.splice(0)) go();
   }
 
-  /** Reads one page of all keys until a time (monotonic); `own` answers for this node. */
+  /** Reads one page of all keys, by a deadline in monotonic time. `own` serves the scan's requests to this node. */
   async scan(
     { from, limit, filter, r, client }: ScanRequest & { readonly r: number },
     own: () => OwnShare,
@@ -100,12 +97,12 @@ export class RequestSender {
     }
   }
 
-  /** Keeps requests from beginning again from now on. */
+  /** Prevents any further restarts of requests. */
   stop(): void {
     this.#stopping = true;
   }
 
-  /** Sends reads, which have already waited for `waitedMs` of their time. Calls `end` once for each. */
+  /** Sends reads that have already spent `waitedMs` of their timeout. Calls `end` once for each. */
   sendReads(
     reads: readonly ReadRequest[],
     waitedMs: number,
@@ -197,7 +194,7 @@ export class RequestSender {
     });
   }
 
-  /** `stamped` is the dot of a write that begins again. */
+  /** `stamped` is the original dot of a restarted write. */
   #sendPlain(
     writes: readonly WriteRequest[],
     waitedMs: number,
@@ -218,7 +215,7 @@ export class RequestSender {
         else if (home === 'moving') this.#again(this.#nodeContext, write, sinceMs, again);
         else if (!this.#isInGroup(write)) this.#sendPlain([write], spentMs, end, outcome.dot);
         else {
-          // The key's group has begun meanwhile, but some owner may hold the write outside of the group.
+          // The key's group was created meanwhile, but some replica may hold the write outside of the group.
           const { timeoutMs } = this.#settingsOf(write.options, spentMs);
           void this.#nodeContext.agreement
             .finish(write, outcome.dot, timeoutMs)
@@ -276,24 +273,19 @@ export class RequestSender {
     groups.finish();
   }
 
-  /**
-   * True if a client's key is in a group by now, although it was outside all groups when the request came.
-   */
+  /** True if a client's key has joined a key group since the request arrived. */
   #isInGroup(request: ClientRequest<never>): boolean {
     return this.#groupKeys.has(request) && request.options?.ofRecord !== true;
   }
 
-  /**
-   * True if an outcome must be dropped: the owners have changed, or the request failed and a peer knows of later
-   * owners.
-   */
+  /** True if an outcome must be dropped: the placement has changed, or the request failed and a peer knows a later placement. */
   #isVoid({ calls }: NodeContext, isFailure: boolean): boolean {
     return !this.#stopping && (calls.isOver || (calls.isBehind && isFailure));
   }
 
   /**
-   * Calls `go` once this node knows the new owners, with the time that the request has spent since `sinceMs`
-   * (monotonic); passes undefined if the request's time is up first.
+   * Calls `go` once this node knows the new placement, with the time that the request has spent since `sinceMs` (monotonic). Passes
+   * undefined if the request times out first.
    */
   #again(
     former: NodeContext,
@@ -310,7 +302,7 @@ export class RequestSender {
     );
   }
 
-  /** Resolves to true once this node has moved on from the former owners, or to false when the time is up. */
+  /** Resolves to true once this node has a placement newer than that of `former`, or to false after `withinMs`. */
   #moved(former: NodeContext, withinMs: number): Promise<boolean> {
     if (this.#nodeContext !== former) return Promise.resolve(true);
     return new Promise((resolve) => {
@@ -340,9 +332,9 @@ export class RequestSender {
   }
 
   /**
-   * Mints a dot for each write, later than everything seen, and returns the first; the others continue its
-   * counter. Returns a refusal if there is no room below the clock's bound. A version that was written before gets
-   * a dot of the past, unless it seems to come from the future.
+   * Mints a dot for each write, later than every timestamp seen, and returns the first; the others continue its counter. Returns a refusal
+   * if the clock has reached its upper bound. An imported version (`writtenAs`) gets a dot in the past, unless its original time is in the
+   * future.
    */
   #stamp(writes: readonly WriteRequest[]): Dot | RefusedWrite {
     const { nodeClock, config } = this.#nodeContext;
@@ -358,7 +350,7 @@ export class RequestSender {
   }
 }
 
-/** True if a request needs its own messages: it differs from the cluster's settings, or is traced. */
+/** True if a request needs its own RPCs: it overrides the cluster's settings, or is traced. */
 function goesAlone({ options, span }: Pick<ReadRequest, 'options' | 'span'>): boolean {
   if (span !== undefined) return true;
   if (options === undefined) return false;

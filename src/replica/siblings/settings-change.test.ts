@@ -45,12 +45,12 @@ test('when keys begin to keep siblings, nothing comes back that was overwritten 
   await playOnStage(unhealed, async (stage) => {
     await missNewest(stage);
     await restartWith(stage, { siblings });
-    // Whichever two owners answer.
+    // This holds whichever two replicas answer.
     for (const at of [1, 2, 3, 1, 2, 3]) {
       assert.deepEqual(await valuesAt(stage, at), ['new']);
       assert.deepEqual(await valuesAt(stage, at, gone), ['missing']);
     }
-    // Writes that have read nothing stay beside the newest value, and bring none of the others back either.
+    // Blind writes become siblings of the newest value, and bring none of the older values back.
     for (const key of [cart, gone]) {
       const written = await stage.node(3).siblings.write({ key, value: encoder.encode('beside') });
       assert.equal(written.kind, 'stored');

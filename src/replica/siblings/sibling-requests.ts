@@ -94,7 +94,8 @@ export class SiblingRequests implements SiblingsApi {
   #seenOf({ key, context }: WriteRequest): Seen | Extract<WriteOutcome, { readonly kind: 'refused' }> {
     if (context === undefined || context.trim() === '') return nothingSeen;
     const seen = seenOf(key, context.trim(), this.#checksum) ?? this.#seenByTags(key, context);
-    const message = 'this is no causal context of this key: send the context from its last read, unchanged';
+    const message =
+      'this is not a causal context of this key: send the context from its last read, unchanged';
     return seen ?? { kind: 'refused', code: 'BAD_REQUEST', message };
   }
 

@@ -25,7 +25,7 @@ export type SiblingWriteOutcome = WriteOutcome & { readonly context?: string };
 type Options = Omit<RequestOptions, 'context' | 'writtenAs' | 'onStamped'>;
 
 export interface SiblingsApi {
-  /** Which keys keep siblings. Only these keys may be read and written through this interface, and they must use no other. */
+  /** The keys that keep siblings. Use this interface for exactly these keys, and the plain requests for all other keys. */
   readonly keys: SiblingKeys;
   read(request: Options & { readonly key: Uint8Array }): Promise<SiblingsOutcome>;
   /** Replaces the siblings that the context names. All others stay beside the new one. */

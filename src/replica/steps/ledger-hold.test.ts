@@ -42,7 +42,7 @@ for (const quorum of [
       );
       assert.equal((await changing).kind, 'done');
       assert.equal(textOf(await node(3).get({ key: keys[1] })), '2');
-      // The node that froze them may have gone.
+      // The node that froze the ledgers may have crashed.
       const [late] = await hold(100);
       await world.sleep(second / 5);
       assert.equal((await node(2).changeTogether(request('3'))).kind, 'done');

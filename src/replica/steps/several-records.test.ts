@@ -160,7 +160,7 @@ test('a key that a transaction only reads stays unchanged until the transaction 
     const [, copied] = await amountsAt(node(3));
     slow(0);
     assert.equal((await copying).kind, 'done');
-    // Keys that were not copied by then are copied later, and so is 7.
+    // Keys that were not copied by then are copied later, including key 7.
     assert.deepEqual((await amountsAt(node(3))).slice(0, 2), [7, copied === 1 ? 7 : amountAtFirst]);
   }));
 

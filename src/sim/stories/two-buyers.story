@@ -45,4 +45,4 @@ both lock n1 lock/apples ada | lock n3 lock/apples linus
 kill n1 n2
 sleep 1s
 add n3 stock/apples 1
-    refused, QUORUM_NOT_MET: 2 owners of the key must be up to agree (n1, n2, n3; down: n1, n2); nothing was changed
+    refused, QUORUM_NOT_MET: no quorum: 2 replicas of the key must be up (n1, n2, n3; down: n1, n2); nothing was changed
