@@ -50,7 +50,7 @@ test('a save gives exactly the rows that were shown, and keeps the expiry', asyn
   }
 });
 
-test('a row that takes the name of another element is refused, and nothing is saved', async (t) => {
+test('a row that has the same name as another element is refused, and nothing is saved', async (t) => {
   await startConsoleHarness(t);
   const cases: readonly [type: string, command: string, rows: Rows][] = [
     ['hash', 'HSET k a 1 b 2', ['a 1', 'a 2']],

@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import { KeyTree } from '../../console/key-tree.ts';
 import type { TreePage } from '../../src/frontends/http/console-answers.ts';
 
-test('the count of keys follows the store, whether it is listed in one page, in several or only in part', async (t) => {
+test('the key count matches the store, whether the listing has one page, several, or is partial', async (t) => {
   let [keys, pages, requests] = [10, 1, 0];
   t.mock.method(globalThis, 'fetch', async (path: string) => {
     requests++;
@@ -43,7 +43,7 @@ test('the count of keys follows the store, whether it is listed in one page, in 
   assert.equal(await refresh(12), '0 keys');
 });
 
-test('branches that no page has seen are shown with their counts, and so is that there are more', async (t) => {
+test('branches beyond the listed pages are shown with their counts, and with a sign that there are more', async (t) => {
   t.mock.method(globalThis, 'fetch', async (path: string) => {
     const sampled = { key: 'session:', seen: 5_000, about: 1_000_000 };
     const first = { branches: [sampled, { key: 'cart/', seen: 0, about: 10 }], more_branches: true };

@@ -66,7 +66,7 @@ test('any JSON is formatted as JSON.stringify does, and restored to the same tex
   fc.assert(property, seeded);
 });
 
-test('formatting keeps digits, escapes, the order of fields and the blanks of Python', () => {
+test('formatting keeps digits, escapes, the order of fields and the spacing of Python', () => {
   const text = String.raw`{"b": 1234567890123456789, "1": [1.0, "\u00e9, \/"]}`;
   assert.equal(lineStyleOf(text), 'spaced');
   assert.equal(oneLineJson(prettyJson(text) ?? '', 'spaced'), text);
@@ -88,7 +88,7 @@ test('a merge keeps the digits of numbers, and takes the latest of single values
   assert.equal(mergedText([deep, deep]), deep);
 });
 
-test('the length of a list that may be cut off is shown as a lower bound', () => {
+test('the length of a list that may be truncated is shown as a lower bound', () => {
   const pageOf = (listed: number, lastMinute: number): RequestsPage => {
     const requests = Array.from({ length: listed }, () => ({}) as RequestsPage['failed'][number]);
     return { failed: requests, slow: requests, failed_last_minute: lastMinute };

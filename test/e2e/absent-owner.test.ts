@@ -1,8 +1,8 @@
 /**
- * Three nodes that all own every key; one is dead or paused, and gets what it misses.
+ * Three nodes that all own every key; one is dead or paused, and catches up afterwards.
  *
  * Defect 16 of the Go demo: a node that is paused collected 7,462 sockets in three seconds. Here its peers
- * keep one connection each, writes go on, and what was acknowledged survives a power cut right after.
+ * keep one connection each, writes continue, and what was acknowledged survives a power cut right after.
  */
 
 import assert from 'node:assert/strict';
@@ -16,7 +16,7 @@ import { ThrowawayCluster } from '../../src/cli/cluster/throwaway-cluster.ts';
 import { eachInParallel, missingAt, numbered } from './load.ts';
 
 const concurrency = 64;
-/** Longer than it takes to count as down. */
+/** Longer than the failure detector needs to mark a node down. */
 const pauseMs = 2_500;
 
 let cluster: ThrowawayCluster;
@@ -55,7 +55,7 @@ test('a paused node costs its peers one socket each, and no acknowledged write',
     `${acknowledged.size} writes acknowledged, sockets to the paused node: ${sockets.join(', ')}`,
   );
 
-  // The power goes while n3 is still paused: nobody may have counted on it.
+  // The power fails while n3 is still paused, so no acknowledgement may have relied on n3.
   await cluster.kill('n1', 'n2', 'n3');
   paused = 0;
   await cluster.start();
@@ -67,7 +67,7 @@ test('a paused node costs its peers one socket each, and no acknowledged write',
   });
 });
 
-test('a paused node that goes on catches up by itself', async () => {
+test('a paused node catches up automatically when it resumes', async () => {
   const n2 = await runningProcess(cluster.dataDirectory('n2'));
   assert.ok(n2 !== undefined);
   paused = n2.pid;

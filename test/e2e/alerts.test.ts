@@ -25,7 +25,7 @@ const answerSchema = z.object({
   }),
 });
 
-test('Prometheus tells of a member that is down', { skip }, async (context) => {
+test('Prometheus alerts on a member that is down', { skip }, async (context) => {
   const cluster = await ThrowawayCluster.create({ nodes: 3 });
   const write = (name: string, content: unknown): Promise<void> =>
     // YAML includes JSON.

@@ -1,4 +1,4 @@
-/** Backups of a cluster under load, brought back to its own nodes and into a cluster of others; export and import. */
+/** Backups of a cluster under load, restored to the same nodes and into another cluster; export and import. */
 
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
@@ -25,7 +25,7 @@ const pauseMs = 20;
 
 let first: ThrowawayCluster;
 let other: ThrowawayCluster;
-/** What the first cluster had acknowledged when the backup began. */
+/** The writes that the first cluster had acknowledged when the backup began. */
 const acknowledged = new Map<string, string>();
 
 before(async () => {
@@ -68,7 +68,7 @@ async function valueIn(cluster: ThrowawayCluster, key: string): Promise<string |
 const accounts = Array.from({ length: 6 }, (_, index) => `account ${index}`);
 const amountAtFirst = 100;
 
-/** Moves amounts between accounts through all nodes, each in one step. */
+/** Moves amounts between accounts through all nodes, each in one transaction. */
 async function moveAmounts(cluster: ThrowawayCluster, isOver: () => boolean): Promise<void> {
   await eachInParallel(cluster.ids, 3, async (id) => {
     const db = connect(`http://${formatAddress(cluster.node(id).address)}`);
@@ -82,8 +82,8 @@ async function moveAmounts(cluster: ThrowawayCluster, isOver: () => boolean): Pr
 }
 
 /**
- * Each key has the value that it had when the backup began, or one that was written meanwhile. What changed together has all
- * of that or nothing.
+ * Each key has the value that it had when the backup began, or one that was written meanwhile. Each transaction is present completely or
+ * not at all.
  */
 async function checkAll(cluster: ThrowawayCluster): Promise<void> {
   const amounts = await Promise.all(accounts.map((account) => valueIn(cluster, account)));
@@ -121,14 +121,14 @@ test('a backup under load has every write that was acknowledged before its start
   assert.deepEqual(await readdir(join(first.dataDirectory('n1'), 'copies-for-backup')), []);
   assert.match((await command(first, 'backup', folder)).stderr, /is not empty/);
   if (process.platform !== 'win32') {
-    // Other users of the machine have no business in there.
+    // Other users of the machine must not be able to read the backup.
     for (const name of ['.', 'backup.json', ...(await readdir(folder, { recursive: true }))]) {
       assert.equal((await stat(join(folder, name))).mode & 0o077, 0, name);
     }
   }
 });
 
-test('it goes into a running cluster of other nodes, and nothing newer is overwritten', async () => {
+test('a backup is restored into another running cluster, and overwrites nothing newer', async () => {
   const [kept = '', deleted = ''] = acknowledged.keys();
   await put(other, kept, '1000000');
   await put(other, deleted, 'x');
@@ -142,7 +142,7 @@ test('it goes into a running cluster of other nodes, and nothing newer is overwr
   await checkAll(other);
 });
 
-test('it goes back to the stopped nodes, but not over their data unasked', async () => {
+test('a backup is restored to the stopped nodes, but overwrites their data only on request', async () => {
   const folder = join(first.folder, 'backup');
   const dataDir = ['--data-dir', first.local.dataRoot];
   const isLocked = await command(first, 'restore', folder, '--replace', ...dataDir);
@@ -157,7 +157,7 @@ test('it goes back to the stopped nodes, but not over their data unasked', async
   await put(first, 'after', 'the restore');
 });
 
-test('an export has each key as a line, and becomes the same keys elsewhere', async () => {
+test('an export has one line per key, and imports as the same keys elsewhere', async () => {
   const { value, contentType } = encodeValue(new Hash(new Map([['name', 'Ada']])));
   const asHash = { method: 'PUT', headers: { 'content-type': contentType }, body: value, timeoutMs: 10_000 };
   await requestNode(first.node('n1').address, { ...asHash, path: '/kv/export%2Fhash?ttl=3600000' });
@@ -181,7 +181,7 @@ test('an export has each key as a line, and becomes the same keys elsewhere', as
   assert.equal(withoutVersion(back.stdout), withoutVersion(/^.*hash.*$/m.exec(text)?.[0]));
 });
 
-test('a backup of one node names those that it lacks, and is restored only on request', async () => {
+test('a backup of one node names the missing nodes, and is restored only on request', async () => {
   const folder = join(first.folder, 'one');
   assert.match((await succeed(first, 'backup', folder, '--node', 'n2')).stdout, /n2 alone, without n1, n3/);
   for (const where of [['--merge'], ['--replace', '--data-dir', join(first.folder, 'nowhere')]]) {
@@ -192,7 +192,7 @@ test('a backup of one node names those that it lacks, and is restored only on re
   await succeed(other, 'restore', folder, '--merge', '--partial');
 });
 
-test('a backup that is damaged or incomplete is refused with the reason', async () => {
+test('a backup that is corrupt or incomplete is refused with the reason', async () => {
   const folder = join(first.folder, 'backup');
   const log = join(folder, 'n2', 'log');
   const [name = ''] = await readdir(log);
@@ -235,7 +235,7 @@ test('a backup is repeated while a node is busy with another one, and --keep rem
     '--config',
     other.local.configPath,
   ]);
-  // Its first line tells of the failed attempt.
+  // Its first line reports the failed attempt.
   await once(child.stderr ?? child, 'readable');
   await ask(busy, 'POST /debug/backup/moment', { body: { to: 'finish' } });
   const { code, stdout, stderr } = await result;

@@ -1,6 +1,6 @@
 /**
- * The benchmark suite on a handful of keys: every workload of every server that is there is answered right, and what is
- * written down can be read. Nothing is timed. Without one of the servers the rest is checked, and the test counts as skipped.
+ * The benchmark suite on a handful of keys: every workload of every server that is there is answered right, and the results can be read.
+ * Nothing is timed. Without one of the servers the rest is checked, and the test counts as skipped.
  */
 
 import assert from 'node:assert/strict';
@@ -54,7 +54,7 @@ async function bench(
   return { output, results, report, html: readFileSync(report, 'utf8') };
 }
 
-/** The report as a browser understands it: what it had to mend or leave out is missing or moved. */
+/** The report as a browser parses it: invalid markup shows as missing or moved elements. */
 function renderedBy(browser: string, path: string): string {
   const words = ['--headless', '--no-sandbox', '--disable-gpu', '--dump-dom', `file://${path}`];
   return spawnSync(browser, words, { encoding: 'utf8', timeout: boundMs, maxBuffer: domBytesMax }).stdout;
@@ -69,7 +69,7 @@ function isLateRead(server: string, problem: string): boolean {
   return server === 'nats' && problem === 'not found';
 }
 
-/** Runs without one right answer, or with a wrong one. That there is too much to do just now is a right one. */
+/** Runs with no correct reply, or with a wrong one. An overload refusal counts as correct. */
 function badRuns(results: Results): string[] {
   return Object.entries(results.sections).flatMap(([section, { points }]) =>
     points.flatMap(({ server, operation, at, runs }) =>
@@ -105,7 +105,7 @@ test('every workload of every server that is there is answered right, and report
   }
 });
 
-test('what is not installed is left out loudly, and the rest is measured', async (context) => {
+test('servers that are not installed are skipped with a notice, and the rest is measured', async (context) => {
   // Nothing but Node: no redis-server, no etcd, no nats-server, and none of the tools by which costs are counted.
   const environment = { ...process.env, PATH: dirname(process.execPath) };
   const { output, results, html } = await bench(context, ['--only', 'distribution'], environment);

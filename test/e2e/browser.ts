@@ -1,4 +1,4 @@
-/** A real browser for the tests of pages: how it is started, and what axe-core finds wrong with a page. */
+/** A real browser for page tests: its startup, and accessibility checks by axe-core. */
 
 import { readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
@@ -25,7 +25,7 @@ export async function openPage(browser: Browser, options?: BrowserContextOptions
   return page;
 }
 
-/** One line for each fault of a page as it stands. */
+/** One line for each accessibility violation of the page in its current state. */
 export async function accessibilityFaults(page: Page): Promise<readonly string[]> {
   await page.evaluate(axe);
   const { violations } = await page.evaluate<{

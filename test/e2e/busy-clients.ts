@@ -1,8 +1,8 @@
 /**
- * Clients that go on while nodes come and go: counters, locks, a set that keeps siblings, plain keys, hashes and transactions, over
- * HTTP and the Redis protocol. Each knows what it was told, and compares that with what it reads, at once and in the end.
+ * Clients that continue while nodes join, leave and restart: counters, locks, a set that keeps siblings, plain keys, hashes and
+ * transactions, over HTTP and the Redis protocol. Each client compares its acknowledged writes with its reads, immediately and at the end.
  *
- * A call that fails is made once more; a second failure ends the clients, and `goOn` and `end` reject with it. Only an
+ * A call that fails is made once more; a second failure stops the clients, and `goOn` and `end` reject with it. Only an
  * addition whose outcome is unknown is not repeated, since it might count twice.
  */
 
@@ -12,10 +12,10 @@ import { Redis } from 'ioredis';
 
 import { connect, StoreError, unionOfSets } from '../../src/client/client.ts';
 
-/** Beginning of the keys that keep siblings, for the nodes file. */
+/** Prefix of the keys that keep siblings, for the nodes file. */
 export const siblingPrefix = 'cart/';
 
-/** Between two steps of a client: the nodes have to start, too. */
+/** Between two operations of a client: the nodes have to start, too. */
 const pauseMs = 200;
 /** Longer than any node takes to come back. */
 const lockMs = 60_000;
@@ -23,7 +23,7 @@ const keysOfWriter = 50;
 
 interface Work {
   readonly step: (round: number) => Promise<void>;
-  /** Compares what the store has once all clients have ended. */
+  /** Checks the store's contents once all clients have stopped. */
   readonly check?: () => Promise<void>;
 }
 
@@ -88,7 +88,7 @@ export class BusyClients {
     if (this.#isOver) await this.#working;
   }
 
-  /** Ends all clients, and checks that the store has what they were told. */
+  /** Stops all clients, and checks that the store has every acknowledged write. */
   async end(): Promise<void> {
     this.#isOver = true;
     await this.#working;
@@ -183,7 +183,7 @@ export class BusyClients {
     };
   }
 
-  /** Locks as people do with a Redis server: with `SET`, and a script that gives back only the own lock. */
+  /** Locks as people do with a Redis server: with `SET`, and a script that releases the lock only for its holder. */
   #lockingByRedis(isLocked: { redis: boolean }, name: string): Work {
     const key = 'lock/redis';
     const release = 'return redis.call("get", KEYS[1]) == ARGV[1] and redis.call("del", KEYS[1]) or 0';
@@ -246,7 +246,7 @@ export class BusyClients {
     );
   }
 
-  /** Asks one node after the other until one does it; undefined if one may have done it. */
+  /** Tries one node after another until the request succeeds; undefined if its outcome is unknown. */
   async #ask<Answer>(call: (redis: Redis) => Promise<Answer>): Promise<Answer | undefined> {
     const reasons: string[] = [];
     for (let tries = 0; tries < 2 * this.#redis.length; tries++) {
@@ -266,7 +266,7 @@ export class BusyClients {
     throw new Error(`no node does it: ${reasons.join('; ')}`);
   }
 
-  /** For what may be done twice. On a busy machine the next node may end as well before it answers. */
+  /** For idempotent requests. On a busy machine the next node may also exit before it replies. */
   async #untilTold<Answer>(call: (redis: Redis) => Promise<Answer>): Promise<Answer> {
     const reasons: string[] = [];
     while (reasons.length < this.#redis.length) {
@@ -278,7 +278,7 @@ export class BusyClients {
   }
 }
 
-/** A number that clients add one to, and what they were told of it. */
+/** A counter that clients increment, and the values that they got back. */
 class Count {
   readonly key: string;
   readonly #answers = new Set<number>();

@@ -10,7 +10,7 @@ import { io } from 'socket.io-client';
 
 export interface ChatServer {
   readonly server: Server;
-  /** What its client has been told as `news`. */
+  /** The `news` events that its client has received. */
   readonly heard: readonly string[];
 }
 

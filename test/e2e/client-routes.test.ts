@@ -1,4 +1,4 @@
-/** What the client library needs of a real node: a stream for all keys, and the refusal of a command that comes late. */
+/** Node features that the client library needs: a change stream for all keys, and the refusal of a late command. */
 
 import assert from 'node:assert/strict';
 import { after, before, describe, test } from 'node:test';
@@ -27,7 +27,7 @@ describe('a node', () => {
     for await (const text of body.pipeThrough(new TextDecoderStream())) {
       heard += text;
       if (heard.includes('{"key":"cart/1"}')) break;
-      // The first event says that the watch holds.
+      // The first event says that the watch is active.
       if (heard.includes('data: {}')) for (const key of ['secret', 'cart/1']) await db.put(key, 1);
     }
     assert.match(heard, /cart\/1/);

@@ -1,5 +1,5 @@
 /**
- * Clients that speak TLS with real nodes, on the port on which the nodes speak TLS with each other by another authority:
+ * Clients that speak TLS with real nodes, on the port on which the nodes speak TLS with each other under another CA:
  * curl, `redis-cli`, `ioredis`, `@redis/client`, the client library and the command line.
  */
 
@@ -73,7 +73,7 @@ describe('nodes that speak TLS with clients and with each other', () => {
     assert.match(await page.text(), /speaks TLS only: connect with https:\/\//);
   });
 
-  test('a backup has also the nodes that the nodes file does not list, by the same certificates', async () => {
+  test('a backup includes nodes that the nodes file does not list, with the same certificates', async () => {
     const { address } = cluster.node('n1');
     const config = join(cluster.folder, 'first.json');
     const file = {
@@ -87,7 +87,7 @@ describe('nodes that speak TLS with clients and with each other', () => {
     assert.match(backup.stdout, /is a backup of the whole cluster/, backup.stderr);
   });
 
-  test('curl reads by TLS, and with a wrong password or from elsewhere nothing', (context) => {
+  test('curl reads over TLS, and reads nothing with a wrong password or from elsewhere', (context) => {
     const curl = (...words: readonly string[]): string =>
       run(context, 'curl', '-sS', ...words, `https://${host}:${portOf('n2')}/kv/cart/1`);
     const trusted = ['--cacert', fixture('ca.crt')];
@@ -97,7 +97,7 @@ describe('nodes that speak TLS with clients and with each other', () => {
     assert.match(curl('-u', 'alice:secret'), /certificate/);
   });
 
-  test('Redis clients speak TLS, and may do what their user may', async (context) => {
+  test("Redis clients speak TLS, and have their user's permissions", async (context) => {
     const login = { username: 'alice', password: 'secret' };
     const first = new Redis({ host, port: portOf('n1'), tls: { ca }, ...login });
     const many = new Redis.Cluster([{ host, port: portOf('n1') }], {
@@ -127,7 +127,7 @@ describe('nodes that speak TLS with clients and with each other', () => {
     assert.match(cli(...secure, 'wrong'), /WRONGPASS/);
   });
 
-  test('the client library trusts what its program trusts', () => {
+  test('the client library trusts the CAs of its process', () => {
     const url = `https://alice:secret@${host}:${portOf('n2')}`;
     const program = `import { connect } from ${JSON.stringify(clientLibrary)};
       console.log((await connect('${url}').get('cart/1', { as: 'text' })).value);`;
@@ -139,7 +139,7 @@ describe('nodes that speak TLS with clients and with each other', () => {
     assert.equal(stdout, 'apples\n', stderr);
   });
 
-  test('a renewed certificate counts without a restart, and an expired one is not taken', async (context) => {
+  test('a renewed certificate takes effect without a restart, and an expired one is not loaded', async (context) => {
     const open = async (): Promise<TLSSocket> => {
       const socket = connect({ host, port: portOf('n1'), ca });
       context.after(() => socket.destroy());
@@ -178,7 +178,7 @@ describe('nodes that speak TLS with clients and with each other', () => {
   });
 });
 
-test('a node that asks for certificates lets in who has one, and the other nodes and commands have theirs', async (context) => {
+test('a node that requires client certificates admits clients with one, and the other nodes and commands present theirs', async (context) => {
   const tls = {
     ca: fixture('ca.crt'),
     cert: fixture('node.crt'),

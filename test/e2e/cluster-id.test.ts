@@ -98,7 +98,7 @@ test('a restored region is refused by the other one until it is added again', as
   await untilValue(us, 'u1', 'later');
 });
 
-test('a member that announces its new address to another cluster is not taken in there', async (t) => {
+test('a member that announces its new address to another cluster is not admitted there', async (t) => {
   const [shop, staging] = [await regionOf('n1'), await regionOf('n1')];
   t.after(() => Promise.all([shop.remove(), staging.remove()]));
   await Promise.all([shop.start(), staging.start()]);
@@ -128,7 +128,7 @@ for (const release of releases.filter(({ level }) => level === levelFor.clusterI
     await shop.start();
     const id = await idOf(shop);
     await shop.kill('n2');
-    // n1 dials the stranger, which dials n3.
+    // n1 dials the foreign node, which dials n3.
     const data = join(shop.folder, 'stranger');
     const words = ['serve', '--id', 'n2', '--config', shop.local.configPath, '--data-dir', data];
     const { child, result } = startCommand(words, { main });

@@ -1,6 +1,6 @@
 /**
- * Makes the pictures of docs/console.md and the README: `node test/e2e/console-pictures.ts`. They show a shop that works, and what
- * its people see once a node is down.
+ * Takes the screenshots of docs/console.md and the README: `node test/e2e/console-pictures.ts`. They show a healthy shop, and the
+ * operator's view once a node is down.
  */
 
 import { fileURLToPath } from 'node:url';

@@ -1,7 +1,7 @@
 /**
- * The console in a real browser, before a real cluster. `console-pictures.ts` renews its pictures.
+ * The console in a real browser, against a real cluster. `console-pictures.ts` updates the screenshots.
  *
- * The machine may be busy, so each test waits for a state that lasts before it looks at the page or goes on.
+ * The machine may be busy, so each test waits for a stable state before it looks at the page or continues.
  */
 
 import assert from 'node:assert/strict';
@@ -33,7 +33,7 @@ describe('the console', { skip: withoutBrowser() }, () => {
       users,
       timing: { requestTimeoutMs: 30_000 },
     };
-    // One after the other, so that `after` ends the first if the second fails.
+    // One after the other, so that `after` stops the first if the second fails.
     cluster = await startCluster({ settings });
     browser = await startBrowser();
     page = await open();
@@ -114,7 +114,7 @@ describe('the console', { skip: withoutBrowser() }, () => {
     await page.keyboard.press('Escape');
   });
 
-  test('a write replaces only what was read, keeps its expiry, and asks if somebody else was quicker', async () => {
+  test('a write replaces only the version that was read, keeps its expiry, and asks if somebody else was quicker', async () => {
     const db = cluster.client();
     await db.put('kept/1', { apples: 1 }, { ttlMs: 600_000 });
     await page.route(/\/kv\//, (route) => route.fulfill({ status: 503, body: '1 of 2 replicas answered' }));
@@ -149,7 +149,7 @@ describe('the console', { skip: withoutBrowser() }, () => {
     assert.equal(await db.get('kept/1'), undefined);
   });
 
-  test('of a collection only what was changed is sent, and two people notice each other', async () => {
+  test('only the changed elements of a collection are sent, and concurrent edits are detected', async () => {
     await run(
       ['ZADD', 'board:weekly', 18240, 'ada', 15210, 'grace', 9000, 'ken'],
       ['HSET', 'user:1', 'name', 'Ada'],
@@ -178,7 +178,7 @@ describe('the console', { skip: withoutBrowser() }, () => {
     await save();
     await outcome('Saved.');
     assert.deepEqual(await run(['ZSCORE', 'board:weekly', 'ada']), ['1']);
-    // Who only looks sees the new values.
+    // A user who is not editing sees the new values.
     await shows('.cells input >> nth=0', '15310', mia);
     await mia.close();
 
@@ -227,7 +227,7 @@ describe('the console', { skip: withoutBrowser() }, () => {
     );
   });
 
-  test('a text of several lines is readable in a hash and as the beginning of a long value', async () => {
+  test('a text of several lines is readable in a hash and as the preview of a large value', async () => {
     await run(['HSET', 'poem', 'verse', 'one\ntwo'], ['SET', 'book', `page\n${'ä'.repeat(200_000)}`]);
     await choose('poem');
     await shows('.cells textarea', 'one\ntwo');
@@ -239,7 +239,7 @@ describe('the console', { skip: withoutBrowser() }, () => {
     await shows('#value', `page\n${'ä'.repeat(8_189)}`);
   });
 
-  test('a new set is made, gets an expiry, and shows what a search has found as it is now', async () => {
+  test('a new set is created, gets an expiry, and shows the current state of search results', async () => {
     await choose('tags');
     await page.getByLabel('New key, as').selectOption('set');
     await press('Add member');
@@ -297,7 +297,7 @@ describe('the console', { skip: withoutBrowser() }, () => {
     await page.locator('.place', { hasText: '99,999' }).waitFor();
   });
 
-  test('a stream shows what its readers hold, and a queue the jobs that failed', async () => {
+  test("a stream shows its consumers' pending entries, and a queue its failed jobs", async () => {
     await run(
       ['XADD', 'orders', '*', 'buyer', 'ada'],
       ['XGROUP', 'CREATE', 'orders', 'mail', 0],
@@ -345,7 +345,7 @@ describe('the console', { skip: withoutBrowser() }, () => {
     await mails.close();
   });
 
-  test('the values of a key with siblings stand side by side, and become one that has all', async () => {
+  test('the siblings of a key are shown side by side, and can be merged into one value', async () => {
     const db = cluster.client('n1');
     await Promise.all([db.put('notes/1', { tags: ['red'] }), db.put('notes/1', { tags: ['<b>'] })]);
     await choose('notes/1');
@@ -357,7 +357,7 @@ describe('the console', { skip: withoutBrowser() }, () => {
     assert.deepEqual(((await merged.json()) as { tags: string[] }).tags.sort(), ['<b>', 'red']);
   });
 
-  test('commands are completed, answered and remembered, and messages are heard', async () => {
+  test('commands are completed, answered and remembered, and pub/sub messages are received', async () => {
     await page.locator('#tab-commands').click();
     const command = page.locator('#command');
     await command.fill('hgeta');
@@ -391,7 +391,7 @@ describe('the console', { skip: withoutBrowser() }, () => {
     assert.deepEqual(await accessibilityFaults(page), []);
   });
 
-  test('who may read only finds no way to write, and no key of others', async () => {
+  test('a read-only user sees no write controls, and no keys outside their permissions', async () => {
     const reader = await open('board:weekly', { extraHTTPHeaders: { Authorization: 'Bearer reports' } });
     await reader.locator('.health', { hasText: 'The store works.' }).waitFor();
     await reader.locator('.facts', { hasText: 'You may read this key, not change it.' }).waitFor();
@@ -418,7 +418,7 @@ describe('the console', { skip: withoutBrowser() }, () => {
       await (await fetch(`${cluster.url('n2')}/kv/cart/1?w=3&timeout=1000`, request)).text();
     };
     await fail();
-    // The alarm tells of the last seconds, so the writes go on failing for as long as the test looks.
+    // The alarm covers the last seconds, so the writes continue failing for as long as the test looks.
     const ending = new AbortController();
     const failing = (async () => {
       while (!ending.signal.aborted) await Promise.all([fail(), sleep(2_000)]);
@@ -457,7 +457,7 @@ describe('the console', { skip: withoutBrowser() }, () => {
     await says('.alarm', /^n3 is down/);
   });
 
-  test('once its own node is gone, the page leads to the others', async () => {
+  test('once its own node is down, the page links to the other nodes', async () => {
     assert.deepEqual([...requested], [cluster.url('n1')], 'it asks nobody else');
     // The browser reports a refused request as an error: one that a test has refused, that a reader may not send,
     // or that reads a key while it is deleted.

@@ -1,4 +1,4 @@
-/** Compares where the keys of a cluster lie with who owns them. */
+/** Compares where the keys of a cluster are stored with who owns them. */
 
 import assert from 'node:assert/strict';
 
@@ -14,13 +14,13 @@ export async function clusterPage(client: KeyClient): Promise<ClusterPage> {
   return clusterSchema.parse(JSON.parse(reply.body.toString()));
 }
 
-/** Whether the members have agreed on the latest level. Requests that come at that moment begin again. */
+/** Whether the cluster has reached the latest compatibility level. Requests in flight at that moment restart. */
 export async function hasRisen(client: KeyClient): Promise<boolean> {
   const { level, members } = await clusterPage(client);
   return level === latestLevel && members.every(({ speaks }) => speaks === level);
 }
 
-/** Keys that do not lie on their three owners and nowhere else, each with a sentence; of these keys, or of all. */
+/** One sentence for each key that is not stored on exactly its three replicas. Checks the given keys, or all. */
 export async function misplacedKeys(
   nodes: ReadonlyMap<string, KeyClient>,
   keys?: readonly string[],

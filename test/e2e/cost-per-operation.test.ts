@@ -1,8 +1,8 @@
 /**
- * What an operation costs, counted instead of timed, so that a change that makes the store slower fails a build on
- * whatever machine: calls to the system, bytes allocated, and syncs, for each operation and over all nodes.
+ * The cost of an operation, counted instead of timed, so that a change that makes the store slower fails a build on
+ * whatever machine: system calls, bytes allocated, and fsyncs, for each operation and over all nodes.
  *
- * The budgets are in costs/cost-budgets.ts. Counting needs Linux' /proc; syncs are counted by `strace`. Where these
+ * The budgets are in costs/cost-budgets.ts. Counting needs Linux' /proc; fsyncs are counted by `strace`. Where these
  * are missing or forbidden the tests say so and are skipped.
  */
 
@@ -26,7 +26,7 @@ const warmUpOperations = 512;
 const countedOperations = 256;
 const countingRounds = 3;
 const syncedPuts = 100;
-/** A start leaves work for later: the quietest of these windows shows what always goes on. */
+/** Startup defers some work, so the quietest of these windows shows the steady background cost. */
 const idleWindows = 5;
 const idleWindowMs = 600;
 
@@ -117,7 +117,7 @@ describe('what an operation costs three nodes', { skip }, () => {
     });
   }
 
-  test('an HTTP PUT is synced by W of its owners before it is answered, and by no owner twice', async (context) => {
+  test('an HTTP PUT is fsynced by W replicas before the reply, and by no replica twice', async (context) => {
     const [budget] = budgets;
     assert.ok(budget !== undefined);
     await withClient(budget, async (client) => {
@@ -126,13 +126,13 @@ describe('what an operation costs three nodes', { skip }, () => {
       await client.send(syncedPuts);
       const syncs = (await strace.end()) / syncedPuts;
       context.diagnostic(`${syncs} syncs`);
-      // The third owner may lag, and then makes two of them durable at once. Besides, clocks move their bounds ahead.
+      // The third replica may lag, and then fsyncs two writes at once. Nodes also fsync to advance their clock bounds.
       assert.ok(syncs >= syncsOfOnePut.min && syncs < syncsOfOnePut.max + 0.9, `${syncs} syncs`);
     });
   });
 });
 
-/** What nodes without requests do in a second. */
+/** The cost of one second on idle nodes. */
 async function idleRate(nodes: readonly CountedNode[]): Promise<Counts> {
   const rates: Counts[] = [];
   for (let window = 0; window < idleWindows; window++) {

@@ -1,9 +1,9 @@
-/** A disk that rots: one byte of a value changes where it lies in the log of a node. */
+/** Simulates bit rot: changes one byte of a value in a node's log. */
 
 import { open, readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 
-/** Returns in how many log files the value was found and damaged. */
+/** Returns in how many log files the value was found and corrupted. */
 export async function damageValue(dataDirectory: string, value: string): Promise<number> {
   const folder = join(dataDirectory, 'log');
   let found = 0;

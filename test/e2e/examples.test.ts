@@ -1,4 +1,4 @@
-/** The programs of `examples/`, as they stand, while nodes die. */
+/** The programs of `examples/`, unmodified, while nodes die. */
 
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
@@ -20,7 +20,7 @@ import type { Client } from '../../src/client/client.ts';
 import { withoutBrowser, openPage, startBrowser } from './browser.ts';
 import { boundMs } from './patience.ts';
 
-// An application has the package; here its client stands for it, as one module that also runs in a browser.
+// An application imports the package; here the client replaces it, as one module that also runs in a browser.
 const built = await mkdtemp(path.join(tmpdir(), 'examples-'));
 const client = path.join(built, 'client/client.js');
 const source = path.join(import.meta.dirname, '../../src/client/client.ts');
@@ -75,7 +75,7 @@ async function startShop(context: TestContext, answersMax: number): Promise<stri
   return `http://127.0.0.1:${Number.parseInt(String(port[0]))}`;
 }
 
-test('the shop keeps sessions, carts and stock when a node dies, and sells nothing that it has not', async () => {
+test('the shop keeps sessions, carts and stock when a node dies, and never oversells', async () => {
   const { db, server } = await load<{ readonly db: Client; readonly server: Server }>('shop.mjs');
   const address = await addressOf(server);
   const ask = async (method: string, path: string, session = ''): Promise<Response> =>
@@ -210,13 +210,13 @@ test('the sum of all accounts stays when a node dies', async () => {
   await Promise.all(transfers);
   const names = ['ada', 'bob', 'cy'];
   const found = await db.getMany<number>(names.map((name) => `{bank}${name}`));
-  // One that had no part in any transfer is not there yet.
+  // An account that took part in no transfer does not exist yet.
   const sum = found.reduce((total, { result, error }) => total + (error ? NaN : (result?.value ?? 100)), 0);
   await cluster.start('n2');
   assert.equal(sum, 300);
 });
 
-test('of workers that start a job at the same time one does it, also when a node dies', async () => {
+test('exactly one of several concurrent workers does a job, even when a node dies', async () => {
   interface Example {
     readonly db: Client;
     readonly reportOf: (month: string) => Promise<boolean>;
@@ -248,7 +248,7 @@ test('every mail of the queue is sent, also when a worker and a node die', async
   }
   process.env['PATIENCE_MS'] = '1000';
   const { open, addMail, work, redis } = await load<Example>('mail-queue.mjs');
-  // The nodes agree on the level of their cluster soon after their start.
+  // The nodes agree on the compatibility level soon after their start.
   const isOpen = (): Promise<boolean> => open().then(...([() => true, () => false] as const));
   assert.ok(await waitUntil(isOpen, { boundMs }));
   const [sent, end, death] = [new Set<number>(), new AbortController(), new AbortController()];
@@ -256,7 +256,7 @@ test('every mail of the queue is sent, also when a worker and a node die', async
   const working = [1, 2].map((name) => work(`worker ${name}`, ({ to }) => sent.add(to), end.signal));
   try {
     for (let to = 0; to < 40; to++) {
-      // As a node dies nobody may know whether the mail is there. A second one does no harm here.
+      // When a node dies, it may be unknown whether the mail was enqueued. A duplicate does no harm here.
       const isAdded = (): Promise<boolean> => addMail({ to }).then(...([() => true, () => false] as const));
       assert.ok(await waitUntil(isAdded, { boundMs }), `mail ${to} can't be added`);
       if (to === 20) await cluster.kill('n1');

@@ -1,6 +1,6 @@
 /**
  * Defect 8 of the Go demo, on real disks that fail: a write that cannot be made durable is not acknowledged,
- * reads go on, the node says what is wrong, and recovers (space) or ends with a clear message (sync).
+ * reads continue, the node says what is wrong, and recovers (space) or exits with a clear message (fsync).
  *
  * The faults need a small `tmpfs` and `strace`; where a sandbox forbids one, its test says so and is skipped.
  */
@@ -83,7 +83,7 @@ test('a node that was killed on a disk without a free byte starts, says that it 
   }
 });
 
-test('with one full disk of three, quorums are met by the others and asking for all is not', async (context) => {
+test('with one full disk of three, quorums are met by the others and a write to all replicas fails', async (context) => {
   const disk = await smallDisk(context, '8m');
   if (disk === undefined) return;
   const cluster = await ThrowawayCluster.create({ nodes: 3 });
@@ -112,7 +112,7 @@ test('with one full disk of three, quorums are met by the others and asking for 
   const acknowledged = 'by-the-others';
   const quorum = await cluster.client('n1').put(acknowledged, value);
   assert.ok(hasStatus(quorum, 204), statusText(quorum));
-  // It still stamps writes and passes them on, and so it is ready.
+  // It still coordinates writes, and so it is ready.
   const [through, ready] = [
     await cluster.client('n3').put('through-n3', value),
     await cluster.client('n3').request('GET', '/ready'),
@@ -140,7 +140,7 @@ test('a node whose log lies on a full disk starts, serves and stops as any other
   assert.deepEqual(await ended, [0, null]);
 });
 
-test('a failed sync is not acknowledged, ends the node with a clear message, and loses nothing', async (context) => {
+test('a failed fsync is not acknowledged, stops the node with a clear message, and loses nothing', async (context) => {
   const cluster = await ThrowawayCluster.create({ nodes: 1, settings: alone });
   context.after(() => cluster.remove());
   const n1 = await serveNode(cluster, 'n1');
@@ -177,7 +177,7 @@ async function expectRead(client: KeyClient, key: string, value: string): Promis
   assert.ok(reply.body.toString() === value, `${key} has another value`);
 }
 
-/** The folder of a small disk; undefined, with the test skipped aloud, where mounting is forbidden. */
+/** The folder of a small disk; undefined, with the test skipped with a reason, where mounting is forbidden. */
 async function smallDisk(context: TestContext, size: string): Promise<string | undefined> {
   const disk = await mountSmallDisk(size);
   if (disk.folder === undefined)
@@ -186,7 +186,7 @@ async function smallDisk(context: TestContext, size: string): Promise<string | u
   return disk.folder;
 }
 
-/** Makes every further sync of a process fail with EIO; false, with the test skipped aloud, without strace. */
+/** Makes every further fsync of a process fail with EIO; false, with the test skipped with a reason, without strace. */
 async function failSyncs(context: TestContext, pid: number): Promise<boolean> {
   const strace = spawn(
     'strace',

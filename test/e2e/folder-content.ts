@@ -1,4 +1,4 @@
-/** Compares a folder with what it was. */
+/** Detects changes in a folder. */
 
 import { readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';

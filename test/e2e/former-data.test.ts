@@ -1,4 +1,4 @@
-/** What released versions have stored opens whole (test/fixtures), also once the cluster has risen to the present level. */
+/** Data stored by released versions (test/fixtures) opens completely, also after the compatibility level has risen. */
 
 import assert from 'node:assert/strict';
 import { cp, mkdir, readdir, readFile, rm, writeFile } from 'node:fs/promises';
@@ -17,7 +17,7 @@ import { boundMs } from './patience.ts';
 const segment = 'log/00000001-00000001.1.seg';
 const script = "return redis.call('GET',KEYS[1])";
 
-/** Opens the data of a fixture, and lets `look` at it once the cluster has the present level and an id. */
+/** Opens the data of a fixture, and lets `look` at it once the cluster has the current compatibility level and an id. */
 async function withFormerData(
   fixture: string,
   others: Readonly<Record<string, unknown>>,
@@ -63,7 +63,7 @@ async function withFormerData(
   }
 }
 
-test('a node opens what commit 8048b195 has stored, and goes on with it', () =>
+test('a node opens the data of commit 8048b195, and continues with it', () =>
   withFormerData('level-2', {}, async (redis) => {
     assert.deepEqual(await redis.mget('plain', 'counter', '{shop}stock', '{shop}sold', 'gone'), [
       'hello',
@@ -93,7 +93,7 @@ test('a node opens what commit 8048b195 has stored, and goes on with it', () =>
     assert.equal(await redis.get('elsewhere'), '3');
   }));
 
-test('a node opens what commit db3acec4 has stored, with a step that it had not closed', () =>
+test('a node opens the data of commit db3acec4, with an unresolved transaction', () =>
   withFormerData('level-3', { caches: { 'cache:': '10 MB' } }, async (redis) => {
     const keys = ['plain', 'counter', '{shop}stock', 'from', 'to', 'cache:a', 'gone'];
     assert.deepEqual(await redis.mget(keys), ['hello', '2', '12', '0', '2', '1', null]);
@@ -107,7 +107,7 @@ test('a node opens what commit db3acec4 has stored, with a step that it had not 
     assert.equal(await redis.pexpiretime('later'), 4_102_444_800_000);
   }));
 
-test('three nodes open what commit 4a021705 has stored, deliver its hints, and get a cluster id', () =>
+test('three nodes open the data of commit 4a021705, deliver its hints, and get a cluster id', () =>
   withFormerData(
     'level-4',
     { n: 3, r: 2, w: 2, caches: { 'cache:': '10 MB' } },

@@ -1,4 +1,4 @@
-/** SIGTERM (part of defect 15 of the Go demo): what is under way is answered, and the next start is a clean one. */
+/** SIGTERM (part of defect 15 of the Go demo): requests in flight are answered, and the next start is a clean one. */
 
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
@@ -26,10 +26,10 @@ before(async () => {
 });
 after(() => cluster.remove());
 
-test('SIGTERM answers the writes that are under way, then the process ends with exit code 0', async () => {
+test('SIGTERM answers the writes that are in flight, then the process exits with exit code 0', async () => {
   const n1 = await serveNode(cluster, 'n1');
   await cluster.connected();
-  // A new node writes a checkpoint of nothing once its peers have said that nothing is missing.
+  // A new node writes an empty checkpoint once its peers have said that nothing is missing.
   snapshotBytesBefore = await snapshotBytesOf('n1');
   const keys = numbered('under-way', inFlight);
   const writes = await Promise.all(keys.map((key) => halfSentPut(key)));
@@ -77,7 +77,7 @@ test('a client that never finishes its request holds the stop up for a bounded t
   write.abandon();
 });
 
-test('a second signal ends the process at once', async () => {
+test('a second signal stops the process at once', async () => {
   const n1 = await serveNode(cluster, 'n1');
   const write = await halfSentPut('never-finished');
   n1.child.kill('SIGTERM');
@@ -102,11 +102,11 @@ interface HalfSentPut {
   abandon(): void;
 }
 
-/** A write of which the node has seen the head and been sent half of the body. */
+/** A write whose headers and half of whose body have been sent to the node. */
 async function halfSentPut(key: string): Promise<HalfSentPut> {
   const { host, port } = cluster.node('n1').address;
   const socket: Socket = connect({ host, port, allowHalfOpen: true });
-  // A process that ends resets its connections; whoever waits for an answer is told by the stream.
+  // An exiting process resets its connections; the stream reports that to the reader.
   socket.on('error', () => undefined);
   socket.write(
     `PUT /kv/${key} HTTP/1.1\r\nHost: n1\r\nContent-Length: ${key.length}\r\nExpect: 100-continue\r\n\r\n`,

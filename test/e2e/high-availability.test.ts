@@ -66,7 +66,7 @@ class Site {
     return { ports: [...this.#ports.values()], folder: this.cluster.folder };
   }
 
-  /** Waits until all nodes but `former` name the same node, and not that one. */
+  /** Waits until all nodes but `former` report the same master, and it is not `former`. */
   async named(former?: string): Promise<string> {
     const others = [...this.#ports].filter(([id]) => id !== former);
     let named: string | undefined;
@@ -143,7 +143,7 @@ async function exchange(port: number, path: string, body?: string, headers = {})
   return answer;
 }
 
-/** nginx takes the nodes in turn, so three requests meet each of them. */
+/** nginx uses round-robin, so three requests meet each of them. */
 async function assertNginxServes(port: number, value: string): Promise<void> {
   for (const key of ['a', 'b', 'c']) assert.equal(await exchange(port, `/kv/${key}`, value), '204 ');
 }
@@ -158,7 +158,7 @@ async function assertKeysUnchanged(proxy: number, node: number): Promise<void> {
 }
 
 describe('high availability', { skip, concurrency: true }, () => {
-  test('clients and proxies continue, and lose no write, while the named node is killed, frozen and stopped', async (context) => {
+  test('clients and proxies continue, and lose no write, while the Sentinel master is killed, frozen and stopped', async (context) => {
     const cluster = await ThrowawayCluster.create({ nodes: 3, settings: { groups: ['{}', 'bull:'] } });
     const site = new Site(context, cluster);
     await cluster.start();

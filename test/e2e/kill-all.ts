@@ -3,7 +3,7 @@
  * write that was acknowledged must be there with its value.
  *
  * Every value is unique, so a value of another write, or of an earlier round, is seen as such. A write that
- * was not acknowledged may be there or not; only its key's being absent or holding its own value is right.
+ * was not acknowledged may be there or not; its key must be absent or hold that write's value.
  */
 
 import { Agent } from 'node:http';
@@ -35,7 +35,7 @@ try {
   await cluster.remove();
   console.log(`${rounds} rounds, ${total} acknowledged writes, none lost`);
 } catch (error) {
-  // The folder stays for a look; the nodes would only go on writing to it.
+  // The folder stays for a look; the nodes would only continue writing to it.
   await cluster.kill(...cluster.ids);
   throw error;
 }
@@ -48,12 +48,12 @@ async function playRounds(): Promise<number> {
   for (let round = 1; round <= rounds; round++) {
     for (const [key, value] of await oneRound(round)) all.set(key, value);
   }
-  // What an early round wrote has been through all later deaths as well.
+  // The writes of early rounds have also survived all later kills.
   await readBack(all);
   return all.size;
 }
 
-/** Returns what was acknowledged. */
+/** Returns the acknowledged writes. */
 async function oneRound(round: number): Promise<ReadonlyMap<string, string>> {
   const startedAt = performance.now();
   const acknowledged = new Map<string, string>();

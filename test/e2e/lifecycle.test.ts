@@ -1,4 +1,4 @@
-/** The life of a local cluster by its commands: up, put, kill, start, status, down. */
+/** The lifecycle of a local cluster by its commands: up, put, kill, start, status, down. */
 
 import assert from 'node:assert/strict';
 import { readFile, writeFile } from 'node:fs/promises';
@@ -39,7 +39,7 @@ async function pidOf(id: string): Promise<number | undefined> {
   return (await runningProcess(cluster.dataDirectory(id)))?.pid;
 }
 
-test('ps shows that nothing runs, and down is content with that', async () => {
+test('ps shows that nothing runs, and down succeeds', async () => {
   assert.match(await succeeds('ps'), /^n1 .*not running\nn2 .*not running\nn3 .*not running$/m);
   assert.match(await succeeds('down'), /n1 was not running/);
 });
@@ -105,7 +105,7 @@ test('put, get and delete work at any node, with bytes as they are', async () =>
   assert.deepEqual([missing.code, missing.stdout, missing.stderr], [1, '', 'not found: notes\n']);
 });
 
-test('a killed node is told by ps and health, and the others serve on', async () => {
+test('ps and health report a killed node, and the others continue to serve', async () => {
   assert.equal(await succeeds('kill', 'n2'), 'n2 killed\n');
   assert.match(await succeeds('ps'), /^n2 .*not running$/m);
   const health = await onCluster('health');
@@ -126,13 +126,13 @@ test('start brings the node back', async () => {
   assert.match(await succeeds('start', 'n2'), /is already running/);
 });
 
-test('status has a line for each node with its figures', async () => {
+test('status has a line for each node with its statistics', async () => {
   const [heading, ...lines] = (await succeeds('status')).trim().split('\n');
   assert.match(
     heading ?? '',
     /^NODE +ADDRESS +UP +READY +KEYS +LOG +HINTS +PARTITIONS +PEERS +IN-SYNC +FLOOR +VOUCHES +SPARE$/,
   );
-  // Below the table are remarks, such as what holds a floor.
+  // Below the table are remarks, such as what blocks a tombstone floor.
   const rows = lines.filter((line) => /^n\d +\d/.test(line));
   assert.equal(rows.length, 3);
   for (const line of rows)
@@ -142,7 +142,7 @@ test('status has a line for each node with its figures', async () => {
     );
 });
 
-test('logs shows what a node said', async () => {
+test("logs shows a node's log", async () => {
   assert.match(await succeeds('logs', 'n1', '--lines', '5'), /^n1 \| /m);
 });
 
@@ -152,7 +152,7 @@ test('smoke finds the running cluster in order', async () => {
   assert.doesNotMatch(output, /✘/);
 });
 
-test('a rolling restart under load fails no request that another node does not take', async () => {
+test('during a rolling restart under load, every request succeeds on some node', async () => {
   const pidsBefore = await Promise.all(cluster.ids.map(pidOf));
   let isOver = false;
   const writing = Array.from({ length: 4 }, (_, client) => writeUntil(() => isOver, client));
@@ -165,7 +165,7 @@ test('a rolling restart under load fails no request that another node does not t
   assert.ok(pids.every((pid, index) => pid !== undefined && pid !== pidsBefore[index]));
 });
 
-test('a rolling restart that cannot go on gives up with the reason, and stops no node', async () => {
+test('a rolling restart that cannot continue gives up with the reason, and stops no node', async () => {
   await succeeds('kill', 'n3');
   const pid = await pidOf('n1');
   const { code, stderr } = await onCluster('restart', 'n1', '--rolling', '--timeout', '1');
@@ -271,7 +271,7 @@ test('a start that is refused leaves the data as it was', async () => {
 });
 
 test('up shows the log of a node that does not start', async () => {
-  // The state file of n3 is no longer what was written: the node must not start from it.
+  // The state file of n3 is corrupt: the node must not start from it.
   await writeFile(join(cluster.dataDirectory('n3'), 'node-state.json'), 'torn');
   const { code, stderr } = await onCluster('up');
   assert.equal(code, 1);

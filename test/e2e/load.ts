@@ -1,4 +1,4 @@
-/** Small load for the end-to-end tests, and whether it has arrived. */
+/** A small load for the end-to-end tests, and a check that it was stored. */
 
 import type { KeyClient } from '../../src/cli/asking/key-client.ts';
 import { waitUntil } from '../../src/cli/cluster/wait-until.ts';
@@ -25,7 +25,7 @@ export async function eachInParallel<Item>(
 }
 
 /**
- * Waits until a node has these keys on its own disk, each with its value where `valueOf` tells one; returns how many it
+ * Waits until a node has these keys on its own disk, each with its value where `valueOf` returns one; returns how many it
  * still lacks at the end.
  */
 export async function missingAt(

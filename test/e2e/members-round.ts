@@ -4,9 +4,9 @@
  *   node test/e2e/members-round.ts [--keys 100000] [--connections 64]
  *
  * First one node joins, then two more, and then the first three leave. In the middle of each change a node is killed;
- * the latencies before that stand beside those of a quiet time. No acknowledged write may be lost
+ * the latencies before that are compared with those of a quiet period. No acknowledged write may be lost
  * meanwhile, no request may fail at every node, no deleted key may come back, and in the end each key is on its owners
- * and nowhere else. Quorums are strict: under sloppy ones a read may miss a write whose hint is on its way.
+ * and nowhere else. Quorums are strict: under sloppy ones a read may miss a write whose hint is in flight.
  */
 
 import assert from 'node:assert/strict';
@@ -27,7 +27,7 @@ const { values: options } = parseArgs({
     connections: { type: 'string', default: '64' },
   },
 });
-/** So that the load leaves half of two cores free, and latencies show the nodes. */
+/** So that the load leaves half of two cores free, and latencies reflect the nodes. */
 const pauseMs = 50;
 const quietMs = 15_000;
 /** How long new owners are filled before a node is killed; 100,000 keys take several seconds. */
@@ -95,7 +95,7 @@ async function run(...words: readonly string[]): Promise<string> {
   return result.stdout;
 }
 
-/** Applies the present plan, and kills a node in the middle. Prints the latencies before and after that. */
+/** Applies the current plan, and kills a node in the middle. Prints the latencies before and after that. */
 async function apply(name: string, victim: string): Promise<void> {
   const version = / apply (\d+) /.exec(await run('plan'))?.[1] ?? '';
   const { configPath, dataRoot } = cluster.local;

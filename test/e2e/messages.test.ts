@@ -1,5 +1,5 @@
 /**
- * Messages through two real nodes, of which one dies, with the clients that people use: ioredis, node-redis, socket.io's
+ * Pub/sub messages through two real nodes, of which one dies, with the clients that people use: ioredis, node-redis, socket.io's
  * adapter, and the client library over HTTP.
  */
 
@@ -44,7 +44,7 @@ describe('two nodes, of which one dies', () => {
     return count;
   }
 
-  /** Kills the second node under a subscriber that goes on by itself, and starts it again. */
+  /** Kills the second node under a subscriber that reconnects automatically, and starts it again. */
   async function hearsOnAfterDeath(channel: string, heard: readonly number[]): Promise<void> {
     const before = await publishUntil(channel, () => heard.length >= 20);
     assert.deepEqual(
@@ -109,7 +109,7 @@ describe('two nodes, of which one dies', () => {
   ];
 
   for (const { name, listen } of clusterClients) {
-    test(`a subscriber of ${name} goes on at the other node`, async () => {
+    test(`a subscriber of ${name} continues at the other node`, async () => {
       const heard: number[] = [];
       const close = await listen(`death of ${name}`, heard);
       try {
@@ -149,7 +149,7 @@ describe('two nodes, of which one dies', () => {
     subscription.end();
   });
 
-  test('servers of socket.io are one, also after the death of a node', async (context) => {
+  test('socket.io servers share their events, even after a node dies', async (context) => {
     const open = (port: number): Cluster => new Cluster([{ host, port }], { slotsRefreshTimeout: boundMs });
     const chats = await Promise.all(
       ports.map((port) =>

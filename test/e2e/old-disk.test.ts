@@ -40,7 +40,7 @@ async function logEntriesOf(id: string): Promise<number> {
   return Number(entries);
 }
 
-/** How many entries of a peer's log a node has on disk to have heard of. */
+/** The number of entries in a peer's log, as a node has recorded it on disk. */
 async function heardEntries(id: string, of: string): Promise<number> {
   const text = await readFile(join(cluster.dataDirectory(id), 'known-peers.json'), 'utf8');
   const { peers }: { peers: readonly (readonly unknown[])[] } = JSON.parse(text);
@@ -87,7 +87,7 @@ test('a node on an older copy of its disk says so, takes a new incarnation, and 
   assert.match(log, /serves again as incarnation 3/);
 });
 
-test('a copy of a node beside the original is kept out, and ends with a message that names both', async () => {
+test('a copy of a node beside the original is kept out, and exits with a message that names both', async () => {
   await cluster.start('n3');
   await cluster.connected();
   const original = await incarnationOf('n1');
@@ -110,7 +110,7 @@ test('a copy of a node beside the original is kept out, and ends with a message 
   await put('n1', 'the original serves');
 });
 
-test('a copy that was made while the node ran the last time is noticed by what it lacks', async () => {
+test("a copy made during the node's last run is detected by its shorter log", async () => {
   const folder = cluster.dataDirectory('n3');
   const copy = join(cluster.folder, 'copy of a running n3');
   const incarnation = await incarnationOf('n3');

@@ -1,5 +1,5 @@
 /**
- * How long tests wait for what takes seconds. On a busy machine it takes minutes, and only what hangs takes longer, so no
- * promise is measured by this.
+ * The timeout for conditions that normally take seconds. A busy machine may need minutes, and only a hang takes longer, so this timeout
+ * measures no guarantee.
  */
 export const boundMs = 180_000;

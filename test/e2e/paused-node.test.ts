@@ -1,6 +1,6 @@
 /**
- * A node that stands still while its clients give up. What they had asked it for lies in its sockets when it goes on, and
- * must not replace what they have written through another node since.
+ * A node that stalls while its clients give up. Their requests are in its sockets when it resumes, and must not overwrite their later
+ * writes through another node.
  */
 
 import assert from 'node:assert/strict';
@@ -19,11 +19,11 @@ import { boundMs } from './patience.ts';
 import { repositoryRoot } from './run-command.ts';
 
 const host = '127.0.0.1';
-/** Longer than a peer is held for up without a sign of life. */
+/** Longer than a silent peer counts as up. */
 const pauseMs = 2_500;
 const long = 'x'.repeat(300_000);
 
-/** Requests by the way that they take through a node; each writes its key. */
+/** One request for each code path through a node; each writes its key. */
 const requests: Readonly<Record<string, (key: string) => string>> = {
   plain: (key) => put(key, 'Content-Length: 3', 'old'),
   chunked: (key) => put(key, 'Transfer-Encoding: chunked', '3\r\nold\r\n0\r\n\r\n'),
@@ -67,7 +67,7 @@ for (const isEncrypted of [false, true]) {
     const kinds = Object.keys(requests);
     const other = cluster.client('n2');
     for (const kind of kinds) assert.equal((await other.put(`${kind}-0`, 'first')).kind, 'answered');
-    // Some connections are known to the node, and others wait to be accepted. TLS has to be agreed on before.
+    // Some connections are known to the node, and others wait to be accepted. The TLS handshake has to finish first.
     const early = new Map<string, Socket>();
     for (const kind of kinds) early.set(`${kind}-0`, await open());
     const processes = [...(await processesOf(cluster.local, n1))];

@@ -53,7 +53,7 @@ function logOf(id: string): Promise<string> {
   return readFile(logPathOf(cluster.dataDirectory(id)), 'utf8');
 }
 
-test('what is written at one node is read at another, and all of it travelled by TLS', async () => {
+test('a write on one node is read on another, and all peer traffic uses TLS', async () => {
   const keys = numbered('encrypted', 100);
   await putAll('n1', keys);
   const large = Buffer.alloc(3_000_000, 'large');
@@ -77,7 +77,7 @@ test('what is written at one node is read at another, and all of it travelled by
 
 /**
  * Alerts and dashboard find a value for each metric that they ask for, certificates and hints included, and
- * the values tell of the missing node.
+ * the values show the missing node.
  */
 async function servesWhatIsAsked(id: string, missing: string): Promise<void> {
   let text = '';
@@ -91,7 +91,7 @@ async function servesWhatIsAsked(id: string, missing: string): Promise<void> {
   );
   assert.ok(keepsHints, text);
   const queries = deployedQueries().join('\n');
-  // This cluster is no region of several; `metrics-text.test.ts` has the metrics of one that is.
+  // This cluster has a single region; `metrics-text.test.ts` covers the metrics of several.
   const names = queries.match(/\b(?:mini_dynamo|process|nodejs)_(?!region_)\w+/g) ?? [];
   assert.ok(names.length > 20);
   for (const name of names) assert.match(text, new RegExp(`^${name}[ {]`, 'm'));
@@ -104,7 +104,7 @@ async function servesWhatIsAsked(id: string, missing: string): Promise<void> {
   assert.match(text, /^mini_dynamo_connections [1-9]/m);
 }
 
-test('a node that was killed is given what it missed', async () => {
+test('a node that was killed receives the writes that it missed', async () => {
   await cluster.kill('n2');
   const keys = numbered('missed', 100);
   await putAll('n3', keys);

@@ -1,6 +1,6 @@
 /**
  * The playground in a real browser: served by a node, and as a site below a path of another server.
- * `PLAYGROUND_PICTURE=1` renews docs/playground.png.
+ * `PLAYGROUND_PICTURE=1` updates docs/playground.png.
  */
 
 import assert from 'node:assert/strict';
@@ -67,7 +67,7 @@ describe('the playground', { skip: withoutBrowser() }, () => {
     });
     await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
     folder = `http://127.0.0.1:${(server.address() as AddressInfo).port}/some/where/`;
-    // One after the other, so that `after` ends the earlier ones if a later one fails.
+    // One after the other, so that `after` stops the earlier ones if a later one fails.
     files = await buildSite();
     cluster = await startCluster({ nodes: 1 });
     browser = await startBrowser();
@@ -150,7 +150,7 @@ describe('the playground', { skip: withoutBrowser() }, () => {
     await page.mouse.move(ring.x + ring.width - 30, y, { steps: 3 });
     await page.mouse.up();
     await isSplit();
-    // Nodes are drawn anew while time passes, so the click goes to the place of n3 and not to one of its drawings.
+    // Nodes are drawn again while time passes, so the click goes to the place of n3 and not to one of its drawings.
     const {
       x,
       y: top,
@@ -246,7 +246,7 @@ describe('the playground', { skip: withoutBrowser() }, () => {
     await phone.close();
   });
 
-  test('two buyers want one apple, the votes of its owners are drawn, and an unknown word is refused', async () => {
+  test('two buyers want one apple, the votes of its replicas are drawn, and an unknown word is refused', async () => {
     await begin('#story=two-buyers');
     await page.getByRole('heading', { name: 'Two buyers, one apple' }).waitFor();
     // A vote shows for a moment only, so the page notes that it was there.
@@ -269,7 +269,7 @@ describe('the playground', { skip: withoutBrowser() }, () => {
     await page.locator('#steps .answer', { hasText: /refused: (ada|linus) has it/ }).waitFor();
   });
 
-  test('a damaged link is refused with its reason, and the page goes on', async () => {
+  test('a corrupt link is refused with its reason, and the page continues', async () => {
     await begin('#seed=7&steps=cluster+3+n=3;put');
     await says('This link is invalid: its end is missing.');
     await begin('#seed=7&steps=cluster+1000000+n=3+r=2+w=2;put+n1+a+b&hash=0123456789abcdef');
@@ -294,7 +294,7 @@ describe('the playground', { skip: withoutBrowser() }, () => {
     }
   });
 
-  test('the page asks nobody but its server, breaks no policy, and is small', () => {
+  test('the page contacts only its server, breaks no policy, and is small', () => {
     assert.deepEqual([...requested].sort(), [cluster.url('n1'), new URL(folder).origin].sort());
     assert.deepEqual(complaints, []);
     const bytes = [...files.values()].reduce((sum, file) => sum + gzipSync(file).length, 0);

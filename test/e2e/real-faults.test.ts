@@ -1,6 +1,6 @@
 /**
- * Real nodes under real faults, in a network of their own: `real-faults.ts` plays, the simulator's checkers judge what
- * clients were told. Where the machine forbids such a network, the test says so and is skipped.
+ * Real nodes under real faults, in a network of their own: `real-faults.ts` plays, the simulator's checkers judge the clients' history.
+ * Where the machine forbids such a network, the test says so and is skipped.
  */
 
 import assert from 'node:assert/strict';
@@ -25,12 +25,12 @@ const skip =
   withoutProgram('ip', 'nft', 'nsenter', 'strace', 'unshare') ||
   (fakeClockLibrary() === undefined && missing('libfaketime'));
 
-test('no promise is broken by real faults: a random mix, and each kind by itself', { skip }, (context) =>
+test('no guarantee is violated by real faults: a random mix, and each kind separately', { skip }, (context) =>
   play(context, ['--story', ['mix', ...stories.map(({ name }) => name)].join()]),
 );
 
 test(
-  'no promise is broken by a random mix of real faults on five nodes, with sloppy quorums',
+  'no guarantee is violated by a random mix of real faults on five nodes, with sloppy quorums',
   { skip },
   (context) => play(context, ['--nodes', '5']),
 );
@@ -38,7 +38,7 @@ test(
 async function play(context: TestContext, words: readonly string[]): Promise<void> {
   const options = [...words, '--seed', String(seed), '--seconds', String(mixSeconds)];
   const child = spawn(process.execPath, [programPath, ...options], { stdio: ['ignore', 'pipe', 'pipe'] });
-  // SIGTERM, so that the program takes its world with it.
+  // SIGTERM, so that the program removes its namespaces.
   const bound = setTimeout(() => child.kill('SIGTERM'), 4 * boundMs);
   const closed = once(child, 'close');
   const [stdout, stderr] = await Promise.all([text(child.stdout), text(child.stderr), closed]);

@@ -11,7 +11,7 @@
  *   --upgrade-from 4a021705     the nodes begin with that release, and are upgraded one by one in the first half
  *
  * `--history FILE` writes what the clients of plain keys did in the format of `mini-dynamo simulate --history`. Exit codes: 0 all
- * promises kept, 1 one was broken, 77 this machine forbids it, and standard output says why.
+ * guarantees held, 1 one was violated, 77 this machine forbids it, and standard output says why.
  */
 
 import { writeFileSync } from 'node:fs';
@@ -98,7 +98,7 @@ function releaseOf(commit: string): Release {
   );
 }
 
-/** Plays the stories one after the other, until one breaks a promise. */
+/** Plays the stories one after the other, until one violates a guarantee. */
 async function run(chosen: readonly Story[]): Promise<number> {
   const options: FaultClusterOptions = Object.assign({}, ...chosen.map((story) => story.options));
   const cluster = await FaultCluster.start(options);

@@ -1,6 +1,6 @@
 /**
- * Clients in cluster mode as people install them: they spread their load over all nodes, and when one is killed they go on
- * by themselves, without a lost or an invented increment.
+ * Clients in cluster mode as people install them: they spread their load over all nodes, and when one is killed they fail over
+ * automatically, without a lost or an invented increment.
  */
 
 import assert from 'node:assert/strict';
@@ -14,7 +14,7 @@ import { numbered } from './load.ts';
 import { boundMs } from './patience.ts';
 
 const host = '127.0.0.1';
-/** Between two increments of a counter: clients that never rest would take the processors from the nodes. */
+/** Between two increments of a counter: clients that never rest would take the CPU from the nodes. */
 const pauseMs = 20;
 
 interface Client {
@@ -48,7 +48,7 @@ async function connectNodeRedis(ports: readonly number[]): Promise<Client> {
 
 /** The clients, each with the node that is killed under it. */
 export const clusterClients = [
-  // It sends again what was on its way to a node that ended, so one increment of each counter may count twice.
+  // It resends requests that were in flight to a dead node, so one increment of each counter may count twice.
   { name: 'ioredis', connect: connectIoredis, victim: 'n1', resends: 1 },
   { name: 'node-redis', connect: connectNodeRedis, victim: 'n2', resends: 0 },
 ] as const;

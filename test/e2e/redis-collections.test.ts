@@ -195,7 +195,7 @@ test('random commands on collections get the replies of Redis', async (context) 
   }
 });
 
-/** What has to be equal of a reply. */
+/** The part of a reply that must be equal. */
 function comparable(name: string, raw: string): unknown {
   if (isChoice.test(name)) {
     const value = valueOfReply(raw);

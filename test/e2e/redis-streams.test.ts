@@ -1,5 +1,5 @@
 /**
- * Random commands on a stream get the same replies from this store's commands, on a short stream and on a long one, and
+ * Random commands on a stream get the same replies from this store's commands, on a small stream and on a large one, and
  * from a real Redis server.
  */
 
@@ -40,7 +40,7 @@ test('random commands on a stream get the replies of Redis', async (context) => 
   }
 });
 
-/** Each restores what the other one has dumped, and then shows the same. */
+/** Each server restores the other's dump, and must then show the same stream. */
 async function bringThereAndBack(client: RawRedisClient, keys: CommandKeys): Promise<void> {
   const redis = async (...words: readonly (string | Buffer)[]): Promise<string> => {
     client.send(multibulk(...words));

@@ -136,7 +136,7 @@ async function startBoth(
     );
 }
 
-/** What has to be equal of the reply to a call. One with a wrong argument and a key of a wrong type may get either error. */
+/** The part of a reply that must be equal. A call with both a wrong argument and a key of the wrong type may get either error. */
 function comparable(reply: unknown, name = ''): unknown {
   if (Array.isArray(reply))
     return unordered.test(name) ? reply.map(String).toSorted() : reply.map((item) => comparable(item));

@@ -81,7 +81,7 @@ describe('three nodes, asked by Redis clients', () => {
     assert.ok(value >= answers.length && value <= answers.length + unknown, `${value} of ${answers.length}`);
   });
 
-  test('ioredis pipelines, by hand and by itself', async (context) => {
+  test('ioredis pipelines, manually and automatically', async (context) => {
     const client = ioredis(context, 'n1', true);
     const keys = numbered('pipelined', 200);
     await Promise.all(keys.map((key) => client.set(key, `value of ${key}`)));
@@ -117,7 +117,7 @@ describe('three nodes, asked by Redis clients', () => {
     assert.ok(complete, 'the scan lacks a key, or has one too many');
   });
 
-  test('FLUSHALL at one node empties all, and what is written behind it stays', async (context) => {
+  test('FLUSHALL on one node empties all nodes, and later writes stay', async (context) => {
     const first = ioredis(context, 'n1');
     const second = ioredis(context, 'n2');
     await first.mset(Object.fromEntries(numbered('flushed', 100).map((key) => [key, 'x'])));
@@ -274,7 +274,7 @@ describe('three nodes, asked by Redis clients', () => {
   });
 
   for (const client of clusterClients) {
-    test(`${client.name} in cluster mode counts on when ${client.victim} is killed`, () =>
+    test(`${client.name} in cluster mode keeps counting when ${client.victim} is killed`, () =>
       countThroughDeath(cluster, client));
   }
 
@@ -295,7 +295,7 @@ describe('three nodes, asked by Redis clients', () => {
   });
 });
 
-/** What was answered, and how many outcomes are unknown; fails for any other error. */
+/** The replies, and the number of unknown outcomes; fails for any other error. */
 async function answersOf<Answer>(
   requests: readonly Promise<Answer>[],
 ): Promise<{ readonly answers: readonly Answer[]; readonly unknown: number }> {
@@ -307,21 +307,21 @@ async function answersOf<Answer>(
   return { answers, unknown: outcomes.length - answers.length };
 }
 
-/** Whether a program is there; without it the test is skipped aloud. */
+/** Whether a program is there; without it the test is skipped with a reason. */
 function hasTool(context: TestContext, name: string): boolean {
   const reason = withoutProgram(name);
   if (reason !== false) context.skip(reason);
   return reason === false;
 }
 
-/** What a program of redis-tools writes; throws when it fails. */
+/** The output of a program of redis-tools; throws when it fails. */
 async function tool(name: string, port: number, options: readonly string[], input = ''): Promise<string> {
   const child = spawn(name, ['-h', host, '-p', String(port), ...options], { timeout: boundMs });
   let output = '';
   let errors = '';
   child.stdout.setEncoding('utf8').on('data', (text: string) => (output += text));
   child.stderr.setEncoding('utf8').on('data', (text: string) => (errors += text));
-  // A program that reads nothing may have ended before.
+  // A program that reads nothing may have exited already.
   child.stdin.on('error', () => {});
   child.stdin.end(input);
   const code = await new Promise<number | null>((resolve, reject) =>

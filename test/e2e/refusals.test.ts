@@ -33,7 +33,7 @@ const three = [
 ];
 const base = { nodes: three, vnodes: 64, n: 3, r: 2, w: 2 };
 
-// nodes-file.test.ts has what else may be wrong with one.
+// nodes-file.test.ts covers the other errors in a nodes file.
 test('nothing starts from a wrong nodes file', async () => {
   const config = await nodesFile({ ...base, nodes: [...three, { id: 'n1', addr: 'h:1' }] });
   const dataDir = join(folder, 'data');
@@ -62,7 +62,7 @@ const wrongCalls: readonly (readonly [name: string, commandLine: readonly string
 ];
 
 for (const [name, commandLine, message] of wrongCalls) {
-  test(`${name} ends with exit code 2 and says what is wrong`, async () => {
+  test(`${name} exits with code 2 and says what is wrong`, async () => {
     const { code, stderr } = await runCommand(commandLine);
     assert.match(stderr, message);
     assert.equal(code, 2);
@@ -82,7 +82,7 @@ test('a password in another encoding is refused, and no user is added', async ()
   assert.match(added.stderr, new RegExp(` user add ops --admin --into ${config}\n$`));
 });
 
-test('the exit code is the same when nobody reads what is wrong', async () => {
+test('the exit code is the same when nobody reads the error message', async () => {
   const child = spawn(process.execPath, [mainPath, 'upp'], { stdio: 'pipe' });
   child.stderr.destroy();
   assert.deepEqual(await once(child, 'exit'), [2, null]);
@@ -105,7 +105,7 @@ test(
   },
 );
 
-test('a file where a folder should be is told in a sentence, and no node starts', async () => {
+test('a file where a folder should be is reported in a sentence, and no node starts', async () => {
   const [free = 0] = await freePorts(1);
   const config = await nodesFile({ nodes: [{ id: 'n1', addr: `127.0.0.1:${free}` }], n: 1, r: 1, w: 1 });
   const { code, stderr } = await runCommand(['up', '--config', config, '--data-dir', config]);
@@ -136,7 +136,7 @@ test('up names the port that is taken, and starts nothing', async () => {
   }
 });
 
-test('help is asked for, not an error', async () => {
+test('asking for help is not an error', async () => {
   const { code, stdout, stderr } = await runCommand(['up', '--help']);
   assert.deepEqual([code, stderr], [0, '']);
   assert.match(stdout, /^Usage: mini-dynamo up \[options\]$/m);

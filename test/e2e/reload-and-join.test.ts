@@ -1,4 +1,4 @@
-/** Nodes with the files of `init`, each in a folder of its own: SIGHUP, and joining where clients must show certificates. */
+/** Nodes with the files of `init`, each in its own folder: SIGHUP, and joining where clients must show certificates. */
 
 import assert from 'node:assert/strict';
 import { spawn, type ChildProcess } from 'node:child_process';

@@ -1,4 +1,4 @@
-/** Runs `mini-dynamo` as a person would: a process of its own, its output and its exit code. */
+/** Runs `mini-dynamo` as a person would: its own process, its output and its exit code. */
 
 import { spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
@@ -11,7 +11,7 @@ export const repositoryRoot = join(import.meta.dirname, '..', '..');
 export const mainPath = join(repositoryRoot, 'src', 'cli', 'main.ts');
 
 /**
- * A command that hangs is ended and fails its test; the demo, the longest, takes half a minute, and minutes on a busy
+ * A command that hangs is killed and fails its test; the demo, the longest, takes half a minute, and minutes on a busy
  * machine.
  */
 const commandBoundMs = 600_000;
@@ -34,11 +34,11 @@ export function startCommand(
   options: {
     readonly cwd?: string;
     readonly input?: Uint8Array | string;
-    /** How long it may run; `commandBoundMs` unless told. */
+    /** How long it may run; `commandBoundMs` by default. */
     readonly boundMs?: number;
     /** Options of Node itself. */
     readonly nodeOptions?: readonly string[];
-    /** That of another release. */
+    /** The program of another release. */
     readonly main?: string;
   } = {},
 ): RunningCommand {

@@ -1,4 +1,4 @@
-/** A byte changes in a log file of a running node: the commands of an operator see it, and the cluster heals it. */
+/** A byte changes in a log file of a running node: the commands of an operator see it, and the cluster repairs it. */
 
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
@@ -45,7 +45,7 @@ test('a scrub finds a changed byte on the disk of one node, and the other replic
   assert.match(await succeeds('scrub', 'n3'), /; 0 corrupt, /);
 });
 
-test('why tells that the healed copy came by anti-entropy, and the others from their coordinator', async () => {
+test('why reports that the repaired copy came by anti-entropy, and the other copies from their coordinator', async () => {
   const output = await succeeds('why', 'key 7', '--node', 'n2');
   assert.match(
     output,
@@ -70,7 +70,7 @@ test('repair and compact work on a healthy cluster and say so', async () => {
   assert.equal((await run('repair', '--partition', '1', '--key', 'a')).code, 2);
 });
 
-test('an owner that is down is named by why, repair and status', async () => {
+test('a replica that is down is named by why, repair and status', async () => {
   await cluster.kill('n2');
   const reply = await cluster.client('n1').put('while n2 is away', 'x');
   assert.ok(hasStatus(reply, 204), statusText(reply));

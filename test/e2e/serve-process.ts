@@ -1,4 +1,4 @@
-/** A node of a throwaway cluster in the foreground, so that a test sees how its process ends. */
+/** A node of a throwaway cluster in the foreground, so that a test sees how its process exits. */
 
 import { runningProcess } from '../../src/cli/cluster/pid-file.ts';
 import type { ThrowawayCluster } from '../../src/cli/cluster/throwaway-cluster.ts';
@@ -12,7 +12,7 @@ export interface ServedNode {
   readonly ended: Promise<CommandResult>;
 }
 
-/** Starts `serve` for one node and waits until it answers; throws with its output when it ends before. */
+/** Starts `serve` for one node and waits until it answers; throws with its output when it exits first. */
 export async function serveNode(
   cluster: ThrowawayCluster,
   id: string,

@@ -17,7 +17,7 @@ import { serveNode } from './serve-process.ts';
 
 type Answer = Extract<NodeReply, { readonly kind: 'answered' }>;
 
-test('writes through two nodes stay beside each other until one that has seen both replaces them', async (context) => {
+test('writes through two nodes stay as siblings until a write that has seen both replaces them', async (context) => {
   const siblings = ['cart/', { prefix: 'profile/', redis: 'newest' }];
   const cluster = await ThrowawayCluster.create({ nodes: 3, settings: { siblings } });
   const { port } = cluster.node('n3').address;
@@ -74,7 +74,7 @@ test('writes through two nodes stay beside each other until one that has seen bo
   assert.equal(await redis.del('profile/1', 'profile/2'), 1);
   redis.disconnect();
 
-  // `get` names the command that puts one value in the place of all that it shows.
+  // `get` prints the command that replaces all shown siblings by one value.
   const run = (...words: string[]): Promise<CommandResult> =>
     runCommand([...words, '--config', cluster.local.configPath]);
   await Promise.all([
@@ -101,7 +101,7 @@ test('writes through two nodes stay beside each other until one that has seen bo
   const isTold = await waitUntil(async () => reason.test(await readFile(log, 'utf8')), { boundMs });
   assert.ok(isTold);
 
-  // A command changes the list while clients go on, and then that node is let in and follows.
+  // A command changes the list while clients continue, and then that node is admitted and adopts the list.
   const load = writeOn(cluster, ['n1', 'n2']);
   const changed = await run('settings', '--siblings', '["cart/","notes/"]');
   const agreed = 'as set cluster-wide, which overrides the nodes files.';

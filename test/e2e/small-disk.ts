@@ -1,4 +1,4 @@
-/** A file system of its own in memory, small enough to be filled. */
+/** A separate in-memory file system, small enough to be filled. */
 
 import { execFile } from 'node:child_process';
 import { mkdtemp, rm } from 'node:fs/promises';

@@ -1,4 +1,4 @@
-/** A region of one real node: how several agree on other regions is tested with simulated ones. */
+/** A region of one real node. The simulator tests regions of several nodes. */
 
 import assert from 'node:assert/strict';
 

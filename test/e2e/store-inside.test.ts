@@ -43,7 +43,7 @@ class Instance {
     assert.ok(await waitUntil(isReady, { boundMs }), `${this.data} is not ready`);
   }
 
-  /** Ends the application; resolves to its exit code once it and its node are gone. */
+  /** Stops the application; resolves to its exit code once it and its node have exited. */
   async end(signal: 'SIGTERM' | 'SIGKILL'): Promise<number | null> {
     const child = this.#child;
     if (child === undefined || child.exitCode !== null || child.signalCode !== null) return null;
@@ -72,7 +72,7 @@ async function temporaryFolder(context: TestContext): Promise<string> {
   return folder;
 }
 
-test('three instances of an application are a store that outlives a crash and a rolling deployment', async (t) => {
+test('three instances of an application are a store that survives a crash and a rolling deployment', async (t) => {
   const folder = await temporaryFolder(t);
   const ports = await freePorts(6);
   const stores = ports.slice(3).map((port) => `localhost:${port}`);
@@ -88,7 +88,7 @@ test('three instances of an application are a store that outlives a crash and a 
 
   const acknowledged: string[] = [];
   let written = 0;
-  /** Counts a key up once at each of these instances, until one says that it has. */
+  /** Increments a key once through each of these instances, retrying until it is acknowledged. */
   async function write(at: readonly Instance[]): Promise<void> {
     const before = acknowledged.length;
     const writeOnce = async (): Promise<boolean> => {
@@ -104,7 +104,7 @@ test('three instances of an application are a store that outlives a crash and a 
   await write(instances);
   for (const [index, instance] of instances.entries()) {
     const others = instances.filter((other) => other !== instance);
-    // The first one crashes as well as being deployed anew.
+    // The first one crashes as well as being deployed again.
     for (const signal of index === 0 ? (['SIGKILL', 'SIGTERM'] as const) : (['SIGTERM'] as const)) {
       assert.equal(await instance.end(signal), signal === 'SIGTERM' ? 0 : null);
       await write(others);

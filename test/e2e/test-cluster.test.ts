@@ -22,7 +22,7 @@ before(async () => {
 // As `await using` does.
 after(() => cluster[Symbol.asyncDispose]());
 
-test('an application sees a node die, a partition, and both end', async () => {
+test('an application sees a node die and a network partition, and the recovery from both', async () => {
   const db = cluster.client();
   await cluster.kill('n3');
   await db.put('a', '1');
@@ -65,7 +65,7 @@ test('additions and updates through all nodes are all counted while one of them 
         own++;
       } catch (error) {
         isUnsure(error);
-        // Once another change is agreed on, the one before has taken effect or never will.
+        // Once a later update is chosen, the earlier one has taken effect or never will.
         const { value } = await db.update<Tally>('tally', (tally = {}) => tally);
         own = value[name] ?? 0;
       }
@@ -90,7 +90,7 @@ test('additions and updates through all nodes are all counted while one of them 
   assert.ok(sum.unsure <= sum.told / 4, `the death of a node does not explain it: ${JSON.stringify(sum)}`);
 });
 
-test('whoever watches, lists or reads keys that change together sees each value once, and never half a change', async () => {
+test('watches, listings and reads of keys that change together see each value once, and never half a transaction', async () => {
   const [keys, last] = [['step/left', 'step/right'], 12];
   const stopping = new AbortController();
   const watched = keys.map(async (key) => {

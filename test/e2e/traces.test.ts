@@ -79,7 +79,7 @@ function attributeOf(
   return attributes.find(({ key }) => key === name)?.value.stringValue;
 }
 
-/** Waits until the trace of a request has `count` spans without claims, which only a busy machine needs, and returns them. */
+/** Waits until the trace of a request has `count` spans besides prepares, which only a busy machine needs, and returns them. */
 async function traceOf({ traceId }: Pick<CollectedSpan, 'traceId'>, count: number): Promise<CollectedSpan[]> {
   const ofTrace = (): CollectedSpan[] =>
     spans.filter((span) => span.traceId === traceId && !span.name.startsWith('claim'));
@@ -194,13 +194,13 @@ test('Redis commands that come together have a trace each', async () => {
     await spanOfRedis(words, words);
     const roots = (): CollectedSpan[] => spans.filter((span) => span.name === name);
     assert.ok(await waitUntil(() => Promise.resolve(roots().length === 2), { boundMs }));
-    // One round of two peers at least. Changes that are made together have their messages in the trace of one.
+    // At least one round to two peers. The messages of batched updates appear in the trace of one of them.
     const asking = name === 'GET' ? roots() : roots().slice(0, 1);
     for (const root of asking) assert.ok((await traceOf(root, 3)).length >= 3);
   }
 });
 
-test('the span of a Redis command tells of its error, and has no word of the client', async () => {
+test("the span of a Redis command reports its error, and contains none of the client's arguments", async () => {
   const failed = await spanOfRedis(['SET', 'my-secret', 'my-secret'], ['LPUSH', 'my-secret', 'my-secret']);
   assert.equal(failed.status.code, 2);
   assert.equal(attributeOf(failed, 'db.system.name'), 'redis');
@@ -211,7 +211,7 @@ test('the span of a Redis command tells of its error, and has no word of the cli
   assert.doesNotMatch(sent, /my-secret/);
 });
 
-test('a client that leaves its request out of its traces is followed', async () => {
+test("a client's decision not to sample a request is respected", async () => {
   const before = spans.length;
   const response = await fetch(`http://${formatAddress(cluster.node('n1').address)}/kv/untraced`, {
     headers: { traceparent: '00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-00' },

@@ -1,6 +1,6 @@
 /**
- * Nodes of each former release are replaced one by one while clients go on: a member joins in the middle, one node goes back to the
- * former release, and then all get the present one. Only then the level rises, and the former release is refused.
+ * Nodes of each earlier release are replaced one by one while clients continue: a member joins in the middle, one node goes back to the
+ * earlier release, and then all get the current one. Only then does the compatibility level rise, and the earlier release is refused.
  */
 
 import assert from 'node:assert/strict';
@@ -22,7 +22,7 @@ import { mainPath, runCommand } from './run-command.ts';
 
 for (const release of releases) {
   test(
-    `clients go on while nodes of ${release.commit} are upgraded one by one, and one step back`,
+    `clients continue while nodes of ${release.commit} are upgraded one by one, and one step back`,
     { skip: withoutRelease(release) },
     (t) => upgradeFrom(release, t),
   );
@@ -32,7 +32,7 @@ async function upgradeFrom(release: Release, t: TestContext): Promise<void> {
   const { main: former, folder } = await formerProgram(release);
   t.after(() => rm(folder, { recursive: true, force: true }));
   const hasTransactions = release.level >= levelFor.steps;
-  // Under sloppy quorums a read may miss a write whose hint is on its way.
+  // Under sloppy quorums a read may miss a write whose hint is in flight.
   const settings = {
     quorumMode: 'strict',
     siblings: [siblingPrefix],
@@ -49,7 +49,7 @@ async function upgradeFrom(release: Release, t: TestContext): Promise<void> {
   await run(former, 'up');
   const node = cluster.client('n2');
   const isAt = (level: number) => async (): Promise<boolean> => (await clusterPage(node)).level === level;
-  // A release of the first level does not report one.
+  // A release of compatibility level 1 does not report its level.
   if (release.level > firstLevel) assert.ok(await waitUntil(isAt(release.level), { boundMs }));
   const ports = cluster.nodes.map(({ address }) => address.port);
   const clients = await BusyClients.start(ports, { hasTransactions });

@@ -67,7 +67,7 @@ describe('a cluster that gets users while it runs', () => {
     return undefined;
   }
 
-  test('curl comes in with a password or a token, and is told what is missing', (context) => {
+  test('curl authenticates with a password or a token, and is told what is missing', (context) => {
     const status = (...words: readonly string[]): string | undefined =>
       run(context, 'curl', '-s', '-o', '/dev/null', '-w', '%{http_code}', ...words);
     if (status(`${urlOf('n1')}/health`) === undefined) return;
@@ -85,7 +85,7 @@ describe('a cluster that gets users while it runs', () => {
     assert.equal(status('-u', 'prometheus:figures', key), '403');
   });
 
-  test('ioredis and node-redis log in, also for their clusters', async (context) => {
+  test('ioredis and node-redis authenticate, also in cluster mode', async (context) => {
     const login = { username: 'alice', password: 'secret' };
     const first = new Redis({ host, port: portOf('n1'), ...login });
     const many = new Redis.Cluster([{ host, port: portOf('n1') }], {
@@ -109,7 +109,7 @@ describe('a cluster that gets users while it runs', () => {
     await assert.rejects(wrong.connect(), /WRONGPASS/);
   });
 
-  test('redis-cli logs in', (context) => {
+  test('redis-cli authenticates', (context) => {
     const cli = (...words: readonly string[]): string | undefined =>
       run(context, 'redis-cli', '--no-auth-warning', '-p', String(portOf('n1')), ...words);
     const whoami = cli('--user', 'alice', '--pass', 'secret', 'acl', 'whoami');
@@ -120,7 +120,7 @@ describe('a cluster that gets users while it runs', () => {
     assert.match(cli('--user', 'alice', '--pass', 'wrong', 'ping') ?? '', /WRONGPASS/);
   });
 
-  test('the client library and the commands log in', async () => {
+  test('the client library and the commands authenticate', async () => {
     const urls = cluster.ids.map(urlOf);
     const db = connect(urls, { user: 'alice', password: 'secret' });
     await db.put('cart/3', 'plums');
@@ -170,7 +170,7 @@ describe('a cluster that gets users while it runs', () => {
     },
   );
 
-  test('a removed user is out within seconds, and a broken file changes nothing', async () => {
+  test('a removed user is locked out within seconds, and a broken file changes nothing', async () => {
     const path = cluster.local.configPath;
     const good = await readFile(path, 'utf8');
     await writeFile(path, good.slice(0, -20));

@@ -1,4 +1,4 @@
-/** Nodes with workers in a cluster: the commands take a node's workers together, and copies go to different machines. */
+/** Nodes with workers in a cluster: the commands treat a node's workers as one, and copies go to different machines. */
 
 import assert from 'node:assert/strict';
 import { writeFile } from 'node:fs/promises';
@@ -56,7 +56,7 @@ test('a node of a cluster gets a worker, and copies stay on different machines',
       assert.deepEqual(machines.toSorted(), ['n1', 'n2'], `${key} is on ${owners.join(' and ')}`);
     }
 
-    // One of a machine dies and is started again; then the whole machine, and the other one answers for it.
+    // One worker dies and is restarted. Then its whole machine dies, and the other machine serves its keys.
     assert.match(await onCluster('kill', 'n1-2'), /n1-2 killed/);
     assert.match(await onCluster('start', 'n1'), /already running/);
     assert.match(await onCluster('kill', 'n1'), /n1 killed/);

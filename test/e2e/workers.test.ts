@@ -55,7 +55,7 @@ async function workerProcess(worker: number): Promise<RunningProcess> {
   return running;
 }
 
-/** A worker by itself. */
+/** Directly to one worker. */
 async function clientOf(worker: number): Promise<KeyClient> {
   const [host = '', ownPort] = (await workerProcess(worker)).address.split(':');
   return new KeyClient({ host, port: Number(ownPort) });
@@ -95,7 +95,7 @@ async function readAll(): Promise<void> {
   }
 }
 
-test('two workers share a port, and a worker that is killed comes back while writes go on', async () => {
+test('two workers share a port, and a worker that is killed comes back while writes continue', async () => {
   const { child, result } = serve('2');
   await bothServe();
   for (const key of keys) assert.ok(hasStatus(await client().put(key, key), 204), key);
@@ -131,7 +131,7 @@ test('two workers share a port, and a worker that is killed comes back while wri
   for (const worker of workers) assert.equal(await stillRuns(worker), false);
 });
 
-test('when the process that started them is killed the workers end, and the next start has all that was written', async (t) => {
+test('when the parent process is killed the workers exit, and the next start has all writes', async (t) => {
   const { child } = serve('2');
   await bothServe();
   const workers = [await workerProcess(1), await workerProcess(2)];
@@ -139,7 +139,7 @@ test('when the process that started them is killed the workers end, and the next
     for (const worker of workers) if (await stillRuns(worker)) process.kill(worker.pid, 'SIGKILL');
   });
   child.kill('SIGKILL');
-  // Not the end of its output, which its workers have as well.
+  // Does not wait for its output to close, since its workers share that.
   await once(child, 'exit');
   const gone = await waitUntil(async () => !(await Promise.all(workers.map(stillRuns))).includes(true), {
     boundMs,
@@ -165,7 +165,7 @@ test('another number of workers is refused while each key is on one of them', as
   }
 });
 
-test('when a worker cannot start none of them runs, and the reason is told', async () => {
+test('when a worker cannot start none of them runs, and the reason is reported', async () => {
   const second = workerDirectory(join(folder, 'torn'), 2);
   await mkdir(second, { recursive: true });
   await writeFile(join(second, 'node-state.json'), 'torn');
@@ -175,7 +175,7 @@ test('when a worker cannot start none of them runs, and the reason is told', asy
   assert.match(stderr, /Worker 2 exited with code 2 before it served, so none is kept running/);
 });
 
-test('no worker begins new data when the port of one is taken', async () => {
+test("no worker creates data when one worker's port is taken", async () => {
   const peerPort = (await firstOfFreePorts(2)) ?? 0;
   const taken = createServer().listen(peerPort + 1, '127.0.0.1');
   await once(taken, 'listening');
@@ -189,7 +189,7 @@ test('no worker begins new data when the port of one is taken', async () => {
   await assert.rejects(readdir(join(folder, 'no-port')), { code: 'ENOENT' });
 });
 
-test('a port of somebody else is not shared with it', async () => {
+test('a port that another program uses is not shared', async () => {
   const { child, result } = serve('2');
   await bothServe();
   const other = serve('2', 'other');

@@ -1,6 +1,6 @@
 /**
  * Packages that people put on a Redis server do their main job on real nodes, as they come from npm. Each
- * uses two nodes, and what has to be atomic happens at both at once.
+ * uses two nodes, and operations that must be atomic run on both concurrently.
  *
  * `node test/e2e/works-with.test.ts --update` rewrites the table of docs/works-with.md, with the commands
  * that the packages sent.
@@ -47,7 +47,7 @@ import { boundMs } from './patience.ts';
 const host = '127.0.0.1';
 const page = new URL('../../docs/works-with.md', import.meta.url);
 const table = /(<!-- packages: .* -->\n\n)([^]*?)(\n<!-- end of packages -->)/;
-/** What clients send by themselves when they connect. */
+/** Commands that clients send automatically when they connect. */
 const greetings = new Set(['AUTH', 'CLIENT', 'COMMAND', 'HELLO', 'INFO', 'PING', 'QUIT', 'SELECT']);
 
 // Queue libraries leave commands behind that nobody waits for. They end with the connection, perhaps after the test.
@@ -441,7 +441,7 @@ async function atBoth<Item, Result>(
   );
 }
 
-/** Counts how many are inside at the same time. */
+/** Counts the callers that are in the critical section at the same time. */
 class Room {
   visits = 0;
   mostAtOnce = 0;

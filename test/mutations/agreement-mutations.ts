@@ -1,4 +1,4 @@
-/** Lines by which the owners of a key agree on its changes: without one of them changes are lost, doubled or forgotten. */
+/** Mutations of per-key consensus: without one of these lines, atomic updates are lost, applied twice or forgotten. */
 
 import type { Mutation } from './mutation.ts';
 

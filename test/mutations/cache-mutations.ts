@@ -1,4 +1,4 @@
-/** Lines that keep caches within their size, and what has gone from them away. */
+/** Mutations of the lines that keep caches within their size, and evicted keys from returning. */
 
 import type { Mutation } from './mutation.ts';
 

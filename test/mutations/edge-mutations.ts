@@ -1,4 +1,4 @@
-/** Lines at the edges: the real disk, the wire between nodes, and what strangers send. */
+/** Mutations at the system's boundaries: the real disk, the peer protocol, and untrusted input. */
 
 import type { Mutation } from './mutation.ts';
 

@@ -1,4 +1,4 @@
-/** Lines of the node that keep the stability floor below all that may still come, and deletes away. */
+/** Mutations of the lines that keep the tombstone floor below every write that may still arrive, and deleted keys from returning. */
 
 import type { Mutation } from './mutation.ts';
 

@@ -1,4 +1,4 @@
-/** Lines by which keys of a group change together, and none is lost when groups begin. */
+/** Mutations of the lines that update a key group atomically, and lose no key when groups are enabled. */
 
 import type { Mutation } from './mutation.ts';
 

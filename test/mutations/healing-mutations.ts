@@ -1,4 +1,4 @@
-/** Lines with which owners become equal, and with which a node that lost something does not vouch until it is healed. */
+/** Mutations of repair, and of the lines that keep a node that lost data from vouching until it is rebuilt. */
 
 import type { Mutation } from './mutation.ts';
 

@@ -1,8 +1,8 @@
 /**
- * Runs the tests that are named beside a mutation and says which of them caught it.
+ * Runs the tests that are named beside a mutation and reports which of them caught it.
  *
  * Each run is a process group of its own with a deadline and a bounded heap: a mutant may loop or fill the
- * memory for ever. A run that has to be killed counts as caught, since it would hang `make test` as well.
+ * memory forever. A run that has to be killed counts as caught, since it would hang `make test` as well.
  */
 
 import { spawn } from 'node:child_process';
@@ -20,7 +20,7 @@ export type Judgement =
   | { readonly kind: 'broken'; readonly output: string };
 
 interface RunResult {
-  /** Undefined when it had to be killed. */
+  /** The exit code; undefined if the run had to be killed. */
   readonly exitCode: number | undefined;
   readonly output: string;
 }
@@ -122,7 +122,7 @@ function firstFailure(output: string): string {
   return titles.find((title) => !title.endsWith('.test.ts')) ?? 'the file as a whole';
 }
 
-/** The seed that broke a promise, and which. */
+/** The seed that violated a guarantee, and that guarantee. */
 function brokenSeed(output: string): string {
   const [, seed = '?', promise = 'a promise'] =
     /seed (\d+) breaks ([\w-]+)/.exec(stripVTControlCharacters(output)) ?? [];

@@ -1,4 +1,4 @@
-/** Lines of the end of the log in memory that keep it from handing out what is not there. */
+/** Mutations of the in-memory tail of the log: these lines keep it from returning data that it does not hold. */
 
 import type { Mutation } from './mutation.ts';
 

@@ -1,4 +1,4 @@
-/** Lines that keep writes, reads and the cluster record right while members come and go. */
+/** Lines that keep writes, reads and the cluster record correct during membership changes. */
 
 import type { Mutation } from './mutation.ts';
 

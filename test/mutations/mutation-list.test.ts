@@ -1,4 +1,4 @@
-/** The list of safety lines stays true to the code; whether each is caught is the business of `npm run mutants`. */
+/** Checks that the mutation list matches the code. `npm run mutants` checks that each mutant is caught. */
 
 import assert from 'node:assert/strict';
 import { existsSync } from 'node:fs';

@@ -1,4 +1,4 @@
-/** All mutations: lines that keep a promise, each with the tests or seeds that must miss it. */
+/** All mutations: lines that enforce a guarantee, each with the tests or seeds that must fail without it. */
 
 import { accessMutations } from './access-mutations.ts';
 import { agreementMutations } from './agreement-mutations.ts';

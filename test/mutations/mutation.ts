@@ -1,7 +1,7 @@
 /**
- * A mutation: one line that keeps a promise, taken out of the code on purpose.
+ * A mutation: one line that enforces a guarantee, taken out of the code on purpose.
  *
- * A promise that no test misses when its line is gone is only hoped for. `npm run mutants` takes each line out in
+ * A guarantee is untested if no test fails when its line is removed. `npm run mutants` takes each line out in
  * a copy of the tree, one at a time, and demands that the tests named beside it fail
  * (DeMillo, Lipton, Sayward, "Hints on test data selection", 1978).
  */
@@ -9,7 +9,7 @@
 export interface Mutation {
   /** Kebab case; `npm run mutants -- --only NAME` runs one. */
   readonly name: string;
-  /** The promise that the line keeps, as a statement. */
+  /** The guarantee that the line enforces, as a statement. */
   readonly promise: string;
   /** The file, from the root of the repository. */
   readonly file: string;
@@ -18,6 +18,6 @@ export interface Mutation {
   readonly replace: string;
   /** Test files of which one must fail. */
   readonly tests?: readonly string[];
-  /** Seeds of the simulator of which one must fail; a simulator without the line finds it by chance alone. */
+  /** Simulator seeds of which one must fail. They are fixed, because a random seed finds the fault only by chance. */
   readonly seeds?: { readonly from: number; readonly count: number };
 }

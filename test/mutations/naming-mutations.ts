@@ -1,4 +1,4 @@
-/** Lines by which all nodes name the same healthy node to Sentinel clients. */
+/** Lines that make all nodes report the same healthy master to Sentinel clients. */
 
 import type { Mutation } from './mutation.ts';
 

@@ -1,4 +1,4 @@
-/** Lines with which an operator is told the truth, and with which what rots is found and healed. */
+/** Lines that keep reports to operators accurate, and that detect and repair corruption. */
 
 import type { Mutation } from './mutation.ts';
 

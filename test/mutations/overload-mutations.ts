@@ -1,4 +1,4 @@
-/** Lines that keep what waits bounded, and work from being done for nobody. */
+/** Lines that bound queues, and drop work whose caller has given up. */
 
 import type { Mutation } from './mutation.ts';
 

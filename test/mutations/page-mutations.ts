@@ -1,4 +1,4 @@
-/** Lines by which an owner has all pages below its versions: without one of them parts of long values are lost. */
+/** Lines that ensure that a replica has all pages of its versions: without one of them, parts of large values are lost. */
 
 import type { Mutation } from './mutation.ts';
 

@@ -1,4 +1,4 @@
-/** Lines that keep strangers, and nodes with somebody else's certificate, out of a cluster that speaks TLS. */
+/** Lines that keep foreign nodes, and nodes with somebody else's certificate, out of a cluster that speaks TLS. */
 
 import type { Mutation } from './mutation.ts';
 

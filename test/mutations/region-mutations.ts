@@ -1,4 +1,4 @@
-/** Lines that keep two regions equal, and each whole while the other one is away. */
+/** Lines that keep two regions in sync, and each region working while the other is unreachable. */
 
 import type { Mutation } from './mutation.ts';
 

@@ -24,7 +24,7 @@ async function main(): Promise<number> {
     );
     return 2;
   }
-  // Each processor has a copy of the sources.
+  // Each core has a copy of the sources.
   const trees = Array.from(
     { length: Math.min(availableParallelism(), chosen.length) },
     () => new MutatedTree(),

@@ -1,4 +1,4 @@
-/** Lines that keep what was in a file before, or was put there in advance, out of what it is now. */
+/** Lines that keep the old or preallocated bytes of a recycled file from being read as log entries. */
 
 import type { Mutation } from './mutation.ts';
 

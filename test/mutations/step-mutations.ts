@@ -1,4 +1,4 @@
-/** The rules that keep steps over several keys whole: lines of replica/steps, and what they rest on. */
+/** The rules that keep multi-key transactions atomic: lines of replica/steps, and of the code that they depend on. */
 
 import type { Mutation } from './mutation.ts';
 

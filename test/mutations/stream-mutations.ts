@@ -1,4 +1,4 @@
-/** Lines of streams: what consumers of a group rely on. */
+/** Lines that keep the guarantees of stream consumer groups. */
 
 import type { Mutation } from './mutation.ts';
 

@@ -1,4 +1,4 @@
-/** Lines of the ways that requests take together, each of which has an outcome of its own. */
+/** Lines of request batching, in which each request has its own outcome. */
 
 import type { Mutation } from './mutation.ts';
 

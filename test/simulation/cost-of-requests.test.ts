@@ -52,7 +52,7 @@ for (const [nodes, most] of [
     }));
 }
 
-test('a write that goes straight to consensus stays behind an earlier plain write of its key', () =>
+test('a write that goes straight to consensus is ordered after an earlier plain write of its key', () =>
   playCounted({ nodes: 5, roundTripMs: 20 }, async (counted) => {
     const replicas = counted.replicasOf('key');
     const near = counted.connect(replicas[0]);
@@ -80,7 +80,7 @@ test('an atomic read of too many keys is refused before any message, and a large
     assert.deepEqual(await union(2_500), ['last']);
   }));
 
-test('a transaction stops running commands about the node once their replies are too long', () =>
+test('a transaction stops running commands about the node once their replies are too large', () =>
   playCounted({ nodes: 3 }, async (counted) => {
     const client = counted.connect();
     const long = 'x'.repeat(1 << 20);

@@ -34,7 +34,7 @@ test('among 20 nodes, rumours trigger probes and decide nothing', () =>
     cluster.network.heal();
     assert.ok(await cluster.waitUntil(() => cluster.nodes.flatMap(downAt).length === 0, 10 * second));
 
-    // Each node has news of its own clock, so none outvotes it with readings from before the step.
+    // Each node must see its own clock step, so that no peer outvotes it with readings from before the step.
     for (const { hardware } of cluster.nodes) hardware.setOffset(60_000);
     await world.sleep(0.6 * second);
     assert.deepEqual(

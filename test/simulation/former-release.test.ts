@@ -1,6 +1,6 @@
 /**
  * The real code of former releases serves beside this one under all faults. Each start of a node picks one of the two, on the same
- * disk, until the cluster is upgraded and its level rises.
+ * disk, until the cluster is upgraded and its compatibility level rises.
  */
 
 import { rm } from 'node:fs/promises';

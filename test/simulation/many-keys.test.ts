@@ -121,7 +121,7 @@ async function keysUnder(node: NodeApi, prefix: string): Promise<string[]> {
   return keys.filter((key) => key.startsWith(prefix)).toSorted();
 }
 
-/** Writes and deletes in rounds, each of which ends with a power loss. The level rises half way. */
+/** Writes and deletes in rounds, each of which ends with a power loss. The compatibility level rises half way. */
 async function listThroughUpgrade(world: World): Promise<void> {
   const cluster = ordinaryCluster(world, {
     nodes: 5,
@@ -172,6 +172,6 @@ async function listThroughUpgrade(world: World): Promise<void> {
   );
 }
 
-test('listings stay whole through power losses, compactions and the upgrade of the index', async () => {
+test('listings stay complete through power losses, compactions and the upgrade of the index', async () => {
   for (const seed of [1, 2]) await inMacrotask(() => runWorld({ seed }, listThroughUpgrade));
 });

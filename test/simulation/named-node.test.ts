@@ -1,4 +1,4 @@
-/** The node that sentinels name, in simulated clusters with default settings. */
+/** The node that sentinels report as the master, in simulated clusters with default settings. */
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -92,7 +92,7 @@ for (const nodes of [3, 5, 9, 30]) {
       const events = await stage.follow(witness);
       const expected: string[] = [];
       let named = first;
-      /** The former node is not named again when it is back. */
+      /** The former master is not chosen again when it returns. */
       const failOver = async (withinMs: number, mend: (former: SimNode) => unknown): Promise<void> => {
         const former = named;
         named = await stage.agree(stage.others(former), withinMs, former);

@@ -1,4 +1,4 @@
-/** A message goes only to nodes that may have subscribers, and a confirmed subscription holds everywhere. */
+/** A pub/sub message goes only to nodes that may have subscribers, and a confirmed subscription is effective on all nodes. */
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -38,7 +38,7 @@ for (const [subscribe, publish] of [
   ['SSUBSCRIBE', 'SPUBLISH'],
   ['PSUBSCRIBE', 'PUBLISH'],
 ]) {
-  test(`${subscribe} holds at every node from its confirmation on, also if messages between nodes are lost`, () =>
+  test(`${subscribe} is effective on every node from its confirmation on, also if messages between nodes are lost`, () =>
     play(5, async (counted) => {
       const { network, nodes } = counted.cluster;
       const [publisher, subscriber] = [counted.connect(), counted.connect(nodes[3])];

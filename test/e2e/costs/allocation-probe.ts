@@ -1,6 +1,6 @@
 /**
- * Loaded into a node before its own code (`node --import`): tells, whenever SIGUSR2 asks, how many bytes have been
- * allocated on its heap since it started. Nothing of the product knows of it.
+ * Loaded into a node before its own code (`node --import`): reports, whenever SIGUSR2 asks, how many bytes have been
+ * allocated on its heap since it started. The product has no code for it.
  */
 
 import { getHeapStatistics } from 'node:v8';

@@ -1,12 +1,11 @@
 /**
- * The greatest cost of one operation, over all three nodes together.
+ * The maximum cost of one operation, over all three nodes together.
  *
  * Counts, not times: they say the same on a busy machine. One request at a time on one connection has counts that
  * are nearly exact, so a budget is what was counted, plus what heartbeats and the odd split packet add, and
- * less than one more call for every operation. Of a pipeline the share of one operation is what one turn, one flush and one
- * sync have to be shared by.
+ * less than one more call for every operation. The operations of a pipeline share one event-loop tick, one flush and one fsync.
  *
- * A budget that is broken by a good reason is raised here, with that reason.
+ * A budget that is exceeded for a good reason is raised here, with that reason.
  */
 
 export interface CostBudget {
@@ -82,5 +81,5 @@ export const budgets: readonly CostBudget[] = [
   },
 ];
 
-/** Syncs of one PUT alone: W owners must have it durable before it is answered, and each of the N does that once. */
+/** Fsyncs of a single PUT: W replicas must have it on disk before the reply, and each of the N fsyncs it once. */
 export const syncsOfOnePut = { min: 2, max: 3 };

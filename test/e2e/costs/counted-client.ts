@@ -68,7 +68,7 @@ export class CountedClient {
     return operation === 'put' ? `${head}Content-Length: ${valueBytes}\r\n\r\n${value}` : `${head}\r\n`;
   }
 
-  /** Where the reply ends that begins what was received; negative while it has not come whole. */
+  /** The end offset of the first reply in the received bytes; negative while it is incomplete. */
   #endOfHttp(): number {
     const headEnd = this.#received.indexOf('\r\n\r\n');
     if (headEnd < 0) return -1;

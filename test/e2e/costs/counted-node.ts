@@ -1,4 +1,4 @@
-/** A node whose calls to the system and whose allocations are counted from outside. */
+/** A node whose system calls and whose allocations are counted from outside. */
 
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
@@ -40,7 +40,7 @@ export class CountedNode {
     return pid;
   }
 
-  /** Since the node started. What Linux calls a read or a write counts, whatever it is of. */
+  /** Counts since the node started. Every read or write system call counts, on any kind of descriptor. */
   async counts(): Promise<Counts> {
     const answer = once(this.#lines, 'line') as Promise<[string]>;
     this.#command.child.kill('SIGUSR2');

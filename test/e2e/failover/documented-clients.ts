@@ -1,5 +1,5 @@
 /**
- * The examples of docs/high-availability.md as running programs. Each adds the present time to the set that has its name, and prints
+ * The examples of docs/high-availability.md as running programs. Each adds the current time to the set that has its name, and prints
  * the time once that is acknowledged. Queue libraries do so in a job, with the time at which it was enqueued.
  */
 

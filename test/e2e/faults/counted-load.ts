@@ -1,6 +1,6 @@
 /**
- * Clients at all nodes that add one to a few numbers while faults strike. No two may be told the same number, and in the end each
- * number has all that was acknowledged, and no more than may have been added.
+ * Clients on all nodes that increment a few counters during faults. No two increments may return the same value. At the end each counter
+ * includes all acknowledged increments, and no more than may have been applied.
  */
 
 import { Agent } from 'node:http';
@@ -14,16 +14,16 @@ import type { FaultCluster } from './fault-cluster.ts';
 const clientsPerNode = 4;
 const keyCount = 50;
 const pauseMs = 10;
-/** Of a client whose node does not run. */
+/** The pause of a client whose node is down. */
 const pauseWhileDownMs = 50;
 const patienceMs = 30_000;
 const promise = 'changes-are-made-once';
 
 interface Count {
   readonly key: string;
-  /** The numbers that clients were told. */
+  /** The values that increments returned. */
   readonly told: number[];
-  /** Additions that may have been made. */
+  /** Increments that may have been applied. */
   unknown: number;
 }
 

@@ -1,6 +1,6 @@
 /**
- * A wall clock that can be set, for a real process: libfaketime (Wolfgang Hommel), preloaded, adds to the time
- * of the machine what a file says. The monotonic clock stays the machine's, as it does when an operator sets a clock.
+ * A wall clock that can be set, for a real process: libfaketime (Wolfgang Hommel), preloaded, adds an offset from a file to the machine's
+ * time. The monotonic clock stays the machine's, as it does when an operator sets a clock.
  */
 
 import { existsSync, readdirSync, writeFileSync } from 'node:fs';
@@ -20,12 +20,12 @@ export class FakeClock {
     this.set(0);
   }
 
-  /** From the next look at the clock on it is this far from the machine's, negative for behind. */
+  /** Sets the offset from the machine's clock, effective at the next reading. Negative is behind. */
   set(offsetMs: number): void {
     writeFileSync(this.#path, `${offsetMs < 0 ? '-' : '+'}${(Math.abs(offsetMs) / 1000).toFixed(3)}\n`);
   }
 
-  /** For a process that is to live by this clock. */
+  /** The environment for a process that should use this clock. */
   get environment(): Readonly<Record<string, string>> {
     return {
       LD_PRELOAD: this.#library,

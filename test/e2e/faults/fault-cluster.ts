@@ -1,9 +1,8 @@
 /**
  * Real nodes in a fault network: each can be killed, paused, given another clock, or a disk that is
- * full or fails to sync.
+ * full or fails to fsync.
  *
- * Their data lies in memory, so that it goes with the world that they live in; a kill loses nothing that
- * the kernel has, synced or not, which is what a kill does.
+ * Their data is in memory, so it disappears with their namespaces. As with any kill, data that reached the kernel survives, fsynced or not.
  */
 
 import { execFileSync, spawn, type ChildProcess } from 'node:child_process';
@@ -31,9 +30,9 @@ const folder = '/run/mini-dynamo';
 const port = 7000;
 /** A limit, not memory that is taken. */
 const diskBytes = 1024 * 1024 * 1024;
-/** Tries to leave a disk little room while its node writes. */
+/** Attempts to shrink a disk while its node writes. */
 const limitAttemptsMax = 10;
-/** A node that lives on although its syncs fail is given up after this. */
+/** How long to wait for a node to exit after its fsyncs start to fail. */
 const endWithinMs = 15_000;
 
 /** Clocks that are at most this far off count as healthy. */
@@ -51,13 +50,13 @@ export const timing = {
 } as const;
 
 export interface FaultClusterOptions {
-  /** Three unless told; each key has three owners. */
+  /** Three by default; each key has three owners. */
   readonly nodes?: number;
   /** Gives nodes clocks that can be set; needs libfaketime. */
   readonly fakeClocks?: boolean;
-  /** The default of the store unless told. */
+  /** The default of the store by default. */
   readonly quorumMode?: NodeConfig['quorumMode'] | undefined;
-  /** The program of a former release, which each node runs until it is upgraded. */
+  /** The program of an earlier release, which each node runs until it is upgraded. */
   readonly formerMain?: string | undefined;
 }
 
@@ -69,7 +68,7 @@ export class FaultCluster extends ThrowawayCluster {
   readonly #farOffUntilMs = new Map<string, number>();
   /** Timestamps never go back, so they stay ahead after a clock was. */
   #wasFarAhead = false;
-  /** The programs of the nodes that run a former release. */
+  /** The programs of the nodes that run an earlier release. */
   readonly #formerMains = new Map<string, string>();
   #isUpgraded = false;
 
@@ -119,14 +118,14 @@ export class FaultCluster extends ThrowawayCluster {
     return this.#isUpgraded;
   }
 
-  /** Asks all nodes whether they have the latest level and a cluster id. */
+  /** Asks all nodes whether they have the latest compatibility level and a cluster id. */
   async checkUpgraded(): Promise<boolean> {
     const pages = await Promise.all(this.nodes.map(({ address }) => pageOf(address, 'GET /cluster')));
     this.#isUpgraded ||= pages.every((page) => page?.level === latestLevel && page.cluster_id !== null);
     return this.#isUpgraded;
   }
 
-  /** Stops a node as a deployment does, and starts it with the present program. */
+  /** Stops a node as a deployment does, and starts it with the current program. */
   async upgrade(id: string): Promise<void> {
     await this.#end('SIGTERM', [id]);
     this.#formerMains.delete(id);
@@ -178,10 +177,7 @@ export class FaultCluster extends ThrowawayCluster {
     return this.#wasFarAhead || (this.#farOffUntilMs.get(id) ?? -Infinity) >= sinceMs;
   }
 
-  /**
-   * Leaves no more room on a node's disk than this, whatever it holds; undefined makes it large again. What the node writes
-   * while this is being done may take more than that: then it is done again.
-   */
+  /** Limits the free space on a node's disk; undefined lifts the limit. Retries if the node writes more than that meanwhile. */
   limitDisk(id: string, freeBytes: number | undefined): void {
     for (let attempt = 1; ; attempt++) {
       const { blocks, bfree, bsize } = statfsSync(dataDirectoryOf(id));
@@ -198,7 +194,7 @@ export class FaultCluster extends ThrowawayCluster {
     }
   }
 
-  /** Makes every sync of a node fail with EIO, which ends it; false when it goes on, as without `strace`. */
+  /** Makes every fsync of a node fail with EIO, so that it exits; false if it keeps running, as without `strace`. */
   async failSyncs(id: string): Promise<boolean> {
     const child = this.#processes.get(id);
     if (child === undefined || !this.isRunning(id)) return false;
@@ -213,7 +209,7 @@ export class FaultCluster extends ThrowawayCluster {
     return hasEnded;
   }
 
-  /** Mends all but the clocks, and resolves once the nodes see each other. */
+  /** Clears all faults except those of the clocks, and resolves once the nodes see each other. */
   async mend(): Promise<void> {
     await this.network.heal();
     for (const id of this.ids) this.limitDisk(id, undefined);

@@ -5,8 +5,8 @@
  *                               ├── n2 10.0.0.2      what comes from some peer is dropped, dropped at
  *                               └── n3 10.0.0.3      random, or answered with a TCP reset
  *
- * Clients are never hindered, so that they see what a node that is cut off says. To be called inside a world of
- * its own (`own-network.ts`), which takes all of it away at its end.
+ * Clients are never hindered, so that they see what a node that is cut off says. To be called inside its own namespaces (`own-network.ts`),
+ * whose exit removes the whole network.
  */
 
 import { execFile, execFileSync } from 'node:child_process';
@@ -81,7 +81,7 @@ export class FaultNetwork {
     }
   }
 
-  /** The network is whole again. */
+  /** Removes all network faults. */
   async heal(): Promise<void> {
     const hurt = [...this.#faults.keys()];
     this.#faults.clear();
@@ -120,7 +120,7 @@ export class FaultNetwork {
   async #runIn(id: string, commandLine: string, input = ''): Promise<string> {
     const [command, ...words] = this.commandOf(id);
     const running = run(command, [...words, ...commandLine.split(' ')], { env: environmentWithTools() });
-    // A command that has ended already reads nothing more; how it ended is told by its exit code.
+    // A command that has already exited reads no input; its exit code reports the result.
     running.child.stdin?.on('error', () => undefined).end(input);
     return (await running).stdout;
   }

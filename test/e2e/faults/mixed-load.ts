@@ -25,7 +25,7 @@ const waveEveryMs = 1_500;
 const waveMicros = 3_000_000;
 /** On a slow machine, further waves would only keep restarted nodes from catching up. */
 const wavesInFlightMax = 4;
-/** After an upgrade each wave also takes some keys that the former release has written. */
+/** After an upgrade each wave also takes some keys that the earlier release has written. */
 const formerKeysPerWave = 10;
 const patienceMs = 10_000;
 const settledReaders = 16;
@@ -40,7 +40,7 @@ export class MixedLoad {
   /** Keys of requests whose coordinator had a clock that was far off. Their timestamps need not follow real time. */
   readonly #skewedKeys = new Set<string>();
   readonly #waves: Promise<void>;
-  /** When all nodes were seen at the latest compatibility level, from which on plain writes have the guarantee. */
+  /** When all nodes were seen at the latest compatibility level, from which on the guarantee for mixed writes applies. */
   #guaranteedFromMicros: number;
   #isOver = false;
 
@@ -129,7 +129,7 @@ export class MixedLoad {
     while (!this.#isOver) {
       if (this.#guaranteedFromMicros === Infinity && this.#cluster.isUpgraded) {
         this.#guaranteedFromMicros = nowMicros();
-        // Every second one, so that the others are read as the former release left them.
+        // Every second one, so that the others are read as the earlier release left them.
         formerKeys = this.#keys.filter((_, index) => index % 2 === 0);
       }
       const fresh = Array.from(

@@ -1,11 +1,11 @@
 /**
- * A world of its own for a program that breaks networks: namespaces of network, processes and mounts that end
+ * Isolation for a program that breaks networks: namespaces of network, processes and mounts that end
  * with it, so that a fault never reaches the machine and nothing can be left behind, not even after SIGKILL.
  *
- *   program ── unshare ── the same program again, process 1 of the new world ── nodes
+ *   program ── unshare ── the same program again, process 1 of the namespaces ── nodes
  *
- * When process 1 ends, the kernel ends all other processes of its world, and with them go interfaces, rules and
- * mounts. Process 1 ends when its standard input does, which is when the program outside has ended. Root needs
+ * When process 1 exits, the kernel kills all other processes of its namespace, and with them go interfaces, rules and
+ * mounts. Process 1 exits when its standard input closes, that is, when the outer program has exited. Root needs
  * no more; others get a user namespace, where the machine allows that.
  */
 
@@ -22,7 +22,7 @@ export function isInsideOwnNetwork(): boolean {
   return process.env[insideVariable] === '1';
 }
 
-/** Why this machine cannot give a program such a world; undefined when it can. */
+/** Why this machine cannot give a program these namespaces; undefined when it can. */
 export function ownNetworkProblem(): string | undefined {
   if (process.platform !== 'linux') return 'network namespaces are a thing of Linux';
   for (const tool of ['ip', 'nft', 'nsenter', 'unshare']) {
@@ -34,7 +34,7 @@ export function ownNetworkProblem(): string | undefined {
   return `network namespaces are not permitted here: ${why}`;
 }
 
-/** All that a fault network needs, tried once and gone with the trial. */
+/** Tries everything that a fault network needs, in throwaway namespaces. */
 const trialScript = [
   'set -e',
   'mount -t tmpfs tmpfs /run',
@@ -48,10 +48,10 @@ const trialScript = [
   'nft add rule inet trial input meta l4proto tcp reject with tcp reset',
 ].join('\n');
 
-/** Runs this very program again in a world of its own, with its output; resolves to the exit code. */
+/** Runs this very program again in its own namespaces, with its output; resolves to the exit code. */
 export async function runInOwnNetwork(programArguments: readonly string[]): Promise<number> {
   const child = spawn('unshare', [...unshareArguments(), process.execPath, ...programArguments], {
-    // A pipe that ends with this process, however that ends.
+    // A pipe that closes when this process exits, for any reason.
     stdio: ['pipe', 'inherit', 'inherit'],
     env: { ...process.env, [insideVariable]: '1' },
   });
@@ -64,7 +64,7 @@ export async function runInOwnNetwork(programArguments: readonly string[]): Prom
   });
 }
 
-/** Inside: ends with the program outside. Process 1 gets no signal that it does not ask for. */
+/** Inside the namespaces: exits with the outer program. Process 1 gets only the signals that it handles. */
 export function endWithOutside(): void {
   process.stdin.on('end', () => process.exit(1)).resume();
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.on(signal, () => process.exit(1));

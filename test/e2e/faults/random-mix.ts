@@ -1,8 +1,7 @@
 /**
- * Faults of all kinds in a random mix, drawn from a seed: what strikes the network, a node and a clock,
- * side by side.
+ * Faults of all kinds in a random mix, drawn from a seed: network, node and clock faults at the same time.
  *
- * The seed decides which faults come, where, and how long each lasts; when packets meet them is the machine's doing, so
+ * The seed decides which faults come, where, and how long each lasts; when packets meet them depends on the machine, so
  * a seed that failed is likely to fail again, not certain.
  */
 
@@ -12,7 +11,7 @@ import type { SimRandom } from '../../../src/sim/kernel/sim-random.ts';
 import { fakeClockLibrary } from './fake-clock.ts';
 import { smallClockOffsetMsMax, type FaultCluster } from './fault-cluster.ts';
 
-/** One fault: it lasts until `until` has passed, and then is taken back. */
+/** One fault: it lasts until `until` has passed, and then is reverted. */
 type Fault = (cluster: FaultCluster, random: SimRandom, lastsMs: number) => Promise<string>;
 
 const hourMs = 3_600_000;
@@ -104,7 +103,7 @@ const clockFaults: readonly Fault[] = [
   },
 ];
 
-/** Lets faults strike for so long, and says each when it is over. The cluster is left as the last ones left it. */
+/** Injects faults for this long, and reports each one when it ends. The cluster stays in the state that the last faults left. */
 export async function strikeAtRandom(
   cluster: FaultCluster,
   random: SimRandom,

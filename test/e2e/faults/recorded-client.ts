@@ -1,8 +1,8 @@
 /**
- * HTTP operations as the simulator's checkers want them: what was asked when, and what came of it.
+ * HTTP operations in the format of the simulator's checkers: request, times and outcome.
  *
- * Times are microseconds of this process's monotonic clock, the start rounded down and the end up. What a reply
- * does not say for certain is *maybe*: only `outcome: "not-applied"`, or no connection at all, means never.
+ * Times are microseconds of this process's monotonic clock, the start rounded down and the end up. An uncertain outcome is *maybe*: only
+ * `outcome: "not-applied"`, or no connection at all, means never.
  */
 
 import type { Agent } from 'node:http';
@@ -28,7 +28,7 @@ export interface RecordedNode {
 export class RecordedClient {
   readonly #history: History;
   readonly #agent: Agent;
-  /** How many owners each request is to ask; as configured if undefined. */
+  /** How many replicas each request is to ask; as configured if undefined. */
   readonly #quorum: number | undefined;
 
   constructor(history: History, agent: Agent, quorum?: number) {

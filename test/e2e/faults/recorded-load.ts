@@ -16,7 +16,7 @@ import { RecordedClient, type RecordedNode } from './recorded-client.ts';
 const clientsPerNode = 2;
 const keyCount = 12;
 const valueBytesMin = 20;
-/** Some frames are cut in their midst when a connection is: they take forty packets. */
+/** Large enough for a broken connection to interrupt a frame: they take forty packets. */
 const valueBytesMax = 60_000;
 const putPerMillion = 450_000;
 const deletePerMillion = 100_000;
@@ -50,7 +50,7 @@ export class RecordedLoad {
     );
   }
 
-  /** Lets every client finish what it is at. */
+  /** Lets every client finish its current operation. */
   async stop(): Promise<void> {
     this.#stopped = true;
     await Promise.all(this.#clients);
@@ -66,7 +66,7 @@ export class RecordedLoad {
     return this.history.nextId;
   }
 
-  /** How operations at a node ended that started since a mark: their outcomes, counted by kind, or code. */
+  /** Counts the outcomes, by kind or code, of the operations on a node that started since a mark. */
   outcomes(id: string, since: number): ReadonlyMap<string, number> {
     const counts = new Map<string, number>();
     for (const operation of this.history.operations.slice(since - 1)) {

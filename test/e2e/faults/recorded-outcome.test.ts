@@ -23,7 +23,7 @@ test('a write counts as stored only with 204 and its version', () => {
   assert.equal(writeOutcomeOf(answer(204, {})).kind, 'lost');
 });
 
-test('only a write that is called not applied was refused', () => {
+test('a write counts as refused only if it is reported as not applied', () => {
   const refusal = { code: 'CLOCK_AHEAD', message: 'set back', outcome: 'not-applied' };
   const refused = writeOutcomeOf(answer(503, {}, refusal));
   assert.ok(refused.kind === 'refused' && refused.code === 'CLOCK_AHEAD');
@@ -32,7 +32,7 @@ test('only a write that is called not applied was refused', () => {
   assert.equal(writeOutcomeOf({ kind: 'unreachable', message: '' }).kind, 'not-sent');
 });
 
-test('a write that may be there is unknown with its version, lost without', () => {
+test('a write that may have been applied is unknown if it has a version, and lost otherwise', () => {
   const body = { code: 'QUORUM_NOT_MET', message: 'one of two', outcome: 'unknown' };
   const unknown = writeOutcomeOf(answer(503, { etag }, body));
   assert.ok(unknown.kind === 'unknown');

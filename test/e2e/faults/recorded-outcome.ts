@@ -1,4 +1,4 @@
-/** From a node's HTTP reply to the outcome that checkers judge: nothing is believed that the reply does not say. */
+/** Converts a node's HTTP reply to an outcome for the checkers, assuming nothing that the reply does not state. */
 
 import type { Dot } from '../../../src/core/record/dot.ts';
 import { errorCodes, type ErrorCode } from '../../../src/core/errors.ts';
@@ -10,7 +10,7 @@ import type { NoAnswer } from '../../../src/sim/clients/history.ts';
 
 type Answer = NodeReply & { readonly kind: 'answered' };
 
-/** A write without a clear word may have taken effect: it is `lost`. */
+/** A write without a definite reply may have taken effect: it is `lost`. */
 export function writeOutcomeOf(reply: NodeReply): WriteOutcome | NoAnswer {
   if (reply.kind !== 'answered') return noAnswerOf(reply);
   const dot = dotOf(reply);
@@ -30,7 +30,7 @@ export function readOutcomeOf(reply: NodeReply): ReadOutcome | NoAnswer {
   if (reply.kind !== 'answered') return noAnswerOf(reply);
   const dot = dotOf(reply);
   const counts = { answered: answeredOf(reply), required: requiredOf(reply) };
-  // HTTP does not tell these fields, and the checkers ignore them.
+  // HTTP does not report these fields, and the checkers ignore them.
   const untold = { expiresAtMs: 0, checksum: 0 };
   if (reply.status === 200 && dot !== undefined) {
     const contentType = reply.headers['content-type'] ?? '';

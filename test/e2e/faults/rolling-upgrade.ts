@@ -8,7 +8,7 @@ import { boundMs } from '../patience.ts';
 import type { FaultCluster } from './fault-cluster.ts';
 import { strikeAtRandom } from './random-mix.ts';
 
-/** Takes about `seconds`. Resolves once the cluster has the latest level and an id; throws if it does not get there. */
+/** Takes about `seconds`. Resolves once the cluster has the latest compatibility level and an id; throws if it does not get there. */
 export async function upgradeUnderFaults(
   cluster: FaultCluster,
   random: SimRandom,
@@ -22,7 +22,7 @@ export async function upgradeUnderFaults(
       onFault(`${id} was upgraded`);
     }
   };
-  // The time after the last step is for the rise of the level, which then meets faults too.
+  // The time after the last upgrade lets the compatibility level rise under faults too.
   const stepEveryMs = (seconds * 1_000) / (cluster.ids.length + 1);
   const betweenNodeFaults = async (): Promise<void> => {
     const step = cluster.ids.length - left.length + 1;

@@ -1,6 +1,6 @@
 /**
  * Stories of one fault each, played on real nodes under load. A story says what clients must see while its fault
- * lasts; that no promise was broken is judged afterwards, for all stories alike (`verdict.ts`).
+ * lasts; the guarantees are checked afterwards, for all stories alike (`verdict.ts`).
  */
 
 import assert from 'node:assert/strict';
@@ -15,11 +15,11 @@ export interface Story {
   readonly name: string;
   readonly title: string;
   readonly options?: FaultClusterOptions;
-  /** How many owners each read and write asks; two of three unless told. */
+  /** How many replicas each read and write asks; two of three by default. */
   readonly quorum?: number;
   /** Whether clients also mix plain writes and atomic updates on the same keys (`mixed-load.ts`). */
   readonly mixesWrites?: boolean;
-  /** The promises that this story must break: it shows that the checkers see it. */
+  /** The guarantees that this story must violate, which shows that the checkers detect it. */
   readonly breaks?: readonly string[];
   play(cluster: FaultCluster, load: RecordedLoad): Promise<void>;
 }
@@ -37,7 +37,7 @@ const partition: Story = {
     const since = load.mark;
     await sleep(outlastMs);
     await expectStored(cluster, load, since, ['n1', 'n2']);
-    // Its clients wait for the time-out of each request.
+    // Its clients wait for the timeout of each request.
     const isRefusing = (): boolean =>
       ['unknown', 'unavailable'].every((kind) => load.outcomes('n3', since).has(kind));
     await waitUntil(() => Promise.resolve(isRefusing()), { boundMs });
@@ -162,7 +162,7 @@ async function expectStored(
   }
 }
 
-/** Every node stores what is asked of it from now on. */
+/** Checks that every node accepts writes from now on. */
 async function expectRecovery(cluster: FaultCluster, load: RecordedLoad): Promise<void> {
   await expectStored(cluster, load, load.mark, cluster.ids);
 }

@@ -1,5 +1,5 @@
 /**
- * Judges real nodes by the simulator's checkers: when the faults are over and all is mended, every key is
+ * Judges real nodes by the simulator's checkers: when the faults are over and cleared, every key is
  * read, and the whole history is judged.
  */
 
@@ -46,11 +46,11 @@ const localSchema = z.discriminatedUnion('found', [
   }),
 ]);
 
-/** Mends all, reads all, and returns every promise that was broken. The load must have stopped. */
+/** Clears all faults, reads all keys, and returns every violated guarantee. The load must have stopped. */
 export async function judge(cluster: FaultCluster, load: RecordedLoad): Promise<readonly BrokenPromise[]> {
   const { history } = load;
   await cluster.mend();
-  // A write whose owner does not answer leaves its hint by then.
+  // A write whose replica does not answer leaves its hint by then.
   await sleep(timing.requestTimeoutMs);
   const isDrained = async (): Promise<boolean> => (await hintsOf(cluster)).length === 0;
   await waitUntil(isDrained, { boundMs });
@@ -63,7 +63,7 @@ export async function judge(cluster: FaultCluster, load: RecordedLoad): Promise<
   return [
     ...acknowledgedWritesSurvive({ history: faulty, finalReads }),
     ...noInventedValues({ history: history.operations }),
-    // Under a sloppy quorum a read may miss a write whose hints are on their way.
+    // Under a sloppy quorum a read may miss a write whose hints are in flight.
     ...(cluster.isSloppy
       ? []
       : [
@@ -78,7 +78,7 @@ export async function judge(cluster: FaultCluster, load: RecordedLoad): Promise<
   ];
 }
 
-/** Waits until anti-entropy finds all replicas equal; the nodes for which it does not break a promise. */
+/** Waits until anti-entropy finds all replicas in sync; a node for which it does not violates a guarantee. */
 export async function awaitEqualReplicas(cluster: FaultCluster): Promise<readonly BrokenPromise[]> {
   let differing: readonly string[] = [];
   const areEqual = async (): Promise<boolean> => {
@@ -121,7 +121,7 @@ async function hintsOf(cluster: FaultCluster): Promise<readonly HintsOfNode[]> {
   return nodes.filter(({ hints }) => hints.some(({ count }) => count > 0));
 }
 
-/** Has every key read at all its owners, which repairs them, and says what each holds once they agree, or at last. */
+/** Reads every key from all its replicas, which repairs them. Returns each replica's record once they agree, or after the last attempt. */
 async function convergedCopies(cluster: FaultCluster, load: RecordedLoad): Promise<readonly CopiesOfKey[]> {
   const { n } = cluster.local.settings.config.quorum;
   await Promise.all(load.keys.map((key) => load.client.get(cluster.node('n1'), key, n)));
@@ -142,7 +142,7 @@ async function copiesOf(cluster: FaultCluster, key: string): Promise<CopiesOfKey
   return { key, copies: await Promise.all(copies) };
 }
 
-/** A node's own record of a key, encoded anew from its answer. Equal replicas give equal bytes. */
+/** A node's own record of a key, encoded again from its answer. Equal replicas give equal bytes. */
 async function localRecord(
   cluster: FaultCluster,
   id: string,

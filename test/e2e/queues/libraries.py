@@ -14,7 +14,7 @@ LOCK_SECONDS = 5
 
 
 def tell(event, job):
-    # In one piece, since several threads tell something.
+    # A single write, since several threads print.
     sys.stdout.write(f"{event} {job} {round(time.time() * 1000)}\n")
     sys.stdout.flush()
 

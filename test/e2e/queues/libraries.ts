@@ -5,7 +5,7 @@
  *   node libraries.ts <library> add <port> …      adds the jobs whose numbers it reads, at these nodes in turn
  *   node libraries.ts <library> left <port>       prints how many jobs are not done, by their state
  *
- * It tells what happens as lines, such as `began 7 1766318400000`: the job, and when. Errors go to stderr. Locks of jobs are
+ * It prints events as lines, such as `began 7 1766318400000`: the job, and when. Errors go to stderr. Locks of jobs are
  * short, so that those of a lost worker begin again soon.
  */
 
@@ -33,9 +33,9 @@ const name = 'mails';
 const lockMs = 5_000;
 const jobMs = 20;
 const workersAtOnce = 4;
-/** Others than the default of one, since a node may be hit several times while it has the same job. */
+/** Above the default of one, since a node may be hit several times during the same job. */
 const stallsMax = 100;
-/** A node that is cut off refuses to note the end of a job, which these libraries take for a failure of the job. */
+/** A node that is cut off refuses to record a job's completion, which these libraries treat as a failed job. */
 const attempts = 100;
 const complain = (error: unknown): void => console.error(String(error));
 
@@ -143,7 +143,7 @@ const libraries: Readonly<Record<string, Library>> = {
   },
 };
 
-// Bee-Queue leaves promises behind that nobody waits for, and goes on by itself.
+// Bee-Queue leaves promises that nobody awaits, and recovers automatically.
 process.on('unhandledRejection', complain);
 
 const [libraryName = '', role, ...ports] = process.argv.slice(2);

@@ -1,12 +1,12 @@
 /**
  * Queue libraries, unmodified, while nodes are killed, paused and cut off:
  *
- *   node test/e2e/queues/under-faults.ts bullmq bull        one after the other; without names all that npm brings
+ *   node test/e2e/queues/under-faults.ts bullmq bull        one after the other; without names all from npm
  *   node test/e2e/queues/under-faults.ts --python venv/bin/python celery rq
  *
- * A worker at each of three nodes, in a process of its own, does jobs that are added at all nodes meanwhile. Every job that was
+ * A worker at each of three nodes, in its own process, does jobs that are added at all nodes meanwhile. Every job that was
  * added must be done, none may begin again once its worker knows that it is completed, and none may wait longer than the
- * time-outs of the library and a fault together. Messages are another matter: none may come twice, and while all nodes are well
+ * timeouts of the library and a fault together. Pub/sub messages have other rules: none may come twice, and while all nodes are well
  * each must reach everybody.
  */
 
@@ -37,15 +37,15 @@ const faultMs = 3_000;
 /** Between two faults; clients have connected again after the first part of it. */
 const restMs = 6_000;
 const settledMs = 4_000;
-/** Two time-outs of the libraries, a fault, and a busy machine. `rq` gives a job away that was missing for a minute. */
+/** Two timeouts of the libraries, a fault, and a busy machine. `rq` reassigns a job that was missing for a minute. */
 const waitMsMaxOf = (name: string): number => (name === 'rq' ? 120_000 : 30_000);
 
 /** What is known of a job, in wall milliseconds. */
 interface Job {
   addedMs?: number;
-  /** It was added again, without an answer to the first attempt or a result. So the library may have it twice. */
+  /** The job was added again because the first attempt had no reply and no result. So the library may have it twice. */
   isDoubtful?: boolean;
-  /** It had no result when nothing waited any more. */
+  /** The job had no result when the queue was empty. */
   wasMissed?: boolean;
   readonly began: { readonly worker: string; readonly ms: number }[];
   completedMs?: number;
@@ -57,7 +57,7 @@ class Run {
   readonly #cluster: TestCluster;
   readonly #children = new Set<ChildProcess>();
   readonly jobs: Job[] = [];
-  /** When all nodes were well, by begin and end. */
+  /** The periods in which all nodes were healthy. */
   readonly quiet: { readonly fromMs: number; readonly toMs: number }[] = [];
   workersLost = 0;
   #isOver = false;
@@ -79,7 +79,7 @@ class Run {
     return child;
   }
 
-  /** Starts the worker of a node, and again if it ends, as any supervisor does. */
+  /** Starts the worker of a node, and again if it exits, as any supervisor does. */
   #work(node: string): void {
     const child = this.#start('work', [node]);
     this.#listen(child, node);
@@ -114,7 +114,7 @@ class Run {
     const adding = this.#start('add', this.#cluster.nodes);
     const add = (job: number): unknown => adding.stdin?.write(`${job}\n`);
     this.#listen(adding, 'add', (job) => void setTimeout(add, 500, job));
-    // The workers of messages have to listen before the first one.
+    // Pub/sub workers have to subscribe before the first message.
     await sleep(restMs);
     const timer = setInterval(() => add(this.jobs.push({ began: [] }) - 1), 1_000 / Number(options.rate));
     await strike();

@@ -1,4 +1,4 @@
-/** An application that writes all the time, by TLS and as the user `app` of `init`, and knows what was acknowledged. */
+/** An application that writes all the time, by TLS and as the user `app` of `init`, and records the acknowledged writes. */
 
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';

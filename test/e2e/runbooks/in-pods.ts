@@ -107,7 +107,7 @@ export class InPods {
       await this.#type(scale);
     });
     await this.#app.check(founders);
-    // The hook lets a node go that the others can spare.
+    // The hook lets a node stop once the cluster can spare it.
     await this.machines.run('mini-dynamo-2', inContainer(preStop));
   }
 
@@ -131,7 +131,7 @@ export class InPods {
     this.#started = replicas;
     for (const id of added) {
       this.#prepare(id, pod);
-      // A container that fails is restarted, as one that could not join yet.
+      // A container that fails is restarted, such as one that could not join yet.
       const supervised = `until ${commandOf(id, pod)}; do sleep 1; done; touch /run/exited`;
       await this.machines.run(id, `(${supervised}) > /var/log/journal 2>&1 < /dev/null &`);
     }

@@ -3,7 +3,7 @@
  * `/root` and `/usr/local`, and this machine's `/usr` read-only. The scripts in `stand-ins` replace the programs that need
  * more than that.
  *
- * To be used by root inside a network of its own (`own-network.ts`), whose end removes all of it.
+ * To be used by root inside its own network (`own-network.ts`), whose end removes all of it.
  */
 
 import { execFile, execFileSync } from 'node:child_process';

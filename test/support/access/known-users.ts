@@ -6,7 +6,7 @@ import { Users, type UserEntry } from '../../../src/frontends/access/users.ts';
 
 export type Rights = Partial<Pick<UserEntry, 'read' | 'write' | 'channels' | 'isMonitor' | 'isAdmin'>>;
 
-/** Each user's token is its name with `-token` behind it. */
+/** Each user's token is its name followed by `-token`. */
 export function usersWith(rights: Readonly<Record<string, Rights>>): Users {
   return new Users(
     Object.entries(rights).map(

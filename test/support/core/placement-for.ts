@@ -1,4 +1,4 @@
-/** The placement with which the members of a configuration found their cluster. */
+/** The initial placement of a cluster with this configuration. */
 
 import type { NodeConfig } from '../../../src/core/config.ts';
 import { foundingVersion } from '../../../src/core/ring/cluster-record.ts';

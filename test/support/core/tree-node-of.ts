@@ -1,7 +1,7 @@
 import { treeFanOut, type TreeNode } from '../../../src/core/tree/hash-tree.ts';
 import type { Token } from '../../../src/core/ring/token.ts';
 
-/** The node at a depth that covers a token. */
+/** The Merkle tree node at a depth that covers a token. */
 export function treeNodeOf(
   token: Token,
   options: { readonly depth: number; readonly partitions: number },

@@ -1,4 +1,4 @@
-/** Both frontends before one `MemoryNode`, so that Redis commands also come by HTTP. */
+/** Both frontends on one `MemoryNode`, so that Redis commands can also be sent over HTTP. */
 
 import type { TestContext } from 'node:test';
 

@@ -1,4 +1,4 @@
-/** Two nodes of different regions, of which one decides on the keys of both. Requests cross at once, and a test may lose some. */
+/** Two nodes in different regions, one of which is the home region of all keys. Requests cross without delay, and a test may drop some. */
 
 import type {
   HomeAnswer,
@@ -11,18 +11,18 @@ import type { MemoryNode } from './memory-node.ts';
 export class DistantHome {
   /** The requests that came here, by service. */
   readonly sent: HomeRequest[] = [];
-  /** The last answer of the home. */
+  /** The last reply of the home region. */
   answered = new Uint8Array();
-  /** Takes the place of the answers from now on. */
+  /** Replaces the replies from now on. */
   answer: HomeAnswer | undefined;
-  /** The next request waits for it on its way. */
+  /** The next request is delayed until this resolves. */
   hold: Promise<void> | undefined;
   readonly #services = new Map<string, HomeService>();
   readonly #bring: () => void;
 
   /**
-   * `follower` sends home what changes keys, and `home` carries it out. Before either gets a frontend. The follower gets all records
-   * with each answer, and none of those that clients of the home change later.
+   * `follower` forwards updates, and `home` executes them. Call it before either gets a frontend. The follower gets all records with each
+   * reply, but not the later changes by clients of `home`.
    */
   constructor(follower: MemoryNode, home: MemoryNode) {
     this.#bring = () => {

@@ -1,4 +1,4 @@
-/** The members of a cluster of which only the record exists: every change is decided at once. */
+/** The members of a cluster that has only a cluster record: every membership change is decided immediately. */
 
 import assert from 'node:assert/strict';
 import type { NodeId } from '../../../src/core/config.ts';

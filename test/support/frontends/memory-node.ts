@@ -87,7 +87,7 @@ export const tooFewAnswered = {
 } as const;
 
 export class MemoryNode implements NodeApi {
-  /** Keeps siblings as owners do, under the prefixes that the constructor gets. */
+  /** Keeps siblings as replicas do, under the prefixes that the constructor gets. */
   readonly siblings: SiblingRequests;
   readonly id = 'n1' as NodeId;
   readonly incarnation = 7;
@@ -174,7 +174,7 @@ export class MemoryNode implements NodeApi {
     return this.#store(fields, dot);
   }
 
-  /** A delete of siblings has a value, which says what was seen of them. */
+  /** A delete of siblings has a value: its causal context. */
   delete(request: Partial<PutRequest> & { readonly key: Uint8Array }): Promise<WriteOutcome> {
     if (this.write !== undefined) return this.write(request);
     const { key, value = new Uint8Array(0), contentType = '' } = request;
@@ -206,7 +206,7 @@ export class MemoryNode implements NodeApi {
     return () => this.watchers.delete(watcher);
   }
 
-  /** Replaces the outcome of a change. */
+  /** Replaces the outcome of an atomic update. */
   changing: (() => Promise<ChangeOutcome<never>>) | undefined;
   readonly changes: ChangeTogetherRequest<unknown>[] = [];
   /** The attempts that took effect although their clients got no answer. */
@@ -216,7 +216,7 @@ export class MemoryNode implements NodeApi {
     return this.changeRecords(ofOneKey(request));
   }
 
-  /** Decides twice, as a coordinator may have to, and counts the second run. All records are at hand. */
+  /** Runs the change function twice, as a coordinator may have to, and keeps the second result. All records are in memory. */
   async changeRecords<Answer>(request: ChangeTogetherRequest<Answer>): Promise<ChangeOutcome<Answer>> {
     const { key: first, keys = [], decide, retryOf = [] } = request;
     this.changes.push(request);
@@ -259,7 +259,7 @@ export class MemoryNode implements NodeApi {
     }
   }
 
-  /** The pages of long collections, by name. */
+  /** The pages of large collections, by name. */
   readonly #pages = new Map<string, StoredRecord>();
   treesFromBytes = Infinity;
 

@@ -6,7 +6,7 @@ import type { ScrubReport } from '../../../src/storage/store.ts';
 
 const scrubbed: ScrubReport = { records: 12, bytes: 3_400, corrupt: 1, sumMismatches: 0 };
 
-/** The fields of `MemoryNode` that the answers follow; each call reads them anew. */
+/** The fields of `MemoryNode` that the answers follow; each call reads them again. */
 interface OperatedNode {
   readonly local: Pick<NodeApi['local'], 'get'>;
   readonly wallMs: number;

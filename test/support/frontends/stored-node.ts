@@ -1,4 +1,4 @@
-/** HTTP fronts whose copies come from real stores on disk, for the tests of backups. */
+/** HTTP frontends backed by real stores on disk, for the tests of backups. */
 
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';

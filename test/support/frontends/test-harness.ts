@@ -1,5 +1,5 @@
 /**
- * For the tests of the HTTP front: a listener on the loopback that passes its sockets on like the
+ * For the tests of the HTTP frontend: a listener on the loopback that passes its sockets on like the
  * port-sharing code, and a client that sends exact bytes.
  *
  * Not for production use. Every socket is closed when the test ends.
@@ -56,7 +56,7 @@ export interface SiblingsOfNode {
 
 const asterisk = 0x2a;
 
-/** Starts a front before a `MemoryNode`. */
+/** Starts a frontend on a `MemoryNode`. */
 export async function startHarness(
   test: TestContext,
   {
@@ -204,7 +204,7 @@ export class RawClient {
   }
 }
 
-/** The first reply in `bytes` with its length, or the least number of bytes that it needs. */
+/** The first reply in `bytes` with its length, or the minimum number of bytes that it needs. */
 function parseReply(bytes: Buffer, withoutBody: boolean): { readonly reply?: Reply; readonly bytes: number } {
   const end = bytes.indexOf('\r\n\r\n');
   if (end < 0) return { bytes: 0 };
@@ -221,7 +221,7 @@ function parseReply(bytes: Buffer, withoutBody: boolean): { readonly reply?: Rep
   return { reply: { status, headers, body: bytes.subarray(end + 4, total) }, bytes: total };
 }
 
-/** Waits for what needs no more than turns of the event loop. */
+/** Waits for a condition that needs only event-loop ticks. */
 export async function until(condition: () => boolean): Promise<void> {
   for (let turn = 0; !condition(); turn++) {
     assert.ok(turn < 1_000_000, 'what was waited for did not happen');

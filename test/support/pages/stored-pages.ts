@@ -19,7 +19,7 @@ export class StoredPages implements PageSource {
     return bytes && decodePage(bytes);
   }
 
-  /** Stores what is new in a tree, and reads the tree back from its bytes. Returns the lengths of the new pages. */
+  /** Stores the new pages of a tree, and reads the tree back from its bytes. Returns the lengths of the new pages. */
   commit(tree: PageTree): { readonly tree: PageTree; readonly written: readonly number[] } {
     const pages = new NewPages({ wallMs: 1_000 + this.#versions++, counter: 0, actor: 'n1.a' });
     const root = decodePage(tree.write(pages));

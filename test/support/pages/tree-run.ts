@@ -1,4 +1,4 @@
-/** A version that is a tree, with its pages, as an owner gets it from the node that wrote it. */
+/** A version that is a tree, with its pages, as a replica gets it from the node that wrote it. */
 
 import { crc32 } from '../../../src/core/crc32.ts';
 import { NewPages, versionName } from '../../../src/core/pages/page-name.ts';
@@ -9,7 +9,7 @@ import type { Dot } from '../../../src/core/record/dot.ts';
 import { runOf, type EntryRun } from '../../../src/core/record/entry-run.ts';
 import { encodeRecord } from '../../../src/core/record/record.ts';
 
-/** `has` tells which of its pages come with it: by default all. */
+/** `has` selects which of its pages come with it: by default all. */
 export function treeRun(
   key: Uint8Array,
   dot: Dot,

@@ -1,5 +1,5 @@
 /**
- * The promises of every `Clock`, as a test suite for the real one in `platform/` and the simulated one in
+ * The guarantees of every `Clock`, as a test suite for the real one in `platform/` and the simulated one in
  * `sim/`.
  */
 

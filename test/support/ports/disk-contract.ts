@@ -1,5 +1,5 @@
 /**
- * The promises of every `Disk`, as a test suite for the real one in `platform/` and the simulated one in
+ * The guarantees of every `Disk`, as a test suite for the real one in `platform/` and the simulated one in
  * `sim/`. It needs no power cuts; the simulator's own tests cover the state after a crash.
  */
 

@@ -8,11 +8,11 @@ import type { Admission, ClusterAdmission, Introduction, LifeRefusal } from '../
 
 export class RecordingAdmission implements Admission {
   cluster: ClusterAdmission | undefined;
-  /** The different refusals of this node's life by peers, such as `n2 knows 7.1: ROLLED_BACK`. */
+  /** The different refusals of this node's incarnation by peers, such as `n2 knows 7.1: ROLLED_BACK`. */
   readonly refusals: string[] = [];
   /** Called at every refusal, even a repeated one. */
   onRefused: () => void = () => {};
-  /** Resolves when the life of a peer is stored; at once by default. */
+  /** Resolves when the incarnation of a peer is stored; at once by default. */
   keep: ((peer: NodeId) => Promise<void>) | undefined;
   readonly #lives = new Map<NodeId, LoggedLife>();
 

@@ -1,7 +1,6 @@
 /**
- * The promises of every `Transport` about the lives of nodes, as a test suite for the real and the simulated
- * one. A peer refuses a life that it knows to be past, and no frame passes before both ends remember the
- * other.
+ * The guarantees of every `Transport` about node incarnations, as a test suite for the real and the simulated one. A peer refuses an
+ * incarnation that it knows to be outdated, and no frame passes before each side has recorded the other's incarnation.
  */
 
 import assert from 'node:assert/strict';
@@ -43,7 +42,7 @@ export function testTransportLives(name: string, withTransports: WithTransports)
       ] as const) {
         member.admission.keep = async (peer) => {
           steps.push(`${member.id} remembers ${peer}`);
-          // Long enough for any frame on its way to arrive.
+          // Long enough for any frame in flight to arrive.
           for (let turn = 0; turn < 100; turn++) await Promise.resolve();
           steps.push(`${member.id} has`);
         };
@@ -101,7 +100,7 @@ export function testTransportLives(name: string, withTransports: WithTransports)
   });
 }
 
-/** Starts the current life of a member and waits until `atOther` has seen this number of connections. */
+/** Starts the current incarnation of a member and waits until `atOther` has seen this number of connections. */
 async function connectAnew(member: TransportMember, atOther: RecordingHandler, count: number): Promise<void> {
   await member.transport.start(new RecordingHandler());
   await atOther.untilCount('connected', count);

@@ -1,5 +1,5 @@
 /**
- * The promises of every `Transport` on a network without faults, as a test suite for the real one in
+ * The guarantees of every `Transport` on a network without faults, as a test suite for the real one in
  * `platform/` and the simulated one in `sim/`. The simulator's own tests cover loss, delay and partitions,
  * and those of the real transport hostile bytes.
  */
@@ -14,7 +14,7 @@ import type { LogMark, NodeLife } from '../../../src/core/node-life.ts';
 import type { RecordingAdmission } from './transport-contract-admission.ts';
 import type { PeerIdentity, Transport, TransportHandler } from '../../../src/ports/transport.ts';
 
-/** The next life of a member. */
+/** The next incarnation of a member. */
 export interface RestartedLife extends NodeLife {
   /** By default the same as before. */
   readonly log?: LogMark;
@@ -26,15 +26,15 @@ export const contractLog: LogMark = { generation: 'k3f9xa', since: 0, entries: 1
 /** One node of a small cluster. */
 export interface TransportMember {
   readonly id: NodeId;
-  /** The incarnation of the current life. */
+  /** The current incarnation number. */
   readonly incarnation: number;
   readonly life: number;
   readonly log: LogMark;
   readonly transport: Transport;
-  /** Decides on the lives of peers and records their refusals. Outlives the transport. */
+  /** Admits or refuses the incarnations of peers, and records their refusals. Outlives the transport. */
   readonly admission: RecordingAdmission;
   /**
-   * Begins another life: stops the transport and creates a new one without starting it. By default it has the
+   * Restarts the member: stops the transport and creates a new one without starting it. By default it has the
    * next incarnation and the same log.
    */
   restart(life?: RestartedLife): Promise<void>;
@@ -61,7 +61,7 @@ type TransportEvent =
 /** A handler that records its events, so that a test can wait for them. */
 export class RecordingHandler implements TransportHandler {
   readonly events: TransportEvent[] = [];
-  /** The peers that take this node for a stranger, each with the version of its record. */
+  /** The peers that do not count this node as a member, each with the version of its cluster record. */
   readonly unknownTo: string[] = [];
   /** Called after each event. */
   onEvent: (event: TransportEvent) => void = () => {};

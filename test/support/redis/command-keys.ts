@@ -21,13 +21,13 @@ import { heldOf, type Change, type HeldValue } from '../../../src/replica/reques
 import { StoredPages } from '../pages/stored-pages.ts';
 import { exactTime } from '../../../src/core/time-bounds.ts';
 
-/** Sends to nobody. */
+/** Publishes to nobody. */
 export const noOutbox = new Outbox({
   mayUseChannel: () => true,
   node: { messages: { publish: () => Promise.resolve(0), reachHere: () => 0 } },
 });
 
-/** The words of a request and its reply. Errors begin with `-`, and maps are arrays of pairs. */
+/** The arguments of a request and its reply. Errors begin with `-`, and maps are arrays of pairs. */
 export type Exchange = readonly [request: string, reply: unknown];
 
 type Held = Pick<HeldValue, 'value' | 'trees' | 'contentType' | 'expiresAtMs' | 'dot'>;
@@ -55,7 +55,7 @@ export class CommandKeys {
     this.#commands = new Map(commands.map((command) => [command.name, command]));
   }
 
-  /** Sends each request, and fails at the first other reply. */
+  /** Sends each request, and fails at the first unexpected reply. */
   play(exchanges: readonly Exchange[]): void {
     for (const [request, reply] of exchanges) {
       assert.deepEqual(valueOfReply(this.run(wordsOf(request))), reply, request);

@@ -1,6 +1,6 @@
 /**
  * Follows requests through the frontends, and prints how many files each one enters and how often it goes from one to another, as
- * JSON. With the name of a request it prints the functions of its way. Run it with `--expose-internals`: Node has a parser inside.
+ * JSON. With the name of a request it prints the functions on its path. Run it with `--expose-internals`: it uses Node's built-in parser.
  */
 
 import { readFileSync } from 'node:fs';
@@ -30,7 +30,7 @@ const { parse } = inside('internal/deps/acorn/acorn/dist/acorn') as Parser;
 const { ancestor } = inside('internal/deps/acorn/acorn-walk/dist/walk') as Walker;
 
 const frontends = new URL('../../../src/frontends/', import.meta.url).href;
-/** The functions that were entered, each behind the name of its file; undefined while nobody follows. */
+/** The functions that were entered, each after the name of its file; undefined while no request is traced. */
 let way: string[] | undefined;
 Object.assign(globalThis, { enter: (name: string) => void way?.push(name) });
 
@@ -60,7 +60,7 @@ registerHooks({
   },
 });
 
-// What is imported from now on is noted.
+// Modules that are imported from now on are instrumented.
 const { multibulk, startRedisHarness } = await import('./test-harness.ts');
 const ends: (() => unknown)[] = [];
 const context = { after: (end: () => unknown) => void ends.push(end) };
@@ -76,10 +76,10 @@ for (const words of requests) {
   const ask = async (): Promise<void> => {
     client.send(multibulk(...words));
     await client.reply();
-    // The connection looks for further requests behind its answer.
+    // The connection looks for further requests after its reply.
     await sleep(5);
   };
-  // Whatever happens only the first times is no part of the way.
+  // Work that happens only in the first runs is not part of the path.
   await ask();
   await ask();
   way = [];

@@ -1,6 +1,6 @@
 /**
- * A Redis server that others can follow: the commands of a `RedisHarness`, with `PSYNC` before them. What changes its keys goes
- * through `change`, and so to its replicas.
+ * A Redis primary that replicas can follow: the commands of a `RedisHarness`, plus `PSYNC`. Writes go through `change`, which also sends
+ * them to the replicas.
  */
 
 import assert from 'node:assert/strict';
@@ -27,17 +27,17 @@ export class FollowedServer {
   readonly #listener: Server;
   readonly #harness: RedisHarness;
   readonly #replicas = new Set<Socket>();
-  /** All that replicas were told since the start. */
+  /** The replication stream since the start. */
   #history: Buffer = Buffer.alloc(0);
   #id = randomId();
   #run = randomId();
   #saved: Saved = { records: new Map(), id: '', offset: -2 };
-  /** What it has begun with. */
+  /** The replication state that it started with. */
   #former = this.#saved;
   readonly #sockets = new Set<Socket>();
   /** Its snapshots begin with a value that only later versions know. */
   isLater = false;
-  /** How often somebody got everything. */
+  /** The number of full resynchronizations. */
   snapshots = 0;
   /** May answer a command of a client in its place, or let it wait. */
   answer: ((words: readonly string[]) => string | undefined | Promise<undefined>) | undefined;
@@ -63,37 +63,37 @@ export class FollowedServer {
     await this.#harness.ask(...words);
   }
 
-  /** The same, and tells the replicas of it. */
+  /** Runs a command of database 0, and sends it to the replicas. */
   async change(...words: readonly string[]): Promise<void> {
     await this.run(...words);
     this.tell(...words);
   }
 
-  /** Tells the replicas of a command. */
+  /** Sends a command to the replicas. */
   tell(...words: readonly string[]): void {
     const bytes = multibulk(...words);
     this.#history = Buffer.concat([this.#history, bytes]);
     for (const replica of this.#replicas) replica.write(bytes);
   }
 
-  /** Ends the connections of all replicas. */
+  /** Closes the connections of all replicas. */
   drop(): void {
     for (const replica of this.#replicas) replica.destroy();
     this.#replicas.clear();
   }
 
-  /** It can't be reached any more. */
+  /** Makes the server unreachable. */
   end(): void {
     this.#listener.close();
     for (const socket of this.#sockets) socket.destroy();
   }
 
-  /** Nobody can go on where they were. */
+  /** Makes a partial resynchronization impossible. */
   forget(): void {
     this.#id = randomId();
   }
 
-  /** Writes all keys to its disk, and if anybody follows it, where it is. */
+  /** Saves all keys to its disk, and the replication offset if it has replicas. */
   save(): void {
     this.#saved = {
       records: new Map(this.#harness.node.records),
@@ -102,7 +102,7 @@ export class FollowedServer {
     };
   }
 
-  /** Ends, and starts again with the keys of its disk. */
+  /** Restarts with the keys on its disk. */
   restart(): void {
     const { records } = this.#harness.node;
     records.clear();

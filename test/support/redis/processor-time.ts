@@ -1,6 +1,6 @@
 import type { TestContext } from 'node:test';
 
-/** Lets each look at the processor time of this process show 900 ms more. Returns the function that ends this. */
+/** Makes each reading of this process's CPU time 900 ms higher than the last. Returns the function that undoes this. */
 export function hurryProcessorTime(context: TestContext): () => void {
   let usedMs = 0;
   const usage = (): NodeJS.CpuUsage => ({ user: (usedMs += 900) * 1_000, system: 0 });

@@ -1,4 +1,4 @@
-/** Random calls of Redis commands, made from their syntax lines. Some have a word too many, too few, or a wrong one. */
+/** Random calls of Redis commands, made from their syntax lines. Some have an argument too many, too few, or a wrong one. */
 
 import type { Command } from '../../../src/frontends/redis/command.ts';
 
@@ -26,7 +26,7 @@ export function randomCall(command: Command, options: CallOptions): string[] {
   const words = names.map((name, at) => {
     if (!/[a-z]/.test(name)) return name;
     if (/^(?:(?!num)\w*key\d?|source|destination|src|dst)$/.test(name)) return keyFor(command);
-    // A number of keys, fields or ids is that of the arguments behind it.
+    // A count of keys, fields or ids matches the arguments that follow it.
     const counted = /^num(key|field|id)s$/.exec(name)?.[1];
     if (counted !== undefined) return String(names.slice(at).filter((other) => other === counted).length);
     const [, choices] = vocabulary.find(([pattern]) => pattern.test(`${command.name} ${name}`)) ?? [];

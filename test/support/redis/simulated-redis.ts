@@ -10,7 +10,7 @@ import { valueOfReply, wordsOf } from './command-keys.ts';
 
 const encoder = new ReplyEncoder();
 
-/** What a client sees whose node has ended. */
+/** The reply that a client sees when its node has exited. */
 export const lost = Symbol('the connection was lost');
 
 export class SimulatedRedis {
@@ -46,7 +46,7 @@ export class SimulatedRedisClient {
     return new Promise((resolve) => {
       const forget = this.#scope.onKilled(() => resolve(lost));
       const settle = (reply: Reply): void => {
-        // The code of a dead process may go on, and nobody hears of it.
+        // The code of a dead simulated process may keep running, but its replies reach nobody.
         if (!this.#scope.isAlive) return;
         forget();
         encoder.encode(reply, 2);
@@ -58,7 +58,7 @@ export class SimulatedRedisClient {
     });
   }
 
-  /** Closes the connection. The node hears of it unless it stands still. */
+  /** Closes the connection. The node notices unless it is paused. */
   close(): void {
     this.#scope.enter(() => {
       const { server } = this.session;

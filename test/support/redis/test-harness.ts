@@ -1,5 +1,5 @@
 /**
- * For the tests of the Redis front: a listener on the loopback that passes its sockets on like the
+ * For the tests of the Redis frontend: a listener on the loopback that passes its sockets on like the
  * port-sharing code, and a client that sends exact bytes and reads replies one by one.
  *
  * Not for production use. Every socket is closed when the test ends.
@@ -34,7 +34,7 @@ export interface RedisHarness {
   ask(...words: readonly (string | Uint8Array)[]): Promise<string>;
 }
 
-/** Starts a front before a `MemoryNode`. */
+/** Starts a frontend on a `MemoryNode`. */
 export async function startRedisHarness(
   test: TestContext,
   {
@@ -179,8 +179,8 @@ export async function next(client: RawRedisClient | undefined): Promise<unknown>
 }
 
 /**
- * Makes the client that connected last leave before it gets what the second change of `act` gives it. Resolves after the
- * third, which takes that back.
+ * Disconnects the newest client before it gets the result of the second update of `act`. Resolves after the third update, which undoes the
+ * second.
  */
 export async function leaveUnserved(
   { node, sockets }: RedisHarness,

@@ -1,4 +1,4 @@
-/** Takes a former release (`release-list.ts`) from the history of the repository, as a program or as nodes for the simulator. */
+/** Takes an earlier release (`release-list.ts`) from the history of the repository, as a program or as nodes for the simulator. */
 
 import assert from 'node:assert/strict';
 import { execFile, spawnSync } from 'node:child_process';
@@ -43,7 +43,7 @@ export async function formerProgram({
 }: Release): Promise<{ readonly main: string; readonly folder: string }> {
   const folder = await extracted(commit, ['bin', 'console', 'package.json', 'src']);
   await symlink(await packagesOf(commit), path.join(folder, 'node_modules'), 'junction');
-  // Half of a start is to load the modules.
+  // Loading the modules takes half of the startup time.
   const main = path.join(folder, 'src/cli/main.ts');
   await bundle({ entryPoints: [main], outfile: main, allowOverwrite: true, packages: 'external' });
   return { main, folder };
@@ -55,7 +55,7 @@ export async function formerNodes({
   level,
 }: Release): Promise<{ readonly nodes: OtherRelease; readonly folder: string }> {
   const folder = await extracted(commit, ['package.json', 'src']);
-  // The simulated disks throw errors of the present release.
+  // The simulated disks throw errors of the current release.
   const errors = 'src/core/errors.ts';
   const present = JSON.stringify(pathToFileURL(path.join(repository, errors)).href);
   await writeFile(path.join(folder, errors), `export * from ${present};\n`);

@@ -9,7 +9,7 @@ import { promisify } from 'node:util';
 const installMsMax = 600_000;
 const cache = path.join(import.meta.dirname, '../../../node_modules/.cache');
 
-/** Runs npm in a folder, and resolves to what it says. */
+/** Runs npm in a folder, and resolves to its output. */
 export async function npm(cwd: string, ...words: readonly string[]): Promise<string> {
   const shell = process.platform === 'win32';
   const { stdout } = await promisify(execFile)('npm', words, { cwd, timeout: installMsMax, shell });

@@ -8,7 +8,7 @@ import type { OtherRelease } from '../../../src/sim/other-release.ts';
 import { judgeSeed, planOfSeed } from '../../../src/sim/plans/seed-verdict.ts';
 import type { SwarmPlan } from '../../../src/sim/plans/swarm-plan.ts';
 
-/** The level rises while clients work, or after most runs have ended their faults. */
+/** The compatibility level rises while clients work, or after most runs have ended their faults. */
 const upgradeTimesMicros = [10_000_000, 40_000_000];
 const extraSeedsMax = 20;
 
@@ -22,7 +22,7 @@ export function upgradePlan(seed: number, scenario: string): SwarmPlan {
   return { ...plan, upgradedAtMicros, mixedKeys: scenario === 'mixed-writes' ? plan.mixedKeys : 0 };
 }
 
-/** What nodes of the earlier release must do themselves in `group-transfers`: transactions, and the fast path if they have it. */
+/** The code paths that nodes of the earlier release must take in `group-transfers`: transactions, and the fast path if they have it. */
 export function consensusPaths({ level }: OtherRelease): readonly string[] {
   const counters = ['steps.done', ...(level >= levelFor.quickChanges ? ['agreement.quick'] : [])];
   return counters.map((counter) => `earlier-release ${counter}`);

@@ -18,7 +18,7 @@ export const releases: readonly Release[] = [
   { commit: '4a021705', level: 4 },
 ];
 
-/** Those that are guaranteed to serve beside the present program. */
+/** Those that are guaranteed to serve beside the current program. */
 export const supportedReleases: readonly Release[] = releases.filter(({ level }) =>
   supportedEarlierLevels.includes(level),
 );

@@ -1,4 +1,4 @@
-/** Steps of stories in which members come and go, and looks at what the nodes then have. */
+/** Helpers for stories with membership changes, and for inspecting the nodes' data afterwards. */
 
 import assert from 'node:assert/strict';
 import type { NodeId } from '../../../src/core/config.ts';
@@ -24,7 +24,7 @@ export async function join(stage: Stage, number: number, through = 1): Promise<v
   const record = await stage.node(through).members.join([member]);
   stage.cluster.start(stage.cluster.addJoined(member, record));
   await until(stage, () => stage.cluster.nodes.at(-1)?.isServing === true);
-  // All hear of it.
+  // Lets all nodes learn of the change.
   await stage.world.sleep(second);
 }
 
@@ -32,7 +32,7 @@ export async function until(stage: Stage, condition: () => boolean, seconds = 60
   assert.ok(await stage.cluster.waitUntil(condition, seconds * second), 'it comes to pass');
 }
 
-/** Applies the present plan, and waits until the owners have changed. */
+/** Applies the current plan, and waits until the owners have changed. */
 export async function apply(stage: Stage, through = 1, acceptLoss = false): Promise<void> {
   const { members } = stage.node(through);
   await members.apply({ version: members.plan().version, acceptLoss });

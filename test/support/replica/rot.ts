@@ -1,4 +1,4 @@
-/** Damage to what a simulated node has on its disk. */
+/** Corrupts data on the disk of a simulated node. */
 
 import assert from 'node:assert/strict';
 import type { SimNode } from '../../../src/sim/sim-node.ts';

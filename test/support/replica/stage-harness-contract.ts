@@ -86,7 +86,7 @@ export function playOnStage(options: StageOptions, story: (stage: Stage) => Prom
           checksum: crc32,
           partitions: config.partitions,
           durability: { mode: 'always' },
-          // By default each start writes mebibytes of zeros, to keep room for the log.
+          // By default each start writes mebibytes of zeros, to reserve space for the log.
           segmentBytesMax: 2 ** 20,
           preallocatedBytes: 2 ** 16,
           valueBytesMax: config.valueBytesMax,
@@ -127,7 +127,7 @@ export function kill(node: SimNode | undefined): void {
   node?.crash({ kind: 'killed', unsynced: 'lose' });
 }
 
-/** Whether all owners of each partition hold the same. */
+/** Whether all replicas of each partition are in sync. */
 export function areLevel({ cluster: { placement, nodes } }: Pick<Stage, 'cluster'>): boolean {
   return Array.from({ length: placement.partitions }).every((_, partition) => {
     const owners = nodes.filter(({ id }) => placement.owners(partition).includes(id));

@@ -1,4 +1,4 @@
-/** A clock for tests of the client whose requests are answered at once: time passes where nothing else happens. */
+/** A clock for tests of the client whose requests are answered at once: time passes only when nothing else happens. */
 
 import type { ClientEnvironment } from '../../../src/client/failover.ts';
 

@@ -61,7 +61,7 @@ export class ManualClock implements Clock {
     this.#moveTo(untilMs);
   }
 
-  /** Moves both clocks like for a process that stands still: due timers run late, all at the end. */
+  /** Moves both clocks as for a stalled process: due timers run late, all at the end. */
   sleepThrough(byMs: number): void {
     this.#moveTo(this.#elapsedMs + byMs);
     this.advance(0);

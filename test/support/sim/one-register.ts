@@ -1,6 +1,6 @@
 /**
- * How close do keys come to linearizable registers? This scenario has few keys, strict quorums that always
- * meet, and clients that follow a discipline of writing.
+ * How close do keys come to linearizable registers? This scenario has few keys, strict quorums that always intersect, and clients that
+ * follow a discipline of writing.
  *
  * Nodes crash, clocks are off and networks misbehave as the seed's plan says. `KeyRegister` judges the
  * history, and docs/promises.md says what each discipline achieves.
@@ -21,8 +21,8 @@ import { startWithinMicros, whileFaultsStrike } from '../../../src/sim/scenarios
 
 /**
  * How clients write. `anywhere`: at any node, without a context. `one-coordinator`: only at the key's one
- * node. `hand-on`: at any node, with the newest version of the key that any client was shown, as clients do
- * that pass on what they saw.
+ * node. `hand-on`: at any node, with the newest version of the key that any client was shown, as with clients that share their causal
+ * context.
  */
 export type WriteDiscipline = 'anywhere' | 'one-coordinator' | 'hand-on';
 

@@ -1,4 +1,4 @@
-/** Seeds that are played until they have been everywhere. */
+/** Runs seeds until they have covered given rare code paths. */
 
 import assert from 'node:assert/strict';
 
@@ -10,8 +10,8 @@ import { Sometimes } from '../../../src/sim/sometimes.ts';
 const seedsMax = 20;
 
 /**
- * Plays a plan with one seed after the other until each of these rare paths was taken. Fails when a promise is
- * broken, or when no seed takes a path. Resolves to how often all paths were taken, and how many changes took effect.
+ * Plays a plan with one seed after the other until each of these rare paths was taken. Fails when a guarantee is violated, or when no seed
+ * takes a path. Resolves to how often all paths were taken, and how many atomic updates took effect.
  */
 export async function playRarePaths(
   plan: SwarmPlan,

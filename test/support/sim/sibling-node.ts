@@ -1,5 +1,5 @@
 /**
- * A `fetch` that answers as a node does for one key that keeps siblings. It joins writes as the owners do, and fails
+ * A `fetch` that answers as a node does for one key that keeps siblings. It merges writes as replicas do, and fails
  * as often as it is told: before a write or after it, with and without an answer.
  */
 

@@ -1,4 +1,4 @@
-/** Two clusters of three nodes in one simulation, with some way between them: `e1` to `e3`, and `u1` to `u3`. */
+/** Two clusters of three nodes in one simulation, with latency between them: `e1` to `e3`, and `u1` to `u3`. */
 
 import assert from 'node:assert/strict';
 import type { NodeConfig, Timing } from '../../../src/core/config.ts';
@@ -52,7 +52,7 @@ export function playInRegions(
       assert.ok(await eu.waitUntil(condition, seconds * second), `it comes to pass: ${String(condition)}`);
     };
     const filled = async (follower: SimCluster): Promise<void> => {
-      // By then all of its nodes have told each other that they have nothing yet.
+      // By then all its nodes have learned that the others are empty too.
       await world.sleep(2 * second);
       await until(() => follower.nodes.every(({ api }) => api?.readiness().read === true));
     };
@@ -93,7 +93,7 @@ export async function writeAll(node: NodeApi, value = someValue): Promise<void> 
   }
 }
 
-/** Whether all owners in both regions hold the same. */
+/** Whether all replicas in both regions are in sync. */
 export function areLevel({ eu, us }: TwoRegions): boolean {
   return Array.from({ length: eu.placement.partitions }).every((_, partition) => {
     const sums = [eu, us].flatMap(({ nodes, placement }) =>
