@@ -201,8 +201,11 @@ export class Maintenance {
     const last = index.segments.inOrder().at(-1);
     if (last !== undefined && !last.sealed && last.liveBytes < last.end / 2) await seal();
     for (;;) {
-      const roomBytes = Math.max(storageLimits.diskPageBytes, Math.min(segmentBytesMax, reserve.bytes));
-      const plan = planForRoom(this.#candidates(), roomBytes);
+      const candidates = this.#candidates();
+      // A run that fits into the reserve is sure to succeed. Without one, the disk may still have a free page.
+      const plan =
+        planForRoom(candidates, Math.min(segmentBytesMax, reserve.bytes)) ??
+        planForRoom(candidates, storageLimits.diskPageBytes);
       if (plan === undefined) return;
       await this.#compactRun(plan);
       await this.#deleteReplaced();
