@@ -1,8 +1,8 @@
 /**
- * The yardstick: the least that a `node:http` server can do for the same requests.
+ * The baseline: the minimum that a `node:http` server can do for the same requests.
  *
- * PUT reads the body and answers 204, GET answers 100 fixed bytes. It stores nothing, so whatever a store
- * reaches is a share of what this reaches under the same driver in the same run. Prints the port it listens on.
+ * PUT reads the body and answers 204, GET answers 100 fixed bytes. It stores nothing, so a store's throughput is a fraction of this
+ * server's under the same driver in the same run. Prints the port it listens on.
  */
 
 import { createServer } from 'node:http';

@@ -1,9 +1,9 @@
 /**
- * This checkout beside another version of the store, or beside a bare `node:http` server, under the same loads in the same
+ * Compares this checkout with another version of the store, or with a bare `node:http` server, under the same loads in the same
  * minutes.
  *
- * Both run all the time and are driven in turns; each round begins with the other one. What counts is the ratio of runs of
- * one round. Where other programs disturb, look at the CPU of the servers for each operation.
+ * Both run all the time and are driven alternately; each round begins with the other server. The result is the ratio of the runs within a
+ * round. Where other programs disturb, look at the CPU of the servers for each operation.
  *
  *   npm run bench:beside -- 5ecfe3e                       a commit, which is installed in a temporary folder
  *   npm run bench:beside -- ../other --only http-put      a folder with an installed checkout; one kind of load
@@ -40,7 +40,7 @@ const { values, positionals } = parseArgs({
     'warm-up': { type: 'string', default: '3' },
     // Only loads whose names contain this.
     only: { type: 'string', default: '' },
-    // Changes that depend on what is there, in place of plain reads and writes. The other version must know groups.
+    // Atomic updates instead of plain reads and writes. The other version must support key groups.
     changes: { type: 'boolean', default: false },
     help: { type: 'boolean', short: 'h', default: false },
   },
@@ -49,7 +49,7 @@ const { values, positionals } = parseArgs({
 interface Load extends Pick<PointPlan['spec'], 'mix' | 'connections' | 'pipeline'> {
   readonly name: string;
   readonly protocol: Contestant;
-  /** How many numbers its commands draw from, if not as many as there are keys. */
+  /** The size of the key range that its commands draw from, if it differs from the number of keys. */
   readonly numbers?: number;
 }
 

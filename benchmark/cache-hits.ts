@@ -1,8 +1,8 @@
 /**
- * The hit rate of a cache, beside that of a Redis server with `allkeys-lru` that has room for as many keys.
+ * The hit rate of a cache, compared with a Redis server with `allkeys-lru` that has space for as many keys.
  *
- * Both get the same requests in the same order and at the same pace: each asks for a key, and writes it if it is missing. How
- * often a key is wanted follows Zipf's law. The first third fills the caches and does not count.
+ * Both get the same requests in the same order and at the same pace: each asks for a key, and writes it if it is missing. Key popularity
+ * follows Zipf's law. The first third fills the caches and does not count.
  *
  *   node benchmark/cache-hits.ts [--keys 50000] [--room 5000] [--requests 180000] [--rate 1500]
  */
@@ -94,7 +94,7 @@ async function main(): Promise<void> {
     const used = cache?.used_bytes ?? undefined;
     return cache === undefined || used === undefined ? undefined : used / cache.bytes;
   };
-  // A new cluster keeps caches once its nodes know each other.
+  // A new cluster enables caches once its nodes are connected.
   while ((await usedShare()) === undefined) await sleep(100);
   const used: number[] = [];
   const watching = setInterval(() => void usedShare().then((share = 0) => used.push(share)), 1_000);

@@ -1,4 +1,4 @@
-/** The figures of collections.ts, as a file and as the table in docs/performance.md. */
+/** The results of collections.ts, as a file and as the table in docs/performance.md. */
 
 import * as z from 'zod';
 
@@ -7,7 +7,7 @@ import { numberText } from './suite/html/number-text.ts';
 const spreadSchema = z.strictObject({ min: z.number(), median: z.number(), max: z.number() });
 
 export const collectionResultsSchema = z.strictObject({
-  /** Entries of the long collections, and of the short ones. */
+  /** Entries of the large collections, and of the small ones. */
   long: z.int(),
   short: z.int(),
   loads: z.array(
@@ -16,7 +16,7 @@ export const collectionResultsSchema = z.strictObject({
       commands: z.array(z.string()),
       /** Commands a second in the median run. */
       perSecond: z.strictObject({ long: z.number(), short: z.number() }),
-      /** Long to short, of runs of one round. */
+      /** The ratio of large to small, within each round. */
       ratio: spreadSchema,
     }),
   ),

@@ -1,14 +1,13 @@
 /**
- * Commands on a long collection beside the same ones on a short one, and what an entry of the long one takes in memory.
+ * Compares commands on a large collection with the same commands on a small one, and measures the memory per entry.
  *
- * Three nodes take the load in turns, on the one collection and on the other: what counts is the ratio of runs of one
- * round. Memory is measured on nodes that have just started, with all entries and with a third of them: the difference
- * leaves out garbage and caches of a fixed size.
+ * Three nodes take the load alternately on each collection; the result is the ratio of the runs within a round. Memory is measured on nodes
+ * that have just started, with all entries and with a third of them: the difference leaves out garbage and caches of a fixed size.
  *
  *   node benchmark/collections.ts [--entries 1000000] [--short 100] [--rounds 5] [--seconds 2] [--connections 50]
  *     [--json benchmark/report/collections.json]
  *
- * The last is the file from which docs/performance.md has its table: `node test/docs/performance.test.ts --update` writes that.
+ * The JSON file is the source of the table in docs/performance.md: `node test/docs/performance.test.ts --update` writes that.
  */
 
 import { writeFileSync } from 'node:fs';
@@ -74,7 +73,7 @@ const loads: readonly Load[] = [
   },
 ];
 
-/** Entries of one command while a collection is filled, and such commands at once. */
+/** Entries per command while a collection is filled, and the number of such commands in flight. */
 const [entriesAtOnce, fillsAtOnce] = [1_000, 4];
 const [attemptsMax, retryPauseMs] = [20, 200];
 

@@ -1,4 +1,4 @@
-/** A cluster of etcd to measure beside the store. Needs Debian's etcd-server. */
+/** An etcd cluster to compare with the store. Needs Debian's etcd-server. */
 
 import { spawnSync } from 'node:child_process';
 
@@ -8,13 +8,13 @@ import { startServer, textOf, type RunningServer } from './server-process.ts';
 /** etcd's own default of 2 GiB would refuse writes in the middle of a long run. */
 const quotaBytes = 8 * 1024 ** 3;
 
-/** The version that `etcd --version` tells; undefined without etcd. */
+/** The version that `etcd --version` reports; undefined without etcd. */
 export function etcdVersion(): string | undefined {
   const { stdout, status } = spawnSync('etcd', ['--version'], { encoding: 'utf8' });
   return status === 0 ? /Version: (\S+)/.exec(stdout)?.[1] : undefined;
 }
 
-/** Starts so many members, each with the settings that etcd has by itself, and waits until one of them leads. */
+/** Starts this many members with etcd's default settings, and waits until they have a leader. */
 export async function startEtcd(members: number): Promise<RunningServer> {
   const addresses = (await freePorts(members * 2)).map((port) => `http://127.0.0.1:${port}`);
   const [clients, peers] = [addresses.slice(0, members), addresses.slice(members)];

@@ -1,8 +1,8 @@
 /**
- * One case of the failover drill (`failover.ts`), in a network of its own. Prints its `CaseResult`.
+ * One case of the failover drill (`failover.ts`), in its own network. Prints its `CaseResult`.
  *
  * One client alternates between `INCR` and a `SET` of a new key. The fault hits the machine of its server, and lasts until the other
- * sentinels have named another one and the client has written for three more seconds. Then the machine comes back, and once it has
+ * sentinels have chosen another master and the client has written for three more seconds. Then the machine comes back, and once it has
  * rejoined, all acknowledged writes are read from the master.
  */
 

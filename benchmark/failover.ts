@@ -4,7 +4,7 @@
  *
  *   node benchmark/failover.ts [--rounds 3] [--only mini-dynamo]
  *
- * Each case is a process with a network of its own (`failover-case.ts`), so it needs Linux and the right to create namespaces. The
+ * Each case is a process with its own network (`failover-case.ts`), so it needs Linux and the right to create namespaces. The
  * cases of Redis mostly wait, and run at the same time. Those of the store run one after the other, since nodes take CPU to start.
  */
 

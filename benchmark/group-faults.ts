@@ -1,5 +1,5 @@
 /**
- * Measures the gaps that clients of groups see when a node fails, and the time until that node has everything again.
+ * Measures the gaps that clients of key groups see when a node fails, and the time until that node is in sync again.
  *
  * Four groups share the data. Each client asks one node to count or to read; after an error, or a second without an answer,
  * it asks the next one. A gap is the time from the first attempt of a request to its answer.
@@ -45,7 +45,7 @@ const retryPauseMs = 20;
 
 const started = new Started();
 const { cluster } = await started.start(() => startStore(3));
-/** Clients begin at these; a node that joins later gets none. */
+/** Clients start at these nodes; a node that joins later gets no clients. */
 const homes = cluster.nodes;
 
 /** A client that gives up at once. */
@@ -60,7 +60,7 @@ function clientOf(node: number): Redis {
   });
 }
 
-/** Clients that ask one request after the other until `end`. */
+/** Clients that send one request after the other until `end`. */
 class Load {
   readonly #latencies = latencies();
   readonly #gapsMs = homes.map(() => 0);
@@ -150,13 +150,13 @@ async function write(mebibytes: number, limitMs: number): Promise<number> {
   return Math.round((written.reduce((sum, added) => sum + added, 0) * value.length) / mebibyte);
 }
 
-/** Whether a node holds what the others hold, counts as a witness, and no hint waits for it. */
+/** Whether a node is in sync with the others, vouches for its partitions, and has no pending hints. */
 async function isLevel(id: string): Promise<boolean> {
   const pages = cluster.nodes.map(({ address: { host, port } }) =>
     textOf(new URL(`http://${host}:${port}/debug/figures`)),
   );
   const figures = (await Promise.all(pages)).flatMap((page) =>
-    // A node that has just started refuses to tell.
+    // A node that has just started refuses the request.
     page.includes('"witness"') ? [figuresSchema.parse(JSON.parse(page))] : [],
   );
   const own = figures.find((each) => each.id === id);
@@ -165,7 +165,7 @@ async function isLevel(id: string): Promise<boolean> {
   );
 }
 
-/** Waits for a condition, and tells how long that took and what clients saw meanwhile. */
+/** Waits for a condition, and reports how long that took and what clients saw meanwhile. */
 async function timed(isDone: () => Promise<boolean>): Promise<string> {
   const load = new Load();
   const beganAtMs = performance.now();
@@ -174,7 +174,7 @@ async function timed(isDone: () => Promise<boolean>): Promise<string> {
   return `${isHealed ? '' : 'not '}after ${seconds} s; meanwhile ${await load.end()}`;
 }
 
-/** Does something to a node, and tells what clients saw meanwhile. */
+/** Applies a fault to a node, and reports what clients saw meanwhile. */
 async function during(id: string, fault: () => Promise<void>): Promise<string> {
   const load = new Load();
   await sleep(faultMs / 4);

@@ -1,6 +1,6 @@
 /**
  * Idle messages per node, and the time until all nodes know of a dead one, in the simulator. The cluster has a cache and a client
- * that tracks keys. The figures repeat exactly.
+ * that tracks keys. The results repeat exactly.
  *
  *   npx node benchmark/idle-traffic.ts 3 9 30 100
  */

@@ -1,4 +1,4 @@
-/** Latencies, counted in microseconds by Node's histogram: percentiles are right to three digits, however long the tail. */
+/** Latencies, counted in microseconds by Node's histogram: percentiles are accurate to three digits, however long the tail. */
 
 import { createHistogram, type RecordableHistogram } from 'node:perf_hooks';
 
@@ -17,7 +17,7 @@ export function countMs(histogram: RecordableHistogram, latencyMs: number): void
   histogram.record(Math.max(1, Math.round(latencyMs * 1_000)));
 }
 
-/** The percentiles that results tell, in milliseconds. */
+/** The percentiles that results report, in milliseconds. */
 export function percentilesOf(histogram: RecordableHistogram): Latency {
   const ms = (percentile: number): number => round(histogram.percentile(percentile) / 1_000, 3);
   return { p50: ms(50), p90: ms(90), p99: ms(99), p999: ms(99.9), max: round(histogram.max / 1_000, 3) };

@@ -80,7 +80,7 @@ async function fill(dataDirectory: string): Promise<void> {
   await store.close();
 }
 
-/** The rows of the table, on a node that serves. Each notes the stalls of its time. */
+/** The rows of the table, on a node that serves. Each records the stalls during its measurement. */
 class Rows {
   readonly #node: ProbedNode;
   readonly #stalls = new Map<string, { cpuMs: number; wallMs: number }>();
@@ -136,7 +136,7 @@ class Rows {
       for (let count = 0; count < 500; count++) await this.#node.send([['INFO']]);
     });
     await this.#cost('INFO', async () => {
-      // Spread over ten seconds, so that a round of the floor does not meet them all.
+      // Spread over ten seconds, so that they do not all expire in one raise of the tombstone floor.
       for (let count = 0; count < 200; count++) {
         const beganMs = performance.now();
         if ((await this.#node.send([['INFO']])) > 0) throw new Error('INFO failed');

@@ -1,9 +1,9 @@
 /**
  * Measures the memory that a key takes on a node, and the latency of reads among many keys.
  *
- * For each number of keys a process of its own writes them all to a store (`--fill`), and tells what it has resident
- * after a collection beyond what it had at the start. Then nodes are started on what was written, as any node is: the one
- * with the fewest keys is the base that the others are compared with, before and after reads. The reads of all nodes alternate.
+ * For each number of keys a separate process writes them all to a store (`--fill`), and reports the growth of its resident memory after a
+ * garbage collection. Then nodes are started normally on that data. The node with the fewest keys is the baseline for the others, before
+ * and after reads. The reads of all nodes alternate.
  *
  *   node benchmark/memory-per-key.ts --keys 100000,5000000 --pairs 3 --json memory-per-key.json
  */
@@ -60,7 +60,7 @@ interface Filled {
   readonly residentBytes: number;
 }
 
-/** Writes the keys to a store in this very process, and says what it then has resident beyond what it had before. */
+/** Writes the keys to a store in this process, and reports the growth of its resident memory. */
 async function fill(dataDir: string, keys: number): Promise<Filled> {
   const disk = new FileDisk({ root: dataDir });
   const unlock = await disk.lock();
@@ -87,7 +87,7 @@ async function fill(dataDir: string, keys: number): Promise<Filled> {
   };
   const writeAll = async (until: number): Promise<void> =>
     void (await Promise.all(Array.from({ length: inFlight }, () => write(until))));
-  // Compiled code and buffers are no cost of a key.
+  // Compiled code and buffers must not count toward the cost of a key.
   const before = Math.min(50_000, keys);
   await writeAll(before);
   const base = residentAfterCollection();
@@ -106,7 +106,7 @@ function residentAfterCollection(): number {
   return process.memoryUsage.rss();
 }
 
-/** Fills a folder in a process of its own, unless that has been done. */
+/** Fills a folder in its own process, unless that has been done. */
 async function filledFolder(folder: string, keys: number): Promise<Filled> {
   const told = join(folder, `${keys}.json`);
   if (!existsSync(told)) {
@@ -126,7 +126,7 @@ async function filledFolder(folder: string, keys: number): Promise<Filled> {
   return JSON.parse(await readFile(told, 'utf8')) as Filled;
 }
 
-/** Starts a node on what was written. */
+/** Starts a node on the written data. */
 async function startNode(dataDir: string): Promise<RunningServer> {
   const [port = 0] = await freePorts(1);
   const url = new URL(`http://127.0.0.1:${port}`);
@@ -175,7 +175,7 @@ async function compare(folder: string, counts: readonly number[]): Promise<reado
       });
     }
     const bench = { loaders, profile: { repeats: 0 }, say: () => undefined };
-    // Once for the page cache: how quick the disk is, is another question.
+    // Once to warm the page cache: disk speed is not measured here.
     await measureInTurns(bench, plans, 1);
     const points = await measureInTurns(bench, plans, Number(values.pairs));
     return nodes.map((node, index) => ({
@@ -188,7 +188,7 @@ async function compare(folder: string, counts: readonly number[]): Promise<reado
   }
 }
 
-/** Bytes for each key, beyond the node with the fewest keys. Less than a million more keys would tell nothing. */
+/** Bytes for each key, beyond the node with the fewest keys. Less than a million more keys would be too few to measure. */
 function perKey(figures: readonly Figures[], { keys, ...node }: Figures): object {
   const [base = { ...node, keys }] = figures;
   const further = keys - base.keys < 1_000_000 ? Number.NaN : keys - base.keys;

@@ -1,4 +1,4 @@
-/** A cluster of NATS with a replicated key-value bucket to measure beside the store. Needs Debian's nats-server. */
+/** A cluster of NATS with a replicated key-value bucket to compare with the store. Needs Debian's nats-server. */
 
 import { spawnSync } from 'node:child_process';
 import { connect } from 'node:net';
@@ -11,7 +11,7 @@ const host = '127.0.0.1';
 const answerWithinMs = 2_000;
 const settings = join(import.meta.dirname, 'nats.conf');
 
-/** The version that `nats-server --version` tells; undefined without NATS. */
+/** The version that `nats-server --version` reports; undefined without NATS. */
 export function natsVersion(): string | undefined {
   const { stdout, status } = spawnSync('nats-server', ['--version'], { encoding: 'utf8' });
   return status === 0 ? /v(\d\S*)/.exec(stdout)?.[1] : undefined;

@@ -1,14 +1,13 @@
 /**
- * Three times as many requests as the cluster can answer: what becomes of the answers, and how soon all is well again.
+ * Sends three times as many requests as the cluster can serve, and measures goodput and recovery time.
  *
- * Each round finds the peak in a closed loop, looks at half of it in an open loop (what is normal), sends three times
- * the peak with clients that lose their patience and try again, then half again, second by second, until p99 is below twice
- * the normal (or 20 ms). Told are the answers as a share of the round's own peak. Nothing is asserted.
+ * Each round finds the peak in a closed loop, runs half of it in an open loop (the normal load), sends three times
+ * the peak with clients that time out and try again, then half again, second by second, until p99 is below twice
+ * the normal (or 20 ms). Goodput is reported as a share of the round's own peak. Nothing is asserted.
  *
  * On a machine with few cores the driver takes CPU from the nodes, and more of it the more it sends: so the nodes
- * are pinned to one core and the driver to another (`--node-cores`, `--driver-core`; empty for not at all). What others
- * do on the machine takes CPU from both, which CPU for each answer shows least; and a slow disk is no overload:
- * TMPDIR=/dev/shm takes it out.
+ * are pinned to one core and the driver to another (`--node-cores`, `--driver-core`; empty for not at all). Other programs take CPU from
+ * both; CPU per reply is least affected by that. A slow disk is not overload: TMPDIR=/dev/shm excludes it.
  *
  *   node benchmark/overload.ts --rounds 3 --json overload.json
  */
@@ -30,7 +29,7 @@ import { startVersion } from './suite/store-cluster.ts';
 
 const { values } = parseArgs({
   options: {
-    // Another checkout's, to compare with.
+    // The program of another checkout, to compare with.
     program: { type: 'string', default: mainPath() },
     nodes: { type: 'string', default: '3' },
     rounds: { type: 'string', default: '3' },
@@ -51,7 +50,7 @@ const { values } = parseArgs({
   },
 });
 
-/** p99 below this is always normal: a timer and a sync. */
+/** p99 below this is always normal: a timer and an fsync. */
 const normalMsMin = 20;
 const recoverySecondsMax = 10;
 const load = { keys: Number(values.keys), valueBytes: Number(values['value-bytes']) };

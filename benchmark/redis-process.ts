@@ -1,6 +1,6 @@
 /**
- * Redis servers to measure beside the store. Debian's redis-tools are enough: the server is there as `redis-check-rdb` and
- * goes by the name that it is called by.
+ * Redis servers to compare with the store. Debian's redis-tools are enough: the server is there as `redis-check-rdb` and
+ * chooses its mode by the name that it is invoked with.
  */
 
 import { spawnSync } from 'node:child_process';
@@ -25,12 +25,12 @@ export async function startRedis(): Promise<RunningServer> {
   return await startServers(1, ['--save', '', '--appendonly', 'no']);
 }
 
-/** A primary with two replicas, all of which sync every write: with `WAIT 1` the nearest to a quorum of two. */
+/** A primary with two replicas, all of which fsync every write: with `WAIT 1` the nearest to a quorum of two. */
 export async function startDurableRedis(): Promise<RunningServer> {
   return await startServers(3, ['--save', '', '--appendonly', 'yes', '--appendfsync', 'always']);
 }
 
-/** The first is the primary of the others, and the one that is asked. */
+/** The first server is the primary, and gets the requests. */
 async function startServers(count: number, settings: readonly string[]): Promise<RunningServer> {
   const ports = await freePorts(count);
   const [primary = 0] = ports;

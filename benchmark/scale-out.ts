@@ -30,7 +30,7 @@ const { values } = parseArgs({
 });
 const connectionsPerNode = 24;
 const keyCount = 5_000;
-/** Each process compiles its code by itself, so a larger cluster needs more operations to warm up. */
+/** Each process compiles its code separately, so a larger cluster needs more operations to warm up. */
 const warmUpPerNode = 12_000;
 const value = 'v'.repeat(100);
 

@@ -1,5 +1,5 @@
 /**
- * Servers to measure. Each keeps its data in a folder that is thrown away, and ends with the program that started it, also
+ * Servers to measure. Each keeps its data in a folder that is thrown away, and exits with the program that started it, also
  * when that is interrupted.
  */
 
@@ -26,7 +26,7 @@ export interface ServerPlan {
   /** The name that the program is called by, where that decides which one it is. */
   readonly argv0?: string;
   readonly env?: NodeJS.ProcessEnv;
-  /** The words for each process; each runs in a folder of its own. */
+  /** The arguments for each process; each runs in its own folder. */
   readonly processes: readonly (readonly string[])[];
   isReady(): Promise<boolean>;
   /** Advice for a server that does not get ready. */
@@ -77,7 +77,7 @@ export async function textOf(url: URL): Promise<string> {
   );
 }
 
-/** Asks a process to end, and makes it after ten seconds. One that never started is fine. */
+/** Asks a process to exit, and kills it after ten seconds. Accepts a process that never started. */
 async function endProcess(child: ChildProcess): Promise<void> {
   if (child.pid === undefined || child.exitCode !== null || child.signalCode !== null) return;
   const ended = once(child, 'exit');
@@ -91,7 +91,7 @@ interface Stoppable {
   stop(): Promise<void>;
 }
 
-/** Servers and load generators of a program: ended by `stop`, and when the program is interrupted. */
+/** Servers and load generators of a program: stopped by `stop`, and when the program is interrupted. */
 export class Started {
   readonly #started: Promise<Stoppable>[] = [];
 

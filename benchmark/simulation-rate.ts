@@ -45,7 +45,7 @@ const mixes: readonly { readonly name: string; readonly plan: SwarmPlan | undefi
 await play(1, Math.min(seeds, 10), undefined);
 const results = new Map<string, Round[]>();
 for (let round = 0; round < rounds; round++) {
-  // Mixes take turns, so that a machine that grows slower grows slower for all.
+  // Mixes alternate, so that a machine that grows slower grows slower for all.
   for (const { name, plan } of mixes) {
     const measured = await play(1 + round * seeds, seeds, plan);
     results.set(name, [...(results.get(name) ?? []), measured]);
@@ -78,7 +78,7 @@ async function play(from: number, count: number, plan: SwarmPlan | undefined): P
   };
 }
 
-/** The median, and in brackets the least and the greatest. */
+/** The median, and in brackets the minimum and the maximum. */
 function textOf(figures: readonly number[]): string {
   const { median = 0, min = 0, max = 0 } = spreadOf(figures) ?? {};
   const show = (figure: number): string =>

@@ -1,5 +1,5 @@
 /**
- * Accounts: an amount moves from one to another, with a line in the ledger, in one step. Nobody ever sees half of a transfer,
+ * Accounts: an amount moves from one to another, with a line in the ledger, in one transaction. Nobody ever sees half of a transfer,
  * and the sum stays, whoever fails meanwhile.
  *
  *   npx mini-dynamo dev                                  # three nodes, in another terminal
@@ -11,10 +11,10 @@ const nodes = process.env.STORE ?? 'http://127.0.0.1:9001,http://127.0.0.1:9002,
 export const db = connect(nodes.split(','));
 const amountAtFirst = 100;
 
-// Keys that share a {tag} are a group, which is quickest to change together.
+// Keys that share a {tag} form a key group, the fastest way to update keys together.
 const keyOf = (name) => `{bank}${name}`;
 
-/** Resolves to what is left. */
+/** Resolves to the remaining balance. */
 export async function transfer(from, to, amount) {
   return await db.transact([from, to, 'ledger'].map(keyOf), (bank) => {
     const left = (bank.get(keyOf(from)) ?? amountAtFirst) - amount;

@@ -1,6 +1,6 @@
 /**
- * A function at the edge, where there is no TCP: each visitor may ask 20 times a minute, however many places it runs at. It is a
- * module as Cloudflare Workers, Deno and Bun take it.
+ * A function at the edge, where there is no TCP: each visitor may make 20 requests a minute, however many places it runs at. The module
+ * runs on Cloudflare Workers, Deno and Bun.
  *
  *   npx mini-dynamo dev                                  # three nodes, in another terminal
  *   deno serve --allow-net edge-function.mjs

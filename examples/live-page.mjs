@@ -1,11 +1,12 @@
 /**
- * A page that shows stock as it changes. It uses the client library itself, and this server passes on what the page may ask.
+ * A page that shows stock as it changes. It uses the client library itself, and this server proxies the requests that the page is allowed
+ * to make.
  *
  *   npx mini-dynamo dev                                  # three nodes, in another terminal
  *   node live-page.mjs                                   # http://127.0.0.1:3000
  *   npx mini-dynamo put stock/apples 5
  *
- * Where the cluster has users, TOKEN is that of one who may read `stock/` alone.
+ * Where the cluster has users, TOKEN is the token of a user who may read only `stock/`.
  */
 import { readFile } from 'node:fs/promises';
 import { createServer, request as ask } from 'node:http';

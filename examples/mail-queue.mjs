@@ -23,9 +23,12 @@ export async function addMail(mail) {
   return await redis.xadd(queue, '*', 'mail', JSON.stringify(mail));
 }
 
-/** Sends mails until the signal. One may be sent again if its worker dies just after it, so `send` gets an id to tell. */
+/**
+ * Sends mails until the signal aborts. A mail may be sent twice if its worker dies just after sending, so `send` gets an id to detect
+ * duplicates.
+ */
 export async function work(name, send, signal) {
-  // A connection that waits does nothing else meanwhile.
+  // A blocked connection can do nothing else.
   const waiting = new Cluster(addresses);
   signal?.addEventListener('abort', () => waiting.disconnect());
   while (!signal?.aborted) {
@@ -45,19 +48,19 @@ export async function work(name, send, signal) {
       );
       for (const [id, [, mail]] of [...abandoned, ...(read?.[0]?.[1] ?? [])]) {
         await send(JSON.parse(mail), id);
-        // Both in one step.
+        // Both in one transaction.
         await redis.multi().xack(queue, group, id).xdel(queue, id).exec();
       }
     } catch (error) {
       if (signal?.aborted) return;
-      // What was not acknowledged comes again.
+      // Unacknowledged mails are delivered again.
       console.error(error.message);
       await new Promise((resolve) => setTimeout(resolve, 1_000));
     }
   }
 }
 
-/** Makes the queue where there is none. */
+/** Creates the queue if it does not exist. */
 export async function open() {
   await redis.xgroup('CREATE', queue, group, '0', 'MKSTREAM').catch((error) => {
     if (!error.message.startsWith('BUSYGROUP')) throw error;

@@ -9,13 +9,13 @@ import { connect, StoreError } from 'mini-dynamo';
 const nodes = process.env.STORE ?? 'http://127.0.0.1:9001,http://127.0.0.1:9002,http://127.0.0.1:9003';
 export const db = connect(nodes.split(','));
 
-/** Answers whether this call wrote the report. */
+/** Returns whether this call wrote the report. */
 export async function reportOf(month) {
   for (;;) {
     try {
       return await db.lock(`lock/report/${month}`, (held) => writeReport(month, held), { waitMs: 60_000 });
     } catch (error) {
-      // A node died, and nobody can tell whether it had written. The work may be done twice, so begin again.
+      // A node died, and the outcome of the write is unknown. The work is safe to repeat, so start again.
       if (!(error instanceof StoreError && error.outcome === 'unknown')) throw error;
     }
   }
@@ -31,7 +31,7 @@ async function writeReport(month, { fence, signal }) {
   }
   // Another server has the lock now.
   signal.throwIfAborted();
-  // If this one stood still just here, the report of a later holder stays.
+  // If this server stalled just here, the report of a later lock holder is kept.
   await db.update(`report/${month}`, (there) => (there?.fence > fence ? there : { visits, fence }));
   return true;
 }

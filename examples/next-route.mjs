@@ -23,7 +23,7 @@ export async function POST(request) {
   return order === undefined ? Response.json({ problem: 'sold out' }, { status: 409 }) : Response.json(order);
 }
 
-/** What there is, such as `/api/orders?item=apples`. */
+/** Returns the stock, such as `/api/orders?item=apples`. */
 export async function GET(request) {
   const found = await db.get(`stock/${new URL(request.url).searchParams.get('item')}`);
   return Response.json({ left: found?.value ?? 0 });

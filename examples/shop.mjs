@@ -35,7 +35,7 @@ const routes = {
 
   'GET /cart': async (_query, _response, session) => (await db.get(`cart/${session}`))?.value ?? {},
 
-  // It sets how many there are, so that a customer who clicks again after an error buys no more.
+  // Sets the quantity instead of adding to it, so that a customer who clicks again after an error does not buy more.
   'POST /cart': async (query, _response, session) => {
     const [item, count] = [query.get('item') ?? '', Number(query.get('count'))];
     if (!items.includes(item) || !Number.isInteger(count) || count < 1) {
@@ -45,7 +45,7 @@ const routes = {
     return (await db.update(`cart/${session}`, set, { ttlMs: 7 * dayMs })).value;
   },
 
-  // Cart, stock and order change in one step, so nothing is lost when this process dies. A customer who gets no answer sends the
+  // Cart, stock and order change in one transaction, so nothing is lost when this process dies. A customer who gets no answer sends the
   // same id again, and buys once.
   'POST /order': async (query, _response, session) => {
     const [order, cart] = [`order/${session}/${query.get('id') ?? randomUUID()}`, `cart/${session}`];
@@ -59,7 +59,7 @@ const routes = {
       shop.delete(cart);
       return { ordered: wanted };
     };
-    // The order is kept under its id, as the answer to it.
+    // The order is stored under its id, and is the reply to any repeat.
     return await db.once(order, [cart, ...stock], buy, { ttlMs: Infinity });
   },
 };

@@ -5,7 +5,7 @@
  *   curl -X POST localhost:8001/visits/home
  *   curl localhost:8003/visits/home
  *
- * End any of them, and the other two go on. Start it again, and it has what it missed.
+ * Stop any of them, and the other two continue. Start it again, and it catches up.
  */
 
 import { createServer } from 'node:http';
@@ -54,7 +54,7 @@ async function answer(method, url, response) {
 process.once('SIGTERM', stop);
 process.once('SIGINT', stop);
 
-/** Answers what is open, then ends the node too. */
+/** Finishes the requests in flight, then stops the node too. */
 function stop() {
   server.close(async () => {
     await node.stop();

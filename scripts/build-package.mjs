@@ -2,7 +2,7 @@
  * Compiles `dist/` when npm prepares this folder: for an install from a git URL, which does not run `prepack`, and for
  * a project that links the folder. The program of a checkout runs from its sources, but its exports are in `dist/`.
  *
- * Types are not checked, because a user who installs the package cannot mend them.
+ * Types are not checked, because a user who installs the package cannot fix them.
  */
 
 import { spawnSync } from 'node:child_process';

@@ -1,6 +1,6 @@
 /**
- * `npm run build`: compiles the package to `dist`, which always is a whole one: it is made beside the old, and then takes its
- * place. What follows goes to the compiler.
+ * `npm run build`: compiles the package to `dist`. That folder is always complete: it is built beside the old one, and then replaces it.
+ * Further arguments go to the compiler.
  */
 
 import { mkdirSync, mkdtempSync, renameSync, rmSync } from 'node:fs';

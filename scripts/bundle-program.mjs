@@ -1,6 +1,6 @@
 /**
- * Bundles the program for tests, with the thread of `simulate`. They start it hundreds of times, and more than half of a
- * start is to find and load five hundred modules.
+ * Bundles the program for tests, with the thread of `simulate`. They start it hundreds of times, and loading five hundred modules takes
+ * more than half of the startup time.
  */
 
 import { existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
@@ -29,8 +29,8 @@ export async function bundleProgram() {
     splitting: true,
     write: false,
   });
-  // Other processes may be starting from the bundle before. So each file changes at once, and the others are there before those
-  // that lead to them, which have no hash in their names.
+  // Other processes may be starting from the previous bundle. So each file is replaced atomically, and the entry points, which have no hash
+  // in their names, are written last.
   const hasHash = (/** @type {import('esbuild').OutputFile} */ file) => /-[0-9A-Z]{8}\.mjs$/.test(file.path);
   for (const file of files.filter(hasHash)) publish(file);
   for (const file of files.filter((each) => !hasHash(each))) publish(file);
@@ -60,15 +60,15 @@ export async function bundle(files) {
     platform: 'node',
     format: 'esm',
     target: 'es2024',
-    // Loaded only by those who need them, and the first need not be installed.
+    // Loaded only on demand, and the first need not be installed.
     external: ['@opentelemetry/*', 'wasmoon-lua5.1'],
-    // Packages that are no ES modules ask for Node's own modules by this function.
+    // CommonJS packages load Node's built-in modules through this function.
     banner: {
       js: "import { createRequire } from 'node:module'; const require = createRequire(import.meta.url);",
     },
     plugins: [rewriting(withItsPlace)],
   });
-  // It would keep a process for the next build.
+  // Otherwise esbuild keeps a process for the next build.
   await stop();
   return outputFiles;
 }
@@ -89,7 +89,7 @@ export function rewriting(rewrite) {
 }
 
 /**
- * A module finds other files by its own place, which is not that of the bundle.
+ * A module finds other files relative to its own path, which differs from the bundle's.
  * @param {string} text
  * @param {string} file
  */

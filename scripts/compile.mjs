@@ -1,11 +1,11 @@
 /**
- * Compiles what the package has in `dist`. Modules are bundled: half of a start would be to find and load them, and users
- * need not install `zod` and the rest of what is inside.
+ * Compiles the package's `dist` folder. Modules are bundled: loading them one by one would take half of the startup time, and users
+ * need not install `zod` and the other bundled packages.
  *
  *   cli, client, sim   ES modules, and what they share in `shared`
  *   require            the exports as CommonJS, for Jest and others that can't load ES modules
  *   types              declarations for both, as CommonJS, which either kind of program may import
- *   lua, static        the Lua machine, the console and the playground
+ *   lua, static        the Lua VM, the console and the playground
  */
 
 import { execFileSync } from 'node:child_process';
@@ -58,7 +58,7 @@ export async function compile(folder, compilerOptions) {
   const required = path.join(folder, 'require');
   for (const name of exported) await bundleForRequire(name, required);
   writeFileSync(path.join(required, 'package.json'), commonJs);
-  // It would keep a process for the next build.
+  // Otherwise esbuild keeps a process for the next build.
   await stop();
   for (const page of /** @type {const} */ (['console', 'playground']))
     await writePage(page, path.join(folder, 'static', page));
@@ -116,7 +116,7 @@ function writeTypes(folder, compilerOptions) {
   const words = [compiler, '--project', path.join(root, 'tsconfig.build.json'), '--outDir', folder];
   execFileSync(process.execPath, [...words, ...compilerOptions], { stdio: 'inherit' });
   const needed = new Set(exported.map((name) => path.join(folder, `${name}.d.ts`)));
-  // A set also has what is added on the way.
+  // Iterating a `Set` also visits the elements that are added meanwhile.
   for (const file of needed) {
     for (const [, name = ''] of readFileSync(file, 'utf8').matchAll(/(?:from |import\()'(\..*?)\.[jt]s'/g)) {
       needed.add(path.join(path.dirname(file), `${name}.d.ts`));
@@ -130,7 +130,7 @@ function writeTypes(folder, compilerOptions) {
 }
 
 /**
- * A module finds other files as if it lay in the package by itself.
+ * A module finds other files as if it were an unbundled file in the package.
  * @param {string} text
  * @param {string} file
  */

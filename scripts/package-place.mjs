@@ -1,6 +1,6 @@
 /**
- * The places of an installed package. `compile.mjs` puts calls of these functions where a module asks for its own place, since
- * the bundle that holds it lies elsewhere.
+ * Paths in an installed package. `compile.mjs` inserts calls of these functions where a module asks for its own path, since its bundle is
+ * in another folder.
  */
 
 import { fileURLToPath } from 'node:url';

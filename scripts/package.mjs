@@ -2,7 +2,7 @@
  * `npm run package`: makes the tarball that people install, in this folder or the one that is named.
  *
  * Its `package.json` has nothing that only a checkout needs, such as scripts, about which npm would warn, and names the
- * repository if the git remote is a public address. What follows the folder goes to the compiler.
+ * repository if the git remote is a public address. Arguments after the folder go to the compiler.
  */
 
 import { execFileSync } from 'node:child_process';

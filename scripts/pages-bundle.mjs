@@ -48,12 +48,12 @@ async function bundlePlayground() {
     { in: path.join(playground, 'playground.css'), out: 'playground' },
     { in: path.join(root, 'src/playground/worker.ts'), out: 'worker' },
   ]);
-  // The README comes along, since not every checkout knows a page that leads others to it.
+  // The README is included, since a checkout may have no public page to link to.
   const home = repositoryPage();
   const html = await readFile(path.join(playground, 'index.html'), 'utf8');
   const linked = home === undefined ? html : html.replace('href="README.txt"', () => `href="${home}#readme"`);
   files.set('index.html', Buffer.from(linked));
-  // The mark at its start tells browsers that it is UTF-8, whatever the server says.
+  // The byte-order mark at its start tells browsers that it is UTF-8, whatever the server says.
   files.set('README.txt', Buffer.from(`\uFEFF${await readFile(path.join(root, 'README.md'), 'utf8')}`));
   return files;
 }
@@ -77,7 +77,7 @@ async function bundled(entryPoints) {
     jsx: 'automatic',
     jsxImportSource: 'preact',
   });
-  // It would keep a process for the next build.
+  // Otherwise esbuild keeps a process for the next build.
   await stop();
   return new Map(outputFiles.map((file) => [path.basename(file.path), file.contents]));
 }

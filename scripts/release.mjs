@@ -1,5 +1,5 @@
 /**
- * `npm run release -- 0.2.0`: makes a release of what is committed, in one step. The changes under "Unreleased" become
+ * `npm run release -- 0.2.0`: makes a release of the current commit, in one step. The changes under "Unreleased" become
  * the section of the version, `package.json` gets its number, both are committed and tagged, and the tarball lies in
  * this folder. Nothing is sent anywhere: push the tag and publish the tarball when you have looked at them.
  */

@@ -1,13 +1,13 @@
 /**
  * Runs the test files that match the given globs, those of the first glob first. Each core has a process that
- * takes one file after the other, so that all cores end together. Fails when a test fails, or a process ends before
- * its tests have.
+ * takes one file after the other, so that all cores finish together. Fails when a test fails, or a process exits before its tests have
+ * finished.
  *
  * The program is bundled first, since many tests start it.
  *
- * Each file runs once, and its result is final. `--end-to-end` gives each file a process of its own.
+ * Each file runs once, and its result is final. `--end-to-end` gives each file its own process.
  *
- * With `COSTS=1` in the environment a table shows how many seconds of processor time each file took.
+ * With `COSTS=1` in the environment a table shows how many seconds of CPU time each file took.
  */
 
 import { fork } from 'node:child_process';
@@ -37,7 +37,7 @@ const environment = {
   NODE_OPTIONS: await bundleProgram(),
 };
 
-/** Processor time by file. @type {Map<string, number>} */
+/** CPU time by file. @type {Map<string, number>} */
 const costs = new Map();
 
 await Promise.all(Array.from({ length: processes }, runFiles));
@@ -54,7 +54,7 @@ async function runFiles() {
   }
 }
 
-/** Lets one process run some of the files. Its output waits for its end, so that lines of two processes do not mix. */
+/** Runs some of the files in one process. Its output is buffered until it exits, so that lines of two processes do not mix. */
 async function runProcess() {
   const child = fork(path.join(import.meta.dirname, 'test-process.mjs'), { silent: true, env: environment });
   /** @type {string[]} */

@@ -1,9 +1,9 @@
-/** What the tests and the scripts that run them need to know about the machine. */
+/** Facts about the machine, for the tests and the scripts that run them. */
 
 import { existsSync } from 'node:fs';
 import path from 'node:path';
 
-/** Begins the reason of a skip that continuous integration accepts (`test/support/skips.ts`). */
+/** The prefix of the reason of a skip that continuous integration accepts (`test/support/skips.ts`). */
 export const unsupportedMark = 'unsupported here:';
 
 /** The first takes half as much CPU time: the others also draw windows, which nobody sees. */

@@ -12,7 +12,7 @@ import { pathToFileURL } from 'node:url';
 
 import fc from 'fast-check';
 
-// Each run tries the same cases, so that a failure is one for everybody. `node --test FILE` draws others each time.
+// Each run tries the same cases, so that a failure is one for everybody. `node --test FILE` draws new cases each time.
 fc.configureGlobal({ seed: 1 });
 
 // node:test tracks every promise, to find the test that a call of `test()` or an error belongs to. That takes
@@ -27,7 +27,7 @@ hooks.createHook = createHook;
 
 /** A file that takes this long hangs, however busy the machine is. */
 const fileMsMax = 900_000;
-/** How long what a test has left may take to end by itself. */
+/** The grace period for handles that a test has left open. */
 const openMsMax = 60_000;
 
 /** @type {string | undefined} */
@@ -36,7 +36,7 @@ let secondsBefore = 0;
 
 // node:test reports such an error and fails the run, but without tracking it cannot name the test.
 process.on('uncaughtException', (error) => console.error(`✘ while ${current} ran:`, error));
-// A test that ends the process, even with code 0, would silently skip the files after it.
+// A test that exits the process, even with code 0, would silently skip the files after it.
 process.on('exit', () => {
   if (current === undefined) return;
   console.error(`✘ the process ended while ${current} ran`);
@@ -64,14 +64,14 @@ for (let file = await nextFile(); file !== undefined; file = await nextFile()) {
   current = undefined;
 }
 process.disconnect?.();
-// A handle that a test leaves open, such as a client that connects again and again, would keep this process for ever.
+// A handle that a test leaves open, such as a client that connects again and again, would keep this process forever.
 setTimeout(() => {
   console.error('✘ a test has left something open:', process.getActiveResourcesInfo().join(', '));
   process.exit(1);
 }, openMsMax).unref();
 
 /**
- * Asks the parent for the next file; undefined when there is none left. Tells it how much processor time the last one took.
+ * Asks the parent for the next file; undefined when there is none left. Tells it how much CPU time the last one took.
  * @returns {Promise<string | undefined>}
  */
 async function nextFile() {
@@ -83,7 +83,7 @@ async function nextFile() {
   return message?.file;
 }
 
-/** The processor time of this process and, on Linux, of all that it has started and that has ended. */
+/** The CPU time of this process and, on Linux, of all its child processes that have exited. */
 function processorSeconds() {
   const { user, system } = process.cpuUsage();
   const own = (user + system) / 1e6;

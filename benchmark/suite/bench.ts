@@ -1,4 +1,4 @@
-/** The tools of every section, and the loop that all of them have: rounds in which servers take turns. */
+/** The helpers of every section, and their common loop: rounds in which the servers alternate. */
 
 import type { RunningServer } from '../server-process.ts';
 import type { Contestant, RunningContestant } from './contestants.ts';
@@ -26,7 +26,7 @@ export interface Measuring extends Pick<Bench, 'loaders' | 'say'> {
   readonly profile: Pick<Profile, 'repeats'> & Partial<Pick<Profile, 'peerBytesEvery'>>;
 }
 
-/** Waits for servers that start side by side. Throws only when none of them starts any more, so that all can be stopped. */
+/** Waits for servers that start side by side. Throws only once every start has settled, so that all can be stopped. */
 export async function allStarted<Server>(starting: readonly Promise<Server>[]): Promise<Server[]> {
   await Promise.allSettled(starting);
   return await Promise.all(starting);
@@ -50,14 +50,14 @@ export function usualLoad({ profile }: Bench): Omit<RunSpec, 'mix'> {
   return { connections, keys, warmUpMs, durationMs, pace, pipeline: 1, valueBytes: shortValueBytes };
 }
 
-/** Cores used by others during a run from which on it is repeated. */
+/** A run is repeated if other programs used at least this many cores during it. */
 const disturbedCores = 0.25;
 
 /** Half reads, half updates, of evenly drawn keys. */
 export const halfReads: Mix = { distribution: 'uniform', shares: { read: 0.5, update: 0.5 } };
 const warmUpKeys = 1_000;
 
-/** Asks a server for a while without measuring it. */
+/** Warms a server up without measuring it. */
 export async function warmUp(bench: Bench, contestant: RunningContestant): Promise<void> {
   const durationMs = bench.profile.serverWarmUpMs;
   if (durationMs === 0) return;
@@ -106,7 +106,7 @@ export async function inTurns<Plan extends Omit<PointPlan, 'spec'>>(
   return points;
 }
 
-/** A run that others disturbed is repeated; it is chosen by how busy they were, never by what came out. */
+/** A run is repeated if other programs disturbed it. That depends on their CPU use, never on the result. */
 async function measureCalmly(bench: Measuring, measure: () => Promise<Run>): Promise<Run> {
   let calmest = await measure();
   for (let attempt = 1; attempt <= bench.profile.repeats && isDisturbed(calmest); attempt++) {

@@ -9,7 +9,7 @@ import { withServer } from './with-server.ts';
 type Store = Map<string, Buffer>;
 type Lie = (store: Store, url: string, response: ServerResponse) => boolean;
 
-/** Keeps values as it should, but where a lie takes a GET over. */
+/** Stores values correctly, except where `lie` answers a GET. */
 async function problemsOf(
   lie: Lie,
   puts: (store: Store, url: string, value: Buffer) => void,
@@ -40,11 +40,11 @@ async function problemsOf(
 const honest: Lie = () => false;
 const keeps = (store: Store, url: string, value: Buffer): void => void store.set(url, value);
 
-test('a server that keeps what it is given has no problems', async () => {
+test('a correct server has no problems', async () => {
   assert.deepEqual(await problemsOf(honest, keeps), []);
 });
 
-test('a server that keeps the first value for ever is found out', async () => {
+test('a server that keeps the first value forever is detected', async () => {
   const problems = await problemsOf(honest, (store, url, value) => {
     if (!store.has(url)) store.set(url, value);
   });
@@ -54,7 +54,7 @@ test('a server that keeps the first value for ever is found out', async () => {
   );
 });
 
-test('a server that answers with anything for what is not there is found out', async () => {
+test('a server that returns a value for a missing key is detected', async () => {
   const problems = await problemsOf((store, url, response) => {
     if (store.has(url)) return false;
     response.writeHead(200, { 'Content-Length': 0 }).end();
@@ -66,7 +66,7 @@ test('a server that answers with anything for what is not there is found out', a
   );
 });
 
-test('a server that cuts long values is found out', async () => {
+test('a server that truncates large values is detected', async () => {
   const problems = await problemsOf(honest, (store, url, value) =>
     keeps(store, url, value.subarray(0, 65_536)),
   );

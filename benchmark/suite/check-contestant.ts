@@ -1,8 +1,8 @@
 /**
  * Checks the answers of a server before it is timed. A fast wrong answer would win every comparison.
  *
- * Values of several lengths are written, read, overwritten and read again byte for byte; what is not there must not be
- * found; a read-modify-write must be visible, and scans must bring entries.
+ * Values of several lengths are written, read, overwritten and read again byte for byte; a missing key must not be found; a
+ * read-modify-write must be visible, and scans must bring entries.
  */
 
 import { Connection } from './connection.ts';
@@ -35,7 +35,7 @@ async function checkLength(
   const connections = server.urls.map((url) => new Connection({ dialog, url, payload, keepValues: true }));
   const problems: string[] = [];
   let turn = 0;
-  // Each step goes to the next address: what one node took, another has to know.
+  // Each request goes to the next address: a write on one node must be visible on another.
   const ask = (step: Step): Promise<Answer> =>
     new Promise((resolve) => connections[turn++ % connections.length]?.ask(step, resolve));
   const expect = (what: string, answer: Answer, problem?: string): void => {

@@ -1,8 +1,8 @@
 /**
- * One connection of the load generator: steps go out at once, their answers come in order.
+ * One connection of the load generator: requests are sent immediately, and replies arrive in order.
  *
- * It reads into one buffer for its whole life. When it fails, everything that is owed is answered with the reason, and
- * the next step opens a new socket.
+ * It reads into one buffer for its whole life. When it fails, all pending requests fail with the reason, and the next request opens a new
+ * socket.
  */
 
 import { connect, type Socket } from 'node:net';
@@ -15,7 +15,7 @@ import { NatsDialog } from './nats-dialog.ts';
 import { RedisDialog } from './redis-dialog.ts';
 
 const readBufferBytes = 64 * 1024;
-/** A server that says nothing for so long is a problem of its own. */
+/** A server that is silent for this long counts as a separate problem. */
 const answerMsDefault = 30_000;
 /** The pause between a failure and the next attempt to connect, so that a dead server costs no CPU. */
 const reconnectPauseMs = 20;
@@ -48,7 +48,7 @@ export class Connection {
     return { sent: this.#sentBytes, received: this.#receivedBytes };
   }
 
-  /** Connects ahead of the first step; resolves to what went wrong, or to nothing. */
+  /** Connects before the first request; resolves to the error, or to undefined. */
   open(): Promise<string | undefined> {
     return new Promise((resolve) => {
       const { url, dialog, payload, keepValues = false, answerMs = answerMsDefault } = this.#options;
@@ -87,7 +87,7 @@ export class Connection {
     });
   }
 
-  /** Sends a step, after connecting where need be; `onAnswer` is called once, in any case. */
+  /** Sends a request, after connecting if necessary; `onAnswer` is called once, in any case. */
   ask(step: Step, onAnswer: (answer: Answer) => void): void {
     if (this.#socket === undefined || this.#dialog === undefined) {
       this.#opening ??= this.open().finally(() => (this.#opening = undefined));
@@ -103,7 +103,7 @@ export class Connection {
     this.#socket.write(text, 'latin1');
   }
 
-  /** Closes it; open steps are answered as closed. */
+  /** Closes the connection; pending requests fail as closed. */
   close(): void {
     if (this.#socket !== undefined) this.#fail(this.#socket, 'closed by the load generator');
   }

@@ -1,5 +1,5 @@
 /**
- * The servers that are measured beside each other, and what each promises of a write that it acknowledges.
+ * The servers that are compared, and the guarantee of each for an acknowledged write.
  *
  * A contestant that cannot run on this machine is left out, with a reason that the report repeats.
  */
@@ -33,7 +33,7 @@ export interface RunningContestant extends Contestant {
   readonly server: RunningServer;
 }
 
-/** One server with one or more ways in, each a contestant. */
+/** One server with one or more protocols, each a contestant. */
 export interface Entry {
   readonly contestants: readonly Contestant[];
   start(): Promise<RunningServer>;

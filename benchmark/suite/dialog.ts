@@ -1,5 +1,5 @@
 /**
- * The requests of the load generator and their answers, apart from the protocol of a server.
+ * The requests of the load generator and their answers, independent of the protocol of a server.
  *
  * A dialog belongs to one connection: it writes requests and reads answers, which come in the order of the requests.
  * Keys and values are numbers here and get their text in `payload.ts`, so that every server holds the same ones.
@@ -10,7 +10,7 @@ import type { Payload } from './payload.ts';
 /** One request. An operation is one step, or two: a read-modify-write reads and then writes back. */
 export type Step =
   | { readonly kind: 'read'; readonly key: number }
-  /** The value is told by `salt`. */
+  /** `salt` determines the value. */
   | { readonly kind: 'write'; readonly key: number; readonly salt: number }
   /** A write on top of this version, which was read before; undefined where the protocol has no versions. */
   | {
@@ -19,7 +19,7 @@ export type Step =
       readonly salt: number;
       readonly version: string | undefined;
     }
-  /** Adds one to a counter, which is another key. Only where the protocol has that. `lines` are other Redis commands in its place. */
+  /** Increments a counter, which is a separate key, if the protocol supports that. `lines` are Redis commands to send instead. */
   | { readonly kind: 'count'; readonly key: number; readonly lines?: readonly string[] }
   /** Asks for `length` entries from a key on; a server without an order of keys begins at a random place. */
   | { readonly kind: 'scan'; readonly key: number; readonly length: number };
@@ -39,7 +39,7 @@ export interface Answer {
 }
 
 export interface Dialog {
-  /** The bytes of a request, as latin1 text; its answer comes after those that are still owed. */
+  /** The bytes of a request, as latin1 text; its answer comes after the pending ones. */
   ask(step: Step): string;
   /** Takes bytes of the connection, which may be reused afterwards. Throws if they are no answer. */
   feed(bytes: Buffer): void;
@@ -48,7 +48,7 @@ export interface Dialog {
 export interface DialogOptions {
   readonly url: URL;
   readonly payload: Payload;
-  /** Hands values out with the answers to reads, which costs copies. */
+  /** Includes the values in the replies to reads, which costs copies. */
   readonly keepValues: boolean;
   readonly onAnswer: (answer: Answer) => void;
 }
@@ -57,7 +57,7 @@ export interface DialogOptions {
 export type DialogSpec =
   /** `/kv/<key>`; a write-back passes the `ETag` of its read as `X-Causal-Context`. */
   | { readonly kind: 'http' }
-  /** `SET`, `GET`, `INCR` and `SCAN`, with a `WAIT` for so many replicas behind each write; 0 sends none. */
+  /** `SET`, `GET`, `INCR` and `SCAN`, with a `WAIT` for this many replicas after each write; 0 sends none. */
   | { readonly kind: 'redis'; readonly waitFor: number }
   /** etcd's v3 API as JSON over HTTP; a write-back is a transaction on the revision that was read. */
   | { readonly kind: 'etcd' }

@@ -34,7 +34,7 @@ test('http: a write-back passes the version that was read', () => {
   assert.deepEqual(answers.pop(), {});
 });
 
-test('http: what is missing, refused or of another length is a problem with a name', () => {
+test('http: a missing key, a refusal and a wrong length are each reported as a named problem', () => {
   const { dialog, answers, hear } = open({ kind: 'http' });
   const replies: readonly (readonly [string, string])[] = [
     ['HTTP/1.1 404 Not Found\r\nContent-Length: 9\r\n\r\nnot found', 'not found'],
@@ -75,7 +75,7 @@ test('redis: a counter is a key of its own, and anything but a number is a probl
   assert.deepEqual(answers, [{}, { problem: 'a reply of kind status' }]);
 });
 
-test('redis: errors go by their first word, and a scan counts its keys without the cursor', () => {
+test('redis: errors are named by their first word, and a scan counts its keys without the cursor', () => {
   const { dialog, answers, hear } = open({ kind: 'redis', waitFor: 0 });
   dialog.ask({ kind: 'write', key: 7, salt: 3 });
   hear('-BUSY later\r\n');
@@ -154,7 +154,7 @@ test('nats: a write-back names the revision that was read, and a refusal is a co
   assert.deepEqual(answers.pop(), { isConflict: true });
 });
 
-test('nats: answers that overtake each other come in the order of the requests, and what went wrong has its name', () => {
+test('nats: answers that overtake each other come in the order of the requests, and errors are named', () => {
   const { dialog, answers, hear } = open({ kind: 'nats' });
   const first = dialog.ask({ kind: 'read', key: 7 });
   dialog.ask({ kind: 'write', key: 7, salt: 3 });

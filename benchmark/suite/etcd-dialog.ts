@@ -10,7 +10,7 @@ import { ResponseParser, type HttpResponse } from './response-parser.ts';
 import type { Answer, Dialog, DialogOptions, Step } from './dialog.ts';
 import { keyText } from './payload.ts';
 
-/** The end of a range behind all keys: one zero byte. */
+/** The end of a range after all keys: one zero byte. */
 const endOfKeys = 'AA==';
 
 export class EtcdDialog implements Dialog {

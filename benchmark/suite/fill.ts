@@ -1,7 +1,7 @@
 /**
  * Puts every key of a range once, in their order, over many connections.
  *
- * Filling is no measurement: a server that has too much under way is asked again after a pause, as clients should.
+ * Filling is not measured: an overloaded server is asked again after a pause, as clients should.
  */
 
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -14,7 +14,7 @@ import { drawSalt, Payload } from './payload.ts';
 const retryPauseMs = 20;
 const attemptsMax = 500;
 
-/** Fails when the server cannot be reached; keys that it did not take are told in the report. */
+/** Fails when the server cannot be reached; keys that it did not take are listed in the report. */
 export async function fill(spec: FillSpec): Promise<FillReport> {
   const payload = new Payload(spec.valueBytes);
   const problems = new Map<string, number>();
@@ -52,7 +52,7 @@ async function put(connection: Connection, key: number): Promise<string | undefi
   }
 }
 
-/** A server that says so has done nothing and may be asked again. */
+/** With this error a server has not applied the request, so it may be retried. */
 export function isOverload(problem: string): boolean {
   return /BUSY|OVERLOADED/.test(problem);
 }

@@ -1,7 +1,7 @@
 /**
- * `/kv/<key>` over HTTP/1.1: this store, the Go demo, and whatever else answers so.
+ * `/kv/<key>` over HTTP/1.1: this store, the Go demo, and whatever else has that API.
  *
- * A write-back names what it read by `X-Causal-Context`, where the read came with an `ETag`: this store then orders it
+ * A write-back passes the version that it read as `X-Causal-Context`, where the read came with an `ETag`: this store then orders it
  * after that version. Servers without an `ETag` get a plain write, as YCSB's read-modify-write is.
  */
 

@@ -9,7 +9,7 @@ const firstInserted = 1_000_000;
 const uniform = fc.double({ min: 0, max: 1, maxExcluded: true, noNaN: true });
 
 for (const distribution of ['uniform', 'zipf', 'latest'] as const) {
-  test(`${distribution}: only keys that are there are chosen`, () => {
+  test(`${distribution}: only existing keys are chosen`, () => {
     fc.assert(
       fc.property(fc.integer({ min: 1, max: 5_000 }), fc.array(uniform), (keys, draws) => {
         const chooser = new KeyChooser({ keys, distribution, firstInserted });
@@ -22,7 +22,7 @@ for (const distribution of ['uniform', 'zipf', 'latest'] as const) {
   });
 }
 
-test('zipf: different ranks are different keys, and the favourites lie apart', () => {
+test('zipf: different ranks are different keys, and the hot keys are not adjacent', () => {
   const keys = 1_000;
   const ranks = new Zipf(keys);
   const chooser = new KeyChooser({ keys, distribution: 'zipf', firstInserted });
@@ -32,7 +32,7 @@ test('zipf: different ranks are different keys, and the favourites lie apart', (
   assert.ok(Math.abs((keyOfRank.get(1) ?? 0) - (keyOfRank.get(0) ?? 0)) > 1);
 });
 
-test('latest: what was inserted last is the favourite, once it was acknowledged', () => {
+test('latest: the newest key is the hottest, once its insert was acknowledged', () => {
   const chooser = new KeyChooser({ keys: 10, distribution: 'latest', firstInserted });
   assert.equal(chooser.choose(0), 9);
   const first = chooser.insert();

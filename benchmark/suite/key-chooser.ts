@@ -9,7 +9,7 @@ import { Zipf } from './zipf.ts';
 
 export type KeyDistribution = 'uniform' | 'zipf' | 'latest';
 
-/** A prime: ranks are spread over the keys by it, so that the favourites do not lie side by side. */
+/** A prime: ranks are spread over the keys by it, so that the hot keys are not adjacent. */
 const stride = 1_299_709;
 
 export class KeyChooser {
@@ -32,7 +32,7 @@ export class KeyChooser {
     this.#zipf = options.distribution === 'uniform' ? undefined : new Zipf(options.keys);
   }
 
-  /** A key that is there; `uniform` is drawn evenly from 0 up to but not including 1. */
+  /** An existing key; `uniform` is drawn evenly from 0 up to but not including 1. */
   choose(uniform: number): number {
     if (this.#zipf === undefined) return Math.floor(uniform * this.#keys);
     const rank = this.#zipf.rank(uniform);

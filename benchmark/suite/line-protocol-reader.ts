@@ -8,12 +8,12 @@ const lineBytesMax = 16 * 1024;
 const noBytes = Buffer.alloc(0);
 
 export interface LineProtocolOptions {
-  /** Takes a line, without its end; returns how many bytes it announces, if any. Throws for what is no line of the protocol. */
+  /** Takes a line, without its end; returns how many bytes it announces, if any. Throws for an invalid line. */
   readonly onLine: (line: string) => number | undefined;
-  /** Takes what a line announced: the start of it as text, and its whole length. */
+  /** Takes the bytes that a line announced: the start of it as text, and its whole length. */
   readonly onText: (text: string, bytes: number) => void;
   readonly keptBytesMax: number;
-  /** The line end behind a text, if the protocol has one there. */
+  /** The line end after a text, if the protocol has one there. */
   readonly textEnd: '\r\n' | '';
 }
 
@@ -32,7 +32,7 @@ export class LineProtocolReader {
     this.#options = options;
   }
 
-  /** Takes what was read, which may be reused afterwards. Throws for what `onLine` refuses, and for lines without an end. */
+  /** Takes received bytes, which may be reused afterwards. Throws for lines that `onLine` refuses, and for lines without an end. */
   feed(read: Buffer): void {
     const bytes = this.#partial.length === 0 ? read : Buffer.concat([this.#partial, read]);
     this.#partial = noBytes;

@@ -1,4 +1,4 @@
-/** The orders and the reports of a load generator: plain data, since it is a thread of its own. */
+/** The jobs and the reports of a load generator: plain data, since it is its own thread. */
 
 import type { RecordableHistogram } from 'node:perf_hooks';
 
@@ -7,13 +7,13 @@ import type { Mix, OperationKind } from './mix.ts';
 
 export interface LoadSpec {
   readonly dialog: DialogSpec;
-  /** Addresses; connections are dealt out to them in turn. */
+  /** Addresses; connections are assigned to them round-robin. */
   readonly urls: readonly string[];
   readonly mix: Mix;
   readonly connections: number;
-  /** Operations under way on one connection. */
+  /** Operations in flight on one connection. */
   readonly pipeline: number;
-  /** Keys that are there: 0 up to this. */
+  /** Existing keys: 0 up to this. */
   readonly keys: number;
   /** Keys from here on are free for inserts. */
   readonly firstInserted: number;
@@ -21,14 +21,14 @@ export interface LoadSpec {
   readonly warmUpMs: number;
   readonly durationMs: number;
   readonly pace: Pace;
-  /** The wait for open operations after an open loop has ended (default 10 s). */
+  /** The wait for operations in flight after an open loop has ended (default 10 s). */
   readonly drainMs?: number;
 }
 
 export type Pace =
-  /** The next operation as soon as one is answered: tells how much a server can do. */
+  /** The next operation as soon as one is answered: measures a server's capacity. */
   | { readonly kind: 'closed' }
-  /** Operations at times that do not depend on answers: tells how long users wait at that rate. */
+  /** Operations at times that do not depend on answers: measures how long users wait at that rate. */
   | { readonly kind: 'open'; readonly perSecond: number; readonly patience?: Patience };
 
 /** Clients that wait only so long, and then try again. By default they wait for all answers and try once. */

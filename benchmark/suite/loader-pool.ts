@@ -1,4 +1,4 @@
-/** The load generators: jobs are dealt out to all of them, and their reports made one. */
+/** The load generators: splits jobs among them, and merges their reports. */
 
 import { once } from 'node:events';
 import type { RecordableHistogram } from 'node:perf_hooks';
@@ -14,7 +14,7 @@ const insertsMax = 100_000_000;
 
 /** Reports of all generators as one. */
 export interface PooledLoad extends LoadReport {
-  /** Processor time of this process, which only makes load meanwhile. */
+  /** CPU time of this process, which only generates load meanwhile. */
   readonly cpuSeconds: number;
 }
 

@@ -1,5 +1,5 @@
 /**
- * A load generator: a thread of its own, so that there can be several. It does one job after the other, and code that was
+ * A load generator: its own thread, so that there can be several. It does one job after the other, and code that was
  * compiled for one is warm for the next. A job that fails ends the thread with its error.
  */
 

@@ -1,4 +1,4 @@
-/** Describes the machine: figures mean little without it. */
+/** Describes the machine: results mean little without it. */
 
 import { execFileSync } from 'node:child_process';
 import { fdatasyncSync, mkdtempSync, openSync, closeSync, rmSync, writeSync } from 'node:fs';
@@ -17,7 +17,7 @@ export function describeProcessors(): Processors {
   return { cpu: cpus()[0]?.model ?? 'unknown', cores: availableParallelism() };
 }
 
-/** This machine, and how long its disk takes to sync a page. */
+/** This machine, and how long its disk takes to fsync a page. */
 export function describeMachine(): Results['machine'] {
   return {
     ...describeProcessors(),

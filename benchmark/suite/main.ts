@@ -1,5 +1,5 @@
 /**
- * `npm run bench`: this store and whatever else the machine can run, side by side.
+ * `npm run bench`: compares this store with the other servers that the machine can run.
  *
  *   npm run bench                                          about fifteen minutes; the report is in benchmark/report
  *   npm run bench -- --only concurrency,nodes              these sections; the others stay as the report has them

@@ -29,7 +29,7 @@ export async function measureRun(
   options: {
     readonly loaders: LoaderPool;
     readonly round: number;
-    /** Counts what nodes say to each other in one of so many runs. */
+    /** Counts peer traffic in one of this many runs. */
     readonly peerBytesEvery?: number;
   },
 ): Promise<Run> {
@@ -99,7 +99,7 @@ function ofLoad(load: PooledLoad, spec: RunSpec): Omit<Run, 'round' | CostField>
   };
 }
 
-/** The readings lie around the whole load, so they are shared by all operations, those of the warm-up too. */
+/** The readings span the whole load, so they are divided among all operations, including those of the warm-up. */
 function costsOf(
   load: PooledLoad,
   readings: { readonly before: Reading; readonly after: Reading },

@@ -10,7 +10,7 @@ export type OperationKind = 'read' | 'update' | 'insert' | 'scan' | 'modify' | '
 
 export interface Mix {
   readonly distribution: KeyDistribution;
-  /** Shares of 1 together. */
+  /** The shares add up to 1. */
   readonly shares: Readonly<Partial<Record<OperationKind, number>>>;
   /** The Redis commands of a `count`, if it is no plain `INCR`. Each `#` becomes the number of a random key. */
   readonly commands?: readonly string[];

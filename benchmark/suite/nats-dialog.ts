@@ -2,8 +2,8 @@
  * A key-value bucket of NATS JetStream, as its clients use one: a write is published to the subject of its key and
  * acknowledged by the stream, a read is a direct get. See "JetStream wire API" and ADR-8 of the NATS project.
  *
- * Any member that is up to date enough answers a read, so one may miss the write before it, and answers of several members come
- * in any order: they are handed out in that of the requests. A write-back names the revision that was read.
+ * Any member that is up to date enough answers a read, so one read may miss the preceding write, and answers of several members come
+ * in any order: they are handed out in request order. A write-back names the revision that was read.
  */
 
 import { randomUUID } from 'node:crypto';

@@ -1,7 +1,7 @@
 /**
- * One operation from its first step to its last answer, and the books about all of them.
+ * One operation from its first request to its last reply, and the statistics of all operations.
  *
- * Operations of the warm-up run like all others, but are not counted. An operation counts when it ends.
+ * Operations of the warm-up run like all others, but are not counted. An operation counts when it finishes.
  */
 
 import type { RecordableHistogram } from 'node:perf_hooks';

@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import { optionsOf } from './options.ts';
 import { sectionNames } from './results.ts';
 
-test('without words everything is measured, in the default profile', () => {
+test('without arguments everything is measured, in the default profile', () => {
   const options = optionsOf([]);
   assert.equal(options.profile.name, 'default');
   assert.deepEqual(options.sections, sectionNames);

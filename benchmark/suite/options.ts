@@ -35,7 +35,7 @@ export interface Options {
   readonly help: boolean;
 }
 
-/** Throws for what cannot be meant. */
+/** Throws for invalid options. */
 export function optionsOf(words: readonly string[]): Options {
   const { values } = parseArgs({
     args: [...words],

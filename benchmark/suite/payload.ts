@@ -9,7 +9,7 @@ import { randomBytes } from 'node:crypto';
 
 /** Different values of one length. */
 const saltsMax = 1_024;
-/** Values that are kept in base64: 20 MiB at the longest. */
+/** Values that are kept in base64: 20 MiB at most. */
 const encodedSaltsMax = 16;
 const keyDigits = 12;
 
@@ -39,7 +39,7 @@ export class Payload {
     return this.#text.slice(offset, offset + this.valueBytes);
   }
 
-  /** A value for a protocol that wants base64, of fewer different ones; `decodedSalt` has the salt that it is. */
+  /** A value for a protocol that needs base64. There are fewer distinct ones; `decodedSalt` gives the salt of each. */
   encodedValue(salt: number): string {
     const index = encodedSaltOf(salt);
     return (this.#encoded[index] ??= Buffer.from(this.value(index), 'latin1').toString('base64'));

@@ -10,7 +10,7 @@ function line(local: string, remote: string, pid: number, sent: number): string 
 const output = [
   line('127.0.0.1:7001', '127.0.0.1:50001', 1, 100),
   line('127.0.0.1:50001', '127.0.0.1:7001', 2, 30),
-  // A client's connection, one within a process, and one of strangers.
+  // A client's connection, one within a process, and one between unrelated processes.
   line('127.0.0.1:7001', '127.0.0.1:50002', 1, 5_000),
   line('127.0.0.1:7003', '127.0.0.1:50003', 3, 7_000),
   line('127.0.0.1:50003', '127.0.0.1:7003', 3, 7_000),

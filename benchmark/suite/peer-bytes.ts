@@ -1,8 +1,8 @@
 /**
- * Bytes that the processes of a server have sent to each other: what `ss` knows of each TCP connection whose two ends
+ * Bytes that the processes of a server have sent to each other: the counters of `ss` for each TCP connection whose two ends
  * belong to two of them.
  *
- * It works for any server. Without `ss` (iproute2, Linux) there is no figure.
+ * It works for any server. Without `ss` (iproute2, Linux) there is no result.
  */
 
 import { spawnSync } from 'node:child_process';

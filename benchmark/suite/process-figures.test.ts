@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import { withoutLinux } from '../../test/support/skips.ts';
 import { cpuSecondsOf, ticksOf } from './process-figures.ts';
 
-test('the CPU fields are found behind a name with spaces and brackets', () => {
+test('the CPU fields are found after a name with spaces and brackets', () => {
   const stat = '42 (a ) name (x) S 1 42 42 0 -1 4194560 100 0 0 0 250 50 0 0 20 0 11 0 100 1000 1';
   assert.equal(ticksOf(stat), 300);
 });

@@ -1,5 +1,5 @@
 /**
- * The use of processes, from `/proc`: memory, processor time, bytes written to disks, and how busy the whole machine is.
+ * The resource use of processes, from `/proc`: memory, CPU time, bytes written to disks, and how busy the whole machine is.
  *
  * Linux only; elsewhere, or when a process is gone, the answer is undefined and the report leaves it out.
  */
@@ -17,7 +17,7 @@ export function residentBytesOf(pids: readonly number[]): number | undefined {
 
 /**
  * Bytes that the processes have sent towards a disk. The kernel counts whole pages when they become dirty, so a log to which a
- * hundred bytes are appended and synced is charged for a page: as the disk is.
+ * hundred bytes are appended and fsynced is charged a whole page, which is what the disk writes.
  */
 export function writtenBytesOf(pids: readonly number[]): number | undefined {
   return sumOverProcesses(pids, (pid) => {
@@ -36,7 +36,7 @@ export function cpuSecondsOf(pids: readonly number[]): number | undefined {
 
 let ticksPerSecond: number | undefined;
 
-/** Fields 14 and 15, counted behind the name, which may itself hold spaces and brackets. */
+/** Fields 14 and 15, counted after the name, which may itself hold spaces and brackets. */
 export function ticksOf(stat: string): number {
   const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
   return Number(fields[11]) + Number(fields[12]);

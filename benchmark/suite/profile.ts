@@ -1,16 +1,16 @@
 /**
  * Three sizes of the same suite.
  *
- * `quick` shows that everything works and no more; its figures mean nothing. `default` is for a coffee break, `full` for an
- * hour. Times are those of one run; there are `rounds` of each, and servers take turns within a round.
+ * `quick` shows that everything works and no more; its results mean nothing. `default` is for a coffee break, `full` for an
+ * hour. Times are those of one run; there are `rounds` of each, and servers alternate within a round.
  */
 
 export interface Profile {
   readonly name: 'quick' | 'default' | 'full';
-  /** A server is asked for so long before it is measured at all, until its code is compiled and its caches are warm. */
+  /** The warm-up time of a server, until its code is compiled and its caches are warm. */
   readonly serverWarmUpMs: number;
   readonly rounds: number;
-  /** How often a run is repeated during which others used the machine. */
+  /** How often a run is repeated if other programs disturbed it. */
   readonly repeats: number;
   readonly warmUpMs: number;
   readonly runMs: number;
@@ -19,10 +19,10 @@ export interface Profile {
   readonly openRunMs: number;
   /** Connections of sections that don't vary them; 64 in the bars of other benchmarks. */
   readonly usualConnections: number;
-  /** Keys that are there, but for the section that varies them. */
+  /** The number of existing keys, except in the section that varies it. */
   readonly keys: number;
   readonly connections: readonly number[];
-  /** Requests under way on each connection. */
+  /** Requests in flight on each connection. */
   readonly pipelines: readonly number[];
   readonly valueBytes: readonly number[];
   /** Shares of a server's capacity, for open loops. */
@@ -35,7 +35,7 @@ export interface Profile {
   readonly nodes: readonly number[];
   /** Bytes between nodes are counted in one of so many runs, since it takes a tenth of a second. */
   readonly peerBytesEvery: number;
-  /** Jobs of a run of a queue; none where a busy machine would have to wait for the time-outs of the library. */
+  /** Jobs per queue run; none where a busy machine would have to wait for the library's timeouts. */
   readonly jobs: number;
 }
 

@@ -1,7 +1,7 @@
 /**
  * The Redis protocol: `SET`, `GET`, `INCR`, and `SCAN` from a random cursor.
  *
- * A write may have a `WAIT` behind it; both then count as one request. A read-modify-write is a `GET` and a `SET`, as
+ * A write may be followed by a `WAIT`; both then count as one request. A read-modify-write is a `GET` and a `SET`, as
  * in YCSB's own Redis binding. `SCAN` answers keys without order or values, while YCSB means an ordered scan with
  * values.
  */
@@ -22,7 +22,7 @@ export class RedisDialog implements Dialog {
   readonly #owed: Step[] = [];
   /** The answer to the `SET` before a `WAIT`. */
   #written: Answer | undefined;
-  /** Replies so far to the commands of one step. The last one tells how it went. */
+  /** Replies so far to the commands of one request. The last reply decides its outcome. */
   #replies = 0;
 
   /** `waitFor`: replicas beside the first that must have a write; 0 sends no `WAIT`. */

@@ -24,7 +24,7 @@ interface Sample {
   readonly reply: RedisReply;
 }
 
-// The texts hold what looks like replies, so that a reader which loses count finds out.
+// The texts hold bytes that look like replies, to expose a reader that loses count.
 const word = fc.constantFrom('', 'a', '\r\n', '+OK\r\n', '$3\r\n', '*2\r\n', ':1\r\n-ERR x\r\n');
 const array = fc.array(word, { maxLength: 4 });
 const sample: fc.Arbitrary<Sample> = fc.oneof(
@@ -48,7 +48,7 @@ function bulk(text: string): string {
   return `$${text.length}\r\n${text}\r\n`;
 }
 
-test('replies are told apart however the bytes arrive', () => {
+test('replies are separated however the bytes arrive', () => {
   fc.assert(
     fc.property(
       fc.array(sample, { maxLength: 6 }),

@@ -1,6 +1,6 @@
 /**
  * Reads RESP2 replies however they arrive. Strings are counted, and kept only for a caller that wants them; of an
- * array only the number of strings anywhere in it is told.
+ * array only the number of strings anywhere in it is reported.
  */
 
 import { LineProtocolReader } from './line-protocol-reader.ts';

@@ -11,7 +11,7 @@ interface Response {
   readonly chunks?: readonly number[] | undefined;
 }
 
-// Looks like heads and chunks, so that a parser which loses count finds out.
+// Looks like heads and chunks, to expose a parser that loses count.
 const bodyText = 'HTTP/1.1 500 X\r\n\r\n5\r\n'.repeat(40);
 
 function textOf({ status, bodyBytes, chunks }: Response): string {
@@ -58,7 +58,7 @@ const response = fc.oneof(
     .map((chunks) => ({ status: 200, bodyBytes: chunks.reduce((sum, length) => sum + length, 0), chunks })),
 );
 
-test('responses are told apart however the bytes arrive', () => {
+test('responses are separated however the bytes arrive', () => {
   fc.assert(
     fc.property(
       fc.array(response, { maxLength: 5 }),

@@ -2,19 +2,19 @@
  * Reads HTTP/1.1 responses off a keep-alive connection.
  *
  * Bodies are counted, and kept only for a caller that wants them. A response without a length (and not chunked, 204 or
- * 304), or one that is no HTTP at all, is an error: guessing where it ends would corrupt every figure after it.
+ * 304), or one that is no HTTP at all, is an error: guessing where it ends would corrupt every measurement after it.
  */
 
 import { LineProtocolReader } from './line-protocol-reader.ts';
 
-/** The beginning of a body that is kept in any case: it explains an error. */
+/** The prefix of a body that is kept in any case: it explains an error. */
 const explanationBytesMax = 1_024;
 
 export interface HttpResponse {
   readonly bodyBytes: number;
   /** Status line and headers. */
   readonly head: string;
-  /** Latin1 text; only its beginning unless bodies are kept. */
+  /** Latin1 text; only a prefix unless bodies are kept. */
   readonly body: string;
 }
 

@@ -54,7 +54,7 @@ test('a server that was skipped before and is measured now is skipped no more', 
   );
 });
 
-test('results of two machines are not put side by side: all sections replace those of another, a part is refused', () => {
+test("results of two machines are not mixed: a full run replaces the other machine's results, and a partial run is refused", () => {
   const { cpu, cores } = sampleResults.machine;
   assert.equal(resultsToKeep(undefined, { cpu, cores }, ['nodes']), undefined);
   assert.equal(resultsToKeep(sampleResults, { cpu, cores }, sectionNames), sampleResults);

@@ -15,8 +15,8 @@ export function readResults(path: string): Results | undefined {
 }
 
 /**
- * The former results that stay when sections are measured with these processors. Figures of two machines must not stand
- * side by side: a run of all sections replaces another machine's, and a run of some throws.
+ * The earlier results that are kept when sections are measured on these CPUs. Results of two machines must not be mixed: a run of all
+ * sections replaces another machine's results, and a partial run throws.
  */
 export function resultsToKeep(
   before: Results | undefined,

@@ -1,8 +1,7 @@
 /**
  * The results file: every run of every point, for readers who doubt a figure.
  *
- * A section is measured in one go and replaced as a whole; sections may be of different days, and each says of when and
- * of which commit it is.
+ * A section is measured in one go and replaced as a whole; sections may be of different days, and each records its date and commit.
  */
 
 import * as z from 'zod';
@@ -18,7 +17,7 @@ const latencySchema = z.strictObject({
   max: z.number(),
 });
 
-/** One run. A figure is null if this machine or this server cannot tell it. */
+/** One run. A field is null if this machine or this server cannot measure it. */
 export const runSchema = z.strictObject({
   round: z.int().min(0),
   durationMs: z.number(),
@@ -30,7 +29,7 @@ export const runSchema = z.strictObject({
    */
   latencyMs: latencySchema,
   latencyMsByKind: z.record(z.string(), latencySchema).optional(),
-  /** Operations with another answer than the one asked for. */
+  /** Operations with an unexpected reply. */
   problems: z.record(z.string(), z.int()),
   /** Conditional writes that were refused because another client had written. */
   conflicts: z.int().optional(),
@@ -39,7 +38,7 @@ export const runSchema = z.strictObject({
   offeredPerSecond: z.number().optional(),
   /** Delays of the load generator itself before it began an operation. */
   latenessMs: latencySchema.optional(),
-  /** Most operations that waited for a free connection. */
+  /** The maximum number of operations that waited for a free connection. */
   backlogMax: z.int().optional(),
   /** The costs from here on are of all operations, those of the warm-up too. */
   serverCpuMsPer1000: z.number().nullable(),
@@ -100,7 +99,7 @@ export const resultsSchema = z.strictObject({
     memoryBytes: z.number(),
     system: z.string(),
     node: z.string(),
-    /** One write of a page and its sync on the disk of the temporary folder, in microseconds. */
+    /** One write of a page and its fsync on the disk of the temporary folder, in microseconds. */
     syncUs: z.strictObject({ p50: z.number(), p99: z.number() }),
   }),
   servers: z.array(

@@ -22,7 +22,7 @@ const load: Omit<LoadSpec, 'urls'> = {
   pace: { kind: 'closed' },
 };
 
-/** Keeps values, and says what it was asked. */
+/** Stores values, and records its requests. */
 function memoryServer(): { listener: RequestListener; seen: string[] } {
   const keys = new Set<string>();
   const seen: string[] = [];
@@ -60,7 +60,7 @@ test('a closed loop has an operation of every connection, however short it is', 
   });
 });
 
-test('a closed loop counts what the server saw, and reads of what is not there are problems', async () => {
+test('a closed loop counts what the server saw, and reads of missing keys are problems', async () => {
   const { listener, seen } = memoryServer();
   await withServer(listener, async (url) => {
     const report = await runLoad({ ...load, urls: [url] });
@@ -71,7 +71,7 @@ test('a closed loop counts what the server saw, and reads of what is not there a
 });
 
 for (const [name, mix] of Object.entries(workloads).filter(([letter]) => letter !== 'E')) {
-  test(`workload ${name} finds all that it reads, what it has inserted itself too`, async () => {
+  test(`workload ${name} finds every key that it reads, including its own inserts`, async () => {
     const { listener, seen } = memoryServer();
     await withServer(listener, async (url) => {
       const { dialog, connections, valueBytes } = load;
@@ -116,8 +116,8 @@ test('in an open loop a stall counts against every operation that was meant to b
     assert.deepEqual(report.problems, {});
     const slow = report.latencies.get('read');
     assert.ok(slow !== undefined && report.lateness !== undefined);
-    // Four connections could only tell of four slow requests. About fifty were meant for the first half of the stall; of
-    // random arrivals 25 at least, but once in ten thousand runs.
+    // Four connections could report only four slow requests. About fifty were scheduled for the first half of the stall; with random
+    // arrivals at least 25, except once in ten thousand runs.
     const us = slow.percentile(100 * (1 - 25 / slow.count));
     assert.ok(us > (stallMs / 2) * 1_000, `${us} µs`);
     assert.ok(report.backlogMax >= 25);
@@ -146,7 +146,7 @@ test('in an open loop operations that the load generator itself begins too late 
   });
 });
 
-test('what is never answered is counted when time is up', async () => {
+test('unanswered operations are counted when time is up', async () => {
   await withServer(
     () => undefined,
     async (url) => {
@@ -158,7 +158,7 @@ test('what is never answered is counted when time is up', async () => {
   );
 });
 
-test('clients that lose their patience try again as often as was said', async () => {
+test('clients that time out retry as often as configured', async () => {
   const patience = { answerMs: 60_000, freeMs: 60_000, attemptsMax: 2 };
   const pace = { kind: 'open', perSecond: 100, patience } as const;
   let asked = 0;
@@ -174,7 +174,7 @@ test('clients that lose their patience try again as often as was said', async ()
   });
 });
 
-test('what is not answered in time costs its connection, and others find none', async () => {
+test('a request that times out closes its connection, and other requests find no free connection', async () => {
   const patience = { answerMs: 200, freeMs: 50, attemptsMax: 2 };
   const pace = { kind: 'open', perSecond: 400, patience } as const;
   await withServer(
@@ -187,7 +187,7 @@ test('what is not answered in time costs its connection, and others find none', 
   );
 });
 
-test('filling asks a server again that has too much to do', async () => {
+test('filling retries when a server is overloaded', async () => {
   let busy = 3;
   const listener: RequestListener = (request, response) => {
     request.resume();

@@ -1,15 +1,15 @@
 /**
- * Runs a load against a server, closed or open.
+ * Runs a load against a server, in a closed or an open loop.
  *
- * In a closed loop every connection has so many operations under way, the next one when one is answered. When the
+ * In a closed loop every connection has a fixed number of operations in flight, and starts the next when one is answered. When the
  * server stalls, fewer are begun, so percentiles flatter it (Tene's "coordinated omission"): they are not shown
  * as what users see.
  *
  * In an open loop operations begin at times drawn beforehand (exponential gaps, as independent users make), whatever the
  * server does, and latency counts from when an operation was *meant* to begin. One that finds all connections busy waits,
- * and its waiting counts. Clients may lose their patience and try again, which makes an overload worse. The loop naps for a
+ * and its waiting counts. Clients may time out and try again, which makes an overload worse. The loop sleeps for a
  * tenth of a millisecond at most where nothing is due, since timers are good to a millisecond only; how late the generator
- * itself was is recorded beside.
+ * itself was is recorded too.
  */
 
 import type { RecordableHistogram } from 'node:perf_hooks';
@@ -21,9 +21,9 @@ import { OperationFlow } from './operation-flow.ts';
 import { Payload } from './payload.ts';
 
 const napMs = 0.1;
-/** Operations that were begun in time have so long to be answered once the run is over. */
+/** The grace period for operations in flight at the end of the run. */
 const drainMsDefault = 10_000;
-/** The pause between a failed attempt and the next one, at least; by chance it is up to three times as long. */
+/** The minimum pause between a failed attempt and the next; jitter makes it up to three times as long. */
 const retryPauseMs = 50;
 
 type Driver = (flow: OperationFlow, connections: readonly Connection[]) => Promise<Paced>;
@@ -205,7 +205,7 @@ class AttemptQueue {
     return attempt;
   }
 
-  /** Takes those that were meant to begin before this time. */
+  /** Removes the attempts that were scheduled before this time. */
   *takeBefore(timeMs: number): Generator<Attempt> {
     while ((this.#attempts[this.#first]?.meantMs ?? Infinity) < timeMs) yield this.take() as Attempt;
   }

@@ -1,4 +1,4 @@
-/** The middle and the ends of a few figures: what a report may say of runs that differ. */
+/** The median, minimum and maximum of a few measurements, which is how the report summarizes runs. */
 
 export interface Spread {
   readonly min: number;

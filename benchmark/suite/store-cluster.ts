@@ -57,8 +57,8 @@ export async function startVersion(
 }
 
 /**
- * A node is ready before it has found all its peers, before its "not found" counts as evidence, and before the members
- * have agreed on the level of the cluster, for which requests wait a moment.
+ * A node is ready before it has found all its peers, before its "not found" counts toward read quorums, and before the members
+ * have agreed on the compatibility level, for which requests wait a moment.
  */
 async function isSettled(url: URL): Promise<boolean> {
   const { level, members } = clusterSchema.parse(JSON.parse(await textOf(new URL('/cluster', url))));
@@ -70,6 +70,6 @@ export function redisClient(
   { address: { host, port } }: ClusterNode,
   options: Omit<RedisOptions, 'replyMapping'>,
 ): Redis {
-  // Requests tell their errors themselves. Without a listener one would end the program.
+  // Requests report their errors themselves. Without a listener an error event would crash the program.
   return new Redis(port, host, options).on('error', () => undefined);
 }

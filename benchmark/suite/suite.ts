@@ -1,4 +1,4 @@
-/** Starts the servers, sees that they answer right, and measures one section after the other. */
+/** Starts the servers, checks their replies, and measures one section after the other. */
 
 import { availableParallelism } from 'node:os';
 
@@ -86,7 +86,7 @@ export class Suite {
     await this.#started.stop();
   }
 
-  /** Starts what can run, says loudly what cannot, and throws when one of them answers wrong. */
+  /** Starts the servers that can run, prints a notice for the others, and throws if a server replies incorrectly. */
   async #startAll(): Promise<void> {
     const { urls, pids } = this.#options;
     const starting: Promise<RunningContestant[]>[] = [];

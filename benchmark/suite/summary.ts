@@ -1,7 +1,6 @@
 /**
- * The first questions to a report: writes and reads a second at 64 connections, what they cost, how long they take
- * under load, how that compares, and what a queue does. The report begins with it, and docs/performance.md has it as
- * tables.
+ * The summary of a report: writes and reads a second at 64 connections, their cost, their latency under load, ratios to other servers, and
+ * queue throughput. The report begins with it, and docs/performance.md has it as tables.
  */
 
 import { numberText } from './html/number-text.ts';
@@ -25,7 +24,7 @@ const connectionsWanted = 64;
 /** Share of the capacity at which latency is summed up, or the nearest. */
 const shareWanted = 0.7;
 
-/** Figures of each server, and ratios of this store to others; empty where the sections for it are missing. */
+/** Results of each server, and ratios of this store to others; empty where the sections for it are missing. */
 export function summaryOf(results: Results): readonly SummaryTable[] {
   const { concurrency, latency } = results.sections;
   if (concurrency === undefined) return [];
@@ -128,7 +127,7 @@ export function originOf(results: Results): string {
   return `Measured on ${days} on ${machine.cores} cores of ${machine.cpu}, commit ${commits}. ${others}`;
 }
 
-/** Cores in use by others from which on absolute figures are not those of the servers alone. */
+/** If other programs use at least this many cores, absolute numbers do not reflect the servers alone. */
 const disturbedCores = 0.25;
 
 function disturbanceOf(points: readonly Point[]): string {
@@ -142,7 +141,7 @@ function disturbanceOf(points: readonly Point[]): string {
   );
 }
 
-/** The origin and the tables in Markdown, each cell the median with the least and the greatest. */
+/** The origin and the tables in Markdown, each cell the median with the minimum and the maximum. */
 export function summaryMarkdown(results: Results): string {
   const tables = summaryOf(results).map(({ columns, rows }) => {
     const lines = rows.map(({ name, cells }) => `| ${[name, ...cells.map(cellText)].join(' | ')} |\n`);

@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { createServer, type RequestListener } from 'node:http';
 import type { AddressInfo } from 'node:net';
 
-/** Runs a test against a server that answers so, and then ends the server. */
+/** Runs a test against a server with this handler, and then stops the server. */
 export async function withServer<Result>(
   listener: RequestListener,
   body: (url: string) => Promise<Result>,

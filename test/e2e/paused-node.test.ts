@@ -54,7 +54,7 @@ before(async () => {
 after(() => cluster.remove());
 
 for (const isEncrypted of [false, true]) {
-  test(`${isEncrypted ? 'by TLS ' : ''}a node that was paused writes nothing for clients that have gone`, async (context) => {
+  test(`${isEncrypted ? 'by TLS ' : ''}a node that was paused writes nothing for clients that have disconnected`, async (context) => {
     const n1 = cluster.node('n1');
     const ca = await readFile(fixture('ca.crt'));
     const open = async (): Promise<Socket> => {

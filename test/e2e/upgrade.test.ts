@@ -22,7 +22,7 @@ import { mainPath, runCommand } from './run-command.ts';
 
 for (const release of releases) {
   test(
-    `clients continue while nodes of ${release.commit} are upgraded one by one, and one step back`,
+    `clients continue while nodes of ${release.commit} are upgraded one by one, and one is rolled back`,
     { skip: withoutRelease(release) },
     (t) => upgradeFrom(release, t),
   );

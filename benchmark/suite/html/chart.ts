@@ -2,8 +2,8 @@
  * A chart as SVG, drawn beforehand by Observable Plot: it needs no script, prints, and takes its colours from the page, so that
  * it follows light and dark.
  *
- * A mark is the median of some runs; the whisker behind it goes from the least to the greatest. Every mark says its
- * figures when pointed at, and the table beneath a chart has them all.
+ * A mark is the median of some runs; the whisker behind it goes from the minimum to the maximum. Every mark shows its numbers on hover, and
+ * the table beneath a chart has them all.
  */
 
 import { barY, dot, line, plot, ruleX } from '@observablehq/plot';

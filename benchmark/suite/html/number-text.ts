@@ -1,4 +1,4 @@
-/** Figures as people read them: three digits that mean something, and units where they are long. */
+/** Formats numbers for people: three significant digits, with units for large numbers. */
 
 import type { Spread } from '../spread.ts';
 
@@ -27,7 +27,7 @@ export function bytesText(value: number): string {
   return value >= kibibyte ? `${numberText(value / kibibyte)} KiB` : `${numberText(value)} B`;
 }
 
-/** Text that may stand in HTML, in an element or an attribute. */
+/** Escapes text for an HTML element or attribute. */
 export function escaped(text: string): string {
   return text
     .replaceAll('&', '&amp;')
@@ -36,7 +36,7 @@ export function escaped(text: string): string {
     .replaceAll('"', '&quot;');
 }
 
-/** The median, and smaller the least and the greatest. */
+/** The median, and in smaller type the minimum and the maximum. */
 export function cellHtml(spread: Spread | undefined): string {
   if (spread === undefined) return '';
   const { min, median, max } = spread;

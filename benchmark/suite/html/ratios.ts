@@ -1,12 +1,12 @@
 /**
- * This store beside others, as ratios: of two runs of the same round, which lie seconds apart, so that what else the
- * machine did hits both.
+ * Ratios of this store to other servers. Each compares two runs of the same round, seconds apart, so that other load on the machine affects
+ * both.
  */
 
 import type { Point } from '../results.ts';
 import { spreadOf, type Spread } from '../spread.ts';
 
-/** The servers that each way into the store is held against: one that promises much the same, and one that does the least. */
+/** The servers that each protocol of the store is compared with: one with similar guarantees, and one that does minimal work. */
 export const comparisons: readonly { readonly ours: string; readonly theirs: string }[] = [
   { ours: 'store-redis', theirs: 'redis-durable' },
   { ours: 'store-redis', theirs: 'redis-plain' },
@@ -15,7 +15,7 @@ export const comparisons: readonly { readonly ours: string; readonly theirs: str
   { ours: 'store-http', theirs: 'url' },
 ];
 
-/** Operations a second of ours by theirs, round by round; undefined where one of them was not measured. */
+/** Our throughput divided by theirs, round by round; undefined where either was not measured. */
 export function ratioOf(ours: Point | undefined, theirs: Point | undefined): Spread | undefined {
   if (ours === undefined || theirs === undefined) return undefined;
   return spreadOf(

@@ -39,7 +39,7 @@ test('names from outside cannot become markup', () => {
   assert.ok(!html.includes('<fast>'));
 });
 
-test('the report shows medians with the least and the greatest, and ratios round by round', () => {
+test('the report shows medians with the minimum and the maximum, and ratios round by round', () => {
   assert.ok(html.includes('2,000 <small>(1,000 to 3,000)</small>'));
   // 1,000 by 500 and 3,000 by 1,000: the ratio of the medians would be 2.67.
   assert.ok(html.includes('2.5 <small>(2 to 3)</small>'));

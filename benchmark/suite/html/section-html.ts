@@ -27,7 +27,7 @@ export function sectionHtml(name: SectionName, section: Section, legend: Legend)
   ].join('\n');
 }
 
-/** Tells how busy the machine was with other programs: absolute figures suffer most from that, ratios and CPU least. */
+/** Reports how busy the machine was with other programs: absolute numbers suffer most from that, ratios and CPU least. */
 function disturbanceText({ points }: Section): string {
   const spread = spreadOf(points.flatMap(({ runs }) => runs.map(({ neighbourCores }) => neighbourCores)));
   if (spread === undefined) return 'nobody knows what else the machine did';
@@ -72,7 +72,7 @@ function chartOf(chart: ChartView, view: SectionView, section: Section, { names 
   });
 }
 
-/** Throughput of this store by that of others, for every point of a closed loop that both have. */
+/** Throughput of this store divided by that of others, for every point of a closed loop that both have. */
 function ratioTable(view: SectionView, section: Section, { names }: Legend): string {
   const closed = section.points.filter(({ runs }) => runs[0]?.offeredPerSecond === undefined);
   const keyOf = ({ operation, at }: Point): string => `${operation} ${at}`;

@@ -50,12 +50,12 @@ const recordBytes = 1_000;
 const workloadShare = 0.7;
 /** Fewer than elsewhere: 64 requests of a mebibyte would measure how memory is copied, and little else. */
 const sizesConnections = 16;
-/** All values of one length together, so that long ones have fewer keys. */
+/** The total size of the values of one length, so that large values have fewer keys. */
 const sizesBytesMax = 64 * 1024 * 1024;
 
 /**
- * YCSB's workloads A to F: first in a closed loop, which tells how much a server can do, then in an open loop at a share of
- * that, which tells how long users wait.
+ * YCSB's workloads A to F: first in a closed loop, which measures a server's capacity, then in an open loop at a share of
+ * that, which measures the latency that users see.
  */
 async function measureWorkloads(bench: Bench): Measured {
   const { profile } = bench;
@@ -102,7 +102,7 @@ async function measureConcurrency(bench: Bench): Measured {
   return { points, settings: { keys: String(keys), 'value bytes': String(shortValueBytes) } };
 }
 
-/** Keys drawn evenly beside favourite keys, by Zipf's law. */
+/** Uniformly drawn keys, compared with hot keys by Zipf's law. */
 async function measureDistribution(bench: Bench): Measured {
   await fillAll(bench, { to: bench.profile.keys, valueBytes: shortValueBytes });
   const spec = usualLoad(bench);
@@ -165,7 +165,7 @@ async function measureNodes(bench: Bench): Measured {
   }
 }
 
-/** A change that depends on the present value beside a plain write: over many keys, and on one that all clients want. */
+/** An atomic update compared with a plain write: over many keys, and on one hot key. */
 async function measureCounters(bench: Bench): Measured {
   const redis = bench.contestants.filter(({ dialog }) => dialog.kind === 'redis');
   const points: Point[] = [];
@@ -201,7 +201,7 @@ async function measurePutsThenGets(bench: Bench, loads: readonly Load[]): Promis
   return points;
 }
 
-/** Runs the loads in an open loop, at a share of what each server did in the closed one. */
+/** Runs the loads in an open loop, at a share of each server's throughput in the closed one. */
 async function measureOpen(
   bench: Bench,
   plans: readonly PointPlan[],

@@ -1,8 +1,8 @@
 /**
- * Jobs of a queue: BullMQ, as it comes from npm, adds them and does them at the same time.
+ * Jobs of a queue: BullMQ, as it comes from npm, enqueues and processes them at the same time.
  *
- * One process holds a queue and a worker at each node, and does nothing for a job. It is the load generator, and for a quick
- * server the limit.
+ * One process holds a queue and a worker at each node, and does nothing for a job. It is the load generator, and the bottleneck for a fast
+ * server.
  */
 
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -21,7 +21,7 @@ import { round as rounded } from '../spread.ts';
 const atOnce = 32;
 const addedWithinMs = 60_000;
 const retryPauseMs = 100;
-/** BullMQ goes on by itself after an error, but an error without a listener ends the process. */
+/** BullMQ recovers automatically after an error, but an error without a listener crashes the process. */
 const ignore = (): void => {};
 let queues = 0;
 
@@ -50,7 +50,7 @@ export async function measureJobs(
     connection: { host, port: Number(port), maxRetriesPerRequest: null },
   }));
   const adding = connections.map((options) => new Queue<number>(name, options).on('error', ignore));
-  // The groups of a new store begin once its nodes have agreed on them.
+  // The key groups of a new cluster take effect once its nodes have agreed on them.
   await (await added(adding[0], -1))?.remove();
   const addedAtMs: number[] = [];
   const begun = new Set<number>();

@@ -5,7 +5,7 @@ imagePullSecrets: []
 
 # The number of pods. Those beyond `founders` join the running cluster, and own nothing until a plan is applied.
 replicas: 3
-# The pods that found the cluster. Never change this after the installation.
+# The pods that bootstrap the cluster. Never change this after the installation.
 founders: 3
 
 # Fields of nodes.json (docs/nodes-file.md). The chart adds `nodes`, `tls`, `peerTls` and `users`.
@@ -16,7 +16,7 @@ settings:
   w: 2
   groups: ['{}', 'bull:']
 
-# Nodes tell Sentinel and Cluster clients their addresses. With true these have the namespace in them
+# Nodes tell Sentinel and Cluster clients their addresses. If true, these include the namespace
 # (mini-dynamo-0.mini-dynamo.shop.svc), which clients in other namespaces need. Set it at the installation.
 qualifiedAddresses: false
 

@@ -8,9 +8,9 @@ metadata:
 spec:
   serviceName: {{ .Release.Name }}
   replicas: {{ .Values.replicas }}
-  # A node is ready once it has a quorum, so one after the other none would ever be.
+  # A node is ready only once it has a quorum, so pods that start in sequence would never become ready.
   podManagementPolicy: Parallel
-  # One pod after the other, each once the one before is ready, and the others can do without it (`preStop`).
+  # Pods are updated one at a time, each once the previous pod is ready and the cluster can spare the next (`preStop`).
   updateStrategy: { type: RollingUpdate }
   selector:
     matchLabels: {{ $selector }}
@@ -58,7 +58,7 @@ spec:
             - --data-dir=/data/node
             - --log-format=json
           ports: [{ name: node, containerPort: 9001 }]
-          # `/health` is 503 for a full disk, which no restart heals.
+          # `/health` is 503 for a full disk, which no restart fixes.
           livenessProbe:
             tcpSocket: { port: node }
             periodSeconds: 10
