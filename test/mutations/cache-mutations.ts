@@ -25,7 +25,7 @@ export const cacheMutations: readonly Mutation[] = [
   },
   {
     name: 'cache-ages-by-stamps',
-    promise: 'and its ages are differences of stamps then, too',
+    promise: 'the ages in a cache are differences of timestamps, also after all clocks were set back',
     file: 'src/replica/peers/node-clock.ts',
     find: 'this.isAheadOfMembers ? this.wallNow : this.nextMs',
     replace: 'this.wallNow',
@@ -41,7 +41,7 @@ export const cacheMutations: readonly Mutation[] = [
   },
   {
     name: 'steps-use-what-they-read',
-    promise: 'what a transaction reads is used',
+    promise: 'a read in a transaction counts as a use of the cached key',
     file: 'src/replica/messages/key-news.ts',
     find: "if (outcome.kind === 'done') for (const { key, dot } of uses.values()) usedKeys?.onUse(key, dot);",
     replace: '',
@@ -49,7 +49,7 @@ export const cacheMutations: readonly Mutation[] = [
   },
   {
     name: 'gone-version-refused',
-    promise: 'a store takes no version that has gone from its cache',
+    promise: 'a store accepts no evicted version',
     file: 'src/storage/index/log-index.ts',
     find: '    if (space.isOwn) this.cuts.check(version);\n',
     replace: '',
@@ -57,7 +57,7 @@ export const cacheMutations: readonly Mutation[] = [
   },
   {
     name: 'gone-version-hidden',
-    promise: 'what has gone is not shown, although its slot is still there',
+    promise: 'an evicted version is not returned, although its slot still exists',
     file: 'src/storage/read/log-reader.ts',
     find: 'while (slot >= 0 && space.isOwn && this',
     replace: 'while (slot < -1 && space.isOwn && this',
@@ -65,7 +65,7 @@ export const cacheMutations: readonly Mutation[] = [
   },
   {
     name: 'cut-on-disk-first',
-    promise: 'a cut holds after a crash',
+    promise: 'an eviction cutoff survives a crash',
     file: 'src/storage/caches/store-caches.ts',
     find: '      await this.#save({ cuts: next.all, settings: this.#settings });\n',
     replace: '',
@@ -81,7 +81,7 @@ export const cacheMutations: readonly Mutation[] = [
   },
   {
     name: 'latest-writes-stay-cached',
-    promise: 'no cut reaches writes that may still be on their way',
+    promise: 'no eviction cutoff reaches writes that may still be in flight',
     file: 'src/replica/caches/cache-trimmer.ts',
     find: 'Math.max(ageMs, this.#youngestMs)',
     replace: 'ageMs',
@@ -89,7 +89,7 @@ export const cacheMutations: readonly Mutation[] = [
   },
   {
     name: 'reads-meet-a-cut',
-    promise: 'a cut rises only while so many members are up that every read meets one that knows it',
+    promise: 'an eviction cutoff rises only while every read is sure to reach a member that knows it',
     file: 'src/replica/caches/cache-trimmer.ts',
     find: 'if (reports === undefined || !isEnough) return false;',
     replace: 'if (reports === undefined) return false;',
@@ -97,7 +97,7 @@ export const cacheMutations: readonly Mutation[] = [
   },
   {
     name: 'reads-wait-for-a-cut',
-    promise: 'a read waits while only some owners know that its key has gone',
+    promise: 'a read waits while only some replicas know that its key was evicted',
     file: 'src/replica/requests/reconcile-read.ts',
     find: "return this.#hasPast && !this.#expired ? 'past' : this.#unavailable();",
     replace: 'return this.#unavailable();',
@@ -113,7 +113,7 @@ export const cacheMutations: readonly Mutation[] = [
   },
   {
     name: 'queues-lie-apart',
-    promise: 'a group that is named by the beginning of its keys is in no cache',
+    promise: 'a key group that is defined by a prefix is in no cache',
     file: 'src/replica/caches/cache-trimmer.ts',
     find: 'return { prefix, cutMs, isApart: true };',
     replace: 'return { prefix, cutMs, isApart: false };',

@@ -24,7 +24,7 @@ export const clockMutations: readonly Mutation[] = [
   },
   {
     name: 'clock-majorities-intersect',
-    promise: 'the clocks that set an expiry and those that judge it share one',
+    promise: 'the majority of clocks that sets an expiry intersects the majority that checks it',
     file: 'src/core/time-bounds.ts',
     find: 'Math.floor(clocks / 2) + 1',
     replace: 'Math.ceil(clocks / 2)',
@@ -48,7 +48,7 @@ export const clockMutations: readonly Mutation[] = [
   },
   {
     name: 'group-drops-by-earliest-time',
-    promise: 'and a group drops no key before that',
+    promise: 'a key group drops no key before a majority of the clocks has passed its expiry',
     file: 'src/replica/groups/keys-in-records.ts',
     find: 'nowMs: this.#time.earliestMs',
     replace: 'nowMs: this.#time.nowMs',
@@ -56,7 +56,7 @@ export const clockMutations: readonly Mutation[] = [
   },
   {
     name: 'kept-expiry-by-earliest-time',
-    promise: 'nor does an update that keeps the expiry',
+    promise: 'an update that keeps the expiry drops no key early',
     file: 'src/frontends/redis/key-cell.ts',
     find: 'hasPassed(expiresAtMs, this.time)',
     replace: 'expiresAtMs <= this.nowMs',
@@ -64,7 +64,7 @@ export const clockMutations: readonly Mutation[] = [
   },
   {
     name: 'earliest-by-fresh-readings',
-    promise: 'an old reading of a clock that was set back ends no lease',
+    promise: 'an old reading of a clock that was set back expires no lease',
     file: 'src/replica/peers/majority-clock.ts',
     find: 'if (fresh.length === all.length) return byAll;',
     replace: 'return byAll;',
@@ -72,7 +72,7 @@ export const clockMutations: readonly Mutation[] = [
   },
   {
     name: 'latest-outlasts-step-back',
-    promise: 'nor does a fresh one from just before the step',
+    promise: 'a fresh reading from just before a clock step expires no lease',
     file: 'src/replica/peers/majority-clock.ts',
     find: 'this.#greatestRecent(mostMs, own)',
     replace: 'mostMs',
@@ -80,7 +80,7 @@ export const clockMutations: readonly Mutation[] = [
   },
   {
     name: 'former-owners-clocks-count',
-    promise: 'nor does a move to owners with other clocks',
+    promise: 'a move to owners with other clocks expires no lease',
     file: 'src/replica/peers/majority-clock.ts',
     find: 'if (formerMs > -Infinity) earliestMs = Math.min(earliestMs, formerMs);',
     replace: '',
@@ -88,7 +88,7 @@ export const clockMutations: readonly Mutation[] = [
   },
   {
     name: 'confirmed-timestamp-is-adopted',
-    promise: 'a new member stamps above the versions that the cluster stores',
+    promise: 'a new member issues timestamps above the versions that the cluster stores',
     file: 'src/replica/peers/node-clock.ts',
     find: '    this.#confirmedMs = Math.max(this.#confirmedMs, confirmedMs);\n',
     replace: '',
@@ -96,7 +96,8 @@ export const clockMutations: readonly Mutation[] = [
   },
   {
     name: 'confirmed-timestamp-is-saved',
-    promise: 'also if the one peer that knows them has restarted',
+    promise:
+      'a new member issues timestamps above stored versions, even if the one peer that knows them has restarted',
     file: 'src/replica/peers/node-clock.ts',
     find: 'return this.#sharesConfirmed ? confirmedMs : 0;',
     replace: 'return 0;',
@@ -120,7 +121,7 @@ export const clockMutations: readonly Mutation[] = [
   },
   {
     name: 'floor-promise-by-checked-clock',
-    promise: 'a floor promise takes no reading from a clock that no majority has checked',
+    promise: 'a closed timestamp uses no clock that a majority has not checked',
     file: 'src/replica/floor/floor-promise.ts',
     find: 'if (!this.#nodeClock.hasHeardMajority) return 0;',
     replace: '',
@@ -128,7 +129,7 @@ export const clockMutations: readonly Mutation[] = [
   },
   {
     name: 'ballot-by-checked-clock',
-    promise: 'nor does a round in the background',
+    promise: 'a background round uses no clock that a majority has not checked',
     file: 'src/replica/agreement/rounds-in-turn.ts',
     find: '!nodeContext.nodeClock.hasHeardPeer && needed.toClaim > 1',
     replace: 'false',

@@ -8,7 +8,7 @@ const stories = ['src/replica/peers/cluster-identity.test.ts'];
 export const clusterIdMutations: readonly Mutation[] = [
   {
     name: 'cluster-id-before-lives',
-    promise: 'a node of another cluster is refused before its life is judged or remembered',
+    promise: 'a node of another cluster is refused before its incarnation is judged or remembered',
     file: 'src/platform/network/handshake-rules.ts',
     find: 'judgeClusterId(hello, context) ?? judgeNode(hello, context)',
     replace: 'judgeNode(hello, context) ?? judgeClusterId(hello, context)',
@@ -40,7 +40,7 @@ export const clusterIdMutations: readonly Mutation[] = [
   },
   {
     name: 'cluster-id-empty-disk-doubts',
-    promise: 'a node with an empty disk carries no data of a stranger without an id into its cluster',
+    promise: 'a node with an empty disk carries no data of a foreign node without an id into its cluster',
     file: 'src/platform/network/address-answers.ts',
     find: "return answer !== 'without-id' && [...this.#answers.values()].includes('with-id');",
     replace: 'return false;',

@@ -13,7 +13,8 @@ export const edgeMutations: readonly Mutation[] = [
   },
   {
     name: 'failed-sync-stays-failed',
-    promise: 'a file whose sync failed does not claim success later, when the kernel has forgotten',
+    promise:
+      'a file whose fsync failed does not report success later, when the kernel has forgotten the error',
     file: 'src/platform/disk/open-file.ts',
     find: 'if (this.#syncFailure !== undefined) return Promise.reject(this.#syncFailure);',
     replace: '',
@@ -29,7 +30,7 @@ export const edgeMutations: readonly Mutation[] = [
   },
   {
     name: 'standing-still-is-no-silence',
-    promise: 'a node that stood still itself does not give its connections up for it',
+    promise: 'a node does not close its connections because of its own stall',
     file: 'src/platform/network/peer-connection.ts',
     find: 'const silentChecksMax = 8;',
     replace: 'const silentChecksMax = 1;',
@@ -53,7 +54,7 @@ export const edgeMutations: readonly Mutation[] = [
   },
   {
     name: 'piece-cap',
-    promise: 'so is the length of a piece of a long frame',
+    promise: 'the length of a chunk of a large frame is checked before anything is allocated for it',
     file: 'src/platform/network/frame-reader.ts',
     find: 'if (length === 0 || length > pieceBytesMax) {',
     replace: 'if (length === 0) {',
@@ -61,7 +62,7 @@ export const edgeMutations: readonly Mutation[] = [
   },
   {
     name: 'short-frames-pass-long-ones',
-    promise: 'a long frame leaves in pieces, and others go between them',
+    promise: 'a large frame is sent in chunks, interleaved with other frames',
     file: 'src/platform/network/outbound-queue.ts',
     find: 'if (length > limits.peerPieceBytes) {',
     replace: 'if (length < 0) {',
@@ -77,7 +78,7 @@ export const edgeMutations: readonly Mutation[] = [
   },
   {
     name: 'past-life-refused',
-    promise: 'a node that comes back with an old disk is refused by whoever knows a later life of it',
+    promise: 'a node that returns with an old disk is refused by peers that know a later incarnation',
     file: 'src/core/node-life.ts',
     find: "    : 'rolled-back';",
     replace: "    : 'welcome';",
@@ -93,7 +94,7 @@ export const edgeMutations: readonly Mutation[] = [
   },
   {
     name: 'shorter-log-refused',
-    promise: 'so is one whose log lacks entries that it had, whatever its incarnation',
+    promise: 'a node whose log lacks entries that it had is refused, whatever its incarnation',
     file: 'src/core/node-life.ts',
     find: ' && log.entries >= known.entries',
     replace: '',
@@ -101,7 +102,7 @@ export const edgeMutations: readonly Mutation[] = [
   },
   {
     name: 'log-of-another-disk-refused',
-    promise: 'so is one whose entries another disk has counted',
+    promise: 'a node whose entries were counted on another disk is refused',
     file: 'src/core/node-life.ts',
     find: 'log.generation === known.generation && ',
     replace: '',
@@ -109,7 +110,7 @@ export const edgeMutations: readonly Mutation[] = [
   },
   {
     name: 'log-of-earlier-generation-refused',
-    promise: 'so is one from before its disk was found to be an old one',
+    promise: 'an incarnation from before its disk was found to be old is refused',
     file: 'src/core/node-life.ts',
     find: 'if (log.since !== known.since) return log.since > known.since;',
     replace: '',
@@ -117,7 +118,7 @@ export const edgeMutations: readonly Mutation[] = [
   },
   {
     name: 'same-incarnation-other-life-refused',
-    promise: 'so is one that comes back as an incarnation that it had already',
+    promise: 'a node that reuses an incarnation is refused',
     file: 'src/core/node-life.ts',
     find: 'return one.incarnation === other.incarnation && one.life === other.life;',
     replace: 'return one.incarnation === other.incarnation;',
@@ -125,7 +126,7 @@ export const edgeMutations: readonly Mutation[] = [
   },
   {
     name: 'life-remembered-before-welcome',
-    promise: 'no frame passes before both ends have the life of the other on disk',
+    promise: "no frame passes before each side has the other's incarnation on disk",
     file: 'src/platform/network/handshake.ts',
     find: 'if (done === undefined) return this.#letIn(hello);',
     replace: 'return this.#letIn(hello);',
@@ -133,7 +134,7 @@ export const edgeMutations: readonly Mutation[] = [
   },
   {
     name: 'overtaken-life-refused',
-    promise: 'a life that was overtaken while it was remembered does not get in',
+    promise: 'an incarnation that was superseded while it was being saved is not admitted',
     file: 'src/platform/network/handshake.ts',
     find: 'if (refusal !== undefined) return this.#refuse(refusal);\n    return this.#letIn(hello) ?? this.#readOn();',
     replace: 'return this.#letIn(hello) ?? this.#readOn();',
@@ -157,7 +158,7 @@ export const edgeMutations: readonly Mutation[] = [
   },
   {
     name: 'plain-body-budget',
-    promise: 'those that come in one packet with their head too',
+    promise: 'a body that arrives in one packet with its headers is refused at the limit too',
     file: 'src/frontends/http/plain-lane.ts',
     find: 'load.bodyBytes > bodyBytesInFlightMax',
     replace: 'false',
@@ -181,7 +182,7 @@ export const edgeMutations: readonly Mutation[] = [
   },
   {
     name: 'given-back-alone',
-    promise: 'memory is given back only by who has all of it',
+    promise: 'a buffer is released only by its sole owner',
     file: 'src/core/byte-pool.ts',
     find: ' || byteLength !== buffer.byteLength',
     replace: '',
@@ -213,7 +214,7 @@ export const edgeMutations: readonly Mutation[] = [
   },
   {
     name: 'version-of-a-shared-round',
-    promise: 'each client is told a version by which the key knows its value',
+    promise: 'each client gets a version that identifies its value for the key',
     file: 'src/replica/agreement/decide.ts',
     find: "if (outcome.kind === 'done' && outcome.dot === last) decided.outcome = { ...outcome, dot };",
     replace: '',
@@ -221,7 +222,7 @@ export const edgeMutations: readonly Mutation[] = [
   },
   {
     name: 'earlier-attempts-stay-open',
-    promise: 'a refusal that looked at nothing does not say that earlier attempts are nowhere',
+    promise: 'a refusal that read nothing does not report earlier attempts as not applied',
     file: 'src/frontends/carry-out.ts',
     find: "const isOpen = outcome.kind === 'refused' && !isDecided;",
     replace: 'const isOpen = false;',
@@ -229,7 +230,7 @@ export const edgeMutations: readonly Mutation[] = [
   },
   {
     name: 'lost-attempt-remembered',
-    promise: 'a conflict after a lost answer may be with the own write',
+    promise: "a conflict after a lost reply may be with the client's own write",
     file: 'src/client/failover.ts',
     find: "isAnyLost ||= answer.error.outcome === 'unknown' && answer.retryOf === undefined;",
     replace: '',

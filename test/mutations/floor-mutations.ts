@@ -5,7 +5,7 @@ import type { Mutation } from './mutation.ts';
 export const floorMutations: readonly Mutation[] = [
   {
     name: 'past-version-not-shown',
-    promise: 'a version that an owner refuses as past is not shown',
+    promise: 'a version that a replica refuses as stale is not returned',
     file: 'src/replica/requests/reconcile-read.ts',
     find: '    if (isPast) {',
     replace: '    if (isPast && this.#heard < 0) {',
@@ -13,7 +13,7 @@ export const floorMutations: readonly Mutation[] = [
   },
   {
     name: 'strays-dropped-before-vouching',
-    promise: 'what only an old disk has from below the floor is dropped before its node vouches again',
+    promise: 'strays from below the floor on an old disk are dropped before its node vouches again',
     file: 'src/replica/healing/healing-session.ts',
     find: 'await this.#dropStrays(partition, theirs);',
     replace: '',
@@ -21,7 +21,7 @@ export const floorMutations: readonly Mutation[] = [
   },
   {
     name: 'late-hint-refused',
-    promise: 'no new hint is taken from the time that was promised away',
+    promise: 'no new hint is accepted at or below the closed timestamp',
     file: 'src/replica/replica.ts',
     find: '    this.#checkPromise(record);\n  }\n\n  #checkIntact',
     replace: '  }\n\n  #checkIntact',
@@ -29,7 +29,7 @@ export const floorMutations: readonly Mutation[] = [
   },
   {
     name: 'late-write-refused',
-    promise: 'nor is a new write',
+    promise: 'no new write is accepted at or below the closed timestamp',
     file: 'src/replica/replica.ts',
     find: `      this.#checkPromise(record);
       return;`,
@@ -38,7 +38,7 @@ export const floorMutations: readonly Mutation[] = [
   },
   {
     name: 'incomplete-owner-blocks-floor',
-    promise: 'an owner that has lost something does not agree to a floor',
+    promise: 'an owner that has lost data does not agree to a floor',
     file: 'src/core/floor-decision.ts',
     find: 'if (!state.isVouched)',
     replace: 'if (!state.isVouched && state.sum.count < 0)',
@@ -62,7 +62,7 @@ export const floorMutations: readonly Mutation[] = [
   },
   {
     name: 'promise-below-writes-under-way',
-    promise: 'a promise stays below every write that is under way',
+    promise: 'a closed timestamp stays below every write in flight',
     file: 'src/replica/floor/floor-promise.ts',
     find: 'Math.min(nowMs - this.#lagMs, oldestMs - 1)',
     replace: 'nowMs - this.#lagMs',
@@ -70,7 +70,7 @@ export const floorMutations: readonly Mutation[] = [
   },
   {
     name: 'promise-kept-over-restart',
-    promise: 'a promise is kept by the next life',
+    promise: 'a closed timestamp survives a restart',
     file: 'src/replica/floor/floor-promise.ts',
     find: 'Math.max(0, formerMs, options',
     replace: 'Math.max(0, options',

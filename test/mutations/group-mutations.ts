@@ -10,7 +10,7 @@ const begin = 'src/replica/groups/groups-begin.test.ts';
 export const groupMutations: readonly Mutation[] = [
   {
     name: 'groups-late-writes',
-    promise: 'a write that waited while its group began is not lost outside of it',
+    promise: 'a write that waited while its group was enabled is not lost outside the group',
     file: 'src/replica/requests/request-sender.ts',
     find: 'if (this.#isInGroup(write)) {',
     replace: 'if (false) {',
@@ -18,7 +18,8 @@ export const groupMutations: readonly Mutation[] = [
   },
   {
     name: 'groups-writes-under-way',
-    promise: 'a write that was under way while its group began is made there, or has taken effect',
+    promise:
+      'a write in flight while its group was enabled is applied in the group, or has already taken effect',
     file: 'src/replica/agreement/agreed-changes.ts',
     find: "if (groupKeys.has(write)) throw new StoreError('BAD_REQUEST', 'the key is in a group now');",
     replace: '',
@@ -26,7 +27,7 @@ export const groupMutations: readonly Mutation[] = [
   },
   {
     name: 'groups-steps-once',
-    promise: 'a step that is tried again after its group began is made once',
+    promise: 'a transaction that is retried after its group was enabled is applied once',
     file: 'src/replica/groups/grouped-keys.ts',
     find: 'retryOf.length > 0 && !this.#keys.isWhole',
     replace: 'retryOf.length < 0',
@@ -50,7 +51,7 @@ export const groupMutations: readonly Mutation[] = [
   },
   {
     name: 'groups-late-reads',
-    promise: 'a read that waited while its group began finds the key there',
+    promise: 'a read that waited while its group was enabled finds the key in the group',
     file: 'src/replica/requests/request-sender.ts',
     find: 'if (this.#isInGroup(read)) {',
     replace: 'if (false) {',
@@ -58,7 +59,7 @@ export const groupMutations: readonly Mutation[] = [
   },
   {
     name: 'groups-late-transactions',
-    promise: 'so does one that wants to see several keys',
+    promise: 'a multi-key read that waited while its group was enabled finds the keys in the group',
     file: 'src/replica/groups/grouped-keys.ts',
     find: "read.kind === 'read' && records.isOutdated ? await this.#readKeys(request) : read",
     replace: 'read',
@@ -90,7 +91,7 @@ export const groupMutations: readonly Mutation[] = [
   },
   {
     name: 'groups-of-silent-founders',
-    promise: 'a founding member that comes late may have keys from another time',
+    promise: 'a founding member that starts late may hold keys from before the groups',
     file: 'src/replica/members/level-rise.ts',
     find: 'const areWhole = record.members.every(({ id }) => isNew(id) === true);',
     replace: 'const areWhole = true;',
@@ -138,7 +139,7 @@ export const groupMutations: readonly Mutation[] = [
   },
   {
     name: 'groups-one-takes-in',
-    promise: 'whoever is late with a key from outside puts nothing back',
+    promise: 'a delayed move into a group resurrects no key',
     file: 'src/replica/groups/outside-keys.ts',
     find: 'if (!isOurs) return',
     replace: 'if (false) return',
@@ -146,7 +147,7 @@ export const groupMutations: readonly Mutation[] = [
   },
   {
     name: 'groups-one-group',
-    promise: 'nobody changes keys of two groups in what seems to be one step',
+    promise: 'keys of two groups are never changed in what only appears to be one transaction',
     file: 'src/replica/groups/keys-in-records.ts',
     find: 'if (!this.#mayHaveOthers) throw ofNoGroup(key);',
     replace: '',
@@ -162,7 +163,7 @@ export const groupMutations: readonly Mutation[] = [
   },
   {
     name: 'groups-listed-once',
-    promise: 'a scan goes on behind the last key of a group that it has listed',
+    promise: 'a scan continues after the last key of a group that it has listed',
     file: 'src/replica/groups/group-scan.ts',
     find: 'const behind = compareTokens(from, place) === 0 ? from.behind : undefined;',
     replace: 'const behind = undefined;',
@@ -178,7 +179,7 @@ export const groupMutations: readonly Mutation[] = [
   },
   {
     name: 'groups-unreadable-keys',
-    promise: 'no key is out of sight because the disk could not be read while groups began',
+    promise: 'no key becomes invisible because the disk was unreadable while groups were enabled',
     file: 'src/replica/groups/group-intake.ts',
     find: ' || (await hasUnreadable())',
     replace: '',
@@ -186,7 +187,7 @@ export const groupMutations: readonly Mutation[] = [
   },
   {
     name: 'groups-removed-members',
-    promise: 'nor one that a removed member brings back',
+    promise: 'no key that a removed member brings back stays invisible outside its group',
     file: 'src/replica/groups/group-intake.ts',
     find: '(record.removed ?? []).length === 0 && ',
     replace: '',

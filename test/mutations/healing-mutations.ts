@@ -5,7 +5,7 @@ import type { Mutation } from './mutation.ts';
 export const healingMutations: readonly Mutation[] = [
   {
     name: 'gained-partitions-are-not-vouched-for',
-    promise: 'a node denies nothing of partitions that it has just gained',
+    promise: 'a node reports no authoritative "not found" for partitions that it has just gained',
     file: 'src/replica/vouching.ts',
     find: 'const isGained = saved?.has(partition) !== true;',
     replace: 'const isGained = false;',
@@ -21,7 +21,8 @@ export const healingMutations: readonly Mutation[] = [
   },
   {
     name: 'vouching-needs-enough-owners',
-    promise: 'a node that lost something vouches only after owners that must hold what it acknowledged',
+    promise:
+      'a node that lost data vouches only after comparing with replicas that must hold its acknowledged writes',
     file: 'src/replica/vouching.ts',
     find: 'sourcesNeeded(owners, quorum) : quorum.n - quorum.w + 1;',
     replace: 'sourcesNeeded(owners, quorum) : quorum.n - quorum.w;',
@@ -29,7 +30,8 @@ export const healingMutations: readonly Mutation[] = [
   },
   {
     name: 'vouching-waits-for-the-life-before',
-    promise: 'a write that the life before acknowledged, and that is still on its way, is waited for',
+    promise:
+      'repair waits for writes that the previous incarnation acknowledged and that are still in flight',
     file: 'src/replica/vouching.ts',
     find: 'comparison.beganAtMs < this.#countsFromMs',
     replace: 'comparison.beganAtMs < 0',
@@ -53,7 +55,7 @@ export const healingMutations: readonly Mutation[] = [
   },
   {
     name: 'no-cutoff-before-vouching',
-    promise: 'a node that lost something fetches the youngest versions too',
+    promise: 'a node that lost data fetches the youngest versions too',
     file: 'src/replica/healing/healing-session.ts',
     find: 'const upToMs = urgent ? undefined : this.#cutoffMs();',
     replace: 'const upToMs = this.#cutoffMs();',
@@ -77,7 +79,7 @@ export const healingMutations: readonly Mutation[] = [
   },
   {
     name: 'unclear-versions-are-fetched',
-    promise: 'only what is provably older at the other owner is left there',
+    promise: 'repair skips only versions that are provably older on the other replica',
     file: 'src/core/record/version-difference.ts',
     find: '!isSame(only, version) && (only.joins === true || !isOlder(version, only))',
     replace: 'isOlder(only, version)',
@@ -93,7 +95,7 @@ export const healingMutations: readonly Mutation[] = [
   },
   {
     name: 'handed-over-only-when-all-owners-have-it',
-    promise: 'a node that holds what others own forgets it only after every owner has it durable',
+    promise: 'a node deletes records that it does not own only after every owner has them on disk',
     file: 'src/replica/healing/ownership-hygiene.ts',
     find: 'owners.map((owner) => this.#refusedBy(owner, batch))',
     replace: 'owners.slice(1).map((owner) => this.#refusedBy(owner, batch))',
@@ -118,7 +120,7 @@ export const healingMutations: readonly Mutation[] = [
   },
   {
     name: 'only-owners-are-healed-from',
-    promise: 'a node tells sums and records only of what it owns',
+    promise: 'a node serves sums and records only for partitions that it owns',
     file: 'src/replica/healing/tree-responder.ts',
     find: 'if (this.#placement.owners(partition).includes(this.#self)) return;',
     replace: 'if (partition >= 0) return;',
@@ -151,7 +153,7 @@ export const healingMutations: readonly Mutation[] = [
   },
   {
     name: 'unacknowledged-damage-gives-way',
-    promise: 'a version that rots and was never acknowledged gives way to what the other owners hold',
+    promise: 'a corrupt version that was never acknowledged is replaced by the version of the other replicas',
     file: 'src/replica/healing/damage-inquiry.ts',
     find: 'if (!mayForget(version, testimonies, config.quorum)) continue;',
     replace: 'continue;',
@@ -159,7 +161,7 @@ export const healingMutations: readonly Mutation[] = [
   },
   {
     name: 'damaged-here-is-not-vouched-for',
-    promise: 'an owner that can not read what it holds of a key testifies to nothing',
+    promise: 'a replica that cannot read its version of a key does not vouch for that key',
     file: 'src/replica/healing/tree-responder.ts',
     find: "vouches: vouched === 'yes' && damaged.length === 0",
     replace: "vouches: vouched === 'yes'",
@@ -167,7 +169,7 @@ export const healingMutations: readonly Mutation[] = [
   },
   {
     name: 'lost-is-not-vouched-for-in-damage',
-    promise: 'an owner that has lost something testifies to nothing until it is healed',
+    promise: 'a replica that has lost data does not vouch until it is repaired',
     file: 'src/replica/healing/tree-responder.ts',
     find: "vouches: vouched === 'yes' && damaged.length === 0",
     replace: 'vouches: damaged.length === 0',
@@ -175,7 +177,7 @@ export const healingMutations: readonly Mutation[] = [
   },
   {
     name: 'testimony-of-what-was-fetched',
-    promise: 'what takes the place of a damaged version is all that those hold who vouch for it',
+    promise: 'the replacement of a corrupt version includes everything that the vouching replicas hold',
     file: 'src/replica/healing/damage-inquiry.ts',
     find: 'equalSums(testimony.sum, sum) ? testimony : undefined',
     replace: 'equalSums(sum, sum) ? testimony : undefined',
@@ -191,7 +193,7 @@ export const healingMutations: readonly Mutation[] = [
   },
   {
     name: 'lost-against-damage-not-acknowledged',
-    promise: 'a write that loses against what can not be read is not acknowledged',
+    promise: 'a write that loses against an unreadable version is not acknowledged',
     file: 'src/replica/replica.ts',
     find: 'if (result.isDamaged === true && !this.arrivals.isFetched(origin)) throw this.#lostAgainstDamage();',
     replace: '',
@@ -199,7 +201,7 @@ export const healingMutations: readonly Mutation[] = [
   },
   {
     name: 'catching-up-reaches-new-lows',
-    promise: 'an owner that gains and loses ground is compared with all the same',
+    promise: 'a replica that alternately catches up and falls behind is still compared',
     file: 'src/replica/healing/comparison-pace.ts',
     find: 'if (gained > 0) this.#leastLead = versions;',
     replace: 'this.#leastLead = versions;',
@@ -215,7 +217,7 @@ export const healingMutations: readonly Mutation[] = [
   },
   {
     name: 'standing-difference-is-looked-at',
-    promise: 'a difference that stays is healed soon, however long comparisons had found nothing before',
+    promise: 'a difference that stays is repaired soon, however long comparisons had found nothing before',
     file: 'src/replica/healing/comparison-pace.ts',
     find: "if (!isStanding || this.#latest !== 'level') return;",
     replace: "if (!isStanding || this.#latest === 'level') return;",
@@ -223,7 +225,7 @@ export const healingMutations: readonly Mutation[] = [
   },
   {
     name: 'doubted-goes-on-comparing',
-    promise: 'a node that does not vouch goes on comparing where there is nothing to fetch',
+    promise: 'a node that does not vouch continues comparing where there is nothing to fetch',
     file: 'src/replica/healing/anti-entropy.ts',
     find: 'fetched > 0 || this.#vouching.doubted !== undefined',
     replace: 'fetched > 0',

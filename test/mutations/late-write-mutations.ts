@@ -69,7 +69,7 @@ export const lateWriteMutations: readonly Mutation[] = [
   },
   {
     name: 'replay-lost-disk-has-no-vote',
-    promise: 'a replica that has lost its disk settles no replayed write',
+    promise: 'a replica that has lost its disk does not decide the outcome of a replayed write',
     file: 'src/replica/replica.ts',
     find: "if (arrival.path === 'replay') this.#checkVote(record);",
     replace: '',
@@ -222,7 +222,7 @@ export const lateWriteMutations: readonly Mutation[] = [
   },
   {
     name: 'replay-abort-proves-nothing',
-    promise: 'a read takes no before image on the word of an abort',
+    promise: 'a read does not return a before image merely because the record says aborted',
     file: 'src/replica/steps/ledger-reads.ts',
     find: 'if (read.entry?.tookEffect === true) return outcomeOf(behind);',
     replace:

@@ -46,7 +46,8 @@ export const membersMutations: readonly Mutation[] = [
   },
   {
     name: 'level-waits-for-the-operator',
-    promise: 'where one nodes file leaves the rise of the level to the operator, no member raises it unasked',
+    promise:
+      'where one nodes file leaves the rise of the compatibility level to the operator, no member raises it unasked',
     file: 'src/replica/members/level-rise.ts',
     find: 'if (waiting.length === 0) {',
     replace: 'if (waiting.length >= 0) {',
@@ -70,7 +71,7 @@ export const membersMutations: readonly Mutation[] = [
   },
   {
     name: 'changes-at-one-moment',
-    promise: 'a change of the members that others were quicker than is tried again',
+    promise: 'a membership change that lost a race is retried',
     file: 'src/replica/members/membership.ts',
     find: 'Math.ceil(attemptMs)',
     replace: 'attemptMs',
@@ -78,7 +79,7 @@ export const membersMutations: readonly Mutation[] = [
   },
   {
     name: 'level-refused-by-earlier-voters',
-    promise: 'an earlier release votes for no record that it would cut short',
+    promise: 'an earlier release votes for no cluster record that it would truncate',
     file: 'src/protocol/record-messages.ts',
     find: 'return record.level === firstLevel ?',
     replace: 'return record.level >= firstLevel ?',
@@ -86,7 +87,7 @@ export const membersMutations: readonly Mutation[] = [
   },
   {
     name: 'level-on-disk',
-    promise: 'an earlier program refuses the disk of a cluster whose level has risen',
+    promise: 'an earlier program refuses the disk of a cluster whose compatibility level has risen',
     file: 'src/storage/node-files/cluster-file.ts',
     find: 'return Math.max(...levels);',
     replace: 'return Math.min(firstLevel, ...levels);',
@@ -94,7 +95,7 @@ export const membersMutations: readonly Mutation[] = [
   },
   {
     name: 'members-votes-are-kept',
-    promise: 'a vote is on disk before it is told',
+    promise: 'a vote is on disk before it is sent',
     file: 'src/replica/members/membership.ts',
     find: 'return { ...state, vote };',
     replace: 'return state;',
@@ -118,7 +119,7 @@ export const membersMutations: readonly Mutation[] = [
   },
   {
     name: 'members-replaced-disks-are-named',
-    promise: 'a node whose disk was replaced gets its vote back by itself',
+    promise: 'a node whose disk was replaced gets its vote back automatically',
     file: 'src/replica/members/membership.ts',
     find: 'return lacksVote ? here(withNextVersion) : undefined;',
     replace: 'return undefined;',
@@ -126,7 +127,7 @@ export const membersMutations: readonly Mutation[] = [
   },
   {
     name: 'members-majority-is-not-removed',
-    promise: 'a majority goes on, although others have given all of it up',
+    promise: 'a majority continues, although the other members have given up on all of its members',
     file: 'src/replica/members/membership.ts',
     find: ' || this.#hasMajority()) return;',
     replace: ') return;',
@@ -174,7 +175,7 @@ export const membersMutations: readonly Mutation[] = [
   },
   {
     name: 'members-owners-to-be-vouch-for-nothing',
-    promise: 'only the former owners can tell that a moving key is missing',
+    promise: 'only the old owners can report a moving key as missing',
     file: 'src/core/quorum.ts',
     find: '(before.includes(node) ? inBefore : 0)',
     replace: '(owners.includes(node) ? inBefore : 0)',
@@ -182,7 +183,7 @@ export const membersMutations: readonly Mutation[] = [
   },
   {
     name: 'members-compare-with-enough-owners',
-    promise: 'a new owner has compared itself with owners that have, between them, everything',
+    promise: 'a new owner has compared its data with old owners that together have every write',
     file: 'src/core/ring/cluster-record.ts',
     find: 'return Math.min(owners, n - Math.min(r, w, Math.floor(n / 2) + 1) + 1);',
     replace: 'return Math.min(owners, n - Math.min(r, w, Math.floor(n / 2) + 1));',

@@ -5,7 +5,7 @@ import type { Mutation } from './mutation.ts';
 export const overloadMutations: readonly Mutation[] = [
   {
     name: 'admission-limit-holds',
-    promise: 'no request begins while as many as the limit are under way',
+    promise: 'no request starts while the admission limit is reached',
     file: 'src/replica/requests/admission-gate.ts',
     find: 'if (this.#inFlight >= this.#limitNow) return false;',
     replace: '',
@@ -13,7 +13,7 @@ export const overloadMutations: readonly Mutation[] = [
   },
   {
     name: 'admission-queue-bounded',
-    promise: 'no more requests wait for their turn than the bound',
+    promise: 'the admission queue never exceeds its bound',
     file: 'src/replica/requests/admission-gate.ts',
     find: 'if (this.queued >= replicaLimits.admissionQueueMax) {',
     replace: 'if (this.queued >= Number.MAX_SAFE_INTEGER) {',
@@ -21,7 +21,7 @@ export const overloadMutations: readonly Mutation[] = [
   },
   {
     name: 'admission-wait-bounded',
-    promise: 'a request that waited for its turn too long is told so',
+    promise: 'a request that waited too long for admission is refused with that reason',
     file: 'src/replica/requests/admission-gate.ts',
     find: ' && waiter.sinceMs > tooOldMs',
     replace: '',
@@ -45,7 +45,7 @@ export const overloadMutations: readonly Mutation[] = [
   },
   {
     name: 'after-a-pause-connections-are-read-to-their-end',
-    promise: 'a write whose client gave up while this process stood still is not begun',
+    promise: 'a write whose client gave up while this process stalled is not begun',
     file: 'src/replica/requests/standstill.ts',
     find: 'if (stoodMs < standstillMsMin) return;',
     replace: 'if (stoodMs >= 0) return;',
@@ -53,7 +53,7 @@ export const overloadMutations: readonly Mutation[] = [
   },
   {
     name: 'own-pause-refuses-nobody',
-    promise: 'a node refuses no client for what it slept through itself',
+    promise: 'a node refuses no client because of its own stall',
     file: 'src/replica/requests/admission-gate.ts',
     find: 'const isHeldUp = stoodStill || this.#closed > 0;',
     replace: 'const isHeldUp = this.#closed > 0;',
@@ -69,7 +69,7 @@ export const overloadMutations: readonly Mutation[] = [
   },
   {
     name: 'admission-floor',
-    promise: 'however slow a disk or a peer is, some requests are under way',
+    promise: 'however slow a disk or a peer is, some requests are in flight',
     file: 'src/core/admission-limit.ts',
     find: 'Math.max(this.#bounds.min, value)',
     replace: 'value',
@@ -77,7 +77,7 @@ export const overloadMutations: readonly Mutation[] = [
   },
   {
     name: 'expired-questions-dropped',
-    promise: 'a node does not work on the questions of peers that have given up',
+    promise: 'a node drops the requests of peers that have given up',
     file: 'src/replica/request-handler.ts',
     find: 'return ageMs > request.timeoutMs + ageErrorMs;',
     replace: 'return ageMs < 0;',
@@ -117,7 +117,7 @@ export const overloadMutations: readonly Mutation[] = [
   },
   {
     name: 'waiting-is-no-lagging-clock',
-    promise: 'a write that waited long on its way is stored, and nobody blames the clock of its coordinator',
+    promise: 'a write that waited long in flight is stored, and nobody blames the clock of its coordinator',
     file: 'src/replica/request-handler.ts',
     find: 'ageMsMax === undefined ? undefined : ageMsMax + waitedMs',
     replace: 'ageMsMax',

@@ -26,7 +26,7 @@ export const pageMutations: readonly Mutation[] = [
   },
   {
     name: 'pages-leaves-first',
-    promise: 'whoever has a page has all below it',
+    promise: 'a replica that has a page has all pages below it',
     file: 'src/replica/pages/whole-trees.ts',
     find: 'if (!(await this.#bring(tree, below, given))) return false;',
     replace: 'void this.#bring(tree, below, given);',
@@ -42,7 +42,7 @@ export const pageMutations: readonly Mutation[] = [
   },
   {
     name: 'pages-of-owners-to-be',
-    promise: 'an owner to be does not vouch before it has whole trees',
+    promise: 'a pending owner does not vouch before it has complete trees',
     file: 'src/replica/healing/healing-session.ts',
     find: '(await wholeTrees.fillPartition(partition, this.#signal, arrived))',
     replace: 'true',
@@ -50,7 +50,7 @@ export const pageMutations: readonly Mutation[] = [
   },
   {
     name: 'pages-marked-from-decided',
-    promise: 'pages are forgotten only behind a version that the owners agreed on',
+    promise: 'pages are purged only behind a chosen version',
     file: 'src/replica/pages/page-sweep.ts',
     find: 'return (await this.#holds(written)) ? written : undefined;',
     replace: 'return written;',
@@ -58,7 +58,7 @@ export const pageMutations: readonly Mutation[] = [
   },
   {
     name: 'pages-named-later',
-    promise: 'pages that are named later than what is marked stay',
+    promise: 'pages that are newer than the mark phase are kept',
     file: 'src/storage/pages/log-pages.ts',
     find: 'compareDots(index.dotOf(table, slot), until) > 0',
     replace: 'false',

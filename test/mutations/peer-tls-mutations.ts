@@ -55,7 +55,7 @@ export const peerTlsMutations: readonly Mutation[] = [
   },
   {
     name: 'tls-channel-judged-first',
-    promise: 'what the connection shows of its other end is judged at both ends before it opens',
+    promise: "both sides check the peer's certificate before a connection opens",
     file: 'src/platform/network/handshake-rules.ts',
     find: 'if (refusedChannel !== undefined) return refusedChannel;',
     replace: '',
@@ -63,7 +63,7 @@ export const peerTlsMutations: readonly Mutation[] = [
   },
   {
     name: 'tls-dialler-checks-the-certificate',
-    promise: 'nothing is said to an end that has shown no good certificate',
+    promise: 'nothing is sent to a peer without a valid certificate',
     file: 'src/platform/tls/peer-tls.ts',
     find: 'rejectUnauthorized: true,',
     replace: 'rejectUnauthorized: false,',
@@ -89,7 +89,7 @@ export const peerTlsMutations: readonly Mutation[] = [
   },
   {
     name: 'tls-handshake-timeout',
-    promise: 'half a TLS handshake does not last',
+    promise: 'an incomplete TLS handshake times out',
     file: 'src/platform/tls/tls-acceptor.ts',
     find: 'const cancelTimer = this.#options.clock.startTimer(timeoutMs, () =>',
     replace: 'const cancelTimer = this.#options.clock.startTimer(timeoutMs * 1_000, () =>',
@@ -97,7 +97,7 @@ export const peerTlsMutations: readonly Mutation[] = [
   },
   {
     name: 'tls-handshakes-bounded',
-    promise: 'TLS handshakes that were begun and left have a bound',
+    promise: 'the number of abandoned TLS handshakes is bounded',
     file: 'src/platform/tls/tls-acceptor.ts',
     find: 'if (this.#unfinished.size <= networkLimits.peerHandshakesMax) return;',
     replace: 'if (this.#unfinished.size > 0) return;',
@@ -105,7 +105,7 @@ export const peerTlsMutations: readonly Mutation[] = [
   },
   {
     name: 'handshakes-bounded',
-    promise: 'handshakes between nodes that were begun and left have a bound',
+    promise: 'the number of abandoned handshakes between nodes is bounded',
     file: 'src/platform/network/tcp-transport.ts',
     find: 'if (this.#accepted.size <= networkLimits.peerHandshakesMax) return;',
     replace: 'if (this.#accepted.size > 0) return;',
@@ -113,7 +113,7 @@ export const peerTlsMutations: readonly Mutation[] = [
   },
   {
     name: 'tls-bad-files-not-used',
-    promise: 'new files that are no good do not replace a certificate that is',
+    promise: 'invalid new files do not replace a valid certificate',
     file: 'src/platform/tls/tls-credentials.ts',
     find: 'if (problems.length > 0) throw refusal(problems, field, retryable);',
     replace: '',

@@ -39,7 +39,7 @@ export const regionMutations: readonly Mutation[] = [
   },
   {
     name: 'region-claims-bind-nobody',
-    promise: 'owners take what their home has agreed on, whatever they hold',
+    promise: 'replicas accept the consensus versions of the home region, whatever they hold',
     file: 'src/storage/write/appender.ts',
     find: 'const isAgreedHere = homes.isAgreedHere(record) && ',
     replace: 'const isAgreedHere = homes.away !== "" && ',
@@ -47,7 +47,7 @@ export const regionMutations: readonly Mutation[] = [
   },
   {
     name: 'region-begins-without-floors',
-    promise: 'a new region refuses nothing for what it forgot before',
+    promise: 'a new region refuses nothing because of its earlier tombstone floors',
     file: 'src/replica/members/membership.ts',
     find: 'if (isFilled) await forgetFloors?.();',
     replace: '',
@@ -63,7 +63,7 @@ export const regionMutations: readonly Mutation[] = [
   },
   {
     name: 'region-questions-rest-on-one-record',
-    promise: 'no question is answered under other terms than those that its asker knows',
+    promise: 'no request is served under other settings than its sender knows',
     file: 'src/replica/regions/region-peers.ts',
     find: 'if (epoch !== this.#mark) return',
     replace: 'if (epoch === -1) return',
@@ -79,7 +79,7 @@ export const regionMutations: readonly Mutation[] = [
   },
   {
     name: 'region-open-versions-stay-home',
-    promise: 'no half of a change of several keys is shown far away',
+    promise: 'the other region never shows half of a multi-key transaction',
     file: 'src/replica/regions/region-arrivals.ts',
     find: 'each.isOpen ? openVersionOf(each).before : each',
     replace: 'each.isOpen && openVersionOf(each) === undefined ? undefined : each',
@@ -87,7 +87,7 @@ export const regionMutations: readonly Mutation[] = [
   },
   {
     name: 'region-home-stops-first',
-    promise: 'keys become free only once nobody can agree on them any more',
+    promise: 'keys become active-active only once no consensus round can run on them',
     file: 'src/replica/regions/home-moves.ts',
     find: 'return condition?.epoch === version && condition.isMovingHomes !== true;',
     replace: 'return condition !== undefined;',
@@ -95,7 +95,7 @@ export const regionMutations: readonly Mutation[] = [
   },
   {
     name: 'region-home-grants-no-more',
-    promise: 'an owner that knows of the new home agrees on nothing',
+    promise: 'a replica that knows of the new home region takes part in no round',
     file: 'src/storage/write/appender.ts',
     find: 'if (!homes.isAgreedHere(claim)) throw notAgreedHere();',
     replace: '',
@@ -103,7 +103,7 @@ export const regionMutations: readonly Mutation[] = [
   },
   {
     name: 'region-steps-ask-for-homes',
-    promise: 'no step rests on a key that each region writes by itself, also if it asks for that late',
+    promise: 'no transaction depends on an active-active key, even one that it asks for late',
     file: 'src/replica/agreement/round.ts',
     find: 'if (problem !== undefined) change.fail(problem);',
     replace: '',
@@ -127,7 +127,7 @@ export const regionMutations: readonly Mutation[] = [
   },
   {
     name: 'region-home-asks-enough-owners',
-    promise: 'a home that moves finds all that its former owners have agreed on',
+    promise: 'a new home region finds every version that the old one has chosen',
     file: 'src/replica/regions/former-owners.ts',
     find: 'every(({ size }) => size >= this.#needed)',
     replace: 'every(({ size }) => size >= 1)',
@@ -135,7 +135,7 @@ export const regionMutations: readonly Mutation[] = [
   },
   {
     name: 'region-home-fetches-first',
-    promise: 'a home opens once it has what it needs',
+    promise: 'a new home region accepts writes once it has the data that it needs',
     file: 'src/core/ring/homes.ts',
     find: 'return this.#hasToEnd || this.#hasToFetch;',
     replace: 'return this.#hasToEnd;',
@@ -143,7 +143,7 @@ export const regionMutations: readonly Mutation[] = [
   },
   {
     name: 'region-terms-name-homes',
-    promise: 'no region acknowledges what a former home has written since',
+    promise: 'no region acknowledges what a former home region has written since',
     file: 'src/core/ring/regions.ts',
     find: 'wholeGroups, regions?.homes ?? []]',
     replace: 'wholeGroups]',
@@ -151,7 +151,7 @@ export const regionMutations: readonly Mutation[] = [
   },
   {
     name: 'region-agrees-on-late-changes',
-    promise: 'a former home that comes back replaces nothing that was changed since',
+    promise: 'a former home region that comes back replaces nothing that was changed since',
     file: 'src/replica/regions/region-arrivals.ts',
     find: 'homes?.lateVersion(record)',
     replace: 'undefined',
@@ -175,7 +175,7 @@ export const regionMutations: readonly Mutation[] = [
   },
   {
     name: 'region-lag-counts-clocks',
-    promise: 'no keys move to a region whose clocks keep it from taking what was written last',
+    promise: 'no keys move to a region whose clocks keep it from accepting the latest writes',
     file: 'src/replica/regions/region-healing.ts',
     find: ' + Math.max(0, regions.clockAheadMs)',
     replace: '',
@@ -199,7 +199,7 @@ export const regionMutations: readonly Mutation[] = [
   },
   {
     name: 'region-ends-for-news-alone',
-    promise: 'a region that follows again does not end for what was said of its former life',
+    promise: 'a region that follows again is not stopped by its earlier removal',
     file: 'src/replica/regions/region-peers.ts',
     find: 'Math.max(strangerSince, former?.since ?? 0) > metAt',
     replace: 'Math.max(strangerSince, former?.since ?? 0) > 0 * metAt',
@@ -207,7 +207,7 @@ export const regionMutations: readonly Mutation[] = [
   },
   {
     name: 'region-ends-without-majority',
-    promise: 'a node that starts alone ends too, if its region was given up',
+    promise: 'a node that starts alone also stops if its region was removed',
     file: 'src/replica/members/membership.ts',
     find: 'this.#endUnlessTogether(this.#endOfRegion(region));',
     replace: 'void region;',
@@ -223,7 +223,7 @@ export const regionMutations: readonly Mutation[] = [
   },
   {
     name: 'region-keeps-free-keys',
-    promise: 'free keys stay free when one region takes over, and another one comes',
+    promise: 'active-active keys stay so after a failover, and when another region joins',
     file: 'src/core/ring/prefix-homes.ts',
     find: "home === anyRegion && state === 'open'",
     replace: "home === anyRegion && state !== 'open'",
@@ -231,7 +231,7 @@ export const regionMutations: readonly Mutation[] = [
   },
   {
     name: 'region-knows-its-own-nodes',
-    promise: 'a node that has joined a lost home replaces nothing that was acknowledged since',
+    promise: 'a node that has joined a lost home region replaces nothing that was acknowledged since',
     file: 'src/core/ring/homes.ts',
     find: 'this.#ownNodes.has(nodeOfActor(version.actor))',
     replace: `!(this.#regions?.others ?? []).some(({ nodes }) =>
@@ -241,7 +241,7 @@ export const regionMutations: readonly Mutation[] = [
   },
   {
     name: 'region-remembers-its-own-nodes',
-    promise: 'what a member has written that has gone since is no change of a lost home',
+    promise: 'a write by a member that has since left does not count as a write of a lost home region',
     file: 'src/replica/members/membership.ts',
     find: 'withFormerNodes(this.#record, record)',
     replace: 'record',
@@ -249,7 +249,7 @@ export const regionMutations: readonly Mutation[] = [
   },
   {
     name: 'region-takes-no-half-steps',
-    promise: 'of a step over several keys that a lost home has made, nothing is taken in',
+    promise: 'no part of a multi-key transaction of a lost home region is adopted',
     file: 'src/core/ring/homes.ts',
     find: 'version.isOpen || (version.history?.lastTransaction?.wallMs ?? 0) > hadUpToMs',
     replace: 'version.isOpen',
@@ -257,7 +257,7 @@ export const regionMutations: readonly Mutation[] = [
   },
   {
     name: 'region-steps-leave-a-mark',
-    promise: 'a value tells of the last step over several keys on which it rests',
+    promise: 'a value names the last multi-key transaction that it depends on',
     file: 'src/core/record/history.ts',
     find: 'lastTransaction: history?.lastTransaction,',
     replace: '',

@@ -9,7 +9,7 @@ const coreTests = ['src/core/siblings/siblings.test.ts'];
 export const siblingMutations: readonly Mutation[] = [
   {
     name: 'siblings-of-one-key-form-a-line',
-    promise: 'no two merges join with the same record',
+    promise: 'no two merges use the same record as their base',
     file: merger,
     find: 'const merged = before.then(merge, merge);',
     replace: 'const merged = merge();',
@@ -17,7 +17,7 @@ export const siblingMutations: readonly Mutation[] = [
   },
   {
     name: 'siblings-old-disks-give-way',
-    promise: 'what was deleted and forgotten does not come back with an old disk',
+    promise: 'a deleted and purged key does not come back with an old disk',
     file: merger,
     find: 'const isOutdated = isSettled && !floors.isVouched(partitionOf(record.token, floors.partitions));',
     replace: 'const isOutdated = false;',
@@ -25,7 +25,7 @@ export const siblingMutations: readonly Mutation[] = [
   },
   {
     name: 'siblings-hints-keep-their-age',
-    promise: 'the stability floor stays below the oldest write in a hint',
+    promise: 'the tombstone floor stays below the oldest write in a hint',
     file: merger,
     find: 'recordOf(record.key, state, nextDot(held), checksum)',
     replace: 'recordOf(record.key, state, dotOf(state, held.version.dot), checksum)',
@@ -73,7 +73,7 @@ export const siblingMutations: readonly Mutation[] = [
   },
   {
     name: 'siblings-of-before-two-plain-times',
-    promise: 'nor do they when an owner brings them while the key is plain',
+    promise: 'replaced siblings do not come back when a replica sends them while the key is plain',
     file: 'src/core/siblings/sibling-keys.ts',
     find: 'prefix === undefined ? Infinity : ',
     replace: 'prefix === undefined ? 0 : ',
@@ -81,7 +81,7 @@ export const siblingMutations: readonly Mutation[] = [
   },
   {
     name: 'siblings-are-joined-to-the-end',
-    promise: 'no sibling is lost because its key ended to keep them while owners differed',
+    promise: 'no sibling is lost because siblings were disabled while replicas differed',
     file: 'src/core/siblings/sibling-record.ts',
     find: 'one || other : one && other',
     replace: 'one || other : false',
@@ -89,7 +89,7 @@ export const siblingMutations: readonly Mutation[] = [
   },
   {
     name: 'siblings-are-not-agreed-on',
-    promise: 'no claim of before keeps out the writes of a key that began to keep siblings',
+    promise: 'no earlier promise blocks the writes of a key that began to keep siblings',
     file: 'src/storage/write/appender.ts',
     find: 'const isAgreedHere = homes.isAgreedHere(record) && !siblingKeys.has(record);',
     replace: 'const isAgreedHere = homes.isAgreedHere(record);',
@@ -105,7 +105,7 @@ export const siblingMutations: readonly Mutation[] = [
   },
   {
     name: 'siblings-begin-while-changes-wait',
-    promise: 'an agreed change that waits while its key begins to keep siblings is refused at once',
+    promise: 'an atomic update that waits while its key begins to keep siblings is refused immediately',
     file: 'src/replica/agreement/round.ts',
     find: 'if (this.#nodeContext.siblingKeys.has(key)) change.fail(keepsSiblings);',
     replace: '',

@@ -5,7 +5,7 @@ import type { Mutation } from './mutation.ts';
 export const spareFileMutations: readonly Mutation[] = [
   {
     name: 'preallocated-piece-awaited',
-    promise: 'zeros that are written in advance never end up over a batch',
+    promise: 'preallocated zeros never overwrite a batch',
     file: 'src/storage/log/preallocation.ts',
     find: 'const blocking = end > this.#from ? this.#underWay : undefined;',
     replace: 'const blocking = undefined;',
@@ -13,7 +13,7 @@ export const spareFileMutations: readonly Mutation[] = [
   },
   {
     name: 'spare-file-header-first',
-    promise: 'a file that is used again has its new header on the disk before it has its new name',
+    promise: 'a recycled file has its new header on disk before it gets its new name',
     file: 'src/storage/log/spare-files.ts',
     find: `      await file.write([header], 0);
       await file.sync();`,
@@ -22,7 +22,7 @@ export const spareFileMutations: readonly Mutation[] = [
   },
   {
     name: 'spare-file-of-a-backup',
-    promise: 'nothing is written over that a backup holds too',
+    promise: 'no file that a backup links to is overwritten',
     file: 'src/storage/log/spare-files.ts',
     find: 'if (await file.isShared()) return false;',
     replace: '',
@@ -30,7 +30,7 @@ export const spareFileMutations: readonly Mutation[] = [
   },
   {
     name: 'spare-file-being-read',
-    promise: 'nothing is written over that somebody still reads',
+    promise: 'no file that is still being read is overwritten',
     file: 'src/storage/log/spare-files.ts',
     find: ' && !segment.isBeingRead',
     replace: '',
@@ -38,7 +38,7 @@ export const spareFileMutations: readonly Mutation[] = [
   },
   {
     name: 'spare-file-old-entries',
-    promise: 'what a file held before it was used again is not believed where a write is missing',
+    promise: 'the old contents of a recycled file are not trusted where a write is missing',
     file: 'src/storage/log/segment-scan.ts',
     find: 'this.#options.isReused === false && ',
     replace: '',
@@ -46,7 +46,7 @@ export const spareFileMutations: readonly Mutation[] = [
   },
   {
     name: 'spare-file-old-batches',
-    promise: 'a file that was used again is not taken for what it was when its header is lost',
+    promise: 'a recycled file whose header is lost is not mistaken for the old segment',
     file: 'src/storage/recovery/log-replay.ts',
     find: '(isHeaderKnown ? segment.sequence : options.sequence)',
     replace: '(isHeaderKnown ? segment.sequence : 0)',

@@ -14,7 +14,7 @@ const ledgerReads = 'src/replica/steps/ledger-reads.ts';
 export const stepMutations: readonly Mutation[] = [
   {
     name: 'steps-open-what-they-read',
-    promise: 'two steps that each read what the other changes do not miss each other',
+    promise: "two transactions that each read a key that the other writes cannot both miss the other's write",
     file: round,
     find: 'const behind = isChanged ? record : before;',
     replace: 'const behind = record;\n        if (ledger !== undefined && !isChanged) return void awaited--;',
@@ -22,7 +22,7 @@ export const stepMutations: readonly Mutation[] = [
   },
   {
     name: 'steps-enter-when-all-is-held',
-    promise: 'a step takes effect only once enough owners hold all of its versions',
+    promise: 'a transaction commits only once a quorum holds each of its intents',
     file: round,
     find: 'worst = result;',
     replace: 'if (ledger === undefined) worst = result;',
@@ -30,7 +30,7 @@ export const stepMutations: readonly Mutation[] = [
   },
   {
     name: 'steps-are-ended-first',
-    promise: 'whoever writes over an open version ends its step first',
+    promise: 'a writer aborts the transaction of an intent before it overwrites that intent',
     file: stepLedgers,
     find: 'if (waitedMs >= (isSilent ? replicaLimits.silentAnswerMs : patienceMs)) break;',
     replace: `if (waitedMs >= (isSilent ? replicaLimits.silentAnswerMs : patienceMs)) return 'before';`,
@@ -38,7 +38,7 @@ export const stepMutations: readonly Mutation[] = [
   },
   {
     name: 'steps-that-ended-stay-out',
-    promise: 'a step that others have ended never takes effect',
+    promise: 'an aborted transaction never commits',
     file: stepLedgers,
     find: 'if (known !== undefined) return { answer: known.tookEffect };',
     replace: '',
@@ -46,7 +46,7 @@ export const stepMutations: readonly Mutation[] = [
   },
   {
     name: 'steps-ends-are-remembered',
-    promise: 'a ledger knows the end of a step for as long as that may still enter',
+    promise: 'a ledger keeps an abort for as long as the transaction may still try to commit',
     file: stepLedgers,
     find: `return tookEffect ? state !== 'closed' : state === 'under-way' || state === 'refused';`,
     replace: `return tookEffect && state !== 'closed';`,
@@ -54,7 +54,8 @@ export const stepMutations: readonly Mutation[] = [
   },
   {
     name: 'steps-enter-in-time',
-    promise: 'no step enters once its claims bind nobody, as after a request timeout or a change of owners',
+    promise:
+      'no transaction commits once its promises have lapsed, as after a request timeout or a change of owners',
     file: stepLedgers,
     find: 'if (!isValid()) return { answer: false };',
     replace: '',
@@ -62,7 +63,7 @@ export const stepMutations: readonly Mutation[] = [
   },
   {
     name: 'steps-are-not-hidden',
-    promise: 'a late plain write never replaces an open version, so nobody goes on as if there were no step',
+    promise: 'a late plain write never replaces an intent, which would hide the transaction',
     file: 'src/core/consensus/acceptor.ts',
     find: 'dotBehind(held.isOpen ? held.dot : dot)',
     replace: 'dotBehind(dot)',
@@ -70,7 +71,7 @@ export const stepMutations: readonly Mutation[] = [
   },
   {
     name: 'steps-below-others-are-ended',
-    promise: 'a change that finds a late plain write above an open version ends the step first',
+    promise: 'an update that finds a late plain write above an intent aborts the transaction first',
     file: 'src/replica/agreement/owner-rounds.ts',
     find: 'const openBelow = value?.agreed === true ? undefined : open;',
     replace: 'const openBelow = undefined as StoredRecord | undefined;',
@@ -78,7 +79,7 @@ export const stepMutations: readonly Mutation[] = [
   },
   {
     name: 'steps-leave-when-closed',
-    promise: 'a step stays in the ledger until enough owners hold later versions of all its keys',
+    promise: 'a transaction record stays until a quorum holds later versions of all its keys',
     file: stepLedgers,
     find: 'if (!closed.every(Boolean)) {',
     replace: 'if (closed.length === 0) {',
@@ -86,7 +87,7 @@ export const stepMutations: readonly Mutation[] = [
   },
   {
     name: 'steps-of-former-lives-are-closed',
-    promise: 'steps leave the ledger although their node has started again',
+    promise: 'transaction records are removed even after their node has restarted',
     file: stepLedgers,
     find: 'this.#closeForgotten(ledger, left);',
     replace: '',
@@ -94,7 +95,7 @@ export const stepMutations: readonly Mutation[] = [
   },
   {
     name: 'steps-without-an-answer-are-uncertain',
-    promise: 'a step is not made again while nobody knows whether it took effect',
+    promise: 'a transaction is not retried while its outcome is unknown',
     file: stepLedgers,
     find: `if (outcome.kind === 'unknown') {`,
     replace: `if (outcome.kind === 'repeated') {`,
@@ -102,7 +103,7 @@ export const stepMutations: readonly Mutation[] = [
   },
   {
     name: 'steps-reads-look-again',
-    promise: 'a read that comes after a step does not show what was there before it',
+    promise: 'a read after a commit does not return the before image',
     file: ledgerReads,
     find: 'const again = await readMajority(nodeContext, open, deadlineMs);',
     replace: `const again = { kind: 'found', record: open } as unknown as ReadOutcome;`,
@@ -110,7 +111,7 @@ export const stepMutations: readonly Mutation[] = [
   },
   {
     name: 'steps-look-twice',
-    promise: 'whoever reads several keys sees all of them at one moment',
+    promise: 'a multi-key read sees all its keys at one moment',
     file: 'src/replica/groups/read-together.ts',
     find: 'const now = keys.length === 1 ? before : await look();',
     replace: 'const now = before;',
@@ -118,7 +119,7 @@ export const stepMutations: readonly Mutation[] = [
   },
   {
     name: 'steps-remember-wanted-keys',
-    promise: 'a step that wants a key of another group never answers without it',
+    promise: 'a transaction that wants a key of another group never answers without it',
     file: 'src/replica/agreement/decide.ts',
     find: '    const changed: NamedKey[] = [];',
     replace: '    const changed: NamedKey[] = [];\n    change.wanted = [];',
@@ -134,7 +135,7 @@ export const stepMutations: readonly Mutation[] = [
   },
   {
     name: 'steps-pass-silent-owners',
-    promise: 'a change that its own node has refused meanwhile does not wait for an owner that is cut off',
+    promise: 'an update that its own node has refused meanwhile does not wait for a replica that is cut off',
     file: 'src/replica/agreement/change-run.ts',
     find: 'if (!isHeld) this.#pressOthers(at);',
     replace: '',
@@ -142,7 +143,7 @@ export const stepMutations: readonly Mutation[] = [
   },
   {
     name: 'steps-wait-in-line',
-    promise: 'a step that wants several busy keys has its turn before later ones',
+    promise: 'a transaction on several busy keys runs before later ones',
     file: keyLines,
     find: 'if (!lines.every((other) => other === line || this.#firstOf(other, nowMs) === change)) break;',
     replace:
@@ -151,7 +152,7 @@ export const stepMutations: readonly Mutation[] = [
   },
   {
     name: 'steps-have-versions-of-their-own',
-    promise: 'steps that share a round each answer with the version of what they have written',
+    promise: 'transactions that share a round each answer with the version of what they have written',
     file: 'src/replica/agreement/decide.ts',
     find: '(isStep && isChanged && state.dot) || dot',
     replace: 'dot',
@@ -159,7 +160,7 @@ export const stepMutations: readonly Mutation[] = [
   },
   {
     name: 'steps-are-found-again',
-    promise: 'a repeated request finds its own step, also one that shared its round',
+    promise: 'a repeated request finds its own transaction, also one that shared its round',
     file: 'src/replica/agreement/decide.ts',
     find: 'for (const attempt of change.retryOf) {',
     replace: 'for (const attempt of change.records.length > 1 ? [] : change.retryOf) {',
@@ -167,7 +168,7 @@ export const stepMutations: readonly Mutation[] = [
   },
   {
     name: 'steps-wait-for-backups',
-    promise: 'no step takes effect while the copies of all nodes end',
+    promise: 'no transaction commits while the backups of all nodes finish',
     file: 'src/replica/replica.ts',
     find: 'if (arrived.records.some(isLedger))',
     replace: 'if (false as boolean)',

@@ -8,7 +8,7 @@ const deliveries = 'src/frontends/redis/streams/deliveries.ts';
 export const streamMutations: readonly Mutation[] = [
   {
     name: 'stream-ids-ascend',
-    promise: 'the id of a new entry is later than all before, also by a clock that is behind',
+    promise: 'the id of a new entry is above all earlier ids, even with a clock that is behind',
     file: 'src/frontends/values/streams/stream-id.ts',
     find: 'return now > last ? now : idAfter(last);',
     replace: 'return now;',

@@ -7,7 +7,7 @@ const together = 'src/replica/requests/coordinator.test.ts';
 export const togetherMutations: readonly Mutation[] = [
   {
     name: 'refusal-of-many-names-its-record',
-    promise: 'of many records the one that was refused is named, whichever refused it',
+    promise: 'the refused record of a batch is named, whichever replica refused it',
     file: 'src/replica/replica.ts',
     find: 'index: indexes[refusal.index] ?? refusal.index',
     replace: 'index: refusal.index',
@@ -15,7 +15,7 @@ export const togetherMutations: readonly Mutation[] = [
   },
   {
     name: 'together-waits-for-w',
-    promise: 'a write that came with others is acknowledged by W durable holders, not by the first',
+    promise: 'a batched write is acknowledged by W durable copies, not by the first',
     file: 'src/replica/requests/coordinate-write.ts',
     find: 'const isMet = this.#tallies.isMet(index);',
     replace: 'const isMet = this.#tallies.agreed(index) > 0;',
@@ -31,7 +31,7 @@ export const togetherMutations: readonly Mutation[] = [
   },
   {
     name: 'together-all-durable',
-    promise: 'records that are merged at once are told as durable when all of them are',
+    promise: 'records that are merged together are reported as durable only when all of them are',
     file: 'src/storage/write/merge-group.ts',
     find: 'if (this.#undecided === 0) this.#resolve(this.#outcomes);',
     replace: 'this.#resolve(this.#outcomes);',
@@ -47,7 +47,7 @@ export const togetherMutations: readonly Mutation[] = [
   },
   {
     name: 'together-differing-replicas',
-    promise: 'a read that came with others is not answered from one replica when another differs',
+    promise: 'a batched read is not answered from one replica when another differs',
     file: 'src/replica/requests/coordinate-read.ts',
     find: 'held.isSure(index) && held.isSame(index, others)',
     replace: 'held.isSure(index)',
@@ -55,7 +55,7 @@ export const togetherMutations: readonly Mutation[] = [
   },
   {
     name: 'together-vouching',
-    promise: 'what a replica that does not vouch says counts for no read that came with others',
+    promise: 'the reply of a replica that does not vouch counts for no batched read',
     file: 'src/replica/requests/replica-reads.ts',
     find: 'return owns(partition) && vouchesFor(partition);',
     replace: 'return owns(partition);',
@@ -63,7 +63,7 @@ export const togetherMutations: readonly Mutation[] = [
   },
   {
     name: 'together-unsure-is-no-answer',
-    promise: 'replicas that can not vouch for what they hold do not agree about it',
+    promise: 'replicas that cannot vouch for their data do not count as agreeing',
     file: 'src/replica/requests/coordinate-read.ts',
     find: 'held.isSure(index) && held.isSame(index, others)',
     replace: 'held.isSame(index, others)',
@@ -79,7 +79,7 @@ export const togetherMutations: readonly Mutation[] = [
   },
   {
     name: 'together-far-future',
-    promise: 'reads that come together do not believe a version from the far future',
+    promise: 'batched reads do not trust a version from the far future',
     file: 'src/replica/requests/coordinate-read.ts',
     find: 'if (!isBelievable) {',
     replace: 'if (false) {',
@@ -120,7 +120,7 @@ export const togetherMutations: readonly Mutation[] = [
   },
   {
     name: 'together-owners-take-turns',
-    promise: 'reads that come together are spread over the owners that answer equally well',
+    promise: 'batched reads are spread over the replicas that reply equally fast',
     file: 'src/replica/requests/request-groups.ts',
     find: 'route.orders[route.turn]',
     replace: 'route.orders[0]',
@@ -128,7 +128,7 @@ export const togetherMutations: readonly Mutation[] = [
   },
   {
     name: 'run-is-summed-on-receipt',
-    promise: 'a run that was damaged on its way is not stored as it came',
+    promise: 'a run that was corrupt in flight is not stored as it came',
     file: 'src/replica/replica.ts',
     find: 'this.#checksum(arrived.source, 0, arrived.start, arrived.end) === arrived.checksum;',
     replace: 'this.#checksum(arrived.source, 0, arrived.start, arrived.end) >= 0;',
@@ -136,7 +136,7 @@ export const togetherMutations: readonly Mutation[] = [
   },
   {
     name: 'refused-record-of-a-run-is-not-copied',
-    promise: 'what is refused of a run is not in the log, where a replay would bring it back',
+    promise: 'refused records of a run are not in the log, where a replay would resurrect them',
     file: 'src/storage/write/appender.ts',
     find: 'copy.close();\n      group.decide(at, storeErrorOf(error));',
     replace: 'group.decide(at, storeErrorOf(error));',
@@ -144,7 +144,7 @@ export const togetherMutations: readonly Mutation[] = [
   },
   {
     name: 'row-gives-way-to-others',
-    promise: 'a write is decided against what is on its way under its key, also where that came in a run',
+    promise: 'a write is checked against writes of its key in flight, including those in a run',
     file: 'src/storage/write/appender.ts',
     find: 'const row = space.isOwn ? this.#runs.takeOut(key.token) : undefined;',
     replace: 'const row: StagedEntryParts | undefined = undefined;',
@@ -185,7 +185,7 @@ export const togetherMutations: readonly Mutation[] = [
   },
   {
     name: 'checksum-of-a-whole-run',
-    promise: 'what was acknowledged of a run is read back after a crash, also when not all of it was taken',
+    promise: 'acknowledged records of a run survive a crash, even if only part of the run was accepted',
     file: 'src/storage/log/batch.ts',
     find: 'isWhole ? checksum : undefined',
     replace: 'checksum',
@@ -193,7 +193,7 @@ export const togetherMutations: readonly Mutation[] = [
   },
   {
     name: 'dot-of-its-own',
-    promise: 'writes that are stamped together have dots of their own',
+    promise: 'writes that get their timestamps together have distinct dots',
     file: 'src/core/record/record.ts',
     find: 'writeUint16(target, versionStart + 14, counter + ahead);',
     replace: 'writeUint16(target, versionStart + 14, counter);',
@@ -209,7 +209,7 @@ export const togetherMutations: readonly Mutation[] = [
   },
   {
     name: 'company-is-waited-for-on-slow-disks-alone',
-    promise: 'no write waits for more where a sync takes little more than the wait',
+    promise: 'no write is delayed for group commit where an fsync takes little longer than the delay',
     file: 'src/storage/log/group-commit.ts',
     find: 'this.#writeMs >= storageLimits.commitDelayFromWriteMs',
     replace: 'this.#writeMs >= storageLimits.commitDelayMs',

@@ -37,7 +37,7 @@ export const workerMutations: readonly Mutation[] = [
   },
   {
     name: 'workers-fixed-without-copies',
-    promise: 'no worker is added that would deny keys which lie elsewhere',
+    promise: 'no worker is added that would report keys stored elsewhere as missing',
     file: 'src/cli/cluster/worker-folders.ts',
     find: 'if (before >= workers) return;',
     replace: 'if (before >= 0) return;',
@@ -45,7 +45,7 @@ export const workerMutations: readonly Mutation[] = [
   },
   {
     name: 'workers-started-again',
-    promise: 'a worker that ends is started again',
+    promise: 'a worker that exits is restarted',
     file: 'src/cli/node/worker-supervisor.ts',
     find: 'this.#restartLater(slot, end);\n  }',
     replace: '}',
@@ -53,7 +53,7 @@ export const workerMutations: readonly Mutation[] = [
   },
   {
     name: 'workers-not-restarted-in-a-circle',
-    promise: 'a worker that cannot live is not started in a busy loop',
+    promise: 'a worker that keeps failing is not restarted in a busy loop',
     file: 'src/cli/node/worker-supervisor.ts',
     find: 'livedMs >= programLimits.workerStableMs ? 0 : slot.failures + 1',
     replace: '0',
