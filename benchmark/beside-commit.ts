@@ -91,7 +91,7 @@ const jobs = { name: 'BullMQ job', count: 2_000 };
 const bare = 'bare';
 const here = join(import.meta.dirname, '..');
 
-/** Clones this repository at a commit, with its packages. */
+/** Clones this repository at a commit, and installs its packages. */
 function install(commit: string, folder: string): void {
   const run = (program: string, ...words: string[]): void => {
     execFileSync(program, words, { cwd: folder, stdio: ['ignore', 'ignore', 'inherit'] });

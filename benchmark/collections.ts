@@ -85,7 +85,7 @@ function keyOf(kind: Kind, entries: number): string {
   return `${kind}:${entries}`;
 }
 
-/** Adds entries in the order in which the store keeps them: each command then writes few pages. */
+/** Adds entries in the order in which the store keeps them: each command then writes only a few pages. */
 async function fill(
   client: Redis,
   { kind, size, names }: { readonly kind: Kind; readonly size: number; readonly names: readonly string[] },
@@ -148,7 +148,7 @@ async function drive(clients: readonly Redis[], { kind, requests }: Load, entrie
 
 async function compare(clients: readonly Redis[], load: Load): Promise<CollectionResults['loads'][number]> {
   const rounds: { readonly long: number; readonly short: number }[] = [];
-  // Code gets compiled in the first one, which does not count.
+  // Code gets compiled in the first round, which does not count.
   for (let count = 0; count <= Number(values.rounds); count++) {
     const speeds = { long: await drive(clients, load, long), short: await drive(clients, load, short) };
     if (count > 0) rounds.push(speeds);

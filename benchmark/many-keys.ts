@@ -136,7 +136,7 @@ class Rows {
       for (let count = 0; count < 500; count++) await this.#node.send([['INFO']]);
     });
     await this.#cost('INFO', async () => {
-      // Spread over ten seconds, so that they do not all expire in one raise of the tombstone floor.
+      // Expiries are spread over ten seconds, so that they do not all expire in one raise of the tombstone floor.
       for (let count = 0; count < 200; count++) {
         const beganMs = performance.now();
         if ((await this.#node.send([['INFO']])) > 0) throw new Error('INFO failed');
@@ -178,7 +178,7 @@ class Rows {
   }
 
   /**
-   * Nine of ten writes replace one of the first twentieth of the keys, so compaction runs too. The tenth adds a key. It writes
+   * Nine of ten writes overwrite a key among the first 5%, so compaction runs too. The tenth adds a key. It writes
    * until a checkpoint is complete, and then until the next one is nearly due.
    */
   async checkpoints(): Promise<{ readonly text: string; readonly last: ProbeReport }> {

@@ -39,8 +39,7 @@ const { values } = parseArgs({
     'peak-connections': { type: 'string', default: '64,192,768' },
     times: { type: 'string', default: '3' },
     'overload-seconds': { type: 'string', default: '10' },
-    // Sets the connections of all client programs together: with all of them busy, an answer takes this long at the
-    // peak rate.
+    // Sets the total number of client connections: with all of them busy, a reply takes this long at the peak rate.
     'connections-ms': { type: 'string', default: '250' },
     'deadline-ms': { type: 'string', default: '1000' },
     attempts: { type: 'string', default: '3' },

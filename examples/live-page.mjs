@@ -22,7 +22,7 @@ const page = `<!doctype html>
   import { connect } from 'mini-dynamo';
 
   const lines = new Map();
-  // One connection for all keys, so that others are free.
+  // One connection watches all keys, which leaves the browser's other connections free.
   for await (const { key, result } of connect(location.origin + '/store').watchMany({ prefix: 'stock/' })) {
     const line = lines.get(key) ?? document.querySelector('ul').appendChild(document.createElement('li'));
     lines.set(key, line);

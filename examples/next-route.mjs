@@ -10,7 +10,7 @@ import { connect } from 'mini-dynamo';
 const nodes = process.env.STORE ?? 'http://127.0.0.1:9001,http://127.0.0.1:9002,http://127.0.0.1:9003';
 const db = connect(nodes.split(','));
 
-/** The page makes the id. It sends the same one again if it gets no answer, and buys once. */
+/** The page generates the id, and resends the same id if it gets no reply, so the order is placed once. */
 export async function POST(request) {
   const { id, item } = await request.json();
   const stock = `stock/${item}`;

@@ -23,7 +23,7 @@ const commonJs = '{ "type": "commonjs" }\n';
 const programs = ['cli/main', 'cli/simulate/seed-worker', 'cli/cluster/keeper'];
 /** The modules behind the package's exports. */
 const exported = ['client/client', 'cli/cluster/test-cluster', 'cli/node/start-node', 'sim/simulation-api'];
-/** All of them, below `src`. */
+/** All entry points, relative to `src`. */
 export const entries = [...programs, ...exported];
 const luaFile = 'wasmoon-lua5.1/dist/liblua5.1.wasm';
 
@@ -79,7 +79,7 @@ export async function compile(folder, compilerOptions) {
 }
 
 /**
- * Loads the client from its own bundle, so that all throw the same `StoreError`.
+ * Loads the client from its own bundle, so that all exports throw the same `StoreError`.
  * @type {import('esbuild').Plugin}
  */
 const oneClient = {

@@ -7,7 +7,7 @@ import { fileURLToPath } from 'node:url';
 
 /** @param {string} name a path below `dist` */
 export function urlInPackage(name) {
-  // In this form, since the CommonJS bundles have another expression for it.
+  // Written in this form because the CommonJS bundles substitute another expression.
   const url = import.meta.url;
   return url.slice(0, url.lastIndexOf('/dist/') + '/dist/'.length) + name;
 }

@@ -22,7 +22,7 @@ const { values, positionals } = parseArgs({
   options: { 'end-to-end': { type: 'boolean', default: false } },
   allowPositionals: true,
 });
-/** The first file of a process costs a second more, since it loads the modules that all need. */
+/** The first file of a process costs a second more, since it loads the modules that all tests need. */
 const filesOfProcess = values['end-to-end'] ? 1 : 120;
 const processes = Math.min(availableParallelism(), 4);
 /** The files that no process has taken yet. */

@@ -6,7 +6,7 @@ import path from 'node:path';
 /** The prefix of the reason of a skip that continuous integration accepts (`test/support/skips.ts`). */
 export const unsupportedMark = 'unsupported here:';
 
-/** The first takes half as much CPU time: the others also draw windows, which nobody sees. */
+/** The first browser takes half as much CPU time: the others also render windows, which nobody sees. */
 export const browsers = ['chromium-headless-shell', 'google-chrome', 'chromium'];
 
 /** `.ci/run` and hosted CI services set the variable. */

@@ -16,12 +16,12 @@ export interface Bench {
   readonly loaders: LoaderPool;
   /** Whether a section may start this one itself: it was asked for, and its program is there. */
   readonly canRun: (contestant: Contestant) => boolean;
-  /** Starts a server that is stopped with the suite, if not by the section before. */
+  /** Starts a server. The suite stops it at the end, unless the section has stopped it earlier. */
   readonly start: (start: () => Promise<RunningServer>) => Promise<RunningServer>;
   readonly say: (line: string) => void;
 }
 
-/** The parts that a measurement needs, also in programs that start their own servers. */
+/** The helpers that a measurement needs; programs that start their own servers use them too. */
 export interface Measuring extends Pick<Bench, 'loaders' | 'say'> {
   readonly profile: Pick<Profile, 'repeats'> & Partial<Pick<Profile, 'peerBytesEvery'>>;
 }

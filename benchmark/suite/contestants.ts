@@ -24,7 +24,7 @@ export interface Contestant {
   readonly about: string;
   readonly dialog: DialogSpec;
   readonly scans: 'ordered' | 'unordered' | 'none';
-  /** Whether a read may miss the write before it, for a moment. */
+  /** Whether a read may miss the preceding write, for a moment. */
   readonly readsLate?: boolean;
 }
 

@@ -12,7 +12,7 @@ export type Step =
   | { readonly kind: 'read'; readonly key: number }
   /** `salt` determines the value. */
   | { readonly kind: 'write'; readonly key: number; readonly salt: number }
-  /** A write on top of this version, which was read before; undefined where the protocol has no versions. */
+  /** A conditional write on this version, which was read earlier; undefined if the protocol has no versions. */
   | {
       readonly kind: 'write-back';
       readonly key: number;

@@ -1,7 +1,7 @@
 /**
- * Chooses the key of a request: drawn evenly, by Zipf's law, or by Zipf's law among the keys that were inserted last.
+ * Chooses the key of a request: uniformly, by Zipf's law, or by Zipf's law among the keys that were inserted last.
  *
- * Keys 0 to `keys` - 1 are there beforehand. A run inserts its own far above, so it depends on no other run. Only a key
+ * Keys 0 to `keys` - 1 exist beforehand. A run inserts its own keys far above that range, so it depends on no other run. Only a key
  * whose insert was acknowledged is read.
  */
 
@@ -9,7 +9,7 @@ import { Zipf } from './zipf.ts';
 
 export type KeyDistribution = 'uniform' | 'zipf' | 'latest';
 
-/** A prime: ranks are spread over the keys by it, so that the hot keys are not adjacent. */
+/** A prime that scatters the ranks over the keys, so that the hot keys are not adjacent. */
 const stride = 1_299_709;
 
 export class KeyChooser {
@@ -32,13 +32,13 @@ export class KeyChooser {
     this.#zipf = options.distribution === 'uniform' ? undefined : new Zipf(options.keys);
   }
 
-  /** An existing key; `uniform` is drawn evenly from 0 up to but not including 1. */
+  /** An existing key; `uniform` is a uniform random number in [0, 1). */
   choose(uniform: number): number {
     if (this.#zipf === undefined) return Math.floor(uniform * this.#keys);
     const rank = this.#zipf.rank(uniform);
     if (this.#distribution === 'zipf') return this.#keys % stride === 0 ? rank : (rank * stride) % this.#keys;
     const newest = this.#inserted.length - 1;
-    // The newest first, and then those that were there before, from the last on.
+    // Ranks count from the newest inserted key backwards, and then through the preloaded keys from the last one.
     return this.#inserted[newest - rank] ?? this.#keys - 1 - (rank - this.#inserted.length);
   }
 
@@ -47,7 +47,7 @@ export class KeyChooser {
     return this.#firstInserted + this.#nextInsert++;
   }
 
-  /** Says that an insert was acknowledged. */
+  /** Records that an insert was acknowledged. */
   inserted(key: number): void {
     if (this.#distribution !== 'latest') return;
     this.#inserted.push(key);

@@ -54,7 +54,7 @@ export interface LoadReport {
   /** Payload of TCP and CPU of the generator, for all operations. */
   readonly sentBytes: number;
   readonly receivedBytes: number;
-  /** Delays that the load generator itself caused before it began an operation; undefined in a closed loop. */
+  /** Delays that the load generator itself caused before it started an operation; undefined in a closed loop. */
   readonly lateness: RecordableHistogram | undefined;
   /** The most operations that waited for a free connection; 0 in a closed loop. */
   readonly backlogMax: number;

@@ -15,7 +15,7 @@ import { cpuSecondsOf, machineCpuSeconds, writtenBytesOf } from './process-figur
 import type { Run } from './results.ts';
 import { round } from './spread.ts';
 
-/** All of a load but its server and the place of its inserts, which are filled in here. */
+/** A load without its server and its key range for inserts, which are filled in here. */
 export type RunSpec = Omit<LoadSpec, 'dialog' | 'urls' | 'firstInserted'>;
 
 /** Keys from here on belong to inserts; each run has a range of its own. */

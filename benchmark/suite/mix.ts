@@ -16,7 +16,7 @@ export interface Mix {
   readonly commands?: readonly string[];
 }
 
-/** Entries of a scan are drawn evenly from 1 to so many. */
+/** The length of a scan is uniform from 1 to this number. */
 export const scanLengthMax = 100;
 
 export const workloads = {
@@ -43,7 +43,7 @@ export const puts: Mix = { distribution: 'uniform', shares: { update: 1 } };
 export const gets: Mix = { distribution: 'uniform', shares: { read: 1 } };
 export const counts: Mix = { distribution: 'uniform', shares: { count: 1 } };
 
-/** The kind of an operation, by a number drawn evenly from 0 up to but not including 1. */
+/** Maps a uniform random number in [0, 1) to the kind of an operation. */
 export function kindOf(mix: Mix, uniform: number): OperationKind {
   let sum = 0;
   let last: OperationKind = 'read';

@@ -28,7 +28,7 @@ export class NatsDialog implements Dialog {
   readonly #reader: LineProtocolReader;
   readonly #inbox = `_INBOX.${randomUUID()}`;
   readonly #owed: Owed[] = [];
-  /** Requests that have been answered, which is the number of the first that has not. */
+  /** The number of answered requests, which is also the number of the first unanswered one. */
   #answered = 0;
   /** Sent ahead of the next request. */
   #due = `CONNECT {"verbose":false,"pedantic":false,"headers":true,"no_responders":true}\r\nSUB ${this.#inbox}.* 1\r\n`;
@@ -67,7 +67,7 @@ export class NatsDialog implements Dialog {
     this.#reader.feed(bytes);
   }
 
-  /** `MSG <subject> <subscription> [reply to] <bytes>`; with headers `HMSG`, and their length before that of all. */
+  /** `MSG <subject> <subscription> [reply to] <bytes>`; with headers `HMSG`, and the header length before the total length. */
   #takeLine(line: string): number | undefined {
     const words = line.split(/ +/);
     switch (words[0]) {

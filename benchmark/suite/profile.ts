@@ -30,7 +30,7 @@ export interface Profile {
   readonly keyCounts: readonly number[];
   /** Time for compaction and for memory to go back to the system, before memory is measured. */
   readonly settleMs: number;
-  /** etcd's gateway takes a few thousand keys a second, so its line ends here. */
+  /** etcd's gateway takes a few thousand keys a second, so its curve ends here. */
   readonly etcdKeysMax: number;
   readonly nodes: readonly number[];
   /** Bytes between nodes are counted in one of so many runs, since it takes a tenth of a second. */

@@ -10,7 +10,7 @@ import type { Answer, Dialog, DialogOptions, Step } from './dialog.ts';
 import { keyText } from './payload.ts';
 import { RedisReplyReader, type RedisReply } from './redis-reply-reader.ts';
 
-/** Any number below is a cursor to Redis, which takes its low bits, and to this store, which takes it as a token. */
+/** Any number below this is a valid cursor: Redis uses its low bits, and this store treats it as a token. */
 const cursorBits = 64n;
 const cursorParts = 2 ** 32;
 
@@ -92,7 +92,7 @@ function answerToWrite({ kind }: Step, reply: RedisReply): Answer {
   return isDone ? {} : { problem: problemOf(reply) };
 }
 
-/** A cursor and the list of keys: two elements, and as many in the second. */
+/** A cursor and the list of keys: two elements, the second of which is an array. */
 function answerToScan(reply: RedisReply): Answer {
   return reply.kind === 'array' ? { entries: reply.texts - 1 } : { problem: problemOf(reply) };
 }

@@ -64,7 +64,7 @@ export class RedisReplyReader {
 
   #startArray(length: number): void {
     if (this.#elements > 0) {
-      // Nested: its elements take its place.
+      // A nested array is replaced in the count by its elements.
       this.#elements += Math.max(0, length) - 1;
     } else {
       this.#elements = Math.max(0, length);

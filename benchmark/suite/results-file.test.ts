@@ -33,14 +33,14 @@ test('a file of another format is refused, not overwritten', () => {
   });
 });
 
-test('sections that were measured now replace those before, and the others stay', () => {
+test('newly measured sections replace their earlier results, and the other sections stay', () => {
   const older: Section = { ...sampleSection, commit: 'older' };
   const before: Results = { ...sampleResults, sections: { concurrency: older, nodes: older } };
   const merged = mergedResults(before, { ...sampleResults, sections: { concurrency: sampleSection } });
   assert.deepEqual(merged.sections, { concurrency: sampleSection, nodes: older });
 });
 
-test('a server that was skipped before and is measured now is skipped no more', () => {
+test('a server that was skipped earlier and is measured now is no longer listed as skipped', () => {
   const [server] = sampleResults.servers;
   assert.ok(server !== undefined);
   const skipped = [

@@ -63,7 +63,7 @@ export const pointSchema = z.strictObject({
   server: z.string(),
   /** The operation: a workload's letter, `PUT`, `GET`, or a command. */
   operation: z.string(),
-  /** The place on the section's axis: connections, keys, bytes, nodes or a share of the capacity; 0 without an axis. */
+  /** The position on the section's axis: connections, keys, bytes, nodes or a share of the capacity; 0 without an axis. */
   at: z.number(),
   runs: z.array(runSchema),
   footprint: footprintSchema.optional(),

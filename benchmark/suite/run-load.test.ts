@@ -97,7 +97,7 @@ test('an operation that takes longer than the run counts all the same', async ()
   });
 });
 
-test('in an open loop a stall counts against every operation that was meant to begin meanwhile', async () => {
+test('in an open loop a stall counts against every operation that was scheduled meanwhile', async () => {
   const stallMs = 200;
   const perSecond = 500;
   let stalledUntilMs = 0;
@@ -124,7 +124,7 @@ test('in an open loop a stall counts against every operation that was meant to b
   });
 });
 
-test('in an open loop operations that the load generator itself begins too late count from when they were meant to', async () => {
+test('in an open loop, operations that the load generator starts late count from their scheduled time', async () => {
   const blockMs = 600;
   let isBlocked = false;
   const listener: RequestListener = (_request, response) => {

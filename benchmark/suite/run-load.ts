@@ -83,7 +83,7 @@ function closedLoop(spec: LoadSpec): Driver {
               const next = (): void => {
                 const nowMs = performance.now();
                 if (hasBegun && nowMs >= endMs) {
-                  // A run that is shorter than its operations counts all that were begun.
+                  // If a run is shorter than its operations, all started operations count.
                   if (flow.operations >= slots) flow.stopCounting();
                   resolve();
                   return;

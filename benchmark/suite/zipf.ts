@@ -4,14 +4,14 @@
 export const zipfTheta = 0.99;
 
 export class Zipf {
-  /** The weight of each rank together with those of all ranks before it. */
+  /** The cumulative weight up to and including each rank. */
   readonly #sums: number[] = [];
 
   constructor(ranks: number) {
     this.grow(ranks);
   }
 
-  /** More ranks from now on; fewer change nothing. */
+  /** Raises the number of ranks; a smaller number is ignored. */
   grow(ranks: number): void {
     let sum = this.#sums.at(-1) ?? 0;
     for (let rank = this.#sums.length + 1; rank <= ranks; rank++) {
@@ -20,7 +20,7 @@ export class Zipf {
     }
   }
 
-  /** The rank, from 0, that belongs to a number drawn evenly from 0 up to but not including 1. */
+  /** Maps a uniform random number in [0, 1) to a rank, counted from 0. */
   rank(uniform: number): number {
     const drawn = uniform * (this.#sums.at(-1) ?? 0);
     let [low, high] = [0, this.#sums.length - 1];

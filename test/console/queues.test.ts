@@ -13,7 +13,7 @@ import { startConsoleHarness } from '../support/frontends/command-harness.ts';
 type Library = typeof bullmq6;
 type Actor = 'library' | 'console';
 
-/** All keys of the queues of one actor, without its name and without times. */
+/** All keys of the queues of one actor (console or library), without the actor's name and without timestamps. */
 async function keysOf(actor: Actor): Promise<unknown> {
   const keys = listOf(await run('KEYS', `${actor}:*`))
     .map(textOf)

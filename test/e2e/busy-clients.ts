@@ -81,7 +81,7 @@ export class BusyClients {
     return new BusyClients(ports, redis, features);
   }
 
-  /** Resolves once all have done something more. */
+  /** Resolves once every client has completed further operations. */
   async goOn(): Promise<void> {
     const reached = this.#steps + 5 * this.#works.length;
     while (this.#steps < reached && !this.#isOver) await sleep(pauseMs);

@@ -43,7 +43,7 @@ describe('the console', { skip: withoutBrowser() }, () => {
     await cluster?.close();
   });
 
-  /** A page of the console, perhaps with a key. */
+  /** Opens a console page, optionally for one key. */
   async function open(key = '', options: BrowserContextOptions = {}): Promise<Page> {
     const opened = await openPage(browser, { viewport: { width: 1280, height: 800 }, ...options });
     opened.on('request', (request) => requested.add(new URL(request.url()).origin));
@@ -136,7 +136,7 @@ describe('the console', { skip: withoutBrowser() }, () => {
 
     await typed('{ "apples": 3 }');
     await db.put('kept/1', { apples: 9, pears: 1 });
-    // The page has read the other value, and still knows which one was edited.
+    // The page has read the newer value, and still knows which version the user edited.
     await says('.facts', 'JSON, 22 bytes');
     await save();
     await page.locator('.save', { hasText: 'Another client saved a different value' }).waitFor();

@@ -73,7 +73,7 @@ describe('what an operation costs three nodes', { skip }, () => {
       const last = await countsOf(nodes);
       const seconds = (performance.now() - startedMs) / 1_000;
       const ofAll = costBetween(first, last, countedOperations);
-      // On a slow machine more of the background falls on each operation.
+      // On a slow machine, more background work is attributed to each operation.
       const share = seconds / countedOperations;
       cost = {
         reads: ofAll.reads - idle.reads * share,

@@ -118,7 +118,7 @@ test('with one full disk of three, quorums are met by the others and a write to 
     await cluster.client('n3').request('GET', '/ready'),
   ];
   assert.ok(hasStatus(through, 204) && hasStatus(ready, 200), `${statusText(through)}\n${statusText(ready)}`);
-  // Not the value that was refused: the other two may still be writing it.
+  // Uses another value than the refused one, which the other two nodes may still be writing.
   const read = await cluster.client('n3').get(acknowledged);
   assert.ok(hasStatus(read, 200), `the node without space does not serve reads: ${statusText(read)}`);
 });

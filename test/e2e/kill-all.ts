@@ -17,7 +17,7 @@ import { waitUntil } from '../../src/cli/cluster/wait-until.ts';
 const connections = 64;
 /** The nodes die at most this long after there is load. */
 const killAfterMsMax = 1_000;
-/** The nodes die at a random instant after so many writes, however slow the machine is. */
+/** The nodes die at a random instant after this many writes, however slow the machine is. */
 const acknowledgedMin = 100;
 const loadWithinMs = 60_000;
 /** Values of many lengths, so that batches are cut at many places. */

@@ -11,7 +11,7 @@ export function numbered(name: string, count: number): readonly string[] {
   return Array.from({ length: count }, (_, index) => `${name}-${index + 1}`);
 }
 
-/** Calls `action` for every item, so many at a time; rejects with the first failure. */
+/** Calls `action` for every item, this many at a time; rejects with the first failure. */
 export async function eachInParallel<Item>(
   items: readonly Item[],
   concurrency: number,

@@ -69,7 +69,7 @@ async function atSomeNode(
   }
 }
 
-/** Writes a key of its own, and reads that and others, which never change. */
+/** Writes its own key, and reads that key and other keys, which never change. */
 async function work(connection: number, keys: readonly string[]): Promise<void> {
   const own = `own-${connection}`;
   await sleep((pauseMs * connection) / connections);

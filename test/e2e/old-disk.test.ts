@@ -92,7 +92,7 @@ test('a copy of a node beside the original is kept out, and exits with a message
   await cluster.connected();
   const original = await incarnationOf('n1');
   const copy = join(cluster.folder, 'copy of n1');
-  // It holds all that the original does, so it would pass for its restart. Without the lock, as after a move to another machine.
+  // The copy has all data of the original, so it would look like a restart. The lock is removed, as after a move to another machine.
   const isCopied = (source: string): boolean => !source.endsWith('.tmp') && !source.includes('lock-');
   await cp(cluster.dataDirectory('n1'), copy, { recursive: true, filter: isCopied });
   const [port] = await freePorts(1);
@@ -114,7 +114,7 @@ test("a copy made during the node's last run is detected by its shorter log", as
   const folder = cluster.dataDirectory('n3');
   const copy = join(cluster.folder, 'copy of a running n3');
   const incarnation = await incarnationOf('n3');
-  // A file that is being published may have been renamed before it is copied; nobody reads it under its first name.
+  // A file that is being published may have been renamed before it is copied; nobody reads it under its temporary name.
   await cp(folder, copy, { recursive: true, filter: (source) => !source.endsWith('.tmp') });
   await put('n3', 'after the copy');
   const written = await logEntriesOf('n3');

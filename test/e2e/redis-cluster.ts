@@ -26,7 +26,7 @@ interface Client {
 interface Work {
   readonly key: string;
   acknowledged: number;
-  /** Each of them may have counted. */
+  /** Each of these increments may have been applied. */
   readonly errors: unknown[];
 }
 

@@ -17,7 +17,7 @@ import { CommandKeys, valueOfReply } from '../support/redis/command-keys.ts';
 import { multibulk, RawRedisClient } from '../support/redis/test-harness.ts';
 
 /**
- * Capital letters stand for words: key, field or member, value, integer (I also long ones), number, count of elements, and
+ * Capital letters stand for arguments: key, field or member, value, integer (I also long ones), number, count of elements, and
  * options.
  */
 const requests = `
@@ -155,7 +155,7 @@ const words: Readonly<Record<string, string>> = {
   O: 'withvalues withscores match count x',
 };
 
-/** Only the number of elements is the same, if that. */
+/** At most the number of elements can be compared. */
 const isChoice = /^(?:hrandfield|srandmember|zrandmember|spop)$/;
 const isUnordered = /^(?:smembers|sscan)$/;
 

@@ -28,7 +28,7 @@ const skip = version === undefined && missing('redis-server');
 /** Their replies depend on the time, on chance, or on how a value is stored. */
 const leftOut =
   /^(?:pf|geo|dump|restore|object|memory|move|xinfo|xpending|spop|sort|lcs)|rand|scan|ttl$|expiretime|float/;
-/** Calls whose replies differ between versions of Redis, or depend on the clock. None changes anything in error. */
+/** Calls whose replies differ between versions of Redis, or depend on the clock. None of them changes data when it fails. */
 const unsettled = [
   // Redis answers some calls on a missing key before it checks their arguments.
   /^(?:bitcount|bitpos|delex|xackdel) \S+2 /,
@@ -161,7 +161,7 @@ test(
     const history: string[] = [];
     let [aborted, continued] = [0, 0];
     for (let round = 0; round < rounds; round++) {
-      // Each few rounds have keys of their own: in a group, or in none.
+      // Every few rounds use new keys, either in a key group or outside any.
       const era = Math.floor(round / 12);
       const [prefix, group] = [
         era % 2 === 0 ? `{${era}}` : `${era}:`,

@@ -134,7 +134,7 @@ test(
     await addMachines(shop.folder, parseMachines([`b=127.0.0.1:${second}`]), []);
     shop.serve('a');
     await shop.logs('a', 'node.started');
-    // That member is down, so it takes another one of the file.
+    // That member is down, so the node tries another member from the file.
     shop.serve('b', '--join', `127.0.0.1:${unused}`);
     await shop.logs('b', 'peer.connected');
     // Commands on either machine reach both nodes.

@@ -104,7 +104,7 @@ test('three instances of an application are a store that survives a crash and a 
   await write(instances);
   for (const [index, instance] of instances.entries()) {
     const others = instances.filter((other) => other !== instance);
-    // The first one crashes as well as being deployed again.
+    // The first instance crashes in addition to being redeployed.
     for (const signal of index === 0 ? (['SIGKILL', 'SIGTERM'] as const) : (['SIGTERM'] as const)) {
       assert.equal(await instance.end(signal), signal === 'SIGTERM' ? 0 : null);
       await write(others);

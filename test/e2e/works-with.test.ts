@@ -64,7 +64,7 @@ interface Nodes {
 
 interface Job {
   readonly packages: readonly (keyof typeof manifest.devDependencies)[];
-  /** As the page says it. */
+  /** The description that the page shows. */
   readonly does: string;
   readonly run: (nodes: Nodes) => Promise<void>;
 }
@@ -428,7 +428,7 @@ class Done {
   }
 }
 
-/** Runs `use` so many times with each of both, all at once. */
+/** Runs `use` this many times with each of the two clients, all at once. */
 async function atBoth<Item, Result>(
   items: readonly Item[],
   times: number,

@@ -22,7 +22,7 @@ const run = promisify(execFile);
 
 test('all traces together have the same hash on the oldest supported Node, on one core and on two', async (context) => {
   const [two, oldest] = await Promise.all([digestUnder(process.execPath, 2), oldestNode(context)]);
-  // The version and the cores change together, and only a difference has to be told apart.
+  // The Node version and the number of cores vary together; they are tested separately only if the hashes differ.
   const other = await digestUnder(oldest ?? process.execPath, 1);
   if (other !== two) assert.equal(await digestUnder(process.execPath, 1), two, 'on one core');
   assert.equal(other, two, `on Node ${oldestVersion}`);

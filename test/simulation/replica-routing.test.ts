@@ -90,7 +90,7 @@ test('a client fails over to the next replica, and returns to the first once tha
     const [first, next] = counted.replicasOf('key');
     assert.ok(first !== undefined && next !== undefined);
     const network = new Clients(counted);
-    // Its only given address is that of the node that dies.
+    // The client is configured with only the address of the node that dies.
     const client = network.connect(first.id);
     await warmUp(client, counted);
     const hostsOfIncr = async (expected: number): Promise<readonly string[]> => {

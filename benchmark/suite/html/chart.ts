@@ -22,7 +22,7 @@ export interface Series {
 export interface Chart {
   readonly title: string;
   readonly xTitle: string;
-  /** Steps stand side by side; a logarithmic axis is for measured figures. */
+  /** An axis of discrete steps is evenly spaced; an axis of measured values is logarithmic. */
   readonly xKind: 'point' | 'log';
   readonly xText: (value: number) => string;
   readonly yKind: 'linear' | 'log';

@@ -13,7 +13,7 @@ export interface ChartView {
   readonly y: Figure;
   readonly yKind: 'linear' | 'log';
   readonly mark: 'line' | 'dot' | 'bar';
-  /** Instead of the section's axis. */
+  /** Replaces the section's axis. */
   readonly x?: { readonly title: string; readonly of: (point: Point) => number };
 }
 

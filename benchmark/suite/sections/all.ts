@@ -46,7 +46,7 @@ export const sectionServers: Readonly<Partial<Record<SectionName, readonly Conte
 
 /** YCSB's records: ten fields of a hundred bytes. */
 const recordBytes = 1_000;
-/** The share of its own capacity at which a server is asked in the open loop: busy, and not overloaded. */
+/** The open-loop rate, as a fraction of the server's own capacity: busy, but not overloaded. */
 const workloadShare = 0.7;
 /** Fewer than elsewhere: 64 requests of a mebibyte would measure how memory is copied, and little else. */
 const sizesConnections = 16;
@@ -173,7 +173,7 @@ async function measureCounters(bench: Bench): Measured {
     for (const [operation, mix] of [['SET', puts] as const, ['INCR', counts] as const]) {
       const spec = { ...usualLoad(bench), keys, mix };
       const plans = redis.map((contestant) => ({ contestant, operation, at: keys, spec }));
-      // Earlier sections have created the keys of `SET`, and had its code compiled. This run does so for counters, and doesn't count.
+      // Earlier sections have created the keys of `SET`, and had its code compiled. This run does the same for counters, and doesn't count.
       const warmUp = plans.map((plan) => ({ ...plan, spec: { ...spec, durationMs: 30 * spec.durationMs } }));
       if (mix === counts && keys > 1) await measureInTurns(bench, warmUp, 1);
       points.push(...(await measureInTurns(bench, plans, bench.profile.rounds)));

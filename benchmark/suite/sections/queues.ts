@@ -17,7 +17,7 @@ import { cpuSecondsOf, machineCpuSeconds } from '../process-figures.ts';
 import type { Point, Run, Section } from '../results.ts';
 import { round as rounded } from '../spread.ts';
 
-/** Jobs that are being added at once, and that each worker has at once. */
+/** The number of concurrent adds, and the concurrency of each worker. */
 const atOnce = 32;
 const addedWithinMs = 60_000;
 const retryPauseMs = 100;

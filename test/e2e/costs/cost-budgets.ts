@@ -19,7 +19,7 @@ export interface CostBudget {
   readonly writesMax: number;
   /**
    * Bytes of JavaScript objects: twice as many as on a quiet machine. On a busy one it takes longer until the code is
-   * optimized, and makes fewer of them.
+   * optimized, and unoptimized code allocates more.
    */
   readonly heapBytesMax: number;
 }

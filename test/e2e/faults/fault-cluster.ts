@@ -50,11 +50,11 @@ export const timing = {
 } as const;
 
 export interface FaultClusterOptions {
-  /** Three by default; each key has three owners. */
+  /** Three by default; each key has three replicas. */
   readonly nodes?: number;
   /** Gives nodes clocks that can be set; needs libfaketime. */
   readonly fakeClocks?: boolean;
-  /** The default of the store by default. */
+  /** Defaults to the store's own setting. */
   readonly quorumMode?: NodeConfig['quorumMode'] | undefined;
   /** The program of an earlier release, which each node runs until it is upgraded. */
   readonly formerMain?: string | undefined;
@@ -66,7 +66,7 @@ export class FaultCluster extends ThrowawayCluster {
   readonly #clocks = new Map<string, FakeClock>();
   /** Until when the clock of each node was far off, in `performance.now()`. */
   readonly #farOffUntilMs = new Map<string, number>();
-  /** Timestamps never go back, so they stay ahead after a clock was. */
+  /** Timestamps never go back, so they stay ahead after a clock that was ahead is reset. */
   #wasFarAhead = false;
   /** The programs of the nodes that run an earlier release. */
   readonly #formerMains = new Map<string, string>();

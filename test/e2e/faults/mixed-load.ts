@@ -129,7 +129,7 @@ export class MixedLoad {
     while (!this.#isOver) {
       if (this.#guaranteedFromMicros === Infinity && this.#cluster.isUpgraded) {
         this.#guaranteedFromMicros = nowMicros();
-        // Every second one, so that the others are read as the earlier release left them.
+        // Only every second key, so that the others are read as the earlier release left them.
         formerKeys = this.#keys.filter((_, index) => index % 2 === 0);
       }
       const fresh = Array.from(

@@ -24,7 +24,7 @@ const deletePerMillion = 100_000;
 const contextPerMillion = 500_000;
 /** Keeps three nodes and their clients at a small part of two cores, which leaves time for faults to be timely. */
 const pauseMs = 20;
-/** Of a client whose node does not run. */
+/** The pause of a client whose node is down. */
 const pauseWhileDownMs = 50;
 
 export class RecordedLoad {

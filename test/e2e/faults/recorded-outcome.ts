@@ -38,7 +38,7 @@ export function readOutcomeOf(reply: NodeReply): ReadOutcome | NoAnswer {
     return { kind: 'found', version, ...counts };
   }
   if (reply.status === 404) {
-    // Nothing expires here, so a version that is not there is a tombstone.
+    // Nothing expires here, so a version without a value is a tombstone.
     const digest = dot === undefined ? undefined : { dot, tombstone: true, ...untold };
     return { kind: 'missing', digest, ...counts };
   }

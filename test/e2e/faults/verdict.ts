@@ -142,7 +142,7 @@ async function copiesOf(cluster: FaultCluster, key: string): Promise<CopiesOfKey
   return { key, copies: await Promise.all(copies) };
 }
 
-/** A node's own record of a key, encoded again from its answer. Equal replicas give equal bytes. */
+/** A node's local record of a key, re-encoded from its reply. Replicas that are in sync give equal bytes. */
 async function localRecord(
   cluster: FaultCluster,
   id: string,

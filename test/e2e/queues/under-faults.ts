@@ -34,7 +34,7 @@ const inPython = new Set(['celery', 'rq']);
 const ofMessages = new Set(['socket.io', 'graphql-redis-subscriptions']);
 const names = positionals.length > 0 ? positionals : ['bullmq', 'bull', 'bee-queue', ...ofMessages];
 const faultMs = 3_000;
-/** Between two faults; clients have connected again after the first part of it. */
+/** The pause between two faults; clients reconnect during its first part. */
 const restMs = 6_000;
 const settledMs = 4_000;
 /** Two timeouts of the libraries, a fault, and a busy machine. `rq` reassigns a job that was missing for a minute. */

@@ -187,7 +187,7 @@ export class OnMachines {
     return this.machines.read(id, '/run/service/main').trim();
   }
 
-  /** As the alert has it: the newest time of all nodes. */
+  /** Computed as in the alert: the newest time across all nodes. */
   async #lastBackupSeconds(): Promise<number> {
     const times = this.#members.map(async (id) => {
       const { text } = await eventually(() => this.#app.ask(id, '/metrics', { user: 'monitor' }));

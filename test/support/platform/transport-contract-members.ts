@@ -215,7 +215,7 @@ export function besideNeighbour(
       await otherHandler.until(() => other.transport.isConnected(n2));
       const eventsOfNeighbour = (): number =>
         handler.events.filter((event) => event.peer.id === n3 && event.kind !== 'frame').length;
-      // More than one where the machine was too busy for a short timeout.
+      // More than one if the machine was too busy for a short timeout.
       const before = eventsOfNeighbour();
       await body(node, handler);
       assert.equal(other.transport.send(n2, Uint8Array.of(7, 7)), true);

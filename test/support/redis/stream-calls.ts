@@ -13,7 +13,7 @@ export const commandsOnStreams: readonly Command[] = [
   ...claimCommands,
 ];
 
-/** Capital letters stand for words: added id, id, end of a range, group, consumer, fields, count, idle time, and options. */
+/** Capital letters stand for arguments: added id, id, end of a range, group, consumer, fields, count, idle time, and options. */
 const requests = `
 xadd k A F
 xadd k A F

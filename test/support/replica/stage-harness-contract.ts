@@ -24,7 +24,7 @@ export const second = 1_000_000;
 export interface Stage {
   readonly world: World;
   readonly cluster: SimCluster;
-  /** A story that asks for fewer nodes has the first ones only. */
+  /** A story that asks for fewer nodes gets the first nodes of this list. */
   readonly nodes: readonly [SimNode, SimNode, SimNode, ...SimNode[]];
   /** The serving node with this number, from 1. */
   node(number: number): NodeApi;

@@ -33,7 +33,7 @@ export function found(wallMs: number, value: Uint8Array | number, expiresAtMs = 
   return { kind: 'found', version: encodeRecord(record, crc32).version, ...counted };
 }
 
-/** Nothing, or the tombstone with this time. */
+/** A read that found nothing, or the tombstone with this timestamp. */
 export function missing(wallMs?: number, by?: string): ReadOutcome {
   if (wallMs === undefined) return { kind: 'missing', digest: undefined, ...counted };
   const digest = { dot: dot(wallMs, by), tombstone: true, expiresAtMs: 0, checksum: 0 };

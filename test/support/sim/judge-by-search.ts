@@ -2,7 +2,7 @@
  * Judges by trial whether a register's history is linearizable. This is the search of Wing and Gong (1993)
  * with the memory of visited states that Lowe added ("Testing for linearizability", 2017).
  *
- * An operation may come next if none of the remaining ones ended before it started. Two ways to the same set
+ * An operation may come next if none of the remaining ones ended before it started. Two paths to the same set
  * of operations and the same value have the same future, so the second is not followed. The search is
  * exponential in the worst case and does not use zones. It serves to check `judgeByZones` on small histories.
  */
