@@ -129,7 +129,7 @@ export const healingMutations: readonly Mutation[] = [
   {
     name: 'damage-needs-enough-that-vouch',
     promise:
-      'no acknowledged version is given up: as many other owners as meet any W of them must be below it',
+      'no acknowledged version is dropped: enough replicas to intersect every write quorum must lack it',
     file: 'src/replica/healing/damage-inquiry.ts',
     find: 'vouching >= quorum.n - quorum.w + 1',
     replace: 'vouching >= quorum.n - quorum.w',

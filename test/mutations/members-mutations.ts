@@ -14,7 +14,7 @@ export const membersMutations: readonly Mutation[] = [
   {
     name: 'nodes-file-gives-partitions',
     promise:
-      'an owner by another nodes file calls no key missing, or too old, that a former owner still has to hand over',
+      'after an edited nodes file, a new owner reports no key as missing or stale that an old owner has yet to hand off',
     file: 'src/replica/vouching.ts',
     find: 'return !isFromFile || this.#isHandedOver(partition, doubted, isUp);',
     replace: 'return true;',

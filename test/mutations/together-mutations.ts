@@ -104,7 +104,7 @@ export const togetherMutations: readonly Mutation[] = [
   {
     name: 'together-owners-share-a-message',
     promise:
-      'requests whose keys have the same owners share a message, whichever of them their partitions prefer',
+      'requests whose keys have the same replicas share a message, whatever the order of their preference lists',
     file: 'src/replica/requests/request-groups.ts',
     find: 'this.#members.filter((member) => nodes.includes(member))',
     replace: '[...nodes]',
@@ -153,7 +153,7 @@ export const togetherMutations: readonly Mutation[] = [
   {
     name: 'one-row-for-a-key',
     promise:
-      'of two versions of a key that come together the later is held, and whoever sent the other is not told that it is',
+      'of two versions of a key in one batch the later is stored, and the earlier is not reported as stored',
     file: 'src/storage/write/run-merger.ts',
     find: 'for (const rows of this.#staged) if (rows.find(high, low) >= 0) return false;',
     replace: '',

@@ -38,7 +38,7 @@ export function testClockContract(name: string, withClock: WithClock): void {
       assert.ok(clock.monotonicNow() > start);
     });
 
-    contract('a timer fires once, in a later turn, and never before its delay is over', async (clock) => {
+    contract('a timer fires once, in a later tick, and never before its delay is over', async (clock) => {
       for (const delayMs of [0, 0.3, 1, 1.5, 2, 7]) {
         const start = clock.monotonicNow();
         let calls = 0;

@@ -199,7 +199,7 @@ export function testDiskContract(name: string, withDisk: WithDisk): void {
       await rejectsWith(file.sync(), 'DISK_SYNC_FAILED', /closed/);
     });
 
-    contract('closing waits for open operations', async (disk) => {
+    contract('closing waits for operations in flight', async (disk) => {
       const file = await disk.open('a', 'create');
       const written = file.write([text('12345')], 0);
       const closed = file.close();
