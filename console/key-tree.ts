@@ -25,7 +25,7 @@ const order = new Intl.Collator('en', { numeric: true });
 const keysAtOnce = 200;
 /** The maximum number of pages that one search reads before it pauses. */
 const pagesAtOnceMax = 40;
-/** The pages of a short listing, which is read whole and renewed at each refresh. A busy node ends its pages early, so this is more than one. */
+/** Maximum pages of a short listing, which is read whole at each refresh. More than one, since a busy node returns short pages. */
 const shortPagesMax = 3;
 
 /** The keys under one prefix, or the results of a search. */
@@ -33,7 +33,7 @@ class Listing {
   readonly query: string;
   readonly keys = new Set<string>();
   readonly seen = new Map<string, number>();
-  /** The first-level branches as the first page has counted them, if it was not the last; and whether there may be others. */
+  /** The first-level branches as counted by the first of several pages, and whether there may be further branches. */
   readonly counted = new Map<string, number>();
   hasMoreBranches = false;
   share = 0;
@@ -44,9 +44,9 @@ class Listing {
   isReading = false;
   /** A newer listing of the same keys is being read. */
   #isRenewing = false;
-  /** The refreshes since it was last read again. */
+  /** The number of refreshes since this listing was last read. */
   #age = 0;
-  /** A key that was opened, or its branch. It stays in sight although the pages that were read may miss it. */
+  /** A key that was opened, or its branch. It stays visible even if the pages read so far lack it. */
   revealed: { readonly name: string; readonly isBranch: boolean } | undefined;
   #reading = new AbortController();
 
@@ -88,7 +88,7 @@ class Listing {
     this.#isRenewing = true;
     this.#age = 0;
     const renewed = new Listing(this.query);
-    // The keys may have grown much, and a busy node ends its pages early.
+    // The number of keys may have grown, and a busy node returns short pages.
     const pagesMax = Math.max(shortPagesMax, 2 * pages);
     const isWanted = (): boolean => cursor === null || renewed.share < share;
     while (renewed.pages < pagesMax && renewed.cursor !== null && renewed.problem === '' && isWanted())
@@ -152,7 +152,7 @@ export class KeyTree {
     let prefix = '';
     for (const branch of branchesOf(name)) {
       this.#open.get(prefix)?.reveal({ name: branch, isBranch: true });
-      // A link to one key is no reason for a long search.
+      // A link to one key should not start a long scan.
       if (!this.#open.has(branch)) this.open(branch, shortPagesMax);
       prefix = branch;
     }
@@ -188,7 +188,7 @@ export class KeyTree {
     void (this.#found ?? this.#open.get(name))?.read(this.#onChange);
   }
 
-  /** Reads what is shown again. A short listing is read at each call, and a long one at the rate of a page for each call. */
+  /** Reloads the visible listings. A short listing is read at each call, and a listing of n pages at every nth call. */
   refresh(): void {
     const renew = (listing: Listing, put: (renewed: Listing) => void): void => {
       if (listing.problem !== '') return void listing.read(this.#onChange);
@@ -255,7 +255,7 @@ export class KeyTree {
   }
 }
 
-/** `cart/` and `cart/old/` of `cart/old/1`. */
+/** The branches of a key: `cart/` and `cart/old/` for `cart/old/1`. */
 function branchesOf(name: string): readonly string[] {
   return Array.from(name.matchAll(/[/:](?=.)/gs), ({ index }) => name.slice(0, index + 1));
 }

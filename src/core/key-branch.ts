@@ -11,7 +11,7 @@
 import type { KeyBytes } from './record/key-bytes.ts';
 import type { Token } from './ring/token.ts';
 
-/** Selects records by the index alone. It may let other records pass too, and these may differ between replicas. */
+/** Selects records by the index alone. It may have false positives, and these may differ between replicas. */
 export interface KeyFilter {
   /** Selects the keys with this prefix, which is not empty; undefined selects none. */
   readonly prefix: Uint8Array | undefined;
@@ -23,7 +23,7 @@ export interface KeyFilter {
 
 export interface BranchCount {
   readonly name: Uint8Array;
-  /** Keys with a value. Expired ones may count, unless all have expired. */
+  /** Keys with a value. Expired keys may be counted, unless all have expired. */
   readonly keys: number;
 }
 
@@ -43,7 +43,7 @@ export function branchLength(key: KeyBytes): number {
   return skipped < key.keyLength ? skipped : 0;
 }
 
-/** Length of the branch of all longer keys with this prefix; 0 if they may have different ones. */
+/** Length of the branch that all longer keys with this prefix share; 0 if their branches may differ. */
 export function branchLengthOfPrefix(prefix: KeyBytes): number {
   return segmentEnd(prefix, databaseLength(prefix));
 }

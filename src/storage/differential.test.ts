@@ -1,10 +1,10 @@
 /**
- * The log against a model of a store (`test/support/storage/memory-store.ts`): both go through the same
- * random operations, reopens and crashes, and must answer alike after every step.
+ * Differential test of the log store against an in-memory model (`test/support/storage/memory-store.ts`). Both get the same random
+ * operations, reopens and crashes, and must return the same results after every step.
  *
- * The log runs on a simulated disk that loses everything unsynced, with segments so small that a run includes
- * rotation, checkpoints and compaction. A change interrupted by a crash may be stored or not, so both stores
- * get it again; merging then leaves no difference.
+ * The log runs on a simulated disk that loses all unsynced data, with segments so small that a run includes rotation, checkpoints
+ * and compaction. A merge that a crash interrupts may or may not be stored, so it is repeated on both stores, which makes them
+ * equal again.
  *
  * More runs: DIFFERENTIAL_RUNS=1000. A failure prints its seed and the shortest steps that show it.
  */
@@ -115,7 +115,7 @@ const steps = fc.oneof(
     weight: 2,
     arbitrary: fc.record({
       kind: fc.constant('crash' as const),
-      /** Whether the checkpoints of the log are deleted too, so that it starts from its segments alone. */
+      /** Whether the checkpoints are deleted too, so that the log recovers from its segments alone. */
       isBare: fc.integer({ min: 0, max: 2 }).map((draw) => draw === 0),
       // Only merges may be interrupted and repeated: a removal after them would have another result.
       underWay: fc
@@ -130,7 +130,7 @@ function draftsOf(change: Change): readonly Draft[] {
   return change.kind === 'run' ? change.drafts : [change.draft];
 }
 
-/** The comparable result of a change. */
+/** The result of a write, in comparable form. */
 async function apply(store: ModelledStore, change: Change): Promise<unknown> {
   if (change.kind === 'run') {
     const records = change.drafts.map(recordFor);
@@ -259,7 +259,7 @@ async function take(subject: Subject, step: Step): Promise<unknown> {
 interface Subject {
   readonly store: ModelledStore;
   reopen(): Promise<void>;
-  /** `isBare`: the crash leaves only the files that a start can't do without. */
+  /** `isBare`: the crash leaves only the files that recovery requires. */
   crash(options: { readonly isBare: boolean }): Promise<void>;
 }
 
@@ -298,7 +298,7 @@ async function crashToSegments(disk: SimDisk): Promise<void> {
   }
 }
 
-test('the log answers every request as its model does, also after crashes at any time', async () => {
+test('the log store returns the same results as its model, even after crashes at any time', async () => {
   const seen = { segments: 0, compactions: 0, checkpoints: 0 };
   const property = fc.asyncProperty(
     fc.array(steps, { minLength: 1, maxLength: 60, size: 'max' }),
@@ -322,7 +322,7 @@ test('the log answers every request as its model does, also after crashes at any
       }
     },
   );
-  // Shrinking repeats a run many times. It ends after a minute, since the seed is enough to continue.
+  // Shrinking repeats a run many times. It stops after a minute, since the seed is enough to continue.
   await fc.assert(property, {
     numRuns: runs,
     interruptAfterTimeLimit: 60_000 + runs * 2_000,

@@ -26,7 +26,7 @@ import { storageLimits } from './storage-limits.ts';
 import type { MergeResult } from './store.ts';
 
 const small = { segmentBytesMax: 16_000 } satisfies TestOptions;
-/** Includes the reserve for the files of the node. */
+/** Includes the reserve for the node's state files. */
 const capacityBytes = 200_000 + storageLimits.reserveBytes;
 
 /** A store on a full disk, with a clock that the test moves. */
@@ -73,7 +73,7 @@ async function fill(store: LogStore, from = 0): Promise<number> {
 }
 
 describe('a full disk of constant size', () => {
-  test('takes deletes where it refuses values, and is writable again by them alone', async () => {
+  test('accepts deletes while it refuses values, and deletes alone make it writable again', async () => {
     const full = new FullDisk();
     const store = await full.open();
     const count = await fill(store);
@@ -82,7 +82,7 @@ describe('a full disk of constant size', () => {
     for (let number = 10; number < 20; number++) await store.merge(deleteOf(number));
     for (let number = 20; number < 30; number++) {
       await store.merge(deleteOf(number));
-      // Even if it would fit into the room that the reserve leaves for deletes.
+      // A value is refused even if it would fit into the space that the reserve leaves for deletes.
       await assert.rejects(store.merge(recordOf({ key: 'short' })), { code: 'DISK_FULL', retryable: true });
     }
     for (let number = 30; number < count; number++) {
@@ -111,7 +111,7 @@ describe('a full disk of constant size', () => {
     await assertHeld(store, ...kept);
   });
 
-  test('frees itself wherever the power goes out meanwhile, and loses nothing', async () => {
+  test('recovers its space and loses nothing, whenever the power fails', async () => {
     const filled = new FullDisk();
     const before = await filled.open();
     const count = await fill(before);
@@ -145,7 +145,7 @@ describe('a full disk of constant size', () => {
     }
   });
 
-  test('frees itself also if others have taken the room of the reserve', async () => {
+  test('recovers its space even if other files have taken the space of the reserve', async () => {
     const full = new FullDisk();
     const store = await full.open();
     const count = await fill(store);
@@ -154,7 +154,7 @@ describe('a full disk of constant size', () => {
     full.disk.capacityBytes = full.disk.usedBytes + 5_000;
     const reopened = await full.open();
     await fill(reopened, 1_000);
-    // A few deletes fit, and free room for others.
+    // A few deletes fit, and free space for further deletes.
     for (let number = 0, refusals = 0; number < count;) {
       const isTaken = await reopened.merge(deleteOf(number)).then(
         () => true,
@@ -168,7 +168,7 @@ describe('a full disk of constant size', () => {
     assert.equal(reopened.status().state, 'open', reopened.status().reason);
   });
 
-  test('takes a tree that loses an entry with its pages, and no other', async () => {
+  test('accepts a tree and its pages only if the tree loses an entry', async () => {
     const full = new FullDisk();
     const store = await full.open();
     await treeOf(store, { entries: 40, wallMs: 1_000 });
@@ -179,11 +179,11 @@ describe('a full disk of constant size', () => {
       const refusal = await treeOf(store, { entries, wallMs: 2_000 });
       assert.equal(refusal instanceof StoreError && refusal.code, 'DISK_FULL', `${entries} entries`);
     }
-    assert.equal(store.status().logEntries, used, 'pages of what was refused take no room');
+    assert.equal(store.status().logEntries, used, 'pages of what was refused take no space');
     assert.deepEqual(await treeOf(store, { entries: 39, wallMs: 2_000 }), { changed: true });
   });
 
-  test('forgets deletes below the floor, and then all that is left of them', async () => {
+  test('collects tombstones below the floor, and then removes their log entries', async () => {
     const full = new FullDisk();
     const store = await full.open();
     const count = await fill(store);
@@ -196,7 +196,7 @@ describe('a full disk of constant size', () => {
     assert.equal(store.status().keys, 0);
   });
 
-  test('has no checkpoint that names a file by the time that file is removed', async () => {
+  test('removes a file only once no checkpoint refers to it', async () => {
     const full = new FullDisk();
     const store = await full.open();
     for (let number = 0; number < 40; number++) await store.merge(valueOf(number));

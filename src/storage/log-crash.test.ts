@@ -1,6 +1,6 @@
 /**
- * Power cuts at every disk operation of a life that writes, checkpoints, compacts, keeps and drops hints,
- * closes and reopens. Afterwards nothing acknowledged is missing, and nothing dropped is back.
+ * Cuts the power at every disk operation of a workload that writes, checkpoints, compacts, stores and drops hints, closes and
+ * reopens. Afterwards no acknowledged write is missing, and no dropped hint is back.
  */
 
 import assert from 'node:assert/strict';
@@ -18,7 +18,7 @@ import { keyText, recordOf } from '../../test/support/storage/store-contract-rec
 
 const target = nodeId('n2');
 
-/** Segments, checkpoints and batches so small that a short life sees many of each. */
+/** Segments, checkpoints and batches so small that a short workload has many of each. */
 const options: TestOptions = {
   segmentBytesMax: 700,
   preallocatedBytes: 90,
@@ -72,7 +72,7 @@ class Promises {
   }
 }
 
-/** One life: opened, written to, closed, opened again, written to. */
+/** The workload: open, write, close, open again, write. */
 async function live(disk: SimDisk, promises: Promises, more: TestOptions): Promise<void> {
   for (let start = 0; start < 2; start++) {
     const store = await openTestStore(disk.session(), { ...options, ...more });
@@ -96,7 +96,7 @@ async function live(disk: SimDisk, promises: Promises, more: TestOptions): Promi
   }
 }
 
-/** Cuts the power before operation `at` of a life; returns the number of its operations. */
+/** Cuts the power before disk operation `at` of the workload; returns the number of its operations. */
 async function liveUntil(at: number, fate: UnsyncedFate, more: TestOptions): Promise<number> {
   const disk = new SimDisk({ random: new SimRandom(at) });
   const promises = new Promises();
@@ -107,7 +107,7 @@ async function liveUntil(at: number, fate: UnsyncedFate, more: TestOptions): Pro
   const crashed = disk.whenCrashed();
   await Promise.race([live(disk, promises, more).catch(() => undefined), crashed]);
   const operations = disk.operations;
-  // The power fails in the recovery too, at a different operation each time, until one completes.
+  // The power also fails during recovery, at a different operation each time, until a recovery completes.
   const second = operations + (at % 17);
   disk.beforeOperation = (_operation, _path, index) => {
     if (index === second) throw new SimulatedCrash();
@@ -143,12 +143,12 @@ describe('a power cut', () => {
     });
   }
 
-  test('under durability never loses nothing that a sync by hand had made durable', async () => {
+  test('with durability "never" loses nothing that an explicit fsync had made durable', async () => {
     const relaxed: TestOptions = { ...options, durability: { mode: 'never' } };
     const disk = new SimDisk();
     const compactions = await liveRelaxed(disk, new Map(), relaxed);
     assert.ok(compactions >= 1);
-    // The step is odd, so that both fates take turns.
+    // The stride is odd, so that lost and torn writes alternate.
     for (let at = 0; at < disk.operations; at += 3) {
       const cut = new SimDisk({ random: new SimRandom(at) });
       cut.crashFate = at % 2 === 0 ? 'lose' : 'tear';
@@ -169,7 +169,7 @@ describe('a power cut', () => {
   });
 });
 
-/** A life whose writes are promised only after a manual sync. Returns the number of compactions. */
+/** A workload whose writes are guaranteed only after an explicit fsync. Returns the number of compactions. */
 async function liveRelaxed(
   disk: SimDisk,
   synced: Map<string, StoredRecord>,

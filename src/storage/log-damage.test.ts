@@ -1,4 +1,4 @@
-/** Starts on logs that were cut off or changed, byte by byte. */
+/** Recovery from logs that were truncated or corrupted, tested at every byte. */
 
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
@@ -96,8 +96,8 @@ async function assertHolds(store: LogStore, log: WrittenLog, intact: number): Pr
   }
 }
 
-describe('a log cut short', () => {
-  test('at any byte of its last two batches it starts with all the batches before', async () => {
+describe('a truncated log', () => {
+  test('recovers all earlier batches, if truncated at any byte of its last two batches', async () => {
     const log = await writeLog(smallLog());
     const bytes = log.files.get(firstSegment) ?? new Uint8Array(0);
     const extents = batchesIn(bytes);
@@ -114,7 +114,7 @@ describe('a log cut short', () => {
       const torn = store.status().quarantined.map(({ file, offset }) => ({ file, offset }));
       assert.deepEqual(torn, end === length ? [] : [{ file: firstSegment, offset: end }]);
       assert.equal(store.status().doubt, 'fresh', 'a torn tail was never acknowledged');
-      // The log continues where it was cut, and the next start finds no damage.
+      // The log continues where it was truncated, and the next start finds no corruption.
       await store.merge(recordOf({ key: 'later', wallMs: 5_000 }));
       disk.crash();
       const again = await openTestStore(disk.session());
@@ -123,7 +123,7 @@ describe('a log cut short', () => {
     }
   });
 
-  test('within the header of its only segment it starts empty', async () => {
+  test('starts empty, if truncated within the header of its only segment', async () => {
     const log = await writeLog(smallLog().slice(0, 1));
     for (let length = 0; length < segmentHeaderBytes; length++) {
       const disk = diskWith(log.files);
@@ -136,7 +136,7 @@ describe('a log cut short', () => {
     }
   });
 
-  test('below what a checkpoint had seen it says that data are lost', async () => {
+  test('reports data loss, if truncated before the position of a checkpoint', async () => {
     const disk = new SimDisk();
     const store = await openTestStore(disk.session());
     const log = { files: new Map<string, Uint8Array>(), batches: smallLog() };
@@ -197,7 +197,7 @@ describe('a flipped bit', () => {
     }
   });
 
-  test('under a checkpoint is found when the record is read, and healed by the version it was', async () => {
+  test('in the part that a checkpoint covers is found when the record is read, and repaired by the same version', async () => {
     const records = [recordOf({ key: 'a', value: 'one' }), recordOf({ key: 'b', value: 'two' })];
     const disk = new SimDisk();
     const store = await openTestStore(disk.session());
@@ -228,7 +228,7 @@ describe('a flipped bit', () => {
     }
   });
 
-  test('in a damaged record keeps an older version from counting as the newest', async () => {
+  test('in a corrupt record keeps an older version from counting as the newest', async () => {
     const disk = new SimDisk();
     const store = await openTestStore(disk.session());
     const newest = recordOf({ key: 'a', value: 'newest', wallMs: 2_000 });

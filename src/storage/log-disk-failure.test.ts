@@ -1,4 +1,4 @@
-/** A disk that is full, or fails to write, to sync or to read, while the store is open. */
+/** A disk that is full, or fails to write, to fsync or to read, while the store is open. */
 
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
@@ -17,7 +17,7 @@ import type { Clock } from '../ports/clock.ts';
 import type { Store } from './store.ts';
 import { assertHeld, recordOf } from '../../test/support/storage/store-contract-records.ts';
 
-/** A clock whose monotonic time the test moves on. */
+/** A clock whose monotonic time the test advances. */
 function movableClock(): Clock & { nowMs: number } {
   return {
     ...testClock,
@@ -35,7 +35,7 @@ async function afterPowerCut(disk: SimDisk): Promise<Store> {
 }
 
 describe('a full disk', () => {
-  test('refuses the write, keeps reading, and takes writes again once there is room', async () => {
+  test('refuses the write, keeps reading, and takes writes again once there is space', async () => {
     const { disk, store } = await openOnDisk();
     const kept = recordOf({ key: 'kept' });
     const refused = recordOf({ key: 'refused', value: 'x'.repeat(2_000) });
@@ -56,7 +56,7 @@ describe('a full disk', () => {
     assert.deepEqual(after.status().quarantined, []);
   });
 
-  test('stays full for operators until there is a margin of room, also if short writes pass', async () => {
+  test('is reported as full until there is a margin of free space, even if small writes succeed', async () => {
     const disk = new SimDisk();
     const clock = movableClock();
     const lines: string[] = [];
@@ -91,7 +91,7 @@ describe('a full disk', () => {
     );
   });
 
-  test('takes writes again although there will never be room for the longest that it refused', async () => {
+  test('accepts writes again although the largest refused write will never fit', async () => {
     const disk = new SimDisk();
     const clock = movableClock();
     const store = await openTestStore(disk.session(), { clock, segmentBytesMax: 65_536 });
@@ -130,7 +130,7 @@ describe('a full disk', () => {
     }
   });
 
-  test('goes on in a new segment when what a failed write left cannot be cut off', async () => {
+  test('continues in a new segment when the remains of a failed write cannot be truncated', async () => {
     const { disk, store } = await openOnDisk();
     const [before, after] = [recordOf({ key: 'before' }), recordOf({ key: 'after' })];
     await store.merge(before);
@@ -144,7 +144,7 @@ describe('a full disk', () => {
     assert.equal(restarted.status().doubt, 'fresh');
   });
 
-  test('loses nothing when the new segment gets not a byte before the power is cut', async () => {
+  test('loses nothing when the power fails before the first byte of the new segment', async () => {
     const { disk, store } = await openOnDisk();
     const before = recordOf({ key: 'before' });
     await store.merge(before);
@@ -172,7 +172,7 @@ describe('a full disk', () => {
 });
 
 describe('a failing write', () => {
-  test('ends the segment at its last good batch, and the next write starts another', async () => {
+  test('seals the segment at its last good batch, and the next write starts a new segment', async () => {
     const { disk, store } = await openOnDisk();
     const [before, after] = [recordOf({ key: 'before' }), recordOf({ key: 'after' })];
     await store.merge(before);
@@ -195,7 +195,7 @@ describe('a failing write', () => {
     assert.equal((await afterPowerCut(disk)).status().keys, 1);
   });
 
-  test('of a file that cannot even be made is refused the same way', async () => {
+  test('that cannot even create its file is refused the same way', async () => {
     const { disk, store } = await openOnDisk();
     disk.failNext({ operation: 'open', pathIncludes: '.seg', code: 'DISK_WRITE_FAILED' });
     await assert.rejects(store.merge(recordOf({ key: 'a' })), { code: 'DISK_WRITE_FAILED' });
@@ -203,7 +203,7 @@ describe('a failing write', () => {
     assert.equal((await afterPowerCut(disk)).status().keys, 1);
   });
 
-  test('under durability never leaves what it ended to be synced by the next checkpoint', async () => {
+  test('with durability "never" leaves the sealed segment to be fsynced by the next checkpoint', async () => {
     const { disk, store } = await openOnDisk({ durability: { mode: 'never' } });
     const [before, after] = [recordOf({ key: 'before' }), recordOf({ key: 'after' })];
     await store.merge(before);
@@ -230,8 +230,8 @@ describe('a failing write', () => {
   });
 });
 
-describe('a failing sync', () => {
-  test('ends all writing for good, tells the node once, and reads go on', async () => {
+describe('a failing fsync', () => {
+  test('stops all writes permanently and notifies the node once, while reads continue', async () => {
     const disk = new SimDisk();
     const reasons: string[] = [];
     const store = await openTestStore(disk.session(), { onFailed: (reason) => reasons.push(reason) });
@@ -249,7 +249,7 @@ describe('a failing sync', () => {
     for (const refusal of refusals) await assert.rejects(refusal, { code: 'DISK_SYNC_FAILED' });
     assert.equal(store.status().state, 'failed');
     assert.equal(reasons.length, 1);
-    assert.match(reasons[0] ?? '', /00000001-00000001\.1\.seg cannot be synced/);
+    assert.match(reasons[0] ?? '', /00000001-00000001\.1\.seg cannot be fsynced/);
     await assertHeld(store, record);
     const missing = recordOf({ key: 'lost 1' });
     assert.equal(await store.get(missing.key, missing.token), undefined);
@@ -259,7 +259,7 @@ describe('a failing sync', () => {
       if (operation === 'sync') syncs.push(operation);
     };
     await store.close();
-    assert.deepEqual(syncs, [], 'a failed sync is never tried again');
+    assert.deepEqual(syncs, [], 'a failed fsync is never tried again');
     disk.beforeOperation = undefined;
     await assertHeld(await afterPowerCut(disk), record);
   });
@@ -272,7 +272,7 @@ describe('a failing sync', () => {
     let waiting: Promise<unknown> = Promise.resolve();
     disk.beforeOperation = (operation) => {
       operations.push(operation);
-      // A write that arrives while the failing sync is under way.
+      // A write that arrives while the failing fsync is in flight.
       if (operation === 'sync') waiting = assert.rejects(store.merge(recordOf({ key: 'behind' })));
     };
     await assert.rejects(store.merge(recordOf({ key: 'lost' })), { code: 'DISK_SYNC_FAILED' });
@@ -280,14 +280,14 @@ describe('a failing sync', () => {
     assert.deepEqual(operations, ['write', 'sync']);
   });
 
-  test('of the folder, when a segment is made, is as fatal', async () => {
+  test('of the folder, when a segment is created, is fatal too', async () => {
     const { disk, store } = await openOnDisk();
     disk.failNext({ operation: 'syncDirectory', pathIncludes: 'log' });
     await assert.rejects(store.merge(recordOf({ key: 'a' })), { code: 'DISK_SYNC_FAILED' });
     assert.equal(store.status().state, 'failed');
   });
 
-  test('is not what it is when the folder cannot be opened: writes go on later', async () => {
+  test('is distinguished from a failure to open the folder, after which writes resume', async () => {
     const { disk, store } = await openOnDisk();
     disk.failNext({ operation: 'syncDirectory', pathIncludes: 'log', code: 'DISK_WRITE_FAILED' });
     await assert.rejects(store.merge(recordOf({ key: 'a' })), { code: 'DISK_WRITE_FAILED' });
@@ -321,7 +321,7 @@ describe('a failing sync', () => {
 });
 
 describe('a failing read', () => {
-  test('is an error and never "nothing", and is over when the disk recovers', async () => {
+  test('is an error and never "not found", and reads succeed again when the disk recovers', async () => {
     const { disk, store } = await openOnDisk();
     const record = recordOf({ key: 'a' });
     await store.merge(record);
@@ -345,12 +345,16 @@ describe('a failing read', () => {
     disk.failNext({ operation: 'read' });
     await assert.rejects(Promise.resolve(store.get(newest.key, newest.token)), { code: 'DISK_READ_FAILED' });
     const partition = partitionOf(newest.token, 16);
-    assert.equal(store.partitionSum(partition).count, 0, 'other owners are not told of what can not be read');
+    assert.equal(
+      store.partitionSum(partition).count,
+      0,
+      'other replicas are not told of what can not be read',
+    );
     assert.equal((await store.merge(older)).changed, false);
     assert.equal(store.partitionSum(partition).count, 1);
   });
 
-  test('is forgotten when the record is read, also if a merge was what had failed to read it', async () => {
+  test('is forgotten when the record is read, even if the failed read was part of a merge', async () => {
     const { disk, store } = await openOnDisk();
     const expiring = recordOf({ key: longKey, wallMs: 2_000, expiresAtMs: 9_000_000 });
     await store.merge(expiring);
@@ -378,7 +382,7 @@ describe('a failing read', () => {
   });
 });
 
-/** Too long to be remembered, so comparing it reads its entry. */
+/** Too long for the key cache, so a comparison reads its entry. */
 const longKey = 'a'.repeat(64);
 
 function hasCode(error: unknown, code: ErrorCode): boolean {

@@ -1,4 +1,4 @@
-/** Starts on files that are damaged, missing, stale or left over. */
+/** Recovery from files that are corrupt, missing, stale or left over. */
 
 import assert from 'node:assert/strict';
 import { readdir, readFile } from 'node:fs/promises';
@@ -63,8 +63,8 @@ async function severalSegments(
   return disk;
 }
 
-describe('damage in a finished segment', () => {
-  test('costs only the damaged entries, is listed and copied, and is remembered as a loss', async () => {
+describe('corruption in a finished segment', () => {
+  test('costs only the corrupt entries, is listed and copied, and is remembered as a loss', async () => {
     const records = recordsOf(30);
     const disk = await severalSegments(records);
     const [, second = ''] = segmentPaths(disk);
@@ -74,7 +74,7 @@ describe('damage in a finished segment', () => {
     assert.ok(store.status().quarantined.every((range) => range.file === second));
     assert.equal(store.status().doubt, 'damaged');
     assert.ok(disk.paths().some((path) => path.startsWith('quarantine/log_')));
-    // The next start loads a checkpoint, and reads none of the damaged bytes.
+    // The next start loads a checkpoint, and reads none of the corrupt bytes.
     await store.close();
     // It works without the quarantine folder too, since the operator may have deleted that.
     for (const path of disk.paths()) if (path.startsWith('quarantine/')) disk.removeNow(path);
@@ -86,7 +86,7 @@ describe('damage in a finished segment', () => {
     assert.equal((await openTestStore(disk.session())).status().doubt, false);
   });
 
-  test('to its header costs nothing: its batches are found by themselves', async () => {
+  test('of its header loses nothing: its batches are found without the header', async () => {
     const records = recordsOf(30);
     for (const position of [0, 1, -1]) {
       const disk = await severalSegments(records);
@@ -104,7 +104,7 @@ describe('damage in a finished segment', () => {
     }
   });
 
-  test('at its end is told from a write that was given up by what the next segment counts', async () => {
+  test('at its end is distinguished from an abandoned write by the sequence number of the next segment', async () => {
     const records = recordsOf(30);
     const disk = await severalSegments(records);
     const [, second = ''] = segmentPaths(disk);
@@ -115,7 +115,7 @@ describe('damage in a finished segment', () => {
     assert.equal(store.status().doubt, 'damaged');
   });
 
-  test('at its end costs only the entry that was hit, of a batch that holds several', async () => {
+  test('at its end loses only the affected entry of a batch that holds several', async () => {
     const { disk, store } = await openOnDisk({ segmentBytesMax: 600 });
     const batches = [recordsOf(4, 'first'), recordsOf(4, 'second'), recordsOf(4, 'third')];
     for (const batch of batches) await Promise.all(batch.map((record) => store.merge(record)));
@@ -151,7 +151,7 @@ describe('damage in a finished segment', () => {
 });
 
 describe('a torn tail', () => {
-  test('that holds an old batch once more is not taken for a new one', async () => {
+  test('that repeats an old batch is not mistaken for a new batch', async () => {
     const { disk, store } = await openOnDisk();
     const hint = recordOf({ key: 'a' });
     await store.putHint(n2, hint);
@@ -170,7 +170,7 @@ describe('a torn tail', () => {
     assert.equal(disk.readNow(path)?.length, whole.length);
   });
 
-  test('of zeros is cut off without a copy', async () => {
+  test('of zeros is truncated without a copy', async () => {
     const disk = new SimDisk();
     await mergeAll(await openTestStore(disk.session()), recordsOf(3));
     disk.crash();
@@ -250,7 +250,7 @@ describe('a checkpoint', () => {
     }
   });
 
-  test('whose slots point behind a tail that had to be cut is set aside', async () => {
+  test('whose slots point past a truncated tail is set aside', async () => {
     const disk = holdingDisk();
     const store = await openTestStore(disk.session());
     const [before, after] = [recordOf({ key: 'before' }), recordOf({ key: 'after' })];
@@ -258,7 +258,7 @@ describe('a checkpoint', () => {
     disk.holds = (operation) => operation === 'open';
     const checkpoint = store.checkpoint();
     while (disk.held.length === 0) await Promise.resolve();
-    // It lies behind the position of the checkpoint, but is in its tables.
+    // This entry is after the position of the checkpoint, but is in its tables.
     await store.merge(after);
     disk.release();
     await checkpoint;
@@ -273,12 +273,12 @@ describe('a checkpoint', () => {
     assert.equal(await countHeld(restarted, [before, after]), 2);
   });
 
-  test('does not stand on a segment that has no batch yet', async () => {
+  test('does not refer to a segment that has no batch yet', async () => {
     const disk = holdingDisk();
     const store = await openTestStore(disk.session(), { segmentBytesMax: 1_000 });
     await mergeAll(store, recordsOf(3));
     disk.holds = (operation, bytes) => operation === 'write' && bytes > 1_000 && disk.held.length === 0;
-    // It starts a segment of its own, and its write never ends.
+    // This record starts a new segment, and its write never finishes.
     store.merge(recordOf({ key: 'large', value: 'x'.repeat(1_500) })).catch(() => undefined);
     while (disk.held.length === 0) await new Promise<void>((resolve) => testClock.nextTurn(resolve));
     await store.checkpoint();
@@ -295,17 +295,17 @@ describe('a checkpoint', () => {
     }
   });
 
-  test('of other partitions is set aside', async () => {
+  test('for another number of partitions is set aside', async () => {
     const { disk, store } = await openOnDisk({ partitions: 16 });
     await mergeAll(store, recordsOf(20));
     await store.close();
     const warnings: string[] = [];
     const opened = await openTestStore(disk.session(), { partitions: 4, observer: warningsTo(warnings) });
     assert.equal(await countHeld(opened, recordsOf(20)), 20);
-    assert.match(warnings[0] ?? '', /checkpoint 1 is set aside and the index rebuilt: .*table 4 too many/);
+    assert.match(warnings[0] ?? '', /checkpoint 1 is set aside and the index rebuilt: .*unexpected table 4/);
   });
 
-  test('that is damaged is replaced by the one before', async () => {
+  test('that is corrupt is replaced by the one before', async () => {
     const { disk, store } = await openOnDisk();
     await mergeAll(store, recordsOf(10));
     await store.checkpoint();
@@ -385,7 +385,7 @@ describe('a start', () => {
     for (const path of leftovers) assert.ok(!disk.paths().includes(path));
   });
 
-  test('makes durable what it read before anything is answered from it', async () => {
+  test('makes the recovered data durable before it serves any request', async () => {
     const disk = new SimDisk();
     const written = await openTestStore(disk.session(), { durability: { mode: 'never' } });
     const record = recordOf({ key: 'a' });
@@ -398,7 +398,7 @@ describe('a start', () => {
     assert.ok((await afterPowerCut.get(record.key, record.token)) !== undefined);
   });
 
-  test('makes durable what a failed sync left in the page cache', async () => {
+  test('makes durable what a failed fsync left in the page cache', async () => {
     const record = recordOf({ key: 'a' });
     const disk = new SimDisk();
     const failing = await openTestStore(disk.session());
@@ -445,14 +445,14 @@ describe('a start', () => {
     }
   }
 
-  test('writes nothing into a segment that a checkpoint takes for finished', async () => {
+  test('writes nothing into a segment that a checkpoint lists as finished', async () => {
     const disk = new SimDisk();
     const [before, after] = [recordOf({ key: 'before' }), recordOf({ key: 'after' })];
     await (await openTestStore(disk.session())).merge(before);
     disk.crash();
     // The next segment was created, and a crash came before the first write to it.
     disk.writeNow(segmentPath({ firstId: 2, lastId: 2, generation: firstGeneration }), new Uint8Array(0));
-    // This start abandons the empty segment. Its stop writes a checkpoint that ends with it.
+    // This start abandons the empty segment. The close writes a checkpoint that ends with that segment.
     await (await openTestStore(disk.session())).close();
     disk.crash();
     await (await openTestStore(disk.session())).merge(after);
@@ -461,7 +461,7 @@ describe('a start', () => {
     assert.equal(await countHeld(store, [before, after]), 2);
   });
 
-  test('begins no segment before the end of a checkpoint that ends with one given up', async () => {
+  test('creates no segment before the end of a checkpoint whose last segment was abandoned', async () => {
     const disk = new SimDisk();
     const records = [1, 2, 3].map((number) => recordOf({ key: `key-${number}` }));
     const [first = recordOf({ key: '' }), second = first, third = first] = records;
@@ -469,7 +469,7 @@ describe('a start', () => {
     disk.crash();
     const empty = segmentPath({ firstId: 3, lastId: 3, generation: firstGeneration });
     disk.writeNow(empty, new Uint8Array(0));
-    // The stop of this life writes a checkpoint that ends with the empty third segment.
+    // This close writes a checkpoint that ends with the empty third segment.
     await (await openTestStore(disk.session())).close();
     // Later writes are durable, whatever the name of their segment.
     await (await openTestStore(disk.session())).merge(second);
@@ -481,7 +481,7 @@ describe('a start', () => {
     assert.equal(await countHeld(await openTestStore(disk.session()), records), 3);
   });
 
-  test('counts the entries of the log on from where they were', async () => {
+  test('continues the sequence numbers of the log', async () => {
     const disk = new SimDisk();
     let store = await openTestStore(disk.session(), { segmentBytesMax: 600 });
     for (let round = 1; round <= 4; round++) {
@@ -494,7 +494,7 @@ describe('a start', () => {
     }
   });
 
-  test('refuses a log of a newer version rather than to lose what it does not know, and changes nothing', async () => {
+  test('refuses a log of a newer release instead of dropping unknown entries, and changes nothing', async () => {
     const { disk, store } = await openOnDisk({ segmentBytesMax: 600 });
     await mergeAll(store, recordsOf(20, 'value'));
     await store.checkpoint();
@@ -503,7 +503,7 @@ describe('a start', () => {
     record.bytes[4] = 2;
     await store.merge(record);
     disk.crash({ unsynced: 'keep' });
-    // The files that a start removes, marks, copies or cuts.
+    // The files that recovery removes, marks, copies or truncates.
     const [first = '', checkpoint = ''] = ['log/', 'snapshot/'].map((folder) =>
       disk.paths().find((path) => path.startsWith(folder)),
     );
@@ -541,7 +541,7 @@ describe('a data directory in which a newer version has written', () => {
     });
   }
 
-  test('is told from one of this version, and from a damaged one', async () => {
+  test('is distinguished from a directory of this version, and from a corrupt directory', async () => {
     const { disk, store } = await openOnDisk({ segmentBytesMax: 600 });
     await mergeAll(store, recordsOf(40, 'value'));
     await store.raiseFloors([{ partition: 0, floorMs: 1 }]);

@@ -1,6 +1,6 @@
 /**
- * The sums of a store on a rotting disk. A version is in the sum of its partition if, and only if, it is
- * readable. So damage shows as a difference between owners, and is healed like one.
+ * The partition sums of a store under bit rot. A version is in the sum of its partition if, and only if, it is readable. So
+ * corruption shows as a difference between replicas, and anti-entropy repairs it.
  */
 
 import assert from 'node:assert/strict';
@@ -51,7 +51,7 @@ const step = fc.oneof(
 );
 type Step = typeof step extends fc.Arbitrary<infer Value> ? Value : never;
 
-/** Compacts, and then damages several keys at once, besides the generated steps. */
+/** Compacts, and then corrupts several keys at once, in addition to the generated steps. */
 const compactsAndRots: readonly Step[] = [
   ...[1, 2].flatMap((wallMs) =>
     [0, 1, 2, 3].map((key): Step => ({ kind: 'merge', key, wallMs, valueBytes: 1_800 })),
@@ -60,7 +60,7 @@ const compactsAndRots: readonly Step[] = [
   ...[0, 1, 2].map((key): Step => ({ kind: 'rot', key, at: 1_000 })),
 ];
 
-/** Flips a bit of the entry of a key, wherever it lies in the log. */
+/** Flips a bit of the entry of a key, wherever it is in the log. */
 async function rot(harness: LogStoreHarness, store: LogStore, key: number, at: number): Promise<boolean> {
   const { key: bytes, token } = recordOf({ key: keys[key] ?? '' });
   const held = await Promise.resolve(store.get(bytes, token)).catch(() => undefined);
@@ -104,9 +104,10 @@ function sumOf(records: readonly StoredRecord[]): VersionSum {
 }
 
 /**
- * Checks that the readable versions, the lists and the sums agree; returns the number of unreadable ones. A compaction that
- * copied a record before it rotted heals it by replacing the old file. If that happens during a check, the check is repeated. The
- * compaction may pause, and takes effect only at its end, so the check asks for a checkpoint, which waits for that.
+ * Checks that the readable versions, the listings and the sums match; returns the number of unreadable versions. A compaction that
+ * copied a record before it rotted repairs the record by replacing the old file. If that happens during a check, the check is
+ * repeated. A compaction may pause, and takes effect only when it finishes, so the check requests a checkpoint, which waits for the
+ * compaction.
  */
 async function check(store: LogStore): Promise<number> {
   const { compactions } = store.status();
@@ -177,7 +178,7 @@ test('the sums hold exactly the readable versions, through rot, crashes and comp
           compactions = Math.max(compactions, store.status().compactions);
           damagedMax = Math.max(damagedMax, await check(store));
         }
-        // An owner with all records heals every key.
+        // A replica with all records repairs every key.
         await Promise.all(keys.map((key) => store.merge(recordOf({ key, wallMs: 41, value: 'healed' }))));
         assert.equal(await check(store), 0);
         assert.equal((await wholeSum(store)).count, keys.length);
@@ -190,11 +191,11 @@ test('the sums hold exactly the readable versions, through rot, crashes and comp
     },
   );
   await fc.assert(property, { numRuns: 30, examples: [[[...compactsAndRots]]] });
-  assert.ok(damagedMax > 1, 'some run has several damaged keys at once');
+  assert.ok(damagedMax > 1, 'some run has several corrupt keys at once');
   assert.ok(compactions > 0, 'some run compacts');
 });
 
-test('the very version that is damaged heals it, and the sum is what it was', async () => {
+test('merging the same version repairs a corrupt record, and restores the sum', async () => {
   const harness = new LogStoreHarness();
   const store = await harness.open();
   const record = recordOf({ key: keys[0] ?? '', value: 'precious' });
@@ -207,19 +208,19 @@ test('the very version that is damaged heals it, and the sum is what it was', as
   assert.deepEqual(await wholeSum(store), before);
 });
 
-test('a page of records leaves a damaged one out, and the sum then shows that it is missing', async () => {
+test('a page of records leaves a corrupt one out, and the sum then shows that it is missing', async () => {
   const harness = new LogStoreHarness();
   const store = await harness.open();
   await Promise.all(keys.map((key) => store.merge(recordOf({ key, value: 'v'.repeat(100) }))));
   assert.ok(await rot(harness, store, 3, 1_000));
-  assert.equal((await wholeSum(store)).count, keys.length, 'no read has met the damage yet');
+  assert.equal((await wholeSum(store)).count, keys.length, 'no read has met the corruption yet');
   const { records } = await store.readRange(wholeRing, 1_000_000);
   assert.equal(records.length, keys.length - 1);
   assert.equal((await wholeSum(store)).count, keys.length - 1);
   assert.equal((await store.listVersions(wholeRing, 100)).versions.length, keys.length - 1);
 });
 
-test('a scrub finds what rotted, copies it aside, and the version that it was heals it', async () => {
+test('a scrub finds and quarantines a corrupt record, and merging the same version repairs it', async () => {
   const harness = new LogStoreHarness();
   const store = await harness.open();
   await Promise.all(keys.map((key) => store.merge(recordOf({ key, value: 'v'.repeat(100) }))));
@@ -236,7 +237,7 @@ test('a scrub finds what rotted, copies it aside, and the version that it was he
     harness.disk.paths().some((path) => path.startsWith('quarantine/log_')),
     'its bytes are kept',
   );
-  assert.equal(store.status().doubt, 'fresh', 'what is known to be damaged is not lost');
+  assert.equal(store.status().doubt, 'fresh', 'what is known to be corrupt is not lost');
   await store.merge(recordOf({ key: keys[3] ?? '', value: 'v'.repeat(100) }));
   assert.deepEqual(await wholeSum(store), before);
   assert.equal((await store.scrub({ bytesPerSecond: 1e12 })).corrupt, 0);

@@ -6,13 +6,13 @@ import { recordBytesMax } from '../core/record/record.ts';
 import { segmentBytesOn } from './log/segment.ts';
 import { storageLimits } from './storage-limits.ts';
 
-test('hints of the longest value for two owners can wait for the log together', () => {
+test('the log queue holds hints of the largest value for two replicas at once', () => {
   const { valueBytesCeiling, logQueueBytesMax } = storageLimits;
   const longest = recordBytesMax({ keyBytes: limits.keyBytesMax, valueBytes: valueBytesCeiling });
   assert.ok(2 * longest + limits.batchBytesMax <= logQueueBytesMax);
 });
 
-test('segments are as many on a small disk, and shorter', () => {
+test('a small disk gets smaller segments, so that it still holds many', () => {
   assert.equal(segmentBytesOn(undefined), storageLimits.segmentBytesDefault);
   assert.equal(segmentBytesOn(1e12), storageLimits.segmentBytesDefault);
   assert.equal(segmentBytesOn(320 * 1024 * 1024), 10 * 1024 * 1024);

@@ -1,9 +1,9 @@
 /**
  * The compatibility level of a cluster: which messages its nodes may send, and which formats they may store.
  *
- * Nodes of several releases serve together while a cluster is upgraded. So a new message or stored format has to wait until every
- * member can read it. The level is a part of the cluster record. A node serves one record at a time, so the features of a new
- * level begin with an epoch, at all members.
+ * Nodes of several releases serve together during a rolling upgrade. So a new message or stored format has to wait until every
+ * member can read it. The level is part of the cluster record. A node uses one cluster record at a time, so all members enable the
+ * features of a new level in the same epoch.
  *
  *   if (placement.level >= levelFor.removedMembers) …
  *

@@ -17,15 +17,15 @@ export const treeSchema = z.object({
   branches: z.array(
     z.object({
       ...keyFields,
-      seen: z.number().describe('its keys on this page'),
-      about: z.number().describe('an estimate of all its keys'),
+      seen: z.number().describe('the number of keys of this branch on this page'),
+      about: z.number().describe('the estimated number of keys in this branch'),
     }),
   ),
   more_branches: z
     .boolean()
     .optional()
     .describe('on the first of several pages without a prefix: false if it names all branches'),
-  share: z.number().describe('the part of all keys that this page has looked at, from 0 to 1'),
+  share: z.number().describe('the fraction of all keys that this page scanned, from 0 to 1'),
   cursor: z.string().nullable(),
   type: z.enum(knownTypes).optional(),
 });
@@ -39,7 +39,7 @@ export const aboutSchema = z.object({
         .enum(knownTypes)
         .nullable()
         .describe('null for a key without a value, which has no further fields'),
-      version: z.string().exactOptional().describe('differs after each change'),
+      version: z.string().exactOptional().describe('changes with each write'),
       values: z.number().exactOptional().describe('more than 1 for siblings'),
       bytes: z.number().exactOptional(),
       elements: z.number().nullable().exactOptional().describe('null for a text'),
@@ -54,7 +54,7 @@ export const activitySchema = z.object({
   writer: changeSchema.nullable(),
   changes: z.array(changeSchema),
   viewers: z.array(z.object({ window: z.string(), name: z.string(), has_changed: z.boolean() })),
-  may_write: z.boolean().optional().describe('whether this user may write the key; not told with of=node'),
+  may_write: z.boolean().optional().describe('whether this user may write the key; omitted with of=node'),
 });
 export type ActivityPage = z.infer<typeof activitySchema>;
 
@@ -84,7 +84,7 @@ const requestSchema = z.object({
   result: z
     .enum(['done', 'not-read', 'not-applied', 'unknown', 'failed'])
     .optional()
-    .describe('the outcome for programs; nodes of earlier releases tell none'),
+    .describe('the machine-readable outcome; nodes of earlier releases omit it'),
   acknowledged: z.number().optional(),
   required: z.number().optional(),
   outcome: z.string().describe('the outcome in words'),
@@ -145,7 +145,7 @@ const memberSchema = figuresSchema
     id: z.string(),
     state: z.string().describe('up, slow, silent or down'),
     url: z.string().nullable(),
-    start: z.string().optional().describe('the command that starts it again'),
+    start: z.string().optional().describe('the command that restarts the node'),
     silent_ms: z.number().optional(),
   });
 

@@ -1,11 +1,11 @@
 /**
  * `GET /keys/tree`: browses the keys under a prefix, as branches split at `/` and `:`, or filtered by pattern and type.
  *
- * Keys are listed in the order of their hashes, so any stretch of them is a fair sample. A page looks at some thousand keys and
- * says which `share` of all that is. What it counts in a branch, divided by the share, is about what the branch holds. So the
- * first page tells the shape of a million keys, and whoever wants more goes on with its cursor.
+ * Keys are listed in the order of their hashes, so any range of them is a fair sample. A page scans a few thousand keys and reports
+ * which `share` of all keys it covered. Its count for a branch, divided by that share, estimates the size of the branch. So the
+ * first page shows the structure of a million keys, and a client that wants more continues with the cursor.
  *
- * A sample misses small branches. Those of the first level are known to the index, so the first page names them too.
+ * A sample misses small branches. The index knows all first-level branches, so the first page lists them too.
  */
 
 import { equalBytes } from '../../core/bytes.ts';
@@ -37,7 +37,7 @@ const pageMs = 150;
 const namedMax = 200;
 const stepMax = 1_000;
 const readAtOnce = 50;
-/** First-level branches that a page names beside those of its sample. */
+/** Maximum number of first-level branches that a page lists in addition to the branches of its sample. */
 const branchesMax = 1_000;
 const spaceOfTokens = 2 ** 32;
 
@@ -51,7 +51,7 @@ interface TreeQuery {
 
 interface FoundKeys {
   readonly keys: Uint8Array[];
-  /** How many keys were seen in each branch, by its name as JSON has it. */
+  /** How many keys were seen in each branch, by the branch's name in JSON. */
   readonly branches: Map<string, { readonly branch: Uint8Array; seen: number; about?: number }>;
 }
 
@@ -123,7 +123,7 @@ function addFirstLevel(
     .toSorted((left, right) => right.keys - left.keys)
     .slice(0, branchesMax)) {
     const seen = page.branches.get(keyNameOf(branch))?.seen ?? 0;
-    // An incomplete list may have a part of a branch only, and then the sample tells more.
+    // An incomplete list may count only a part of a branch, so the sample is then the better estimate.
     if (isComplete || seen === 0)
       page.branches.set(keyNameOf(branch), { branch, seen, about: Math.max(keys, seen) });
   }
@@ -168,11 +168,11 @@ function branchEndOf(key: Uint8Array, from: number): number | undefined {
 function treeQueryOf(query: string): TreeQuery {
   const { cursor, prefix, match, type } = queryFields(query, ['cursor', 'prefix', 'match', 'type']);
   const from = cursor === undefined ? { high: 0, low: 0 } : placeOfCursor(Buffer.from(cursor).toString());
-  if (from === undefined) throw badRequest('the cursor is none of an earlier page');
+  if (from === undefined) throw badRequest('the cursor is invalid: pass the cursor of the previous page');
   const name = type && Buffer.from(type).toString();
   const wanted = knownTypes.find((known) => known === name);
   if (name !== undefined && wanted === undefined)
-    throw badRequest(`there is no type ${JSON.stringify(name)}; there are ${knownTypes.join(', ')}`);
+    throw badRequest(`unknown type ${JSON.stringify(name)}; the types are ${knownTypes.join(', ')}`);
   return {
     from,
     isFirst: cursor === undefined,

@@ -84,7 +84,7 @@ function keysQueryOf(query: string): KeysQuery {
     } else {
       throw badRequest(
         `"${part.slice(0, 64)}" is not understood; ` +
-          `allowed are prefix, limit (1 to ${clientLimits.keysPageMax}) and the cursor of the page before`,
+          `the parameters are prefix, limit (1 to ${clientLimits.keysPageMax}) and cursor (from the previous page)`,
       );
     }
   }

@@ -24,7 +24,7 @@ export interface ProcessFigures {
   readonly disk: { readonly sizeBytes: number; readonly freeBytes: number } | undefined;
   /** Open connections, those of peers included. */
   readonly connections: number;
-  /** When the last backup of the whole cluster was finished, if this node was in one. */
+  /** When the last cluster-wide backup that included this node finished. */
   readonly lastBackupWallMs?: number | undefined;
 }
 
@@ -48,7 +48,7 @@ export interface Metric {
   readonly type: 'counter' | 'gauge' | 'histogram';
   /** One sentence. */
   readonly help: string;
-  /** A lone value has no labels; undefined leaves the metric out. */
+  /** A single value has no labels; undefined leaves the metric out. */
   readonly read: (sources: MetricsSources) => readonly Sample[] | number | Durations | undefined;
 }
 

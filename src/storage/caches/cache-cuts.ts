@@ -1,9 +1,9 @@
 /**
- * The caches that a store knows, and the cut of each: versions with stamps up to the cut have gone
+ * The eviction cutoff of each cache that a store knows. Versions with timestamps up to the cutoff are evicted
  * (docs/decisions/0044-a-cache-forgets-by-one-time.md).
  *
- * A cut never sinks, and outlives its cache, since old disks of other nodes may still hold versions from before it. The latest
- * cut of all prefixes of a key counts. A prefix that lies apart hides the shorter ones.
+ * A cutoff never decreases, and outlives its cache, since old disks of other nodes may still hold earlier versions. A key gets the
+ * latest cutoff among all of its prefixes. A prefix marked `isApart` ignores the cutoffs of shorter prefixes.
  */
 
 import type { CacheCut } from '../../core/caches/cache-limits.ts';
@@ -24,13 +24,13 @@ interface StampedVersion extends KeyBytes {
 }
 
 const encoder = new TextEncoder();
-/** Earlier than all stamps. */
+/** Earlier than all timestamps. */
 const never = -1;
 
 export class CacheCuts {
   /** In order of length, the longest prefix first. */
   #known: readonly KnownCache[] = [];
-  /** Cuts by the names of caches. */
+  /** Cutoffs by the names of caches. */
   #cutsMs: ReadonlyMap<string, number> = new Map();
   #latestMs = never;
 
@@ -38,7 +38,7 @@ export class CacheCuts {
     return this.#known.map(({ prefix, cutMs, isApart }) => ({ prefix, cutMs, ...(isApart && { isApart }) }));
   }
 
-  /** The latest cut: versions with later stamps are still here. */
+  /** The latest cutoff of any cache: no version with a later timestamp is evicted. */
   get latestMs(): number {
     return this.#latestMs;
   }
@@ -50,7 +50,7 @@ export class CacheCuts {
 
   /** The name of the longest known prefix of a key; empty if there is none. */
   nameOf(key: KeyBytes): string {
-    // Keys that nodes use for themselves, such as the libraries of Redis clients, never go.
+    // Internal keys, such as the libraries of Redis clients, are never evicted.
     for (const { bytes, name } of this.#known) if (beginsWith(key, bytes)) return isOfStore(key) ? '' : name;
     return '';
   }
@@ -61,7 +61,7 @@ export class CacheCuts {
     return parts.some((each) => each.prefix === prefix) ? parts.map(({ name }) => name) : [];
   }
 
-  /** The cut for keys with this name; negative without one. */
+  /** The cutoff for keys with this cache name; negative if there is none. */
   cutOf(name: string): number {
     return this.#cutsMs.get(name) ?? never;
   }
@@ -71,20 +71,20 @@ export class CacheCuts {
     return this.#latestMs === never ? 0 : Math.max(0, this.cutOf(this.nameOf(key)));
   }
 
-  /** Intents go too. One that stayed would outlive the versions that replaced it, and bring back its before image. */
+  /** Intents are evicted too. An intent that stayed would outlive the versions that replaced it, and bring back its before image. */
   isGone(version: StampedVersion): boolean {
     const { wallMs } = version;
     return wallMs <= this.#latestMs && wallMs <= this.cutOf(this.nameOf(version));
   }
 
-  /** Throws `STALE_VERSION` for a version that has gone, so that it can't come back. */
+  /** Throws `STALE_VERSION` for an evicted version, so that it can't come back. */
   check(version: StampedVersion): void {
     if (!this.isGone(version)) return;
-    const message = `a version of ${version.wallMs} has gone from its cache, with all that was used last as long ago`;
+    const message = `the version with timestamp ${version.wallMs} is not above the eviction cutoff of its cache`;
     throw new StoreError('STALE_VERSION', message);
   }
 
-  /** The cuts that would rise. */
+  /** Keeps only the cutoffs that would change something. */
   higher(cuts: readonly CacheCut[]): readonly CacheCut[] {
     return cuts.filter(({ prefix, cutMs, isApart = false }) => {
       const known = this.#known.find((each) => each.prefix === prefix);

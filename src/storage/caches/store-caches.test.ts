@@ -76,7 +76,7 @@ class CachingStore {
   }
 }
 
-test('a key older than the cut of its cache has gone, and does not come back', async (t) => {
+test('a key older than the cutoff of its cache is evicted, and does not come back', async (t) => {
   const opened = await CachingStore.open(t);
   const all = [old, late, other];
   for (const record of all) await opened.store.merge(record);
@@ -110,7 +110,7 @@ test('an intent is evicted like any other version', async (t) => {
   assert.deepEqual(await opened.held([old]), []);
 });
 
-test('a cache is as large as its keys and values, also those that were there before it', async (t) => {
+test('the size of a cache counts its keys and values, including keys that predate the cache', async (t) => {
   const opened = await CachingStore.open(t);
   for (const record of [old, late, other]) await opened.store.merge(record);
   assert.equal(await opened.bytesIn('cache:'), undefined, 'no setting says yet that this is a cache');
@@ -142,7 +142,7 @@ test('a key that was unreadable when its cache was set is evicted once it can be
   assert.equal(opened.store.status().keys, 0);
 });
 
-test('a listener is told of keys that go, and the node counts them', async (t) => {
+test('a listener is notified of evicted keys, and the node counts them', async (t) => {
   const opened = await CachingStore.open(t);
   for (const record of [old, late]) await opened.store.merge(record);
   const gone: string[] = [];
@@ -152,7 +152,7 @@ test('a listener is told of keys that go, and the node counts them', async (t) =
   assert.deepEqual(gone, ['cache:old']);
 });
 
-test('a key has gone by the latest cut of all beginnings that it has, unless it lies apart', async (t) => {
+test('a key is evicted by the latest cutoff among its prefixes, unless its prefix is set apart', async (t) => {
   const { caches } = await CachingStore.open(t);
   await caches.raise([{ prefix: 'cache:', cutMs: 2_000 }]);
   await caches.raise([
@@ -171,7 +171,7 @@ test('a key has gone by the latest cut of all beginnings that it has, unless it 
   ]);
 });
 
-test('the latest setting stays, over restarts too', async (t) => {
+test('the latest setting is kept, even across restarts', async (t) => {
   const opened = await CachingStore.open(t);
   const later = { caches: [{ prefix: 'cache:', bytes: 1_000 }], setAtMs: 2 };
   await opened.caches.follow(later);

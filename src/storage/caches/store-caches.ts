@@ -1,19 +1,20 @@
 /**
- * The caches of a store. A node creates them first, and passes them to the store that it opens.
+ * Eviction for the key prefixes that are configured as caches. A node creates this object first, and passes it to its store.
  *
  *   const caches = new StoreCaches({ disk, clock, observer });
  *   const store = await caches.open(openLogStore({ …, caches }));
  *
- * A cut is written to the disk before it takes effect. From then on, earlier versions are neither shown nor accepted. The next
- * measurement removes their index slots. All owners measure at the same time, so they stay equal. The log needs no entry for
- * this, since versions that a replay brings back are still older than the cut. One small file has the cuts and the settings:
+ * An eviction cutoff is written to the disk before it takes effect. From then on, earlier versions are neither returned nor
+ * accepted. The next measurement of cache sizes removes their index slots. All replicas measure at the same time, so they stay in
+ * sync. Eviction needs no log entry, since versions that a replay brings back are still below the cutoff. One small file has the
+ * cutoffs and the settings:
  *
  *   {"format":1,"crc":"<8 hex digits>","state":{"cuts":[{"prefix":"cache:","cutMs":1797764919169}],
  *    "settings":{"caches":[{"prefix":"cache:","bytes":2000000000}],"setAtMs":1797764900000}}}
  *
- * The actor of an index slot also tells the cache of its key (`ActorTable`). Keys that are older than their cache are read once
- * to find their slots. The table of actors, and so a checkpoint, has an entry without an actor for each prefix whose keys are all
- * known.
+ * The actor ordinal of an index slot also identifies the cache of its key (`ActorTable`). When a cache is added, the existing keys
+ * are read once to label their slots. Once all keys of a prefix are labelled, the actor table, and so each checkpoint, gets an
+ * entry for that prefix with an empty actor.
  */
 
 import { AgeBytes, type AgePiece } from '../../core/caches/age-bytes.ts';
@@ -41,14 +42,14 @@ export interface CacheMeasure {
   /** Start of the measurement in wall milliseconds, and its duration. */
   readonly atMs: number;
   readonly tookMs: number;
-  /** The bytes of each cache by their age; undefined while the keys of a cache are still being looked for. */
+  /** The bytes of each cache by age; undefined while the keys of a cache are still being labelled. */
   readonly ages: readonly (readonly AgePiece[] | undefined)[];
-  /** Keys and bytes that have gone from these partitions since the start. */
+  /** Keys and bytes evicted from these partitions since the start. */
   readonly goneKeys: number;
   readonly goneBytes: number;
 }
 
-/** Hears of keys that this node drops from a cache. Other owners drop them too. */
+/** Is notified of keys that this node evicts from a cache. The other replicas evict them too. */
 export interface GoneKeysListener {
   readonly isWanted: boolean;
   onGone(key: Uint8Array): void;
@@ -86,7 +87,7 @@ const recordOverheadBytes = 12 + 28;
 
 export class StoreCaches {
   readonly cuts = new CacheCuts();
-  /** Hears of dropped keys, from one owner for each partition; undefined while no client listens. */
+  /** Is notified of evicted keys, by one replica for each partition; undefined while no client listens. */
   listener: GoneKeysListener | undefined;
   readonly #disk: Disk;
   readonly #clock: Clock;
@@ -100,9 +101,9 @@ export class StoreCaches {
   #changing: Promise<unknown> = Promise.resolve();
   #measuring: Promise<unknown> = Promise.resolve();
   #naming: Promise<void> | undefined;
-  /** Names of the prefixes whose keys in the index are all known. */
+  /** Names of the prefixes whose keys are all labelled in the index. */
   #whole: ReadonlySet<string> = new Set();
-  /** Keys that were unreadable when their caches were looked for. */
+  /** Keys that were unreadable when they were to be labelled. */
   #unnamed: Token[] = [];
   #last: { readonly of: string; readonly measure: CacheMeasure } | undefined;
   #goneKeys = 0;
@@ -115,7 +116,7 @@ export class StoreCaches {
     this.#walk = new SlotWalk(options.clock);
   }
 
-  /** Reads the cuts, before any entry of the log. Returns the reason if the file is invalid. */
+  /** Reads the cutoffs, before any entry of the log. Returns the reason if the file is invalid. */
   async load(): Promise<string | undefined> {
     try {
       const text = await readSealed(this.#disk, cacheFile);
@@ -136,7 +137,7 @@ export class StoreCaches {
     for (const name of this.#whole) actors.intern('', name);
   }
 
-  /** Serves an opened store. First it forgets versions that a replay has brought back. */
+  /** Attaches to an opened store, and first evicts the versions that a replay has brought back. */
   async open<Opened extends ServedStore>(opening: Promise<Opened>): Promise<Opened> {
     const store = await opening;
     this.#store = store;
@@ -144,7 +145,7 @@ export class StoreCaches {
     return store;
   }
 
-  /** Ends the work in progress, before the store closes or another life of the node begins. */
+  /** Stops the work in flight, before the store closes or the node restarts. */
   async rest(): Promise<void> {
     this.#stop.abort();
     await Promise.all([this.#changing, this.#naming, this.#measuring]);
@@ -155,7 +156,7 @@ export class StoreCaches {
     return this.#settings;
   }
 
-  /** Follows a later setting; an earlier one changes nothing. Durable when it resolves. */
+  /** Adopts newer settings, and ignores older settings. Durable when it resolves. */
   async follow(settings: CacheSettings): Promise<void> {
     await this.#inTurn(async () => {
       if (compareSettings(settings, this.#settings) <= 0) return;
@@ -164,15 +165,15 @@ export class StoreCaches {
     });
   }
 
-  /** The cut for the cache of a key; undefined if the key is in no cache. */
+  /** The cutoff for the cache of a key; undefined if the key is in no cache. */
   cutFor(key: KeyBytes): number | undefined {
     const name = this.cuts.nameOf(key);
     return name === '' ? undefined : Math.max(0, this.cuts.cutOf(name));
   }
 
   /**
-   * Raises cuts; lower ones change nothing. They are durable when it resolves, and earlier versions are then neither shown nor
-   * accepted. Any cut for a new prefix also begins to tell its keys from others.
+   * Raises cutoffs; a lower cutoff is ignored. They are durable when it resolves, and earlier versions are then neither returned
+   * nor accepted. Any cutoff for a new prefix also starts the labelling of its keys.
    */
   async raise(raised: readonly CacheCut[]): Promise<void> {
     if (this.cuts.higher(raised).length === 0) return;
@@ -198,11 +199,11 @@ export class StoreCaches {
     await writeSealed(this.#disk, cacheFile, JSON.stringify(state));
   }
 
-  /** Looks for the older keys of new prefixes. Never rejects. */
+  /** Labels the existing keys of new prefixes. Never rejects. */
   #nameKeys(): Promise<void> {
     this.#naming ??= this.#nameMissing()
       .catch((error: unknown) => {
-        const message = `the keys of caches can't be told from others yet: ${errorMessageOf(error)}`;
+        const message = `the keys that belong to caches could not be identified yet: ${errorMessageOf(error)}`;
         this.#observer.log('warn', 'caches.not-known', message);
       })
       .finally(() => (this.#naming = undefined));
@@ -219,13 +220,13 @@ export class StoreCaches {
   async #name(missing: readonly string[]): Promise<void> {
     const { index } = this.#open;
     const { actors } = index;
-    // Keys that arrive from now on get their name at once.
+    // Keys that arrive from now on are labelled on arrival.
     await this.#store?.sync();
     await this.#visitAll((table, slot) => {
       if (!this.#nameSlot(table, slot)) this.#unnamed.push(table.tokenAt(slot));
       return false;
     });
-    // A checkpoint that began earlier may lack some names.
+    // A checkpoint that began earlier may lack some labels.
     if (index.own.keys > 0) await this.#store?.checkpoint();
     if (this.#stop.signal.aborted) return;
     // While a key is unreadable, the next start has to look again.
@@ -233,7 +234,7 @@ export class StoreCaches {
     this.#whole = new Set([...this.#whole, ...missing]);
   }
 
-  /** Notes the cache of a key in its slot. Returns false if the key is unreadable. */
+  /** Labels a slot with the cache of its key. Returns false if the key is unreadable. */
   #nameSlot(table: PartitionIndex, slot: number): boolean {
     const { actors } = this.#open.index;
     const key = this.#keyAt(table, slot);
@@ -244,7 +245,7 @@ export class StoreCaches {
     return true;
   }
 
-  /** A read error may pass. Without its cache, such a key would never be evicted here. */
+  /** A read error may be transient. Without its label, such a key would never be evicted here. */
   #nameReadableAgain(): void {
     this.#unnamed = this.#unnamed.filter((token) => {
       const table = this.#open.index.own.table(token);
@@ -257,8 +258,8 @@ export class StoreCaches {
   }
 
   /**
-   * Forgets versions that have gone, and measures the rest of the caches in some partitions. Ages refer to a time on which the
-   * members agree, since the clock of this node may be wrong.
+   * Removes the slots of evicted versions, and measures the remaining size of the caches in some partitions. Ages are relative to a
+   * time that all members share, since the clock of this node may be wrong.
    */
   measure(
     prefixes: readonly string[],
@@ -343,7 +344,7 @@ export class StoreCaches {
   async #forgetGone(counted: ReadonlySet<number>): Promise<void> {
     const { index } = this.#open;
     if (index.cuts.latestMs < 0) return;
-    /** Large values that have gone, with their stamps. */
+    /** Evicted large values, with their timestamps. */
     const trees = new Map<string, number>();
     await this.#visitAll((table, slot, partition) => {
       if (!index.isGoneAt(table, slot)) return false;
@@ -360,7 +361,7 @@ export class StoreCaches {
     }
   }
 
-  /** Visits each key with a value in some partitions, with its cache, stamp and length; a large value comes in parts. */
+  /** Visits each key with a value in some partitions, with its cache, timestamp and length; a large value comes in parts. */
   async #visitCached(
     partitions: ReadonlySet<number>,
     visit: (cache: string, wallMs: number, bytes: number) => void,
@@ -397,7 +398,7 @@ export class StoreCaches {
     return entries.keySync(index.placeOf(table, slot), 0, table.tokenAt(slot));
   }
 
-  /** Visits all slots of the own space. `visit` returns whether it has removed the slot. */
+  /** Visits all slots of the own key space. `visit` returns whether it has removed the slot. */
   async #visitAll(visit: (table: PartitionIndex, slot: number, partition: number) => boolean): Promise<void> {
     for (const [partition, table] of this.#open.index.own.tables.entries()) {
       await this.#walk.visit(table, this.#stop.signal, (slot) => visit(table, slot, partition));

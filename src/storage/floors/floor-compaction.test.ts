@@ -1,4 +1,4 @@
-/** Compaction keeps forgotten entries below the stability floor as long as a replay needs them. */
+/** Compaction keeps forgotten entries below the tombstone floor as long as a replay needs them. */
 
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
@@ -77,7 +77,7 @@ async function assertForgotten(store: LogStore): Promise<void> {
   await assert.rejects(store.merge(victim), (error) => errorCodeOf(error) === 'STALE_VERSION');
 }
 
-/** Makes each slice of a compaction seem long, so that the compaction pauses after the first one until it is released. */
+/** Makes each time slice of a compaction seem long, so that the compaction pauses after the first slice until it is released. */
 class HeldClock {
   isHolding = false;
   readonly #rests: (() => void)[] = [];
@@ -126,7 +126,7 @@ describe('a forgotten entry', () => {
     });
   }
 
-  test('stays although it is forgotten while a compaction looks for what is alive', async () => {
+  test('stays even if it is forgotten while a compaction looks for live entries', async () => {
     const disk = new SimDisk();
     const held = new HeldClock();
     assert.notEqual(partitionOf(tombstone.token, 16), 0);
@@ -149,7 +149,7 @@ describe('a forgotten entry', () => {
     await assertForgotten(await replayAll(disk));
   });
 
-  test('counts no more if it is forgotten just before a compaction would have copied it', async () => {
+  test('is no longer counted if it is forgotten just before a compaction would have copied it', async () => {
     const disk = new SimDisk();
     const held = new HeldClock();
     const waiting = { ...options, clock: held.clock, compactionDeadBytesMin: 1_000_000 };
@@ -167,7 +167,7 @@ describe('a forgotten entry', () => {
     assert.equal(store.status().collectedBytes, 0);
   });
 
-  test('goes with the oldest segment, for there is nothing that it could bring back', async () => {
+  test('is removed with the oldest segment, since no older version could come back', async () => {
     const { disk, store } = await openOnDisk(options);
     await store.merge(victim);
     await store.merge(tombstone);
@@ -180,7 +180,7 @@ describe('a forgotten entry', () => {
     await assertForgotten(await replayAll(disk));
   });
 
-  test('has older segments rewritten once too many of its kind wait', async () => {
+  test('triggers a rewrite of older segments once too many forgotten entries wait', async () => {
     const { disk, store } = await openOnDisk(options);
     for (let index = 0; index < 12; index++) {
       await writeLive(store, `old ${index}`, 1);
@@ -195,7 +195,7 @@ describe('a forgotten entry', () => {
     await writeLive(store, 'newer', 9);
     await raise(store, 2_000);
     await writeLive(store, 'newest', 14, 3_000);
-    // The deletes can go only after a checkpoint has named the rewritten older segments.
+    // The tombstones can be removed only after a checkpoint lists the rewritten older segments.
     await store.checkpoint();
     await churn(store, 40);
     await store.checkpoint();
@@ -204,7 +204,7 @@ describe('a forgotten entry', () => {
     await assertForgotten(await replayAll(disk));
   });
 
-  test('is needed until the files of a compaction before it cannot come back', async () => {
+  test('is needed until the input files of an earlier compaction cannot come back', async () => {
     const { disk, store } = await openOnDisk(options);
     await writeLive(store, 'old', 8);
     await store.merge(victim);
@@ -220,7 +220,7 @@ describe('a forgotten entry', () => {
     await assertForgotten(await open(disk));
   });
 
-  test('is gone from the disk, and from what a restart knows, once all has been rewritten', async () => {
+  test('is neither on the disk nor recovered by a restart, once all segments have been rewritten', async () => {
     const { disk, store } = await openOnDisk(options);
     await writeLive(store, 'old', 8);
     await store.merge(victim);
@@ -245,7 +245,7 @@ describe('a forgotten entry', () => {
 });
 
 describe('a sweep', () => {
-  test('reads no expiry again before the least of them has come', async () => {
+  test('reads no expiry again before the earliest expiry is due', async () => {
     const { disk, store } = await openOnDisk(options);
     for (let index = 0; index < 20; index++) {
       await store.merge(recordOf({ key: `expiring ${index}`, expiresAtMs: 9_000 + index }));
@@ -259,7 +259,7 @@ describe('a sweep', () => {
     assert.ok(raised < 20, `${raised} operations for a sweep that finds nothing`);
   });
 
-  test('finds the expiry of what a former owner has returned from below the floor', async () => {
+  test('finds the expiry of a record that a former owner has returned from below the floor', async () => {
     const { store } = await openOnDisk(options);
     await store.merge(recordOf({ key: 'stays', expiresAtMs: 9_000 }));
     await raise(store, 2_000);

@@ -1,6 +1,6 @@
 /**
- * Power cuts at every disk operation of a life that deletes, raises stability floors, checkpoints, and compacts with forgotten
- * entries still in the log. Forgotten versions must stay away, and the floor must refuse older ones.
+ * Cuts the power at every disk operation of a workload that deletes, raises tombstone floors, checkpoints, and compacts with
+ * forgotten entries still in the log. Forgotten versions must not come back, and the floor must refuse older versions.
  */
 
 import assert from 'node:assert/strict';
@@ -25,7 +25,7 @@ const partitions = 16;
 /** FLOOR_CRASH_STEP=1 cuts at every disk operation. By default one of the tests cuts at every seventh. */
 const step = Number(process.env['FLOOR_CRASH_STEP'] ?? 21);
 
-/** So small that compactions also start by themselves. */
+/** So small that compactions also start automatically. */
 const options: TestOptions = {
   segmentBytesMax: 700,
   compactionDeadBytesMin: 0,
@@ -107,7 +107,7 @@ async function live(disk: SimDisk, promises: Promises): Promise<void> {
   }
 }
 
-/** Cuts the power before operation `at` of a life, and checks the remaining data, with checkpoints and without. */
+/** Cuts the power before disk operation `at` of the workload, and checks the remaining data, with checkpoints and without. */
 async function liveUntil(at: number, fate: UnsyncedFate): Promise<void> {
   const disk = new SimDisk({ random: new SimRandom(at) });
   const promises = new Promises();

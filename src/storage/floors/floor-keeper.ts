@@ -1,15 +1,14 @@
 /**
- * Raises the stability floors in an order that survives crashes:
+ * Raises the tombstone floors in an order that survives crashes:
  *
- * 1. The floors go to the disk, so that after a crash every forgotten version has a floor that refuses its
- *    return.
+ * 1. The floors are written to the disk, so that after a crash they still refuse every forgotten version.
  * 2. Merges are checked against them.
- * 3. Earlier decisions settle and become durable. Otherwise a power cut could take a forgotten tombstone
- *    from the log, and leave the value that it had superseded.
+ * 3. Earlier writes become durable. Otherwise a power cut could remove a forgotten tombstone from the log, and leave the
+ *    value that it had superseded.
  * 4. Collectable versions are forgotten.
  *
- * There is one raise at a time. After a crash the next start finishes the work: it forgets versions before it
- * serves any request, except those whose expiry it has to read, after a checkpoint of format 2.
+ * One raise runs at a time. After a crash the next start finishes the work, and forgets collectable versions before it serves any
+ * request. After a checkpoint of format 2, versions whose expiry must be read from the log follow in the background.
  */
 
 import type { Checksum } from '../../core/crc32.ts';
@@ -28,7 +27,7 @@ export interface FloorKeeperOptions {
   readonly checksum: Checksum;
   readonly index: LogIndex;
   readonly floors: StabilityFloors;
-  /** Resolves once every earlier decision is in the index and durable. */
+  /** Resolves once every earlier write is in the index and durable. */
   readonly settled: () => Promise<void>;
 }
 
@@ -56,7 +55,7 @@ export class FloorKeeper {
     return this.#sweep.expiredKeys;
   }
 
-  /** Forgets versions that a replay has brought back; resolves when all are gone that need no read. */
+  /** Forgets versions that a replay has brought back. Versions that need a read from the log follow in the background. */
   async start(): Promise<void> {
     const { own, branches } = this.#options.index;
     await this.#sweep.sweepKnown();
@@ -83,7 +82,7 @@ export class FloorKeeper {
     return result;
   }
 
-  /** Resolves once all raises and sweeps have ended. */
+  /** Resolves once all raises and sweeps have finished. */
   async idle(): Promise<void> {
     await this.#queue;
   }
@@ -155,7 +154,7 @@ class FloorSweep {
     return await this.#sweep(this.#index.own.tables.keys(), { readsExpiries: false, signal });
   }
 
-  /** Forgets all collectable versions of these partitions; the signal ends it early. */
+  /** Forgets all collectable versions of these partitions; the signal stops it early. */
   async sweep(partitions: Iterable<number>, signal: AbortSignal): Promise<SweepResult> {
     return await this.#sweep(partitions, { readsExpiries: true, signal });
   }
@@ -176,8 +175,8 @@ class FloorSweep {
   }
 
   /**
-   * Removes claims that a floor has reached, since versions so old are refused anyway. The claim of an open version stays,
-   * because it reminds the owners to end the step.
+   * Removes Paxos promises at or below the floor, since versions that old are refused anyway. The promise on a write intent stays,
+   * because it reminds the replicas to resolve the transaction.
    */
   #sweepClaims(): void {
     const { claims, own } = this.#index;
@@ -189,7 +188,7 @@ class FloorSweep {
       const isOpen = held >= 0 && own.table(token).isOpenAt(held);
       const isVoid = !isOpen && table.wallMsAt(slot) <= this.#floors.floorFor(token);
       if (isVoid) this.#index.removeSlot(claims, table, slot);
-      // The entries behind the removed slot have moved up.
+      // The entries after the removed slot have moved up.
       slot = table.slotAfter(isVoid ? slot - 1 : slot);
     }
   }
@@ -205,7 +204,7 @@ class FloorSweep {
       const wallMs = table.wallMsAt(slot);
       if (readsExpiries && wallMs <= floorMs && table.lacksExpiryAt(slot)) {
         this.#walk.countRead();
-        // An unreadable version is healed first.
+        // An unreadable version is repaired first.
         this.#index.expiryOf(this.#index.own, table, slot);
       }
       const version = {

@@ -1,5 +1,5 @@
 /**
- * The stability floor against a model: random puts, deletes, expiries, strays, raises, compactions, doubts,
+ * The tombstone floor against a model: random puts, deletes, expiries, strays, raises, compactions, doubts,
  * restarts, crashes and lost checkpoints. After every step each key matches the model. A forgotten key never
  * reads as an older version, and after a full rewrite no forgotten entry is on the disk.
  *
@@ -33,7 +33,7 @@ const small = {
 };
 const keys = [...Array.from({ length: 7 }, (_, index) => `key ${index}`), ...collidingKeys(3)];
 
-/** Times are relative to the present time of the life: usually just before it, sometimes far earlier. */
+/** Times are relative to the current time of the run: usually just before it, sometimes far earlier. */
 const draft = fc.record({
   key: fc.nat({ max: keys.length - 1 }),
   agoMs: fc.oneof(
@@ -99,8 +99,8 @@ class Model {
   }
 
   /**
-   * Whether the node had forgotten a newer version. No owner that fills the node holds an older record then, since all had the
-   * newer one.
+   * Whether the node had forgotten a newer version. In that case no replica that refills the node holds an older record, since all
+   * replicas had the newer version.
    */
   hasForgottenNewer(record: StoredRecord): boolean {
     const sameKey = this.forgotten.filter(({ key }) => keyText(key) === keyText(record.key));
@@ -234,7 +234,7 @@ async function check(options: {
   });
 }
 
-test('a store never brings back what it forgot, and in the end has none of it on the disk', async () => {
+test('a store never brings back a forgotten version, and finally removes it from the disk', async () => {
   const seen = { segments: 0, compactions: 0, collected: 0 };
   const live = async (steps: readonly Step[]): Promise<void> => {
     const harness = new LogStoreHarness(small);

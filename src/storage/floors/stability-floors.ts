@@ -1,11 +1,10 @@
 /**
- * The stability floor of each partition, and the check of incoming records against it.
+ * The tombstone floor of each partition, and the check of incoming records against it.
  *
- * A floor never sinks, because old disks of other nodes may hold forgotten versions for ever. An empty region
- * that begins to follow another one starts without floors. All floors are in one small file, which is
- * replaced as a whole. If the file is damaged, the store starts without floors, and has lost track of
- * forgotten versions. Its "nothing" is no evidence then, until it has been compared with other owners, which
- * have the same floors.
+ * A floor never decreases, because old disks of other nodes may hold forgotten versions for ever. An empty region that begins to
+ * follow another region starts without floors. All floors are in one small file, which is replaced as a whole. If the file is
+ * corrupt, the store starts without floors, and has lost track of forgotten versions. Its "not found" is then not authoritative
+ * until it has been compared with other replicas, which have the same floors.
  *
  *   floors   0  u32  magic "MDSF"
  *            4  u16  format, 1
@@ -50,7 +49,7 @@ export class StabilityFloors {
     return this.#floors.length;
   }
 
-  /** The least and the greatest floor. */
+  /** The lowest and the highest floor. */
   get extremes(): { readonly floorMinMs: number; readonly floorMaxMs: number } {
     return { floorMinMs: this.#floors.reduce(least), floorMaxMs: this.#floors.reduce(greatest) };
   }
@@ -75,7 +74,7 @@ export class StabilityFloors {
   higher(raises: readonly FloorRaise[]): FloorRaise[] {
     for (const { partition, floorMs } of raises) {
       if (!(partition in this.#floors) || !Number.isInteger(floorMs) || floorMs < 0 || floorMs >= 2 ** 48) {
-        throw badRequest(`${floorMs} is no floor of a partition ${partition}`);
+        throw badRequest(`${floorMs} is not a valid tombstone floor for partition ${partition}`);
       }
     }
     return raises.filter(({ partition, floorMs }) => floorMs > this.floorOf(partition));
@@ -89,16 +88,16 @@ export class StabilityFloors {
     this.#floors.fill(noFloorMs);
   }
 
-  /** Whether a record lies above the floor of its partition, so that `admit` would store it. */
+  /** Whether a record is above the floor of its partition, so that `admit` would store it. */
   isAbove(record: StoredRecord): boolean {
     return record.wallMs > this.floorFor(record.token);
   }
 
   /**
-   * Decides on a record that would change the store. A collectable record of an absent key is `forgotten`, since it reads like
-   * the absent key. Throws `STALE_VERSION` for other records at or below the floor, because the owners have agreed on the
-   * versions there. Such records are accepted while the node doesn't vouch for the partition, and from a former owner that
-   * returns them.
+   * Decides whether to store a record that would change the store. A collectable record of an absent key is `forgotten`, since the
+   * key reads as absent either way. Throws `STALE_VERSION` for other records at or below the floor, because the replicas are
+   * already in sync up to the floor. Such records are accepted while the node doesn't vouch for the partition, and from a former
+   * owner that returns them.
    */
   admit(record: StoredRecord, isHeld: boolean, path: MergePath): 'stored' | 'forgotten' {
     const partition = partitionOf(record.token, this.#floors.length);
@@ -138,17 +137,19 @@ export class StabilityFloors {
     return bytes;
   }
 
-  /** Adopts encoded floors. If they are damaged, it changes nothing and returns the reason. */
+  /** Adopts encoded floors. If they are corrupt, it changes nothing and returns the reason. */
   decode(bytes: Uint8Array, checksum: Checksum): string | undefined {
     const partitions = this.#floors.length;
     const end = headerBytes + partitions * 6;
-    if (bytes.length < headerBytes || readUint32(bytes, 0) !== magic) return 'they do not start as floors do';
+    if (bytes.length < headerBytes || readUint32(bytes, 0) !== magic)
+      return 'the file has the wrong magic number';
     if (readUint32(bytes, 4) !== floorsFormat * 0x1_0000)
-      return 'they are of a format that this version does not know';
+      return 'the file has a format that this version does not know';
     if (readUint32(bytes, 8) !== partitions || bytes.length !== end + 4) {
-      return `they are of another number of partitions than ${partitions}`;
+      return `the file does not match the number of partitions, ${partitions}`;
     }
-    if (readUint32(bytes, end) !== checksum(bytes, 0, 0, end)) return 'their checksum does not match';
+    if (readUint32(bytes, end) !== checksum(bytes, 0, 0, end))
+      return 'the checksum of the file does not match';
     for (let partition = 0; partition < partitions; partition++) {
       this.#floors[partition] = readUint48(bytes, headerBytes + partition * 6);
     }
@@ -164,8 +165,8 @@ function floorsBytes(partitions: number): number {
 function staleVersion(record: StoredRecord, partition: number, floorMs: number): StoreError {
   return new StoreError(
     'STALE_VERSION',
-    `a version of ${record.version.dot.wallMs} lies below the stability floor ${floorMs} ` +
-      `of partition ${partition}: all owners had agreed on what there is, and this was not among it`,
+    `the version with timestamp ${record.version.dot.wallMs} is not above the tombstone floor ${floorMs} ` +
+      `of partition ${partition}: the replicas were in sync up to the floor without this version`,
   );
 }
 

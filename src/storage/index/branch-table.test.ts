@@ -1,4 +1,4 @@
-/** What the index knows of keys without reading them: their branches and expiries. */
+/** The key branches and expiries that the index knows without reading the log. */
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -40,7 +40,7 @@ async function raise(store: LogStore, floorMs: number): Promise<number> {
   return (await store.raiseFloors(floors)).dropped;
 }
 
-test('keys expire to the millisecond without a read, also after a restart', async () => {
+test('keys expire to the millisecond without a read, even after a restart', async () => {
   const { disk, store } = await openOnDisk();
   const nowMs = 1_800_000_000_000;
   await write(
@@ -100,7 +100,7 @@ test('branches count their values, and are not named once all are deleted or exp
   assert.deepEqual(branchesOf(store, 5_000), { 'a/': 2 });
 });
 
-test('a full dictionary says so, still filters, and reuses the entries of forgotten branches', async () => {
+test('a full dictionary is reported as incomplete, still filters, and reuses the entries of forgotten branches', async () => {
   const { disk, store } = await openOnDisk();
   await write(
     store,

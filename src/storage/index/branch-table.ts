@@ -1,5 +1,6 @@
 /**
- * The branches of the keys in the own space (core/key-branch.ts), with their counts. An index slot has a 16-bit ordinal:
+ * A dictionary of key branches (first key segments, core/key-branch.ts), with a key count for each. It lets listings skip keys
+ * without reading them. Each index slot of the own key space has a 16-bit branch ordinal:
  *
  *   0              unknown: the slot came from a checkpoint of format 2, and its key has not been read since
  *   1              the key has no branch
@@ -7,8 +8,8 @@
  *   3 and up       a branch in the dictionary
  *   0x8000 and up  a hash of a branch for which the dictionary had no room
  *
- * The dictionary is bounded, since every key may have a branch of its own. The hash keeps listings selective then, and only the
- * names are lost. Keys of one branch may have both kinds of ordinal.
+ * The dictionary is bounded, since every key may have a branch of its own. When it is full, hashes keep listings selective, and
+ * only the names are lost. Keys of one branch may have both kinds of ordinal.
  */
 
 import { equalRanges } from '../../core/bytes.ts';
@@ -36,7 +37,7 @@ class Branch {
   readonly ordinal: number;
   name = noName;
   slots = 0;
-  /** Slots that are no tombstones, and those among them without an expiry. */
+  /** Slots that are not tombstones, and how many of them have no expiry. */
   values = 0;
   lastingValues = 0;
   /** No value expires later. */
@@ -52,7 +53,7 @@ class Branch {
 }
 
 export class BranchTable implements SlotTally {
-  /** Set while a checkpoint is written: its names come last, and must be those of the slots that it has copied. */
+  /** Set while a checkpoint is written. It writes the names last, and they must still match the slots that it has copied. */
   keepsNames = false;
   readonly #byOrdinal: Branch[] = [new Branch(unknownBranch), new Branch(noBranch), new Branch(tagBranch)];
   readonly #hashed = new Branch(firstHashed);
@@ -93,7 +94,7 @@ export class BranchTable implements SlotTally {
     return branch.ordinal;
   }
 
-  /** Like `ordinalOf`, for a key whose slot has the ordinal `held`. Mostly that saves looking at the key. */
+  /** Like `ordinalOf`, for a key whose slot has the ordinal `held`. That usually saves looking at the key. */
   nextOrdinalOf(key: KeyBytes, held: number): number {
     return held === unknownBranch || held >= firstHashed ? this.ordinalOf(key) : held;
   }
@@ -126,8 +127,8 @@ export class BranchTable implements SlotTally {
   }
 
   /**
-   * For each ordinal 1 if the filter may select keys with it, else 0; valid until the next write. It does not cover the filter's
-   * tokens, nor the key that equals its prefix.
+   * A table by ordinal: 1 if the filter may select keys with that ordinal, else 0. It is valid until the next write. It covers
+   * neither the filter's tokens nor the key that equals the filter's prefix.
    */
   selectedBy({ prefix, hasTags }: KeyFilter): Uint8Array {
     const selected = new Uint8Array(2 * firstHashed);
@@ -177,7 +178,7 @@ export class BranchTable implements SlotTally {
   }
 }
 
-/** FNV-1a of the first bytes of a key, cut to a small integer. Checkpoints depend on it. */
+/** FNV-1a of the first bytes of a key, truncated to a small integer. Checkpoints depend on it. */
 function hashOf({ source, keyStart }: KeyBytes, length: number): number {
   let hash = 0x811c9dc5;
   for (let at = keyStart; at < keyStart + length; at++)

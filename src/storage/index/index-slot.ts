@@ -9,8 +9,8 @@
  *
  * Checkpoints of format 2 have the first eight words only. The expiry of such a slot is 0 until its record has been read.
  *
- * An open version (core/record/open-version.ts) is agreed and never expires. It has the bits 30, 29 and 27 together, which no
- * other version has.
+ * A write intent (core/record/open-version.ts) is a consensus version (`agreed`) and never expires. It has the bits 30, 29 and 27
+ * together, which no other version has.
  *
  * Positions (`at`) count words, not slots. The order and the search of slots are in `partition-index.ts`.
  */
@@ -39,27 +39,24 @@ export interface SlotEntry {
   readonly expires: boolean;
   /** In wall ms; 0 without an expiry, or while it is unknown. */
   readonly expiresAtMs: number;
-  /** An ordinal of the `BranchTable` in the own space; 0 in others. */
+  /** An ordinal of the `BranchTable` in the own key space; 0 in others. */
   readonly branchOrdinal: number;
-  /** Whether the owners agreed on the version. */
+  /** Whether it is a consensus version. */
   readonly agreed: boolean;
-  /** Whether the version is open, so that a ledger decides on its value. */
+  /** Whether it is a write intent, whose value depends on a transaction record. */
   readonly open: boolean;
-  /**
-   * Whether the entry was found to be corrupt. Such an entry never reads as "nothing", and any merge may
-   * replace it.
-   */
+  /** Whether the entry was found to be corrupt. Such an entry never reads as "not found", and any merge may replace it. */
   readonly damaged: boolean;
 }
 
-/** Hears of each slot that a table gains or loses. */
+/** Is notified of each slot that a table gains or loses. */
 export interface SlotTally {
   add(words: Uint32Array, at: number): void;
   remove(words: Uint32Array, at: number): void;
 }
 
 export const slotWords = 10;
-/** The longest entry that a slot can describe. */
+/** The largest entry that a slot can describe. */
 export const entryBytesMax = 2 ** 27 - 1;
 
 const occupiedFlag = 0x8000_0000;
@@ -148,21 +145,19 @@ export function readSlot(words: Uint32Array, at: number): SlotEntry {
   };
 }
 
-/** The home of a token: its position scaled from the 32 bits after those of the partition. */
+/** The home slot of a token: the 32 bits after the partition bits, scaled to the capacity. */
 export function homeOf(high: number, low: number, partitionBits: number, capacity: number): number {
   // Two shifts, since a single shift by 32 would do nothing.
   const fraction = ((high << partitionBits) | ((low >>> (31 - partitionBits)) >>> 1)) >>> 0;
   return Math.floor(fraction * (capacity / 0x1_0000_0000)) * slotWords;
 }
 
-/**
- * Hashed tokens lie within a few slots of home. Those slots are tried one by one before the search halves.
- */
+/** Hashed tokens are within a few slots of their home slot. These slots are probed linearly before a binary search starts. */
 const nearbySlots = 16;
 
 /**
- * The first slot from a token's home on that is empty, or holds this token or a greater one. In a valid table `precedes` is true
- * before that slot and false from it on, so distant slots are found by halving.
+ * The first slot, from a token's home slot on, that is empty or holds this token or a greater token. In a valid table `precedes` is
+ * true before that slot and false from it on, so distant slots are found by binary search.
  */
 export function lowerBound(words: Uint32Array, home: number, high: number, low: number): number {
   let from = home;
@@ -192,7 +187,7 @@ function precedes(words: Uint32Array, at: number, high: number, low: number): bo
   return (words[at + 7] ?? 0) !== 0 && (heldHigh < high || (heldHigh === high && (words[at + 1] ?? 0) < low));
 }
 
-/** Whether a slot holds an intact version that is older than another slot's. */
+/** Whether a slot holds an intact version that is older than the version in another slot. */
 export function isEarlierSlot(held: Uint32Array, from: number, other: Uint32Array, at: number): boolean {
   const [heldTime, time] = [held[from + 2] ?? 0, other[at + 2] ?? 0];
   const isEarlier = heldTime < time || (heldTime === time && (held[from + 3] ?? 0) < (other[at + 3] ?? 0));
@@ -205,8 +200,8 @@ export function copySlot(source: Uint32Array, from: number, target: Uint32Array,
 }
 
 /**
- * Copies the occupied slots of `source`, each to its home or the first free place behind it. Returns the end
- * of the last one, and the greatest distance from home. Slots past the end of `target` are left out.
+ * Copies the occupied slots of `source`, each to its home slot or the first free slot after it. Returns the end of the last slot,
+ * and the maximum distance from a home slot. Slots past the end of `target` are left out.
  */
 export function placeSlots(
   source: Uint32Array,
@@ -299,7 +294,7 @@ export function areSortedSlots(packed: Uint32Array): boolean {
   return true;
 }
 
-/** The versions that a sum includes, and the number of slots that it may visit in one turn. */
+/** The versions that a sum includes, and the number of slots that it may visit in one event-loop tick. */
 export interface SlotRange {
   readonly last: Token;
   readonly upToMs: number;
@@ -307,7 +302,7 @@ export interface SlotRange {
 }
 
 /**
- * Adds the undamaged versions of the slots from `at` on to a sum, up to a token and a time. If the budget runs out, it stops at
+ * Adds the intact versions of the slots from `at` on to a sum, up to a token and a time. If the budget runs out, it stops at
  * the next new token and returns its position; otherwise -1.
  */
 export function addSlotRange(words: Uint32Array, at: number, sum: RunningSum, range: SlotRange): number {

@@ -20,7 +20,7 @@ const entry = slotEntryOf({
 });
 const key = new TextEncoder().encode('key');
 
-/** A memory, and the questions of an index to it. */
+/** A key cache, and the lookups that an index makes in it. */
 function setUp(): {
   memory: KeyMemory;
   remember: (entry: SlotEntry, key: Uint8Array) => void;
@@ -34,7 +34,7 @@ function setUp(): {
   };
 }
 
-/** The words of an index slot, behind those of an empty one. */
+/** The words of an index slot, preceded by an empty slot. */
 function slotOf(each: SlotEntry): Uint32Array {
   const words = new Uint32Array(2 * slotWords);
   writeSlot(words, slotWords, each);
@@ -46,10 +46,10 @@ test('the key of an entry is known once it was noted, whatever bits the entry ha
   assert.equal(knows(entry, key), false);
   remember(entry, key);
   assert.equal(knows(entry, key), true);
-  assert.equal(knows({ ...entry, segmentOrdinal: 7, offset: 8 }, key), true, 'wherever it lies');
+  assert.equal(knows({ ...entry, segmentOrdinal: 7, offset: 8 }, key), true, 'wherever it is');
 });
 
-test('a later version of a known key is known, and the one before is not any more', () => {
+test('after a renewal the key is known for the later version, and no longer for the earlier version', () => {
   const { memory, remember, knows } = setUp();
   const later = { ...entry, counter: 0, wallMs: entry.wallMs + 1, checksum: 3 };
   const renew = (itsKey: Uint8Array): boolean =>
@@ -63,7 +63,7 @@ test('a later version of a known key is known, and the one before is not any mor
   assert.deepEqual([knows(entry, key), knows(later, key)], [false, true]);
 });
 
-test('another key, or another version of the slot, is not taken for it', () => {
+test('a different key, or a different version in the slot, does not match', () => {
   const others: Partial<SlotEntry>[] = [
     { wallMs: entry.wallMs + 1 },
     { wallMs: entry.wallMs + 2 ** 32 },
@@ -84,7 +84,7 @@ test('another key, or another version of the slot, is not taken for it', () => {
   }
 });
 
-test('a key that is too long is not kept, and does not take the place of one that is', () => {
+test('a key that is too long is not cached, and does not displace a cached key', () => {
   const { remember, knows } = setUp();
   remember(entry, key);
   remember({ ...entry, wallMs: 5 }, new Uint8Array(41));
@@ -92,14 +92,14 @@ test('a key that is too long is not kept, and does not take the place of one tha
   assert.equal(knows(entry, new Uint8Array(41)), false);
 });
 
-test('while it grows nothing is forgotten, and what is told is right', () => {
+test('the cache loses no key while it grows, and its lookups stay correct', () => {
   fc.assert(
     fc.property(fc.uniqueArray(fc.nat(2 ** 32 - 1), { minLength: 1, maxLength: 400 }), (tokens) => {
       const entries = tokens.map((token) => ({ ...entry, tokenHigh: token, tokenLow: token }));
       const { remember, knows } = setUp();
       const keyOf = (each: SlotEntry): Uint8Array => new TextEncoder().encode(`key ${each.tokenLow}`);
       for (const each of entries) remember(each, keyOf(each));
-      // An entry is displaced only if more than eight belong to one set of the smallest memory.
+      // An entry is displaced only if more than eight belong to one set of the smallest cache.
       const setOf = (each: SlotEntry): number => (each.tokenLow % 256) >>> 3;
       for (const each of entries) {
         assert.equal(knows(each, new TextEncoder().encode('other')), false);
@@ -110,7 +110,7 @@ test('while it grows nothing is forgotten, and what is told is right', () => {
   );
 });
 
-test('a memory that is half full has hardly forgotten anything', () => {
+test('a half-full cache has displaced hardly any keys', () => {
   const random = new SimRandom(7);
   const tokens = Array.from({ length: 512 }, () => random.below(2 ** 32));
   const entries = tokens.map((token) => ({ ...entry, tokenHigh: token, tokenLow: token }));

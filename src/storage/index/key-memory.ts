@@ -1,10 +1,10 @@
 /**
- * Remembers the keys of recent entries, so that most look-ups need not read one from the log to compare it.
+ * A set-associative cache of the keys of recent entries, so that most lookups need not read a key from the log to compare it.
  *
- * Distinct keys may have equal tokens. But a dot names one write, and that write has one key. So a remembered key belongs to
- * every index slot with the same token and version. It stays valid until a new key of its small set overwrites it. The memory is
- * bounded and outside the heap, like `replica/arrival-memory.ts`. Long keys are left out: reading their entry adds little to the
- * other costs of their length.
+ * Distinct keys may have equal tokens. But a dot identifies one write, and that write has one key. So a cached key belongs to every
+ * index slot with the same token and version. It stays valid until a new key in its set overwrites it. The cache is bounded and
+ * outside the heap, like `replica/arrival-memory.ts`. Long keys are not cached: reading their entry adds little to what they cost
+ * anyway.
  */
 
 import { copyShort, equalRanges } from '../../core/bytes.ts';
@@ -13,8 +13,8 @@ import { storageLimits } from '../storage-limits.ts';
 import type { Token } from '../../core/ring/token.ts';
 
 /**
- * A slot has the five words of the version that begin an index slot, a word with the actor and the length of the key, and the
- * key. It is as long as a cache line, so a look-up waits for memory once.
+ * A slot has the first five words of an index slot (token and version), a word with the actor and the key length, and the key. It
+ * is the size of a CPU cache line, so a lookup waits for memory once.
  */
 const slotWords = 16;
 const keyOffset = 24;
@@ -64,7 +64,7 @@ export class KeyMemory {
 
   /**
    * Like `isKeyOf`; if true, it also moves the key to the later version whose words begin at `laterFrom`.
-   * That is one look-up for both, and no copy of the key.
+   * That is one lookup for both, and no copy of the key.
    */
   renew(slots: Uint32Array, from: number, key: KeyBytes, later: Uint32Array, laterFrom: number): boolean {
     const at = this.#find(slots, from, key);
@@ -113,8 +113,8 @@ export class KeyMemory {
   }
 
   /**
-   * The slot for a token: the one that holds it, else a free one of its set, else the next one to be
-   * overwritten. The search starts at a slot given by the token, which mostly lies there.
+   * The slot for a token: the slot that holds it, else a free slot of its set, else the next slot to be overwritten. The search
+   * starts at a slot derived from the token, where the token usually is.
    */
   #slotFor(high: number, low: number): number {
     const known = this.#slotOf(high, low);

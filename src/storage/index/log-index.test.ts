@@ -78,7 +78,7 @@ function drop(index: LogIndex, record: StoredRecord, place: EntryPlace, name = '
 }
 
 describe('the log index', () => {
-  test('keeps the greater version, wherever in the log it lies', async () => {
+  test('keeps the greater version, wherever in the log it is', async () => {
     const { index, at } = await newIndex();
     const [older, newer] = [recordOf({ key: 'a', wallMs: 1 }), recordOf({ key: 'a', wallMs: 2 })];
     apply(index, newer, at(1));
@@ -87,7 +87,7 @@ describe('the log index', () => {
     assert.equal(heldOffset(index, older), at(1).offset);
   });
 
-  test('keeps the later place of one version: the earlier copy may be the damaged one', async () => {
+  test('keeps the later copy of a version, since the earlier copy may be corrupt', async () => {
     const { index, at } = await newIndex();
     const record = recordOf({ key: 'a' });
     apply(index, record, at(3));
@@ -113,7 +113,7 @@ describe('the log index', () => {
     assert.equal(index.space('n2').bytes, length);
   });
 
-  test('finds what lies at a place wherever its slot is by now, and nothing else', async () => {
+  test('finds the slot for a log position even after the slot has moved, and no other slot', async () => {
     const { index, at } = await newIndex();
     const step = fc.record({ low: fc.nat(5), removes: fc.boolean() });
     const property = fc.property(fc.array(step, { minLength: 2, maxLength: 40 }), (steps) => {
@@ -139,7 +139,7 @@ describe('the log index', () => {
     fc.assert(property);
   });
 
-  test('ends the same when a replay starts before what a checkpoint already holds', async () => {
+  test('reaches the same state when a replay repeats entries that a checkpoint already holds', async () => {
     const step = fc.record({ isDrop: fc.boolean(), wallMs: fc.integer({ min: 1, max: 4 }) });
     const property = fc.asyncProperty(
       fc.array(step, { minLength: 1, maxLength: 18 }),

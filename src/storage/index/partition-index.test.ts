@@ -202,7 +202,7 @@ for (const { partitionBits, partition } of [
   { partitionBits: 4, partition: 15 },
   { partitionBits: 16, partition: 0x8001 },
 ]) {
-  test(`a table below ${partitionBits} partition bits does what a sorted array does`, () => {
+  test(`a table with ${partitionBits} partition bits behaves like a sorted array`, () => {
     fc.assert(
       fc.property(commandsOf(partitionBits, partition), (commands) => {
         const index = new PartitionIndex({ partitionBits });
@@ -249,8 +249,8 @@ test('every field of a slot keeps its extreme values', () => {
   assert.deepEqual(walk(index), [least, greatest]);
 });
 
-test('each flag is kept by itself, and the accessors read what was written', () => {
-  // An open version is always agreed, and its slot has no other flags.
+test('each flag is stored independently, and the accessors read what was written', () => {
+  // A write intent is always a consensus version, and its slot has no other flags.
   const flags = [
     { tombstone: true },
     { expires: true, expiresAtMs: 2 ** 48 - 2, branchOrdinal: 0xfffd },
@@ -337,7 +337,7 @@ test('an empty table takes no memory, and neither does a drained one', () => {
   assert.equal(index.memoryBytes, 0);
 });
 
-test('tokens in order, and the upper end of a drained table, spread out', () => {
+test('a table spreads out when tokens arrive in order, or only its upper end is left', () => {
   const tokens = filled({ count: 20_000, partitionBits: 0 }).tokens.toSorted(compareTokens);
   const index = new PartitionIndex({ partitionBits: 0 });
   let bytesPerKeyMax = 0;
@@ -356,7 +356,7 @@ test('tokens in order, and the upper end of a drained table, spread out', () => 
   assert.deepEqual(walk(reloaded), walk(index));
 });
 
-test('a table spreads when a crowd gathers in one place, long before it is full', () => {
+test('a table spreads out when tokens cluster, long before it is full', () => {
   const { index } = filled({ count: 2_000, partitionBits: 0 });
   for (let slot = index.firstSlot(); index.count > 1_000; slot = index.slotAfter(slot)) {
     if (slot < 0) slot = index.firstSlot();
@@ -386,7 +386,7 @@ test('slots loaded in bulk must be occupied and in token order, or the table sta
   assert.deepEqual(walk(index), held.slice(0, 40));
 });
 
-test('a table that is loaded, or counted again, has the sum of its slots and knows the newest', () => {
+test('a loaded or recounted table has the sum of its slots and their newest timestamp', () => {
   const { index } = filled({ count: 100, partitionBits: 0 });
   index.insert(entryFor({ high: 1, low: 1 }, { wallMs: 1_790_000_000_456 }));
   index.markDamaged(index.firstSlot());
@@ -399,7 +399,7 @@ test('a table that is loaded, or counted again, has the sum of its slots and kno
     slot = index.addRangeTo(ofSlots, slot, { last, upToMs, budget: { slots: 7 } });
   }
   for (const each of [index, loaded]) {
-    assert.equal(each.sum.count, 100, 'the damaged one is left out');
+    assert.equal(each.sum.count, 100, 'the corrupt one is left out');
     assert.deepEqual(each.sum, ofSlots.value());
     assert.ok(each.recountSum(), 'it was right');
     assert.deepEqual(each.sum, ofSlots.value());

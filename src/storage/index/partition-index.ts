@@ -1,16 +1,15 @@
 /**
  * The index of one partition, or of one target's hints. It maps a token to the newest version of its key: its place in the log,
- * and the fields for merges, digests and the hash tree.
+ * and the fields for merges, digests and the Merkle tree.
  *
- * Ordered linear probing (Amble & Knuth, "Ordered hash tables", 1974) in one typed array, outside the
- * JavaScript heap. The home of a token is its place in the partition scaled to the capacity, so homes rise
- * with tokens. Invariants: occupied slots hold ascending tokens; no entry lies before its home; no empty slot
- * lies between an entry and its home. So a look-up is a short probe, and a scan in token order walks the
- * array. Nothing wraps around: a little slack follows the last home.
+ * Ordered linear probing (Amble & Knuth, "Ordered hash tables", 1974) in one typed array, outside the JavaScript heap. The *home*
+ * slot of a token is its position in the partition scaled to the capacity, so homes increase with tokens. Invariants: occupied
+ * slots hold ascending tokens; no entry is before its home; no empty slot is between an entry and its home. So a lookup is a short
+ * probe, and a scan in token order walks the array. Nothing wraps around: a few slack slots follow the last home.
  *
- * The table also keeps the sum of its undamaged versions, for comparing owners (`core/tree/version-sum.ts`).
+ * The table also keeps the sum of its intact versions, for comparing replicas (`core/tree/version-sum.ts`).
  *
- * Distinct keys may have equal tokens, so several slots may share a token, and the caller compares keys. Look-ups become linear
+ * Distinct keys may have equal tokens, so several slots may share a token, and the caller compares keys. Lookups become linear
  * if a client chooses such keys, but stay correct.
  */
 
@@ -44,7 +43,7 @@ import {
 
 export type { SlotEntry } from './index-slot.ts';
 
-/** A table grows past this load. In a fuller table clusters, and with them inserts, quickly get long. */
+/** A table grows past this load factor. In a fuller table, clusters quickly get long and inserts slow. */
 const loadMax = 0.85;
 /** Small steps cost a few more copies, and keep the worst case at 40 / 0.85 × 1.25 = 59 bytes a key. */
 const growthFactor = 1.25;
@@ -98,17 +97,17 @@ export class PartitionIndex {
     return this.#count;
   }
 
-  /** Number of damaged entries. */
+  /** Number of corrupt entries. */
   get damaged(): number {
     return this.#damaged;
   }
 
-  /** The sum of all versions that are not damaged. */
+  /** The sum of all versions that are not corrupt. */
   get sum(): VersionSum {
     return this.#sum.value();
   }
 
-  /** The latest stamp that a version of the table may have. */
+  /** The latest timestamp that a version of the table may have. */
   get newestMs(): number {
     return this.#newestMs;
   }
@@ -151,12 +150,12 @@ export class PartitionIndex {
     return this.#holdsToken(at + slotWords, this.#word(at), this.#word(at + 1)) ? slot + 1 : -1;
   }
 
-  /** Whether a slot holds this token. The number may lie outside the table. */
+  /** Whether a slot holds this token. The number may be outside the table. */
   isTokenAt(slot: number, token: Token): boolean {
     return this.#holdsToken(slot * slotWords, token.high, token.low);
   }
 
-  /** Adds an entry behind others with its token, and returns its slot. */
+  /** Adds an entry after any others with its token, and returns its slot. */
   insert(entry: SlotEntry): number {
     writeSlot(newSlot, 0, entry);
     return this.insertWords(newSlot, 0);
@@ -210,13 +209,13 @@ export class PartitionIndex {
     this.#words[at + 6] = location.offset;
   }
 
-  /** Changes only the ordinal of an entry's actor, which also tells its cache. */
+  /** Changes only the ordinal of an entry's actor, which also identifies its cache. */
   setActor(slot: number, actorOrdinal: number): void {
     const at = this.#occupied(slot);
     this.#words[at + 5] = (this.#word(at + 5) & 0xffff_0000) | actorOrdinal;
   }
 
-  /** Marks an entry as damaged and takes it out of the sum. */
+  /** Marks an entry as corrupt and takes it out of the sum. */
   markDamaged(slot: number): void {
     const at = this.#occupied(slot);
     this.#takeFromSum(at);
@@ -229,7 +228,7 @@ export class PartitionIndex {
     const at = this.#occupied(slot);
     this.#takeFromSum(at);
     this.#tally?.remove(this.#words, at);
-    // Entries behind it move up by one, until one that is at home ends the run.
+    // The following entries move up by one slot, until an entry that is in its home slot.
     let end = at + slotWords;
     while (this.#word(end + 7) !== 0 && this.#home(this.#word(end), this.#word(end + 1)) < end) {
       end += slotWords;
@@ -240,7 +239,7 @@ export class PartitionIndex {
     if (this.#count === 0) this.#rebuild(0, noWords);
   }
 
-  /** The slot with the least token, or -1 in an empty table. */
+  /** The slot with the lowest token, or -1 in an empty table. */
   firstSlot(): number {
     const slot = this.slotAfter(this.#emptyBelow - 1);
     if (slot >= 0) this.#emptyBelow = slot;
@@ -264,7 +263,7 @@ export class PartitionIndex {
   loadSorted(words: Uint32Array, count: number): void {
     const packed = words.subarray(0, count * slotWords);
     if (packed.length !== count * slotWords || !areSortedSlots(packed)) {
-      throw new StoreError('LOG_CORRUPT', `${count} packed index slots are cut short or out of token order`);
+      throw new StoreError('LOG_CORRUPT', `${count} packed index slots are truncated or out of token order`);
     }
     for (let slot = this.firstSlot(); slot >= 0; slot = this.slotAfter(slot)) {
       this.#tally?.remove(this.#words, slot * slotWords);
@@ -275,7 +274,7 @@ export class PartitionIndex {
     this.recountSum();
   }
 
-  /** Recomputes the sum from all slots; returns whether the old one was right. */
+  /** Recomputes the sum from all slots; returns whether the old sum was correct. */
   recountSum(): boolean {
     const before = this.#sum.value();
     this.#sum.clear();
@@ -349,7 +348,7 @@ export class PartitionIndex {
     return expiryIn(this.#words, slot * slotWords);
   }
 
-  /** Whether the version expires at a time that only its record has. */
+  /** Whether the version has an expiry that must still be read from its record. */
   lacksExpiryAt(slot: number): boolean {
     return this.expiresAt(slot) && this.expiryAt(slot) === 0;
   }
@@ -358,12 +357,12 @@ export class PartitionIndex {
     return branchIn(this.#words, slot * slotWords);
   }
 
-  /** Whether the owners agreed on the version. */
+  /** Whether it is a consensus version. */
   isAgreedAt(slot: number): boolean {
     return (this.#word(slot * slotWords + 7) & agreedFlag) !== 0;
   }
 
-  /** Whether the version is open, so that a ledger decides on its value. */
+  /** Whether it is a write intent, whose value depends on a transaction record. */
   isOpenAt(slot: number): boolean {
     return isOpenSlot(this.#word(slot * slotWords + 7));
   }
@@ -435,7 +434,7 @@ export class PartitionIndex {
       this.#capacity *= 2;
       placed = this.#place(source);
     }
-    // The collector would keep the old arrays of many tables at once.
+    // The garbage collector would keep the old arrays of many tables at once.
     giveBack(this.#words);
     this.#words = placed.words;
     this.#emptyBelow = 0;

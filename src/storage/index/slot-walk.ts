@@ -1,6 +1,6 @@
 /**
- * A walk through the slots of the index that leaves other work its turns of the event loop. Slots may come, go and move between
- * two turns, so the walk goes on at the token that it has reached.
+ * Iterates over the slots of the index, and yields to the event loop at intervals. Slots may be added, removed and moved during a
+ * pause, so the walk resumes at the token that it has reached.
  */
 
 import { nextTurn, type Clock } from '../../ports/clock.ts';
@@ -15,14 +15,14 @@ export class SlotWalk {
     this.#clock = clock;
   }
 
-  /** Counts the read of a record, which takes as long as many slots. */
+  /** Counts the read of a record, which takes as long as visiting many slots. */
   countRead(): void {
     this.#slotsThisTurn += storageLimits.sweptSlotsPerRead;
   }
 
   /**
-   * Visits the slots of a table; the signal ends it early. `visit` returns whether it has removed the slot. `skip` returns the
-   * first slot from `from` on that may need a visit, `to` at most, and is much cheaper than visiting each.
+   * Visits the slots of a table; the signal stops it early. `visit` returns whether it has removed the slot. `skip` returns the
+   * first slot between `from` and `to` that may need a visit, or else `to`, and is much cheaper than visiting each slot.
    */
   async visit(
     table: PartitionIndex,
@@ -41,7 +41,7 @@ export class SlotWalk {
       }
       const next = skip?.(slot, Math.min(table.slotCount, slot + storageLimits.sweptSlotsPerTurn)) ?? slot;
       this.#slotsThisTurn += next - slot;
-      // The entries behind a removed slot have moved up.
+      // The entries after a removed slot have moved up.
       slot = table.slotAfter(next > slot || visit(slot) ? next - 1 : slot);
     }
   }

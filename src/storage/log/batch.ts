@@ -1,5 +1,5 @@
 /**
- * One group commit in the making: entries, as the bytes that go to disk in one write.
+ * A batch of log entries for one group commit, as the bytes that go to disk in one write.
  *
  * Small records are copied into one buffer. Large ones are written from the caller's memory, so their bytes
  * must not change until the batch has settled.
@@ -36,7 +36,7 @@ interface SummedPiece {
   readonly at: number;
   readonly length: number;
   readonly checksum: number;
-  /** The bytes of a piece that lies outside the buffer. */
+  /** The bytes of a piece that is outside the buffer. */
   readonly outside: Uint8Array | undefined;
 }
 
@@ -56,7 +56,7 @@ export class Batch<Entry = unknown, Rows = unknown> {
   #count = 0;
   #arrivals = 0;
   #lastArrival: number | undefined;
-  /** Number of batches with short entries that were put before this one since its first entry. */
+  /** Number of batches with small entries that have overtaken this batch since its first entry. */
   overtakenBy = 0;
 
   constructor(options: { readonly checksum: Checksum; readonly buffer: Uint8Array }) {
@@ -79,7 +79,7 @@ export class Batch<Entry = unknown, Rows = unknown> {
     return this.#arrivals;
   }
 
-  /** Whether writing the batch takes so long that short entries should go first. */
+  /** Whether writing the batch takes so long that small entries should go first. */
   get isLong(): boolean {
     return this.bytes > limits.batchBytesMax;
   }
@@ -88,7 +88,7 @@ export class Batch<Entry = unknown, Rows = unknown> {
     return this.#buffer;
   }
 
-  /** Whether the batch has room for another entry of this length. */
+  /** Whether the batch has space for another entry of this length. */
   hasRoomFor(length: number): boolean {
     return (
       this.#count === 0 ||
@@ -97,8 +97,8 @@ export class Batch<Entry = unknown, Rows = unknown> {
   }
 
   /**
-   * Appends an entry and returns its start, counted from the start of the batch. A known checksum of a long
-   * payload saves reading it twice more.
+   * Appends an entry and returns its start, counted from the start of the batch. A known checksum of a large payload saves reading
+   * it twice more.
    */
   append(kind: number, spaceName: Uint8Array, payload: ByteRange, payloadChecksum?: number): number {
     const payloadBytes = payload.end - payload.start;

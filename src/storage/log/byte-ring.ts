@@ -1,5 +1,5 @@
 /**
- * A ring of the bytes appended last, in memory outside the heap. New bytes overwrite the oldest.
+ * A ring buffer of the most recently appended bytes, outside the heap. New bytes overwrite the oldest.
  *
  * A byte keeps its position, counted from the first byte ever, until it is overwritten. The memory begins small and doubles: most
  * test stores, and idle nodes, never need all of it.

@@ -1,8 +1,9 @@
 /**
  * Reads entries back from their segments, and trusts only bytes that match their checksum.
  *
- * Comparing keys is the one exception. Equal bytes at the place of the index entry are enough, because no answer is made from
- * them. Different bytes may be a flipped bit, which would turn one key into two. So the reader then verifies the whole entry.
+ * Comparing keys is the one exception. If the key bytes on disk are equal, no checksum is needed, because they are not returned to
+ * a client. Different bytes may be due to a flipped bit, which would turn one key into two, so the reader then verifies the whole
+ * entry.
  */
 
 import { takeBytes } from '../../core/byte-pool.ts';
@@ -20,18 +21,16 @@ import type { Segment } from './segment.ts';
 /** Bytes of the first read for a key. Longer keys are rare and cost a second read. */
 const keyHeadBytes = 512;
 
-/** Where an entry lies. */
+/** The location of an entry in the log. */
 export interface EntryPlace {
   readonly segment: Segment;
   readonly offset: number;
   readonly length: number;
-  /**
-   * The index slot that named this place. A search for the entry starts there, but the entry may have moved.
-   */
+  /** The index slot that pointed to this location. A search for the entry starts there, but the entry may have moved. */
   readonly slot?: number;
 }
 
-/** Called for an entry that is damaged or can't be read. */
+/** Called for an entry that is corrupt or can't be read. */
 export type DamageListener = (place: EntryPlace, reason: string) => void;
 
 export class EntryReader {
@@ -75,7 +74,7 @@ export class EntryReader {
   }
 
   /**
-   * Reads the key of the record at a place; undefined if it is damaged. The token serves as a checksum of the
+   * Reads the key of the record at a place; undefined if it is corrupt. The token serves as a checksum of the
    * key, so a match needs no further check.
    */
   keySync(place: EntryPlace, nameLength: number, token: Token): Uint8Array | undefined {
@@ -92,7 +91,7 @@ export class EntryReader {
       this.#onDamage(place, errorMessageOf(error));
       return undefined;
     }
-    // The key is long or damaged: the checksum of the whole entry decides.
+    // The key is long or corrupt: the checksum of the whole entry decides.
     const bytes = this.#bytesSync(place);
     return bytes === undefined ? undefined : recordAt(bytes, nameLength).key;
   }
@@ -123,7 +122,7 @@ export class EntryReader {
 
   /**
    * Reads and verifies the record at a place. Throws `RECORD_CORRUPT`, or `DISK_READ_FAILED` if the disk refuses the read. Both
-   * are reported as damage first.
+   * are reported as corruption first.
    */
   async record(place: EntryPlace, nameLength: number): Promise<StoredRecord> {
     if (place.length <= storageLimits.synchronousReadBytesMax) return this.recordSync(place, nameLength);
@@ -162,8 +161,8 @@ export class EntryReader {
   }
 
   /**
-   * Decodes an entry from bytes that were read together with its neighbours; undefined if its checksum fails.
-   * Reports nothing: the caller then reads the entry alone through `record`, which does.
+   * Decodes an entry from bytes that were read together with its neighbours; undefined if its checksum fails. It reports no
+   * corruption: the caller then reads the entry alone through `record`, which reports it.
    */
   recordIn(bytes: Uint8Array, nameLength: number): StoredRecord | undefined {
     return this.#isIntact(bytes) ? recordAt(bytes, nameLength) : undefined;
@@ -199,7 +198,7 @@ export function corruptError(place: EntryPlace): StoreError {
   return new StoreError(
     'RECORD_CORRUPT',
     `the record at offset ${place.offset} of ${place.segment.path} does not match its checksum; ` +
-      'writing the key again or a copy from another owner heals it',
+      'writing the key again, or a copy from another replica, repairs it',
   );
 }
 

@@ -1,6 +1,5 @@
 /**
- * A window on a file that is read from front to back. It turns requests of any size into large sequential
- * reads.
+ * A read-ahead buffer for a file that is read from front to back. It turns requests of any size into large sequential reads.
  */
 
 import { StoreError } from '../../core/errors.ts';
@@ -17,8 +16,8 @@ export class FileWindow {
   #filled = 0;
 
   /**
-   * `readBytes` is the size of one read, unless a request is longer. Work between two reads holds up the
-   * event loop, so background work passes less.
+   * `readBytes` is the size of one read, unless a request is larger. The work between two reads blocks the event loop, so
+   * background work uses a smaller size.
    */
   constructor(file: DiskFile, size: number, readBytes: number = storageLimits.segmentReadBytes) {
     this.file = file;
@@ -44,7 +43,7 @@ export class FileWindow {
     return offset >= this.#start && offset + length <= this.end;
   }
 
-  /** Loads a range into memory; the caller has checked that it lies within the file. */
+  /** Loads a range into memory; the caller has checked that it is within the file. */
   async load(offset: number, length: number): Promise<void> {
     if (this.has(offset, length)) return;
     const wanted = Math.min(Math.max(length, this.#readBytes), this.size - offset);

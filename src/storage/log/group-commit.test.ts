@@ -1,4 +1,4 @@
-/** Batches as seen through the store: the writes that share a sync or wait, and the versions that reads see meanwhile. */
+/** Group commit as seen through the store: which writes share an fsync or wait, and which versions reads see meanwhile. */
 
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
@@ -24,7 +24,7 @@ import { recordKind } from './segment-format.ts';
 import { Segment } from './segment.ts';
 import { assertHeld, digestOf, recordOf } from '../../../test/support/storage/store-contract-records.ts';
 
-/** A store on a disk whose syncs wait until the test lets them end. */
+/** A store on a disk whose fsyncs wait until the test lets them finish. */
 async function openHeld(options: { readonly clock?: Clock } = {}): Promise<{
   readonly store: LogStore;
   readonly release: () => void;
@@ -54,7 +54,7 @@ function clockByHand(stepMs = 0): {
   return { clock, timers };
 }
 
-/** A single write of this length makes the mean longer than the wait. */
+/** A single write of this duration makes the mean write time longer than the commit delay. */
 const slowWriteMs = 100 * storageLimits.commitDelayFromWriteMs;
 
 function nextTurn(): Promise<void> {
@@ -70,7 +70,7 @@ function recordsOf(count: number): StoredRecord[] {
 }
 
 describe('group commit', () => {
-  test('all that one turn produced shares one write and one sync', async () => {
+  test('all writes of one event-loop tick share one disk write and one fsync', async () => {
     const { disk, store } = await openOnDisk();
     await store.merge(recordOf({ key: 'first' }));
     const operations: string[] = [];
@@ -79,7 +79,7 @@ describe('group commit', () => {
     assert.deepEqual(operations, ['write', 'sync']);
   });
 
-  test('a record that arrives while a batch is under way goes into the next one', async () => {
+  test('a record that arrives while a batch is in flight goes into the next one', async () => {
     const { store, release, waiting } = await openHeld();
     const first = store.merge(recordOf({ key: 'first' }));
     await until(() => waiting() === 1);
@@ -114,7 +114,7 @@ describe('group commit', () => {
     assert.deepEqual((await store.get(older.key, older.token))?.version.checksum, newer.version.checksum);
   });
 
-  test('entries are counted when they are durable, not before: peers are told of them', async () => {
+  test('entries are counted only when they are durable, since the count is reported to peers', async () => {
     const { store, release, waiting } = await openHeld();
     const first = store.merge(recordOf({ key: 'a' }));
     await until(() => waiting() === 1);
@@ -128,7 +128,7 @@ describe('group commit', () => {
     { when: 'is under way', batchesBegun: 1 },
     { when: 'waits for its batch too', batchesBegun: 0 },
   ]) {
-    test(`a merge that lost against what ${when} is answered when that is durable, not before`, async () => {
+    test(`a merge that lost against a version that ${when} is answered only when that version is durable`, async () => {
       const { store, release, waiting } = await openHeld();
       const newer = recordOf({ key: 'a', wallMs: 2_000 });
       const answered: string[] = [];
@@ -176,7 +176,7 @@ describe('group commit', () => {
     assert.equal(store.status().keys, storageLimits.batchEntriesMax + 2);
   });
 
-  test('large records are written from where they are, and read back whole', async () => {
+  test('large records are written without a copy, and read back whole', async () => {
     const { disk, store } = await openOnDisk();
     const records = [1, 20_000, 5, 300_000, 2].map((length, index) =>
       recordOf({ key: `key ${index}`, value: `${index}`.repeat(length) }),
@@ -188,7 +188,7 @@ describe('group commit', () => {
     assert.deepEqual(restarted.status().quarantined, []);
   });
 
-  test('short records do not wait for long ones that are not begun, nor those for ever', async () => {
+  test('small records overtake queued large records, but do not starve them', async () => {
     const { store, release, waiting } = await openHeld();
     const answered: string[] = [];
     const put = (key: string, length = 1): Promise<unknown> =>
@@ -221,7 +221,7 @@ describe('group commit', () => {
     ]);
   });
 
-  test('a drop never passes the long record that it drops', async () => {
+  test('a drop never overtakes the large record that it drops', async () => {
     const { disk, store } = await openOnDisk();
     const target = 'n2' as NodeId;
     const long = recordOf({ key: 'a', value: 'v'.repeat(limits.batchBytesMax) });
@@ -274,7 +274,7 @@ describe('group commit', () => {
     await commit.drained();
   });
 
-  test('where writes that came one by one share a sync the next waits a moment for more', async () => {
+  test('when separate arrivals share an fsync, the next batch waits a moment for more writes', async () => {
     const { clock, timers } = clockByHand(slowWriteMs);
     const { disk, store } = await openOnDisk({ clock });
     const several = recordsOf(storageLimits.commitDelayFromArrivals);
@@ -301,10 +301,10 @@ describe('group commit', () => {
     assert.equal(timers.length, 1);
   });
 
-  test('writes that arrive during a batch are company, and many from one arrival are not', async () => {
+  test('writes that arrive during a batch trigger the commit delay, and many writes from one arrival do not', async () => {
     const { clock, timers } = clockByHand(slowWriteMs);
     const { store, release, waiting } = await openHeld({ clock });
-    /** Number of timers that started when `next` came while `first` was under way. */
+    /** Number of timers that started when `next` came while `first` was in flight. */
     async function timersAfter(first: () => Promise<unknown>, next: () => Promise<unknown>): Promise<number> {
       const startedBefore = timers.length;
       const firstStored = first();
@@ -345,7 +345,7 @@ describe('group commit', () => {
     },
   ] as const;
   for (const { where, durability, stepMs } of noWaiting) {
-    test(`where ${where} none waits for more`, async () => {
+    test(`there is no commit delay where ${where}`, async () => {
       const clock: Clock = {
         ...clockByHand(stepMs).clock,
         startTimer: () => assert.fail('nothing to wait for'),
@@ -360,7 +360,7 @@ describe('group commit', () => {
     });
   }
 
-  test('a write over the size limit is refused at once, and a value from before it is healed', async () => {
+  test('a write over the size limit is refused at once, but a value that predates the limit is repaired', async () => {
     const store = await openTestStore(new SimDisk(), { valueBytesMax: 1_000 });
     const record = recordOf({ key: 'a', value: 'x'.repeat(10_000) });
     const [outcome] = await store.mergeRun(runOf([record]), 'write');
@@ -371,7 +371,7 @@ describe('group commit', () => {
 });
 
 describe('durability', () => {
-  test('interval syncs once for all that was written since the last sync', async () => {
+  test('"interval" fsyncs once for all writes since the last fsync', async () => {
     const disk = new SimDisk();
     const { clock, timers } = clockByHand();
     const durability = { mode: 'interval', intervalMs: 250 } as const;
@@ -411,7 +411,7 @@ describe('durability', () => {
     assert.equal(writes.length, 1);
   });
 
-  test('never leaves syncing to the finished segment, the checkpoint and the close', async () => {
+  test('"never" fsyncs only at a finished segment, a checkpoint and the close', async () => {
     const { disk, store } = await openOnDisk({
       durability: { mode: 'never' },
       segmentBytesMax: 1_000,

@@ -1,16 +1,15 @@
 /**
  * Group commit: while one batch is written, the next one fills (DeWitt et al. 1984).
  *
- * Entries become visible in batch order, once their batch is as durable as configured. An idle log commits at the end of the turn
- * of the event loop, so all writes of a turn share a sync.
+ * Entries become visible in batch order, once their batch is as durable as configured. An idle log commits at the end of the
+ * event-loop tick, so all writes of a tick share an fsync.
  *
  * On a slow disk a batch waits a moment for more writes, like PostgreSQL's `commit_delay` and
- * `commit_siblings`. It waits only if the writes came in several arrivals, and a sync takes several times as
+ * `commit_siblings`. It waits only if the writes came in several arrivals, and an fsync takes several times as
  * long as the wait. One or two writing clients never wait, however much each brings at once.
  *
- * A long value gets a batch of its own. Until its write begins, later short entries may pass it, in at most a
- * few batches. The order between keys doesn't matter. An entry always stays behind the entries that its merge
- * compared it with.
+ * A large value gets a batch of its own. Until its write begins, a few batches of later small entries may overtake it. The order
+ * between keys doesn't matter. An entry always stays after the entries that its merge compared it with.
  */
 
 import type { ByteRange } from '../../core/bytes.ts';
@@ -31,7 +30,7 @@ const latestWriteShare = 1 / 8;
 export interface GroupCommitOptions<Entry, Rows> {
   readonly clock: Clock;
   readonly checksum: Checksum;
-  /** Whether each batch is synced. Without syncs, waiting for more writes gains nothing. */
+  /** Whether each batch is fsynced. Without fsyncs, waiting for more writes gains nothing. */
   readonly syncsEach: boolean;
   /** Writes a batch, or rejects with a `StoreError`. */
   readonly write: (batch: Batch<Entry, Rows>) => Promise<BatchPlace>;
@@ -66,7 +65,7 @@ export class GroupCommit<Entry = unknown, Rows = unknown> {
   }
 
   /**
-   * Appends an entry to a waiting batch. With `staged`, this is the last batch, so that the entry passes no staged one. Throws
+   * Appends an entry to a queued batch. With `staged`, it goes into the last batch, so that it overtakes no staged entry. Throws
    * `OVERLOADED` past `storageLimits.logQueueBytesMax`.
    */
   append(
@@ -85,9 +84,9 @@ export class GroupCommit<Entry = unknown, Rows = unknown> {
   }
 
   /**
-   * Appends the entries of a run that `choose` takes to the last batch, so that they pass no staged entry. Throws `OVERLOADED`
-   * like `append`. Returns false, and does nothing, if short entries should pass the last batch. Pages stay in one batch with the
-   * versions that need them.
+   * Appends the entries of a run that `choose` takes to the last batch, so that they overtake no staged entry. Throws `OVERLOADED`
+   * like `append`. Returns false, and does nothing, if small entries should overtake the last batch. Pages stay in one batch with
+   * the versions that need them.
    */
   appendRun(run: EntryRun, choose: (copy: RunCopy<Entry, Rows>) => void): boolean {
     const bytes = run.end - run.start;
@@ -114,7 +113,7 @@ export class GroupCommit<Entry = unknown, Rows = unknown> {
     if (this.#queueBytes === 0 || this.#queueBytes + bytes <= storageLimits.logQueueBytesMax) return;
     throw new StoreError(
       'OVERLOADED',
-      `${this.#queueBytes + bytes} bytes would wait for the log, at most ${storageLimits.logQueueBytesMax} may; try again shortly`,
+      `the log's write queue is full (${this.#queueBytes + bytes} bytes, limit ${storageLimits.logQueueBytesMax}); try again shortly`,
       { retryable: true },
     );
   }
@@ -125,7 +124,7 @@ export class GroupCommit<Entry = unknown, Rows = unknown> {
     this.#schedule();
   }
 
-  /** Present duration of a write, if the disk is slow; undefined while it is fast. */
+  /** Current duration of a write, if the disk is slow; undefined while it is fast. */
   get slowMs(): number | undefined {
     return this.#slowCommits.slowMs(this.#options.clock.monotonicNow());
   }
@@ -135,7 +134,7 @@ export class GroupCommit<Entry = unknown, Rows = unknown> {
     return this.#queueBytes;
   }
 
-  /** Resolves once nothing is queued or under way. */
+  /** Resolves once nothing is queued or in flight. */
   drained(): Promise<void> {
     if (!this.#isRunning) return Promise.resolve();
     return new Promise((resolve) => this.#drained.push(resolve));
@@ -162,9 +161,7 @@ export class GroupCommit<Entry = unknown, Rows = unknown> {
     return batch;
   }
 
-  /**
-   * Position of the first long batch that a short entry may still pass; the queue's length if there is none.
-   */
+  /** Position of the first large batch that a small entry may still overtake; the queue's length if there is none. */
   #firstPassable(): number {
     let at = this.#queue.length;
     for (; at > 0; at--) {
@@ -232,7 +229,7 @@ export class GroupCommit<Entry = unknown, Rows = unknown> {
   #onSettled(batch: Batch<Entry, Rows>): void {
     this.#queueBytes -= batch.bytes - batchHeaderBytes;
     this.#buffers.give(batch.buffer);
-    // Clients that were just answered may write again in this turn, and then share the next sync.
+    // Clients that were just answered may write again in this tick, and then share the next fsync.
     const isSlow = this.#options.syncsEach && this.#writeMs >= storageLimits.commitDelayFromWriteMs;
     if (isSlow && this.#hasCompany(batch)) {
       this.#options.clock.startTimer(storageLimits.commitDelayMs, () => this.#run());
@@ -241,7 +238,7 @@ export class GroupCommit<Entry = unknown, Rows = unknown> {
     }
   }
 
-  /** Whether enough clients write that more writes will arrive within a moment. With a second waiting batch there is no delay. */
+  /** Whether so many clients write that more writes will arrive within a moment. False if two or more batches are queued. */
   #hasCompany(last: Batch<Entry, Rows>): boolean {
     const waiting = this.#queue[0];
     const arrivals = last.arrivals + (waiting instanceof Batch ? waiting.arrivals : 0);

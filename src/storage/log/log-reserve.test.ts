@@ -15,7 +15,7 @@ async function onFullDisk(): Promise<{ reserve: LogReserve; deleteUntilRefused: 
   await reserve.keep(logBytes);
   async function deleteUntilRefused(): Promise<void> {
     while (await reserve.lend(100)) {
-      // The delete uses what it was lent, and a refused write then tries to restore the reserve.
+      // The delete uses the space that it was lent, and a refused write then tries to restore the reserve.
       disk.capacityBytes = disk.usedBytes;
       assert.equal(await reserve.keep(logBytes), false);
     }
@@ -23,7 +23,7 @@ async function onFullDisk(): Promise<{ reserve: LogReserve; deleteUntilRefused: 
   return { reserve, deleteUntilRefused };
 }
 
-test('deletes leave compaction a segment, however often the reserve fails to grow back', async () => {
+test('deletes leave one segment of space for compaction, however often the reserve fails to grow back', async () => {
   const { reserve, deleteUntilRefused } = await onFullDisk();
   await deleteUntilRefused();
   assert.ok(reserve.bytes >= segmentBytesMax, `${reserve.bytes} bytes are left`);

@@ -1,9 +1,9 @@
 /**
- * `log/reserve`: zeros that reserve room on the disk for deletes, and for the compaction that frees their room. So deletes alone
- * make a full disk writable again. ZFS keeps back its "slop space" for the same reason.
+ * `log/reserve`: a file of zeros that reserves disk space for deletes, and for the compaction that reclaims the deleted data. So
+ * deletes alone make a full disk writable again. ZFS keeps back its "slop space" for the same reason.
  *
- * Cutting the file gives room away. The file grows again as soon as the disk has room. Until then the store takes only changes
- * that free space (`write/freeing-changes.ts`). Compaction needs the length of a segment, so deletes don't use that part.
+ * Truncating the file releases space. The file grows again as soon as the disk has free space. Until then the store accepts only
+ * writes that free space (`write/freeing-changes.ts`). Compaction needs the size of a segment, so deletes don't use that part.
  */
 
 import type { Disk, DiskFile } from '../../ports/disk.ts';
@@ -12,10 +12,10 @@ import { logDirectory } from './segment-name.ts';
 
 const fileName = 'reserve';
 const path = `${logDirectory}/${fileName}`;
-/** Room for deletes until compaction has freed more, as a share of a segment: at first, and for a long log. */
+/** Space for deletes until compaction has freed more, as a share of a segment: for an empty log, and for a large log. */
 const deletesOfSegment = { atFirst: 1 / 64, most: 1 / 8 };
 const deletesOfLog = 1 / 64;
-/** The share of a short reserve that compaction keeps. It is large, because many deletes free nothing on this node. */
+/** The share of an undersized reserve that compaction keeps. It is large, because many deletes free nothing on this node. */
 const keptShare = 7 / 8;
 
 /** Gives some bytes of the reserve to another file, whether a store is open or not. Returns false if there are none. */
@@ -56,8 +56,8 @@ export class LogReserve {
   }
 
   /**
-   * Gives the file the length that a log of this length needs, and returns whether it succeeded. On a full disk the file takes
-   * all the room that there is. Never rejects: a failing disk is reported by the next write.
+   * Resizes the file for a log of `logBytes`, and returns whether it succeeded. On a full disk the file takes all remaining space.
+   * Never rejects: a failing disk is reported by the next write.
    */
   keep(logBytes: number): Promise<boolean> {
     const segmentBytes = this.#segmentBytesMax;
@@ -75,7 +75,8 @@ export class LogReserve {
           await file.write([zeros.subarray(0, wanted - at)], at);
         }
       } catch (error) {
-        // Only a reserve that is too short for compaction is divided again: doing so at every failure would leave compaction nothing.
+        // Only a reserve that is too small for compaction is divided again: dividing at every failure would leave compaction
+        // nothing.
         const bytes = await file.size();
         if (this.#forCompaction === 0 || bytes < this.#forCompaction) this.#forCompaction = bytes * keptShare;
         throw error;
@@ -86,7 +87,7 @@ export class LogReserve {
     });
   }
 
-  /** Gives room to a delete. Returns false if only the room for compaction is left. */
+  /** Gives space to a delete. Returns false if only the space for compaction is left. */
   lend(bytes: number): Promise<boolean> {
     return this.#change(async (file) => {
       const leftBytes = this.#bytes - this.#forCompaction;
@@ -95,12 +96,12 @@ export class LogReserve {
     });
   }
 
-  /** Gives deletes a part of what is left. Call it when compaction has found no work that fits: only more deletes can make some. */
+  /** Gives deletes a part of the remaining reserve. Call it when no compaction fits the space: only more deletes can change that. */
   shareWithDeletes(): void {
     this.#forCompaction = Math.min(this.#forCompaction, this.#bytes * keptShare);
   }
 
-  /** Gives all room to a compaction. Returns false if there was none. */
+  /** Gives all space to a compaction. Returns false if there was none. */
   lendAll(): Promise<boolean> {
     return this.#change(async (file) => this.#bytes > 0 && (await this.#cut(file, this.#bytes)));
   }

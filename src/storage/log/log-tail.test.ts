@@ -1,4 +1,4 @@
-/** The end of the log in memory returns only bytes that were written there. */
+/** The in-memory log tail returns only bytes that were written at the requested position. */
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -32,7 +32,7 @@ function written(segment: Segment, position: number, length: number): Uint8Array
   );
 }
 
-test('the last writes are read from memory, and those that they pushed out are not', async () => {
+test('the latest writes are read from memory, and the writes that they displaced are not', async () => {
   const tail = new LogTail(100);
   const segment = await segmentNumber(1);
   tail.keep(segment, 10, [written(segment, 10, 30), written(segment, 40, 40)]);
@@ -42,18 +42,18 @@ test('the last writes are read from memory, and those that they pushed out are n
   assert.deepEqual(read(tail, segment, 40, 100), written(segment, 40, 100));
 });
 
-test('bytes that it never had are not handed out', async () => {
+test('the tail returns no bytes that it never held', async () => {
   const tail = new LogTail(1_000);
   const [first, second, third] = [await segmentNumber(1), await segmentNumber(2), await segmentNumber(3)];
   tail.keep(first, 500, [written(first, 500, 100)]);
-  // Bytes behind the end, before the first kept byte, and of a segment without any writes.
+  // Bytes past the end, before the first kept byte, and of a segment without any writes.
   assert.equal(read(tail, first, 550, 51), undefined);
   assert.equal(read(tail, first, 499, 1), undefined);
   assert.equal(read(tail, second, 500, 1), undefined);
   // Another segment's bytes follow in the ring.
   tail.keep(second, 0, [written(second, 0, 100)]);
   assert.equal(read(tail, first, 550, 51), undefined);
-  // A batch longer than the whole ring, or longer than a batch of short entries, leaves a gap.
+  // A batch longer than the whole ring, or longer than a batch of small entries, leaves a gap.
   tail.keep(first, 600, [new Uint8Array(1_001)]);
   tail.keep(first, 1_601, [written(first, 1_601, 10)]);
   assert.equal(read(tail, first, 1_600, 2), undefined);
@@ -124,14 +124,14 @@ test('a client is answered from memory, and a scrub looks at the disk', async ()
   assert.deepEqual((await store.get(record.key, record.token))?.bytes, record.bytes);
   const report = await store.scrub({ bytesPerSecond: 1e9 });
   assert.equal(report.corrupt, 1);
-  // After damage, clients too are answered from the disk alone.
+  // After corruption, clients too are answered from the disk alone.
   await assert.rejects(
     async () => await store.get(record.key, record.token),
     (error) => errorCodeOf(error) === 'RECORD_CORRUPT',
   );
 });
 
-test('the record of another key with the same token is not taken for the sought one', async () => {
+test('the record of another key with the same token is not mistaken for the requested record', async () => {
   const store = await openTestStore(new SimDisk().session(), { tailBytes: 1_024 });
   const [key, other] = collidingKeys(2);
   assert.ok(key !== undefined && other !== undefined);

@@ -1,11 +1,11 @@
 /**
- * The end of the log in memory: a copy of the bytes written last.
+ * A cache of the log's tail: a copy in memory of the most recently written bytes.
  *
- * Clients often read a record just after its write, and a system call for a short record costs about as much as the rest of the
- * read. One ring serves all segments, at the price of one copy of each batch. Long batches are left out: they would displace
- * thousands of short entries, and for a long value one more call hardly matters.
+ * Clients often read a record just after its write, and a system call for a small record costs about as much as the rest of the
+ * read. One ring buffer serves all segments, at the price of one copy of each batch. Large batches are left out: they would
+ * displace thousands of small entries, and for a large value one more call hardly matters.
  *
- * Only reads of single keys use it. Scrubs, compaction, and reads after damage must see the disk itself.
+ * Only reads of single keys use it. Scrubs, compaction, and reads after corruption must see the disk itself.
  */
 
 import { limits } from '../../core/limits.ts';
@@ -33,7 +33,7 @@ export class LogTail {
     for (const chunk of chunks) this.#ring.append(chunk);
   }
 
-  /** Copies `length` bytes of a segment from `offset` on; undefined if some of them are gone. */
+  /** Copies `length` bytes of a segment from `offset` on; undefined if some of them are not in memory. */
   copy(segment: Segment, offset: number, length: number): CopiedBytes | undefined {
     if (offset < segment.tailFrom || offset + length > segment.tailTo) return undefined;
     return this.#ring.copy(segment.tailBase + offset, length);

@@ -1,16 +1,16 @@
 /**
  * Writes batches to the end of the log, one at a time, and handles disk failures:
  *
- * - A full disk: the write is cut back and the batch refused; the next batch tries again. A batch that frees space gets the
- *   room that it needs from the reserve.
- * - Any other failed write: the segment ends at its last good batch, and the next batch starts a new one.
- *   Recovery copes with the bytes behind that end.
- * - A failed sync: every further write is refused, and nothing is retried, because the page cache may differ
+ * - A full disk: the write is truncated and the batch refused; the next batch tries again. A batch that frees space may use
+ *   the reserve.
+ * - Any other failed write: the segment is sealed at its last good batch, and the next batch starts a new segment. Recovery
+ *   copes with the bytes past that batch.
+ * - A failed fsync: every further write is refused, and nothing is retried, because the page cache may differ
  *   from the disk (Rebello et al. 2020, "Can applications recover from fsync failures?"). Only a restart,
  *   which reads the disk, helps.
  *
- * A disk that was full or failed a write counts as such until `tryDisk` finds a margin of room, although a short batch may
- * pass before: operators must see a steady state.
+ * After a full disk or a failed write, that state is reported until `tryDisk` finds a margin of free space, even if a small batch
+ * succeeds earlier: operators must see a steady state.
  */
 
 import type { Durability } from '../../core/config.ts';
@@ -55,7 +55,7 @@ export interface LogWriterOptions {
   readonly sequence: number;
   /** Called when a segment is finished. */
   readonly onSealed: () => void;
-  /** Called once after a failed sync. */
+  /** Called once after a failed fsync. */
   readonly onFailed: (reason: string) => void;
 }
 
@@ -65,7 +65,7 @@ export class LogWriter {
   /** Writes zeros ahead of a growing active segment. */
   #preallocation: Preallocation | undefined;
   readonly #zeros: Uint8Array;
-  /** Segments that were abandoned after a failed write, with content that is still to be synced. */
+  /** Segments that were abandoned after a failed write, with content that is still to be fsynced. */
   readonly #unsynced = new Set<Segment>();
   #lastId: number;
   #sequence: number;
@@ -106,8 +106,8 @@ export class LogWriter {
   }
 
   /**
-   * Writes a batch and makes it as durable as configured. Rejects with the error for its entries. `frees` tells whether the batch
-   * frees room in the end, so that it may use the reserve.
+   * Writes a batch and makes it as durable as configured. Rejects with the error for its entries. `frees` returns whether the batch
+   * eventually frees space, so that it may use the reserve.
    */
   async write(batch: Batch, frees: () => boolean): Promise<BatchPlace> {
     if (this.#state === 'failed') throw this.failedError();
@@ -142,7 +142,7 @@ export class LogWriter {
     return { segment, offset };
   }
 
-  /** Tries a refused batch again with room from the reserve. Rejects with `refusal` if the batch may not use the reserve. */
+  /** Tries a refused batch again with space from the reserve. Rejects with `refusal` if the batch may not use the reserve. */
   async #writeWithReserve(batch: Batch, frees: () => boolean, refusal: unknown): Promise<BatchPlace> {
     const mayUseIt = errorCodeOf(refusal) === 'DISK_FULL' && frees();
     if (mayUseIt && (await this.#options.reserve.lend(batch.bytes))) return await this.write(batch, frees);
@@ -159,9 +159,8 @@ export class LogWriter {
   }
 
   /**
-   * Finds out whether the disk takes writes again, some time after a refused write, or at once if `hasFreed`
-   * room. The disk must have room for the whole reserve, and for a trial file of at least twice the length of
-   * the refused batch.
+   * Probes whether the disk accepts writes again: some time after a refused write, or at once if `hasFreed` is set. The disk must
+   * have space for the whole reserve, and for a trial file of at least twice the size of the refused batch.
    */
   async tryDisk(hasFreed: boolean): Promise<void> {
     if (this.#state !== 'full' && this.#state !== 'read-only') return;
@@ -183,7 +182,7 @@ export class LogWriter {
       }
     } catch {
       this.#refusedAtMs = clock.monotonicNow();
-      // So much room may never be free again, while shorter batches would fit.
+      // That much space may never be free again, while smaller batches would fit.
       this.#refusedBytes /= 2;
       return;
     }
@@ -193,7 +192,7 @@ export class LogWriter {
     this.#setState('open', '');
   }
 
-  /** Ends the segment being written; the next batch starts a new one. */
+  /** Seals the active segment; the next batch starts a new segment. */
   async seal(): Promise<void> {
     const segment = this.#active;
     if (segment === undefined || segment.end === 0) return;
@@ -209,11 +208,9 @@ export class LogWriter {
     this.#cancelSync = undefined;
   }
 
-  /**
-   * Refuses a change that frees nothing while a part of the reserve is in use: the remaining room is for changes that free some.
-   */
+  /** The error for a write that frees no space while a part of the reserve is in use. The remaining space is kept for deletes. */
   refuseForRoom(): StoreError {
-    const message = 'the disk is full: only deletes are taken until there is room again';
+    const message = 'the disk is full: only deletes are accepted until there is free space again';
     this.#setState('full', message);
     return new StoreError('DISK_FULL', message, { retryable: true });
   }
@@ -277,16 +274,21 @@ export class LogWriter {
     });
   }
 
-  /** Cuts the file of a finished segment to its end, behind which zeros or older content may lie. */
+  /** Truncates the file of a finished segment to its end, which zeros or older content may follow. */
   async #cutSurplus(segment: Segment): Promise<void> {
     const hasZeros = await this.#preallocation?.reachesBeyond(segment.end);
     if (hasZeros !== true && segment.isReused !== true) return;
     try {
       await segment.file.truncate(segment.end);
     } catch (error) {
-      // Recovery tells the older bytes by their mark.
+      // Recovery recognises the older bytes by their batch mark.
       const fields = { file: segment.path, offset: segment.end, error: errorMessageOf(error) };
-      this.#options.observer.log('warn', 'log.truncate-failed', `${segment.path} keeps older bytes`, fields);
+      this.#options.observer.log(
+        'warn',
+        'log.truncate-failed',
+        `${segment.path} could not be truncated`,
+        fields,
+      );
     }
     await this.#sync(segment, segment.end);
   }
@@ -299,7 +301,7 @@ export class LogWriter {
         this.#lastSyncWallMs = this.#options.clock.wallNow();
       },
       (error: unknown) => {
-        throw this.#fail(`${segment.path} cannot be synced`, error);
+        throw this.#fail(`${segment.path} cannot be fsynced`, error);
       },
     );
   }
@@ -313,7 +315,7 @@ export class LogWriter {
     if (durability.mode !== 'interval' || this.#cancelSync !== undefined) return;
     this.#cancelSync = clock.startTimer(durability.intervalMs, () => {
       this.#cancelSync = undefined;
-      // A failed sync has already changed the state and told the node.
+      // A failed fsync has already changed the state and notified the node.
       this.sync().catch(() => undefined);
     });
   }
@@ -332,7 +334,7 @@ export class LogWriter {
       this.#options.observer.log(
         'warn',
         'log.truncate-failed',
-        `${segment.path} keeps the remains of a failed write; a new segment is started`,
+        `${segment.path} could not be truncated after a failed write; a new segment is started`,
         { file: segment.path, offset: segment.end, error: errorMessageOf(cause) },
       );
     }
@@ -366,7 +368,7 @@ export class LogWriter {
   }
 
   #fail(what: string, error: unknown): StoreError {
-    const reason = `${what}: ${errorMessageOf(error)}. Nothing written since is certain; restart the node.`;
+    const reason = `${what}: ${errorMessageOf(error)}. Data written since the last fsync may not be on disk; restart the node.`;
     if (this.#state !== 'failed') {
       this.#setState('failed', reason);
       this.#options.onFailed(reason);
@@ -379,7 +381,7 @@ export class LogWriter {
     this.#state = state;
     this.#reason = reason;
     const { observer } = this.#options;
-    if (state === 'open') observer.log('info', 'log.writable', 'the disk takes writes again');
+    if (state === 'open') observer.log('info', 'log.writable', 'the disk accepts writes again');
     else observer.log('error', `log.${state}`, `writes are refused: ${reason}`);
   }
 }

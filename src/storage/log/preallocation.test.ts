@@ -1,4 +1,4 @@
-/** Zeros written ahead never overwrite a batch, and are cut off at the end of a segment. */
+/** Preallocated zeros never overwrite a batch, and are truncated when the segment is finished. */
 
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
@@ -9,7 +9,7 @@ import { openTestStore, type TestOptions } from '../../../test/support/storage/l
 import { Preallocation } from './preallocation.ts';
 import { recordOf } from '../../../test/support/storage/store-contract-records.ts';
 
-/** A file whose writes end when the test says so. */
+/** A file whose writes finish when the test says so. */
 class SlowFile {
   readonly writes: { readonly from: number; readonly end: (error?: Error) => void }[] = [];
 
@@ -25,7 +25,7 @@ function preallocate(endMax = 10_000): { readonly file: SlowFile; readonly ahead
   return { file, ahead: new Preallocation({ file, end: 36, zeros: new Uint8Array(1_000), endMax }) };
 }
 
-describe('zeros ahead of the end', () => {
+describe('preallocated zeros', () => {
   test('are written from where a batch ends, and a batch that reaches into them waits', async () => {
     const { file, ahead } = preallocate();
     assert.equal(ahead.beforeWrite(36, 100), undefined);
@@ -41,11 +41,11 @@ describe('zeros ahead of the end', () => {
     assert.equal(file.writes.length, 1, 'there is enough');
     assert.equal(ahead.beforeWrite(200, 700), undefined);
     assert.equal(file.writes[1]?.from, 1_100, 'the next piece follows the first');
-    assert.equal(ahead.beforeWrite(700, 1_100), undefined, 'what lies before it need not wait');
+    assert.equal(ahead.beforeWrite(700, 1_100), undefined, 'what is before it need not wait');
     assert.ok(ahead.beforeWrite(1_100, 1_101) !== undefined);
   });
 
-  test('are no matter when they can not be written', async () => {
+  test('do no harm when they cannot be written', async () => {
     const { file, ahead } = preallocate();
     assert.equal(ahead.beforeWrite(36, 100), undefined);
     file.writes[0]?.end(new Error('the disk is full'));
@@ -53,7 +53,7 @@ describe('zeros ahead of the end', () => {
     assert.equal(ahead.beforeWrite(100, 200), undefined);
   });
 
-  test('are left out for long batches, and where the segment is about to end', () => {
+  test('are skipped for large batches, and where the segment is almost full', () => {
     const { file, ahead } = preallocate(storageLimits.preallocatedForBytesMax + 2_000);
     assert.equal(ahead.beforeWrite(36, 37 + storageLimits.preallocatedForBytesMax), undefined);
     assert.equal(
@@ -66,7 +66,7 @@ describe('zeros ahead of the end', () => {
     assert.equal(file.writes.length, 0);
   });
 
-  test('are cut off a finished segment, and a start makes nothing of them', async () => {
+  test('are truncated from a finished segment, and ignored by recovery', async () => {
     const options: TestOptions = { segmentBytesMax: 2_000, preallocatedBytes: 500 };
     const records = Array.from({ length: 50 }, (_, index) =>
       recordOf({ key: `key ${index}`, value: 'v'.repeat(50) }),

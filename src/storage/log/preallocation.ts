@@ -1,9 +1,9 @@
 /**
- * Writes zeros ahead of the end of a growing segment.
+ * Preallocates a growing segment by writing zeros ahead of its end.
  *
- * Syncing a file that grows also commits the file system's journal
- * (docs/decisions/0035-syncs-without-growth.md). So a piece of zeros is written in advance, and later batches
- * overwrite it. Long batches are left out: they would go to the disk twice for little gain.
+ * An fsync of a file that grows also commits the file system's journal (docs/decisions/0035-syncs-without-growth.md). So a piece of
+ * zeros is written in advance, and later batches overwrite it. Large batches are left out: they would go to the disk twice for
+ * little gain.
  */
 
 import { storageLimits } from '../storage-limits.ts';
@@ -13,7 +13,7 @@ export class Preallocation {
   readonly #file: Pick<DiskFile, 'write'>;
   readonly #zeros: Uint8Array;
   readonly #endMax: number;
-  /** End of the written bytes, including the present write. */
+  /** End of the written bytes, including the current write. */
   #end: number;
   /** The write of the current piece, and the start of that piece. */
   #underWay: Promise<void> | undefined;
@@ -51,7 +51,7 @@ export class Preallocation {
     return undefined;
   }
 
-  /** Waits for the current piece, then tells whether the file may reach beyond `end`. */
+  /** Waits for the current piece, then returns whether the file may extend past `end`. */
   async reachesBeyond(end: number): Promise<boolean> {
     await this.#underWay;
     return this.#end > end;

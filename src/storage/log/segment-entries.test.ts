@@ -1,4 +1,4 @@
-/** Compaction walks the whole log in order, without holding up the event loop or the disk. */
+/** Compaction walks the whole log in order, without blocking the event loop or the disk. */
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -42,7 +42,7 @@ async function segmentWith(batches: readonly number[]): Promise<Segment> {
   return new Segment({ ...header, file, end: output.end });
 }
 
-test('a long batch, or many short ones, come in parts with turns in between', async () => {
+test('a large batch, or many small batches, are read in parts with event-loop ticks in between', async () => {
   const batches = [1_500, ...Array.from({ length: 400 }, () => 3), 700];
   const segment = await segmentWith(batches);
   let turns = 0;
@@ -75,7 +75,7 @@ test('a long batch, or many short ones, come in parts with turns in between', as
   assert.equal(turns, Math.floor(total / storageLimits.maintenanceEntriesPerTurn));
 });
 
-test('a long file is synced a little at a time as it is written', async () => {
+test('a large file is fsynced incrementally as it is written', async () => {
   const file = await new SimDisk().open('segment', 'create');
   let [unsynced, most] = [0, 0];
   const watched: Pick<DiskFile, 'write' | 'sync'> = {
@@ -104,7 +104,7 @@ test('a long file is synced a little at a time as it is written', async () => {
   );
 });
 
-test('entries are found by their offsets alone, each once, with turns in between', async () => {
+test('entries are found by their offsets alone, each once, with event-loop ticks in between', async () => {
   const segment = await segmentWith([1_500, 3, 700]);
   let turns = 0;
   const clock: Pick<Clock, 'nextTurn'> = {
@@ -133,7 +133,7 @@ test('entries are found by their offsets alone, each once, with turns in between
   assert.ok(turns >= Math.floor(wanted.length / storageLimits.maintenanceEntriesPerTurn), `${turns} turns`);
 });
 
-test('an offset at which no whole, intact entry lies damages the segment', async () => {
+test('an offset without a whole, intact entry marks the segment as corrupt', async () => {
   for (const shift of [1, -1, 1_000_000]) {
     const segment = await segmentWith([3]);
     const clock: Pick<Clock, 'nextTurn'> = { nextTurn: (callback) => queueMicrotask(callback) };

@@ -1,7 +1,7 @@
 /**
  * Walks the entries of a sealed segment that recovery or the writer has found intact.
  *
- * Damage ends the walk with `LOG_CORRUPT`, since a segment must only be rewritten from valid entries.
+ * Corruption aborts the walk with `LOG_CORRUPT`, since a segment must only be rewritten from valid entries.
  */
 
 import { readUint32 } from '../../core/bytes.ts';
@@ -23,7 +23,7 @@ import {
 } from './segment-format.ts';
 import type { Segment } from './segment.ts';
 
-/** A batch, or part of a long one; valid until the next part is drawn. */
+/** A batch, or part of a large batch; valid until the next part is requested. */
 export interface SegmentPart {
   /** Number of entries in the whole log before these. */
   readonly sequence: number;
@@ -40,7 +40,7 @@ export interface SegmentWalk {
 
 /**
  * All entries in log order. The walk yields to the event loop between portions, so that clients need not
- * wait. It marks a damaged segment as such.
+ * wait. It marks a corrupt segment as such.
  */
 export function segmentParts(segment: Segment, options: SegmentWalk): AsyncGenerator<SegmentPart> {
   return marking(segment, walk(segment, options));
@@ -160,6 +160,6 @@ function corrupt(segment: Segment, offset: number, what: 'batch' | 'entry' = 'ba
   return new StoreError(
     'LOG_CORRUPT',
     `the ${what} at offset ${offset} of ${segment.path} does not match its checksum; ` +
-      'the segment is kept as it is, and its records heal from the other owners as they are read',
+      'the segment is kept as it is, and its records are repaired from the other replicas as they are read',
   );
 }

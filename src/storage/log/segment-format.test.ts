@@ -48,7 +48,7 @@ describe('segment format', () => {
     );
   });
 
-  test('a header cut short is none', () => {
+  test('a truncated header is rejected', () => {
     const header = { firstId: 1, lastId: 1, generation: 1, batchMark: 2, sequence: 3, isReused: false };
     const bytes = encodeSegmentHeader(header, crc32);
     for (let length = 0; length < bytes.length; length++) {
@@ -70,7 +70,7 @@ describe('segment format', () => {
     }
   });
 
-  test('a drop reads as it was written, and not cut short or longer', () => {
+  test('a drop reads as it was written, and is rejected if truncated or extended', () => {
     const dot = fc.record({ wallMs: uint48, counter: fc.nat(0xffff), actor }, { noNullPrototype: true });
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 300 }), dot, (key, value) => {
@@ -91,8 +91,8 @@ describe('segment format', () => {
     assert.deepEqual(readEntry(bytes, 3), entry);
     assert.equal(entryFits(bytes, 3, 3 + length), true);
     assert.equal(entryFits(bytes, 3, 3 + length - 1), false);
-    assert.equal(entryFits(bytes, 38, 40), false, 'a head that is cut short');
+    assert.equal(entryFits(bytes, 38, 40), false, 'a head that is truncated');
     bytes[6] = entryHeaderBytes + 1;
-    assert.equal(entryFits(bytes, 3, 40), false, 'shorter than its own space name');
+    assert.equal(entryFits(bytes, 3, 40), false, 'shorter than its own key space name');
   });
 });

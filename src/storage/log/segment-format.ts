@@ -15,7 +15,7 @@
  *   batch    0  u32  batch mark of the segment
  *            4  u32  payload bytes
  *            8  u32  number of entries
- *           12  u48  sequence: entries appended in the whole life of the log before this batch
+ *           12  u48  sequence: entries ever appended to the log before this batch
  *           18  u16  zero
  *           20  u32  CRC-32 of bytes 0 to 19 and the payload
  *           24       payload: entries
@@ -104,7 +104,7 @@ export function encodeSegmentHeader(header: SegmentHeader, checksum: Checksum): 
   return bytes;
 }
 
-/** Reads the header; undefined if it is damaged or of another format. */
+/** Reads the header; undefined if it is corrupt or of another format. */
 export function decodeSegmentHeader(bytes: Uint8Array, checksum: Checksum): SegmentHeader | undefined {
   if (bytes.length < segmentHeaderBytes || readUint32(bytes, 0) !== segmentMagic) return undefined;
   if (readUint16(bytes, 4) !== segmentFormat) return undefined;
@@ -132,7 +132,7 @@ export function writeBatchHeader(
   writeUint16(bytes, offset + 18, 0);
 }
 
-/** Reads a batch header without verifying it; the caller has checked that it lies within `bytes`. */
+/** Reads a batch header without verifying it; the caller has checked that it is within `bytes`. */
 export function readBatchHeader(bytes: Uint8Array, offset: number): BatchHeader {
   return {
     batchMark: readUint32(bytes, offset),

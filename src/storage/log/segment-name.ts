@@ -18,7 +18,7 @@ export function segmentPath(name: SegmentName): string {
   return `${logDirectory}/${idText(name.firstId)}-${idText(name.lastId)}.${name.generation}.seg`;
 }
 
-/** Reads a file name without its folder; undefined if it is no name of a segment. */
+/** Parses a file name without its folder; undefined if it is not the name of a segment. */
 export function parseSegmentName(name: string): SegmentName | undefined {
   const match = /^(\d{8,10})-(\d{8,10})\.(\d{1,9})\.seg$/.exec(name);
   if (match === null) return undefined;

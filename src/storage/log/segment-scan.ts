@@ -1,11 +1,11 @@
 /**
  * Reads a segment batch by batch and decides which bytes to trust.
  *
- * A batch counts if its mark, sequence and checksum are right. After a bad one the scan looks for the next
- * good one, and reports the bytes between as damage. Entries in between still count if their own checksum is
- * right, unless the file belonged to another segment before: then they may be remains of that segment.
+ * A batch is valid if its mark, sequence and checksum are correct. After a bad batch the scan looks for the next good batch, and
+ * reports the bytes between as corrupt. Entries in between are still recovered if their own checksum is correct, unless the file
+ * was reused: then they may be remains of its earlier segment.
  *
- * Bytes behind the last good batch are a torn tail, from a write without an acknowledgement. They count as damage if a later
+ * Bytes after the last good batch are a torn tail, from a write that was never acknowledged. They count as corruption if a later
  * segment or its sequence shows that more was acknowledged.
  */
 
@@ -26,12 +26,12 @@ import {
 export interface SegmentScanOptions {
   readonly window: FileWindow;
   readonly checksum: Checksum;
-  /** Expected offset of the first batch, and the least sequence it may have. */
+  /** Expected offset of the first batch, and the lowest sequence it may have. */
   readonly offset: number;
   readonly sequence: number;
-  /** Undefined if the segment's header is damaged; then any consistent batch counts. */
+  /** Undefined if the segment's header is corrupt; then any consistent batch counts. */
   readonly batchMark: number | undefined;
-  /** Whether the file belonged to another segment before, whose remains may lie outside good batches; undefined if unknown. */
+  /** Whether the file belonged to another segment before, whose remains may be outside good batches; undefined if unknown. */
   readonly isReused: boolean | undefined;
   /** Whether the sequences have gaps, as in a compacted segment. */
   readonly hasGaps: boolean;
@@ -41,7 +41,7 @@ export interface SegmentScanOptions {
   readonly isLast: boolean;
   /** Called for each good entry, which starts at `entry.start` in `bytes` and at `offset` in the file. */
   readonly onEntry: (entry: EntryView, bytes: Uint8Array, offset: number) => void;
-  /** Called for each damaged range, and for each gap in the sequence, which has no bytes. */
+  /** Called for each corrupt range, and for each gap in the sequence, which has no bytes. */
   readonly onDamage: (damage: ScanDamage) => Promise<void>;
 }
 
@@ -60,7 +60,7 @@ export interface SegmentScanResult {
   readonly sequence: number;
   /** Whether acknowledged entries are missing. */
   readonly hasLost: boolean;
-  /** Whether there is damage before `end`. */
+  /** Whether there is corruption before `end`. */
   readonly isDamaged: boolean;
   /** Whether the last batch was empty, as at the end of a compaction's file. */
   readonly endsEmpty: boolean;
@@ -228,8 +228,8 @@ class SegmentScan {
   }
 
   /**
-   * Recovers the intact entries from here to `end`. `endSequence` is the sequence there, if known, and tells the expected number
-   * of entries.
+   * Recovers the intact entries from here to `end`. `endSequence` is the sequence there, if known, and gives the expected number of
+   * entries.
    */
   async #salvage(end: number, endSequence: number | undefined): Promise<void> {
     const from = this.#offset;
@@ -255,7 +255,11 @@ class SegmentScan {
       }
       if (entryAt < payloadEnd) {
         isComplete = false;
-        await this.#report(entryAt, payloadEnd - entryAt, 'entries that cannot be told apart');
+        await this.#report(
+          entryAt,
+          payloadEnd - entryAt,
+          'the boundaries of these entries cannot be determined',
+        );
       }
       at = payloadEnd;
     }
@@ -266,7 +270,7 @@ class SegmentScan {
   }
 
   /**
-   * End of a damaged batch. The length in its header counts only if another batch starts there; otherwise the batch reaches to
+   * End of a corrupt batch. The length in its header counts only if another batch starts there; otherwise the batch reaches to
    * `end`.
    */
   #damagedBatchEnd(offset: number, end: number): number {

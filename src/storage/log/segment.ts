@@ -15,7 +15,7 @@ import { segmentPath, type SegmentName } from './segment-name.ts';
 export interface SegmentParts extends SegmentName {
   readonly batchMark: number | undefined;
   readonly sequence: number;
-  /** See `SegmentHeader.isReused`; undefined if the header is damaged. */
+  /** See `SegmentHeader.isReused`; undefined if the header is corrupt. */
   readonly isReused?: boolean | undefined;
   readonly file: DiskFile;
   /** Position of the next batch; 0 until the header is written. */
@@ -26,7 +26,7 @@ export class Segment implements SegmentName {
   readonly firstId: number;
   readonly lastId: number;
   readonly generation: number;
-  /** Undefined if the header is damaged, until a scan finds the mark. */
+  /** Undefined if the header is corrupt, until a scan finds the mark. */
   batchMark: number | undefined;
   /** Number of entries in the whole log before this segment. */
   readonly sequence: number;
@@ -44,13 +44,13 @@ export class Segment implements SegmentName {
   /** Bytes of drops. They must be kept while an older segment may hold the entries they removed. */
   dropBytes = 0;
   /**
-   * Bytes of entries that were forgotten below the stability floor, and of drops in the own space. A replay needs them while an
+   * Bytes of entries that were forgotten below the tombstone floor, and of drops in the own key space. A replay needs them while an
    * older segment may hold the versions that they superseded.
    */
   collectedBytes = 0;
   /**
-   * Entries before this sequence have superseded no entry of this segment, nor of the files that it replaced while these may
-   * still come back. 0 if no compaction has written the segment.
+   * Entries before this sequence supersede no entry of this segment, nor of the files that it replaced as long as a crash may bring
+   * those files back. 0 if no compaction has written the segment.
    */
   cleanSequence = 0;
   /** Live bytes right after a compaction that wrote live entries only; -1 for all other segments. */
@@ -67,7 +67,7 @@ export class Segment implements SegmentName {
   tailBase = 0;
   /** A part of the segment is unreadable. Compaction then copies only entries to which the index points. */
   damaged = false;
-  /** Live bytes at the time when that copy failed too. The next attempt waits until fewer are alive. */
+  /** Live bytes at the time when that copy failed too. The next attempt waits until fewer bytes are live. */
   unreadableLiveBytes = Infinity;
   #readers = 0;
   #retired = false;
@@ -124,12 +124,12 @@ export class Segment implements SegmentName {
   }
 
   #closeWhenUnused(): void {
-    // A failed close loses nothing: the content was synced, and the system frees the descriptor.
+    // A failed close loses nothing: the content was fsynced, and the system frees the descriptor.
     if (this.#retired && this.#readers === 0) this.file.close().catch(() => undefined);
   }
 }
 
-/** The length at which a segment ends on a disk of this size. */
+/** The maximum segment size on a disk of this size. */
 export function segmentBytesOn(diskBytes = Infinity): number {
   const { segmentBytesMin, segmentBytesDefault, segmentsOfDiskMin } = storageLimits;
   return Math.min(segmentBytesDefault, Math.max(segmentBytesMin, Math.floor(diskBytes / segmentsOfDiskMin)));
@@ -141,7 +141,7 @@ export interface LogPoint {
   readonly offset: number;
 }
 
-/** Whether a point of the log lies after another. */
+/** Whether a point of the log is after another. */
 export function isLater(point: LogPoint, than: LogPoint): boolean {
   const first = point.segment.firstId - than.segment.firstId;
   return first === 0 ? point.offset > than.offset : first > 0;
@@ -169,7 +169,7 @@ export class SegmentTable {
     if (ordinal >= storageLimits.segmentsMax) {
       throw new StoreError(
         'LIMIT_EXCEEDED',
-        `the log has ${this.#count} segments, the most there can be; open the store with larger segments`,
+        `the log has ${this.#count} segments, which is the maximum; open the store with larger segments`,
       );
     }
     segment.ordinal = ordinal;

@@ -13,7 +13,7 @@ function commit(commits: SlowCommits, durationsMs: readonly number[], fromMs = 0
   return nowMs;
 }
 
-test('a disk is slow once several writes in a row are, and until one is quick', () => {
+test('a disk is slow after several slow writes in a row, until a write is fast', () => {
   const commits = new SlowCommits();
   let nowMs = commit(commits, [3_000, 20, 900, 900, 900, 900]);
   assert.equal(commits.slowMs(nowMs), undefined);
@@ -23,7 +23,7 @@ test('a disk is slow once several writes in a row are, and until one is quick', 
   assert.equal(commits.slowMs(commit(commits, [10], nowMs)), undefined);
 });
 
-test('a write that does not end tells of a slow disk at once', () => {
+test('a stuck write marks the disk as slow at once', () => {
   const commits = new SlowCommits();
   commits.begin(0);
   assert.deepEqual([commits.slowMs(4_999), commits.slowMs(7_000)], [undefined, 7_000]);

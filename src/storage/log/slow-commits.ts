@@ -1,11 +1,11 @@
 /**
- * Notices a disk that takes too long for each write, for example because it is about to fail, or has other heavy users.
+ * Detects a slow disk, for example a disk that is about to fail or has other heavy users.
  *
- * Several slow writes in a row count, and they must be recent. A write that never ends counts at once.
+ * A disk is slow after several recent slow writes in a row, or as soon as a single write is stuck.
  */
 
 const slowFromMs = 500;
-/** Number of consecutive slow writes that count. */
+/** Number of consecutive slow writes that make a disk slow. */
 const slowInRow = 5;
 const stuckFromMs = 5_000;
 const forgottenAfterMs = 60_000;
@@ -28,7 +28,7 @@ export class SlowCommits {
     return tookMs;
   }
 
-  /** Present duration of a write; undefined while the disk is fast. */
+  /** Current duration of a write; undefined while the disk is fast. */
   slowMs(nowMs: number): number | undefined {
     const underWayMs = nowMs - (this.#beganAtMs ?? nowMs);
     if (underWayMs >= stuckFromMs) return underWayMs;

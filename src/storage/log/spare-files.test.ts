@@ -1,4 +1,4 @@
-/** Files of dead segments become new segments: their old content never appears again, and present readers still get it. */
+/** Files of dead segments are reused for new segments. Their old content never reappears, but reads in flight still get it. */
 
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
@@ -21,7 +21,7 @@ import { Segment } from './segment.ts';
 import { findSpares } from './spare-files.ts';
 import { recordOf } from '../../../test/support/storage/store-contract-records.ts';
 
-/** Segments of several pages, so that older bytes remain behind the new ones. */
+/** Segments of several pages, so that older bytes remain after the new bytes. */
 const options: TestOptions = { segmentBytesMax: 20_000, compactionDeadBytesMin: 0 };
 
 interface Opened {
@@ -47,7 +47,7 @@ async function write(store: LogStore, fromMs: number, untilMs: number): Promise<
   }
 }
 
-/** Does the same, and waits until the dead entries have left the log. */
+/** Overwrites one key many times, and waits until the dead entries have left the log. */
 async function churn(store: LogStore, fromMs: number, untilMs: number): Promise<void> {
   await write(store, fromMs, untilMs);
   await store.checkpoint();
@@ -69,7 +69,7 @@ async function reusedSegment(): Promise<{ disk: SimDisk; path: string; end: numb
   await churn(store, 1_000, untilMs);
   const before = reused();
   while (reused() === before) await churn(store, ++untilMs, untilMs);
-  // No checkpoint knows these batches, and one of them lies among others.
+  // No checkpoint covers these batches, and one of them has batches on both sides.
   await write(store, untilMs + 1, untilMs + 3);
   untilMs += 3;
   const path = pathsIn(disk, '.seg').at(-1) ?? '';
@@ -91,7 +91,7 @@ function endOf(bytes: Uint8Array): number {
 }
 
 describe('the file of a dead segment', () => {
-  test('becomes a new one, also after a restart', async () => {
+  test('is reused for a new segment, even after a restart', async () => {
     const disk = new SimDisk();
     const first = await open(disk);
     await churn(first.store, 1_000, 1_100);
@@ -106,7 +106,7 @@ describe('the file of a dead segment', () => {
     await second.store.close();
   });
 
-  test('is as short as what is in it once that is finished', async () => {
+  test('is truncated to its content once the new segment is finished', async () => {
     const disk = new SimDisk();
     const { store, reused } = await open(disk);
     await churn(store, 1_000, 1_100);
@@ -163,7 +163,7 @@ describe('the file of a dead segment', () => {
     assert.deepEqual(store.status().quarantined, []);
   });
 
-  test('has its old name gone for good before anything is written over it', async () => {
+  test('is durably renamed before it is overwritten', async () => {
     const disk = new SimDisk();
     const session = disk.session();
     await session.makeDirectory('log');
@@ -187,7 +187,7 @@ describe('the file of a dead segment', () => {
     assert.deepEqual(order, ['rename', 'syncDirectory', 'write', 'sync', 'rename']);
   });
 
-  test('is given up where space is short, and where not every write is synced', async () => {
+  test('is deleted when space is short, and when not every write is fsynced', async () => {
     const disk = new SimDisk();
     const first = await open(disk);
     await churn(first.store, 1_000, 1_100);
@@ -211,8 +211,8 @@ describe('the file of a dead segment', () => {
   });
 });
 
-describe('a segment in a file that was another before', () => {
-  test('is known as such by its header wherever the power goes out', async () => {
+describe('a segment in a reused file', () => {
+  test('is marked as reused in its header, whenever the power fails', async () => {
     const whole = new SimDisk();
     const { store, reused } = await open(whole);
     await churn(store, 1_000, 1_060);
@@ -239,16 +239,16 @@ describe('a segment in a file that was another before', () => {
     }
   });
 
-  test('ends where its own batches end, and nothing about that is worth a notice', async () => {
+  test('ends where its own batches end, without a warning', async () => {
     const { disk, path, end, untilMs } = await reusedSegment();
-    assert.ok(end < (disk.readNow(path)?.length ?? 0), 'older batches lie behind');
+    assert.ok(end < (disk.readNow(path)?.length ?? 0), 'older batches follow');
     const { store } = await open(disk);
     assert.equal(await newestOf(store), untilMs);
     assert.deepEqual(store.status().quarantined, []);
     assert.equal(disk.readNow(path)?.length, end);
   });
 
-  test('is written in whole pages: of a part the system would first read what was there', async () => {
+  test('is written in whole pages, since the OS would first read a partly written page', async () => {
     const { disk, path, end } = await reusedSegment();
     const bytes = disk.readNow(path) ?? new Uint8Array(0);
     const pageEnd = Math.ceil(end / storageLimits.diskPageBytes) * storageLimits.diskPageBytes;
@@ -256,7 +256,7 @@ describe('a segment in a file that was another before', () => {
     assert.deepEqual(bytes.subarray(end, pageEnd), new Uint8Array(pageEnd - end));
   });
 
-  test('has of a torn end only that set aside, not all that lies behind', async () => {
+  test('has only its torn batch quarantined, not the old content after it', async () => {
     const { disk, path, end, untilMs } = await reusedSegment();
     disk.corrupt(path, end - 1, 0xff);
     const { store } = await open(disk);
@@ -289,7 +289,7 @@ describe('a segment in a file that was another before', () => {
     assert.equal(store.status().doubt, 'damaged');
   });
 
-  test('is not taken for what it was when its header is lost', async () => {
+  test('is not mistaken for its earlier segment when its header is lost', async () => {
     const { disk, path, end } = await reusedSegment();
     const bytes = disk.readNow(path) ?? new Uint8Array(0);
     // All new bytes of the file are gone, and its old batches are whole.

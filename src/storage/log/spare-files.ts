@@ -1,11 +1,11 @@
 /**
- * Keeps the files of dead segments, which the next segments write over.
+ * Recycles the files of dead segments: new segments overwrite them.
  *
- * Syncing a file that grows also commits the file system's journal, for its new length and blocks. Syncing
- * overwritten bytes sends only those to the disk. PostgreSQL and RocksDB reuse their logs for the same reason
+ * An fsync of a file that grows also commits the file system's journal, for its new length and blocks. An fsync of overwritten
+ * bytes sends only those bytes to the disk. PostgreSQL and RocksDB reuse their logs for the same reason
  * (docs/decisions/0035-syncs-without-growth.md).
  *
- * The old content remains behind the new bytes, and after a power cut perhaps between them. So a file gets the name of a segment
+ * The old content remains after the new bytes, and after a power cut perhaps between them. So a file gets the name of a segment
  * only once its new header is durable. A scan then recognises old batches by their mark.
  */
 
@@ -29,7 +29,7 @@ export async function findSpares(options: {
   const { disk, observer, durability, segmentBytesMax = storageLimits.segmentBytesDefault } = options;
   const entries = await disk.list(logDirectory);
   const paths = entries.flatMap(({ name }) => (name.endsWith(suffix) ? [`${logDirectory}/${name}`] : []));
-  // Without a sync for every write, spare files gain hardly anything.
+  // Without an fsync for every write, spare files gain hardly anything.
   const countMax = durability.mode === 'always' ? storageLimits.spareFilesMax : 0;
   for (const path of paths.splice(countMax)) await disk.remove(path);
   return new SpareFiles({ disk, observer, paths, countMax, bytesMin: segmentBytesMax / 2 });
@@ -55,7 +55,7 @@ export class SpareFiles {
   }
 
   /**
-   * Removes unreferenced segments for good, or keeps their files as spares. Rejects with the disk's error.
+   * Removes unreferenced segments permanently, or keeps their files as spares. Rejects with the disk's error.
    */
   async bury(segments: readonly Segment[]): Promise<void> {
     const { disk, bytesMin, countMax } = this.#options;
@@ -74,7 +74,7 @@ export class SpareFiles {
 
   /**
    * Opens a spare file as the new segment `path`, with `header` durable at its start; undefined if there is
-   * none. The new name is durable once the caller has synced the folder.
+   * none. The new name is durable once the caller has fsynced the folder.
    */
   async take(path: string, header: Uint8Array): Promise<DiskFile | undefined> {
     const { disk, observer } = this.#options;
@@ -88,7 +88,7 @@ export class SpareFiles {
         }
       } catch (error) {
         const fields = { file: spare, error: errorMessageOf(error) };
-        observer.log('warn', 'log.spare-failed', `${spare} can't be used again; it is removed`, fields);
+        observer.log('warn', 'log.spare-failed', `${spare} cannot be reused; it is removed`, fields);
       }
       // The next start removes a leftover.
       await disk.remove(spare).catch(() => undefined);
@@ -107,7 +107,7 @@ export class SpareFiles {
     }
   }
 
-  /** Deletes the spare files to free room on a full disk, as far as possible. Returns whether there were any. */
+  /** Deletes the spare files to free space on a full disk, as far as possible. Returns whether there were any. */
   async removeAll(): Promise<boolean> {
     const paths = this.#paths.splice(0);
     for (const path of paths) await this.#options.disk.remove(path).catch(() => undefined);

@@ -65,7 +65,7 @@ describe('the state of a cluster', () => {
     assert.deepEqual((await open(disk)).state, { vouched: new Set([0, 1, 2, 7]) });
   });
 
-  test('vouches for nothing when it is damaged, and says so', async () => {
+  test('vouches for no partition when it is corrupt, and reports the corruption', async () => {
     for (const text of ['', '{"format":1,"crc":"00000000","state":{"vouched":"0-2"}}\n', '{"format":1']) {
       const disk = new SimDisk();
       disk.writeNow(clusterFilePath, new TextEncoder().encode(text));
@@ -74,7 +74,7 @@ describe('the state of a cluster', () => {
     }
   });
 
-  test('has the level of the cluster as its format, by which a program that does not speak it refuses the directory', async () => {
+  test('has the compatibility level as its format, so that an older release refuses the directory', async () => {
     const disk = new SimDisk();
     const file = await open(disk);
     const formatOnDisk = (): string => new TextDecoder().decode(disk.readNow(clusterFilePath)).slice(0, 12);
@@ -90,7 +90,7 @@ describe('the state of a cluster', () => {
     await assert.rejects(open(disk), { code: 'FORMAT_UNSUPPORTED' });
   });
 
-  test('is the one before or the one after, whenever the power fails', async () => {
+  test('is the old or the new state, whenever the power fails', async () => {
     for (let at = 0; ; at++) {
       const disk = new SimDisk();
       const file = await open(disk);

@@ -1,23 +1,21 @@
 /**
  * `cluster.json`: the facts about its cluster that a node must know after a restart.
  *
- * - The last record on which the members agreed; while that follows the nodes file, only its other fields (`head`).
- * - The node's vote on the next record. A forgotten vote could lead to two records of one version.
- * - The partitions for which the node can vouch, if its store has lost nothing. A change of owners gives it
- *   others, whose records lie elsewhere. It vouches for them only once it has fetched these records, even
- *   after a restart.
- * - Whether the node has left the cluster. Then it must not start again on this disk, which lacks all later
- *   changes.
+ * - The last cluster record chosen by consensus. While the membership follows the nodes file, only its other fields (`head`).
+ * - The node's Paxos vote on the next record. A forgotten vote could lead to two records of one version.
+ * - The partitions for which the node can vouch, if its store has lost nothing. A change of owners assigns it new partitions,
+ *   whose records are on other nodes. It vouches for them only once it has fetched these records, even after a restart.
+ * - Whether the node has left the cluster. Then it must not start again on this disk, which lacks all later writes.
  *
- * All of this changes in one step, since the record determines the partitions for which the node vouches.
+ * All of this changes atomically, since the cluster record determines the partitions for which the node vouches.
  *
  *   {"format":1,"crc":"<8 hex digits>","state":{"vouched":"0-84,90","record":{…},"promised":{…},"ballot":{…},"accepted":{…}}}
  *   {"format":2,"crc":"<8 hex digits>","state":{"vouched":"0-255","head":{"version":2,"level":2}}}
  *   {"format":5,"crc":"<8 hex digits>","state":{"vouched":"0-255","head":{"version":2,"id":"<32 hex digits>","level":5}}}
  *
- * The format is the level of the cluster (`core/ring/cluster-level.ts`): a program that doesn't speak it refuses the whole data
- * directory, and changes nothing. `crc` is the CRC-32 of the state as it is written. compat(0.1.0): that release kept only the
- * partitions, in `vouched-partitions.json`, from which they are read.
+ * The format is the cluster's compatibility level (`core/ring/cluster-level.ts`): a release that doesn't support it refuses the
+ * whole data directory, and changes nothing. `crc` is the CRC-32 of the state as it is written. compat(0.1.0): that release kept
+ * only the partitions, in `vouched-partitions.json`, from which they are read.
  */
 
 import type { Ballot, Vote } from '../../core/ring/ballot.ts';
@@ -52,10 +50,10 @@ export interface ClusterState {
   readonly vouched: ReadonlySet<number>;
   /** Undefined while the members are still those of the nodes file. */
   readonly record?: ClusterRecord | undefined;
-  /** The fields on which members have agreed while the rest follows the nodes file. */
+  /** The fields chosen by consensus while the membership still follows the nodes file. */
   readonly head?: RecordHead | undefined;
   readonly vote?: Vote | undefined;
-  /** The reason why this node is no member any more; undefined for a member. */
+  /** Why this node is no longer a member; undefined for a member. */
   readonly gone?: string | undefined;
 }
 
@@ -65,7 +63,7 @@ export class ClusterFile {
   /** The saved content, which makes it possible to skip saves without a change. */
   #saved = '';
   #saving: Promise<void> = Promise.resolve();
-  /** The file was damaged, so a vote may be lost. */
+  /** The file was corrupt, so a vote may be lost. */
   readonly isDamaged: boolean;
 
   private constructor(disk: Disk, state: ClusterState | undefined, isDamaged: boolean) {
@@ -84,20 +82,20 @@ export class ClusterFile {
       if (!(error instanceof DamagedContent)) throw error;
       if (error.format !== undefined && error.format > clusterFileFormat) {
         const message = `${clusterFilePath} ${error.message}, and this version reads up to format ${clusterFileFormat}`;
-        throw new StoreError('FORMAT_UNSUPPORTED', `${message}: start a newer one`);
+        throw new StoreError('FORMAT_UNSUPPORTED', `${message}: start a newer version`);
       }
       return new ClusterFile(disk, { vouched: new Set() }, true);
     }
   }
 
-  /** Undefined in a new data directory. After damage the node vouches for nothing, so everything is compared anew. */
+  /** Undefined in a new data directory. After corruption the node vouches for nothing, so all partitions are compared again. */
   get state(): ClusterState | undefined {
     return this.#state;
   }
 
   /**
-   * Replaces the state; durable when it resolves. Concurrent changes are saved one after the other, and each `change` gets the
-   * result of the one before.
+   * Replaces the state; durable when it resolves. Concurrent calls are saved one after the other, and each `change` gets the result
+   * of the previous call.
    */
   update(change: (state: ClusterState) => ClusterState): Promise<void> {
     const save = async (): Promise<void> => {
@@ -135,7 +133,7 @@ export function keeping(record: ClusterRecord): Pick<ClusterState, 'record' | 'h
   };
 }
 
-/** The format includes the level that this node has voted for, so that only programs of that level start. */
+/** The format includes the compatibility level that this node has voted for, so that only releases that support it start. */
 function formatOf({ record, head, vote }: ClusterState): number {
   const levels = [record, head, vote?.accepted?.record].map((part) => part?.level ?? firstLevel);
   return Math.max(...levels);

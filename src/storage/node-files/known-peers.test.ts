@@ -30,13 +30,13 @@ function listening(): { readonly events: string[]; readonly observer: Observer }
   return { events, observer: { log: (_level, event) => void events.push(event), count() {} } };
 }
 
-/** Lets background work end. */
+/** Lets background work finish. */
 async function settled(): Promise<void> {
   for (let turn = 0; turn < 100; turn++) await Promise.resolve();
 }
 
 describe('known peers', () => {
-  test('a remembered life is known after a power cut; an earlier one does not replace it', async () => {
+  test('a remembered incarnation survives a power cut, and an earlier incarnation does not replace it', async () => {
     const disk = new SimDisk();
     const first = await open(disk);
     assert.equal(first.known(n2), undefined);
@@ -49,7 +49,7 @@ describe('known peers', () => {
     assert.deepEqual(second.known(n3), { incarnation: 1, life: 2, log });
   });
 
-  test('callers wait for a life that is being saved, but not for one on the disk', async () => {
+  test('callers wait for an incarnation that is being saved, but not for a saved incarnation', async () => {
     const { disk, peers } = await openNew();
     const life = { incarnation: 7, life: 1, log };
     const saving = peers.remember(n2, life);
@@ -62,7 +62,7 @@ describe('known peers', () => {
     assert.equal(peers.remember(n2, life), undefined);
   });
 
-  test('all that is remembered while a save is under way is saved together, after it', async () => {
+  test('incarnations remembered during a save are saved together after it', async () => {
     const disk = new SimDisk();
     const ids = Array.from({ length: 20 }, (_, index) => `m${index}` as NodeId);
     const peers = await open(disk, ids);
@@ -89,7 +89,7 @@ describe('known peers', () => {
     }
   });
 
-  test('how far a log has come is known at once, and on disk at most every few seconds', async () => {
+  test('the length of a peer log is known at once, and saved at most every few seconds', async () => {
     const { disk, peers } = await openNew();
     const life = { incarnation: 7, life: 1 };
     await peers.remember(n2, { ...life, log });
@@ -113,7 +113,7 @@ describe('known peers', () => {
     assert.equal((await open(disk)).known(n2)?.log.entries, 121);
   });
 
-  test('fewer entries than were heard, and those of another life, change nothing', async () => {
+  test('a shorter log length, or a length from another incarnation, changes nothing', async () => {
     const { disk, peers } = await openNew();
     peers.logReached({ id: n2, incarnation: 7, life: 1 }, 5, 0);
     assert.equal(peers.known(n2), undefined);
@@ -127,7 +127,7 @@ describe('known peers', () => {
     assert.equal(disk.operations, operations, 'and nothing is saved');
   });
 
-  test('closing saves the state of the logs heard last, unless it is saved already', async () => {
+  test('closing saves the latest log lengths, unless they are saved already', async () => {
     const { disk, peers } = await openNew();
     const life = { incarnation: 7, life: 1 };
     await peers.remember(n2, { ...life, log });
@@ -140,7 +140,7 @@ describe('known peers', () => {
     assert.equal(disk.operations, operations);
   });
 
-  test('a file with any bit changed, or cut short, is reported and begun again', async () => {
+  test('a truncated file, or a file with any bit changed, is reported and reset', async () => {
     const disk = new SimDisk();
     await (await open(disk)).remember(n2, { incarnation: 7, life: 12, log });
     const bytes = disk.readNow(knownPeersPath) ?? new Uint8Array(0);
@@ -160,7 +160,7 @@ describe('known peers', () => {
     assert.deepEqual((await open(disk)).known(n2), { incarnation: 9, life: 1, log });
   });
 
-  test('a disk that refuses writes is reported, no call hangs, and the next one tries again', async () => {
+  test('a failed save is reported, no call hangs, and the next call tries again', async () => {
     const disk = new SimDisk();
     const { events, observer } = listening();
     const peers = await open(disk, [n2], observer);
@@ -172,7 +172,7 @@ describe('known peers', () => {
     assert.deepEqual((await open(disk)).known(n2), { incarnation: 7, life: 1, log });
   });
 
-  test('a disk that goes on taking nothing is reported once', async () => {
+  test('a disk that keeps refusing writes is reported once', async () => {
     const disk = new SimDisk();
     const { events, observer } = listening();
     const peers = await open(disk, [n2], observer);
@@ -196,7 +196,7 @@ describe('known peers', () => {
     assert.equal((await open(disk)).known(n2)?.log.entries, 303);
   });
 
-  test('a node that was taken out of the nodes file is let in again only as a new actor', async () => {
+  test('a node that was removed from the nodes file rejoins only as a new actor', async () => {
     const { disk, peers } = await openNew();
     await peers.remember(n3, { incarnation: 7, life: 1, log });
     await open(disk, [n2]);

@@ -1,24 +1,25 @@
 /**
- * `known-peers.json`: the latest life that this node has met of every other member, and the last known length
- * of that life's log, kept over restarts.
+ * `known-peers.json`: the latest known incarnation (`life`) of every other member, and the last known length of its log. With
+ * these, a node detects a peer that restarts on an empty disk or on an old copy of its disk.
  *
- * A connection opens only after each end has the other's life on disk: the handshake awaits `remember` before the first frame. A
- * peer acknowledges writes over such connections only, or after others have done so. So a node that relies on an acknowledgement
- * remembers the life behind it, even after a crash, and notices when the peer's disk comes back without that life. If lives were
- * saved in the background, both nodes could lose power before the save, and the peer's old disk would pass.
+ * A connection opens only after each side has saved the other side's incarnation: the handshake awaits `remember` before the first
+ * frame. A peer acknowledges writes over such connections only, or after other nodes have done so. So a node that relies on an
+ * acknowledgement remembers the incarnation that sent it, even after a crash, and notices when the peer's disk comes back without
+ * that incarnation. If incarnations were saved in the background, both nodes could lose power before the save, and the peer's old
+ * disk would go unnoticed.
  *
- * This costs one small file for each start of a peer, outside the path of requests. A life that is already on disk delays no
- * connection. If the file can't be written, the connection still opens and the operator is told: a full disk here must not cut
+ * This costs one small file write for each start of a peer, outside the request path. An incarnation that is already saved delays
+ * no connection. If the file can't be written, the connection still opens and a warning is logged: a full disk here must not cut
  * this node off from restarted peers.
  *
- * The length of a log changes all the time, so it is exact only in memory. The disk follows in the background, at most every
- * `knownPeersSaveMs`. The exact length counts at once: it was durable at the peer before the peer told it, so it may be held
- * against that peer even if a crash here forgets it. A crash loses only the last seconds, so this node may then accept an old
- * copy of the peer's disk that lacks no more than these.
+ * The length of a log changes all the time, so it is exact only in memory. It is saved in the background, at most every
+ * `knownPeersSaveMs`. The exact length is used at once: it was durable at the peer before the peer reported it, so a shorter log
+ * proves a rollback. A crash here loses only the last seconds, so this node may then accept an old copy of the peer's disk that
+ * lacks no more than those seconds.
  *
- * A node that was removed from the nodes file misses all later agreements of the others, including deletes. So its log counts as
- * longer than any of its disks. If it is added again, it joins as a new actor that vouches for nothing, like a node with an old
- * disk. A damaged file is reported and begun again: without its facts about peers, this node only notices fewer old disks.
+ * A node that was removed from the nodes file misses all later writes, including deletes. So its log is recorded as longer than any
+ * real log. If it is added again, it joins as a new actor that vouches for nothing, like a node with an old disk. A corrupt file is
+ * reported and reset: this node then merely detects fewer old disks.
  *
  *   {"format":2,"crc":"<8 hex digits>","peers":[["n2",7,523897276,"k3f9xa",0,81233],…]}
  *
@@ -61,7 +62,7 @@ export class KnownPeers {
   /** The content of the file. */
   #durable: ReadonlyMap<NodeId, LoggedLife>;
   #saving: Promise<void> = Promise.resolve();
-  /** A save that has not begun. It will include all lives remembered until then. */
+  /** A save that has not begun. It will include all incarnations remembered until then. */
   #nextSave: Promise<void> | undefined;
   /** Start of the last save that was made for a longer log. */
   #logsSavedMs = Number.NEGATIVE_INFINITY;
@@ -74,10 +75,7 @@ export class KnownPeers {
     this.#durable = lives;
   }
 
-  /**
-   * Reads the known lives, and marks the peers that are no longer `members`. Throws if the disk can't be
-   * read.
-   */
+  /** Reads the known incarnations, and marks the peers that are no longer `members`. Throws if the disk can't be read. */
   static async open(options: {
     readonly disk: Disk;
     readonly members: readonly NodeId[];
@@ -97,8 +95,8 @@ export class KnownPeers {
   }
 
   /**
-   * Marks former members, and forgets the oldest of them beyond the number of nodes that a cluster can have. Returns whether any
-   * was marked. The next remembered life saves the file; a restart before that marks them again.
+   * Marks former members, and forgets the oldest of them beyond the maximum cluster size. Returns whether any was marked. The next
+   * new incarnation saves the file; a restart before that marks them again.
    */
   setMembers(members: readonly NodeId[]): boolean {
     const gone = [...this.#newest].filter(([id]) => !members.includes(id));
@@ -115,14 +113,14 @@ export class KnownPeers {
     return [...this.#newest].filter(([id, { log }]) => !members.includes(id) && log.entries < logEntriesMax);
   }
 
-  /** The latest known life of a peer, saved or about to be. */
+  /** The latest known incarnation of a peer, saved or about to be saved. */
   known(peer: NodeId): LoggedLife | undefined {
     return this.#newest.get(peer);
   }
 
   /**
-   * Remembers the life of a peer, unless a later one is known. Returns undefined if it is saved already; otherwise a promise that
-   * resolves after the save, or after its failure was reported.
+   * Remembers the incarnation of a peer, unless a later incarnation is known. Returns undefined if it is saved already; otherwise a
+   * `Promise` that resolves after the save, or after its failure was reported.
    */
   remember(peer: NodeId, life: LoggedLife): Promise<void> | undefined {
     const newest = this.#newest.get(peer);
@@ -134,7 +132,7 @@ export class KnownPeers {
     return this.#saveSoon();
   }
 
-  /** Remembers the length of a peer's log. Other lives of the peer and shorter lengths are ignored. */
+  /** Remembers the length of a peer's log. Other incarnations of the peer and shorter lengths are ignored. */
   logReached(peer: PeerIdentity, entries: number, nowMs: number): void {
     const newest = this.#newest.get(peer.id);
     if (newest === undefined || !isSameLife(newest, peer)) return;
@@ -146,7 +144,7 @@ export class KnownPeers {
     void this.#saveSoon();
   }
 
-  /** Saves the lives that are not on disk yet. Never rejects: a failure is reported. */
+  /** Saves the log lengths that are not on disk yet. Never rejects: a failure is reported. */
   async close(): Promise<void> {
     const isSaved = (peer: NodeId, { log }: LoggedLife): boolean =>
       this.#durable.get(peer)?.log.entries === log.entries;
@@ -191,7 +189,7 @@ async function load(disk: Disk, observer: Observer): Promise<readonly PeerRow[]>
   observer.log(
     'error',
     'known-peers.damaged',
-    `${knownPeersPath} cannot be believed and is begun again: check the disk of this node`,
+    `${knownPeersPath} is corrupt and has been reset: check the disk of this node`,
   );
   return [];
 }

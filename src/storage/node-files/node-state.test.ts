@@ -49,10 +49,10 @@ describe('node state', () => {
       }
       seen++;
     }
-    assert.ok(seen >= 5, 'open, write, sync, close, rename and the sync of the folder');
+    assert.ok(seen >= 5, 'open, write, fsync, close, rename and the fsync of the folder');
   });
 
-  test('with any bit changed or cut short at any byte is an error that names the file', async () => {
+  test('with any bit changed or truncated at any byte is an error that names the file', async () => {
     const disk = new SimDisk();
     await saveNodeState(disk, state);
     const bytes = disk.readNow(nodeStatePath) ?? new Uint8Array(0);
@@ -66,7 +66,7 @@ describe('node state', () => {
     }
   });
 
-  test('of another format, of the wrong types or far too long is refused', async () => {
+  test('of another format, of the wrong types or far too large is refused', async () => {
     const disk = new SimDisk();
     const texts = ['null', '[]', '{"format":1,"state":{}}', '{"format":1,"state":{"nodeId":"../x"}}'];
     for (const text of texts) {

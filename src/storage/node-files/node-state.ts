@@ -3,9 +3,9 @@
  * file.
  *
  * It binds the data directory to one node of one cluster, and holds the values that must never go backwards: the incarnation and
- * the bound of the clock. Saving replaces the file atomically (write aside, sync, rename, sync the folder), so a crash leaves the
- * old content or the new one. A damaged file is an error for the operator, and never a fresh start: a node without its identity
- * could mint a dot twice.
+ * the bound of the clock. Saving replaces the file atomically (write a temporary file, fsync, rename, fsync the folder), so a crash
+ * leaves the old or the new content. A corrupt file is an error for the operator, and never a fresh start: a node without its
+ * identity could issue the same dot twice.
  *
  *   {"format":1,"crc":"<8 hex digits>","state":{…}}      see sealed-file.ts
  */
@@ -22,7 +22,7 @@ export interface NodeState {
   readonly nodeId: NodeId;
   readonly clusterName: string;
   readonly partitions: number;
-  /** Random name for the life of this data directory, chosen at its creation; part of every actor. */
+  /** Random name of this data directory, chosen at its creation; part of every actor. */
   readonly generation: string;
   /** First incarnation of the generation, if peers knew an earlier one; 0 for the first generation. */
   readonly generationSince: number;
@@ -30,7 +30,7 @@ export interface NodeState {
   readonly incarnation: number;
   /** The clock has never passed this time, and begins here after a restart. */
   readonly clockBoundWallMs: number;
-  /** No later stamp was promised in memory, see `Store.promise`; 0 if there was no promise. */
+  /** Upper bound of the ballots that were promised in memory, see `Store.promise`; 0 if there was no promise. */
   readonly promisedUntilWallMs: number;
   /** The latest reading that a majority of the clocks has confirmed; absent before compatibility level 5. */
   readonly confirmedWallMs?: number;
@@ -111,6 +111,6 @@ function damaged(what: string): StoreError {
   return new StoreError(
     'LOG_CORRUPT',
     `${nodeStatePath} cannot be believed: ${what}. Restore it from a backup, or move the whole data ` +
-      'directory away and start empty: the other owners then refill this node.',
+      'directory away and start empty: the other replicas then refill this node.',
   );
 }

@@ -23,7 +23,7 @@ async function publishUntilCrash(disk: SimDisk, operation: number): Promise<'pub
   return (await endsBeforeCut(disk, operation, publish)) ? 'published' : 'crashed';
 }
 
-test('a power cut leaves the old content or the new, and the new once it resolved', async () => {
+test('a power cut leaves the old or the new content, and the new content once the call has resolved', async () => {
   const seen = new Set<string>();
   for (let seed = 0; seed < 20; seed++) {
     for (let operation = 0; ; operation++) {

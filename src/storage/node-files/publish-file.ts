@@ -1,5 +1,5 @@
 /**
- * Replaces a file as a whole: written under a temporary name, synced, renamed, and then its folder synced.
+ * Replaces a file atomically: write under a temporary name, fsync, rename, and fsync the folder.
  *
  * After a crash at any instant the path holds the old content or the new one, never a mixture.
  */
@@ -34,7 +34,7 @@ export async function publishFile(
   await disk.syncDirectory(path.slice(0, Math.max(0, path.lastIndexOf('/'))));
 }
 
-/** Publishes a short, vital file: on a full disk it uses the reserve. */
+/** Publishes a small, vital file: on a full disk it uses the reserve. */
 export function publishVitalFile(disk: Disk, path: string, content: Uint8Array): Promise<void> {
   return withReserve(disk, () => publishFile(disk, path, (file) => file.write([content], 0)));
 }

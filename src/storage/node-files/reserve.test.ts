@@ -8,7 +8,7 @@ import { keepReserve } from './reserve.ts';
 
 const content = new Uint8Array(500).fill(7);
 
-test('a full disk with a reserve takes a short file again and again', async () => {
+test('a full disk with a reserve accepts a small file again and again', async () => {
   const disk = new SimDisk();
   await keepReserve(disk);
   disk.capacityBytes = disk.usedBytes;
@@ -18,7 +18,7 @@ test('a full disk with a reserve takes a short file again and again', async () =
   assert.equal(disk.usedBytes, usedBytes, 'what is left of the reserve is kept');
 });
 
-test('without a reserve it is refused, and one is made once there is room', async () => {
+test('without a reserve the file is refused, and a reserve is created once there is space', async () => {
   const disk = new SimDisk({ capacityBytes: 100 });
   await assert.rejects(publishVitalFile(disk, 'state', content), { code: 'DISK_FULL' });
   disk.capacityBytes = Number.POSITIVE_INFINITY;
@@ -27,7 +27,7 @@ test('without a reserve it is refused, and one is made once there is room', asyn
   await publishVitalFile(disk, 'state', content);
 });
 
-test('once the log has taken the room of the reserve, a short file borrows from the reserve of the log', async () => {
+test('once the log has taken the space of the reserve, a small file borrows from the reserve of the log', async () => {
   const disk = new SimDisk({ capacityBytes: 8_000 });
   await disk.makeDirectory('log');
   await new LogReserve({ disk, segmentBytesMax: 8_192 }).keep(100_000);

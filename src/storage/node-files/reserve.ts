@@ -1,9 +1,9 @@
 /**
- * `reserve`: zeros that reserve room for a node's short, vital files, such as the one with its next
- * incarnation. So the node can start on a completely full disk too, and serve reads.
+ * `reserve`: a file of zeros that reserves disk space for a node's small, vital files, such as `node-state.json`. So the node can
+ * start and serve reads even on a completely full disk.
  *
- * On a full disk, such a file uses the room of the reserve. Replacing a file frees its former blocks, so the reserve usually fits
- * again afterwards. But the log may take that room first, as after a crash at that moment. The next file then borrows from the log's
+ * On a full disk, such a file uses the space of the reserve. Replacing a file frees its former blocks, so the reserve usually fits
+ * again afterwards. But the log may take that space first, as after a crash at that moment. The next file then borrows from the log's
  * own reserve.
  */
 
@@ -31,7 +31,7 @@ export async function withReserve(disk: Disk, write: () => Promise<void>): Promi
   }
 }
 
-/** Runs `write`, and returns its error if the disk is full. Throws any other. */
+/** Runs `write`, and returns its error if the disk is full. Throws any other error. */
 async function fullDiskError(write: () => Promise<void>): Promise<Error | undefined> {
   try {
     await write();
@@ -42,7 +42,7 @@ async function fullDiskError(write: () => Promise<void>): Promise<Error | undefi
   }
 }
 
-/** Makes the reserve, as far as the disk has room. Never rejects. */
+/** Creates the reserve, as far as the disk has space. Never rejects. */
 export async function keepReserve(disk: Disk): Promise<void> {
   const { reserveBytes } = storageLimits;
   try {

@@ -1,5 +1,5 @@
 /**
- * Short JSON files of a node, replaced as a whole. A checksum over the text of their content reveals damage:
+ * Small JSON state files of a node, replaced atomically. A checksum over the text of their content reveals corruption:
  *
  *   {"format":1,"crc":"<8 hex digits>","state":…}
  */
@@ -11,7 +11,7 @@ import { publishVitalFile } from './publish-file.ts';
 export interface SealedFile {
   readonly path: string;
   readonly format: number;
-  /** Earliest format with the same content; only the present format by default. */
+  /** Earliest format with the same content; only the current format by default. */
   readonly formatMin?: number;
   /** The name of the field with the content. */
   readonly field: 'state' | 'peers';

@@ -1,4 +1,4 @@
-/** The pages of trees in the log: read, added and forgotten through the index. */
+/** The page store on top of the log: reads, adds and forgets the pages of large values through the index. */
 
 import { readUint16, readUint48 } from '../../core/bytes.ts';
 import { StoreError } from '../../core/errors.ts';
@@ -40,8 +40,8 @@ export class LogPages implements PageStore {
     if (space === undefined) return false;
     const token = tokenOf(name);
     const table = space.table(token);
-    // Two names with the same token and stamp are very rare, so no key is read to tell them apart. If a page is missing because
-    // of that, the next reader fetches it.
+    // Two names with the same token and timestamp are very rare, so no key is read to distinguish them. If a page is missing
+    // because of that, the next reader fetches it.
     const [wallMs, counter] = [readUint48(name, 0), readUint16(name, 6)];
     for (let slot = table.find(token); slot >= 0; slot = table.findNext(slot)) {
       const isOfVersion = table.wallMsAt(slot) === wallMs && table.counterAt(slot) === counter;
@@ -54,7 +54,7 @@ export class LogPages implements PageStore {
     const space = this.#options.index.trees.get(tree);
     if (space === undefined) return undefined;
     const found = this.#options.reader.get(space, name, tokenOf(name));
-    // By now an unreadable page is marked as damaged.
+    // By now an unreadable page is marked as corrupt.
     return found instanceof Promise ? found.catch(() => undefined) : found;
   }
 
@@ -76,7 +76,7 @@ export class LogPages implements PageStore {
         next = token;
         break;
       }
-      // Only an agreed version can be a tree.
+      // Only a consensus version can be a tree.
       if (table.isAgreedAt(slot) && !table.isTombstoneAt(slot)) tokens.push(token);
     }
     const { records, rest } = await this.#options.tree.readTokens(tokens, storageLimits.hintReadBytesMax);

@@ -1,5 +1,5 @@
 /**
- * The pages of large values, as a part of the store (core/pages/page-tree.ts). Each tree has a space of its own.
+ * The store's interface for the pages of large values (core/pages/page-tree.ts). Each tree has a key space of its own.
  *
  * A page never changes, so a store only adds and forgets pages. It keeps them through restarts, compactions and backups like
  * records. But they count in no sum, and leave no tombstone.
@@ -26,11 +26,9 @@ export interface RootPage {
 }
 
 export interface PageStore {
-  /** Whether a page is in the index and not known to be damaged. */
+  /** Whether a page is in the index and not known to be corrupt. */
   has(tree: TreeName, name: PageName): boolean;
-  /**
-   * The verified record of a page; undefined if it is missing or unreadable. Returned directly if it is at hand. Never rejects.
-   */
+  /** The verified record of a page; undefined if it is missing or unreadable. Returned synchronously where possible. Never rejects. */
   get(tree: TreeName, name: PageName): MaybePromise<StoredRecord | undefined>;
   /**
    * Adds the pages of a run without records. Durable when it resolves. Rejects like `Store.merge`, and may have kept the first
@@ -38,13 +36,13 @@ export interface PageStore {
    */
   put(run: EntryRun): Promise<void>;
   /**
-   * Versions of the own space that are trees, in a partition from a token on. `next` is the token at which to continue; a page of
+   * Versions of the own key space that are trees, in a partition from a token on. `next` is the token at which to continue; a page of
    * results may be empty before the end.
    */
   roots(partition: number, from: Token | undefined): Promise<RootPage>;
   /** All trees with pages in this store. */
   held(): readonly HeldTree[];
-  /** A text that changes with the version under a tree's key, and with its damage. Reads the index only. */
+  /** A string that changes whenever the version under a tree's key changes or is found corrupt. Reads the index only. */
   keyState(tree: TreeName): string;
   /**
    * Forgets the pages of a tree, except live pages and pages with names later than `until`; returns how many

@@ -55,7 +55,7 @@ interface Walked {
   readonly seen: number;
 }
 
-/** Walks the slots of one turn, from the start of a range. */
+/** Walks the slots of one event-loop tick, from the start of a range. */
 function walk(
   table: PartitionIndex,
   range: TokenRange,

@@ -23,7 +23,7 @@ import type { PartitionIndex } from '../index/partition-index.ts';
 import { rememberedRecord } from './remembered-record.ts';
 import type { OldestHint } from '../store.ts';
 
-/** Copied, since every read uses it. */
+/** Copied to a constant, since every read uses it. */
 const { synchronousReadBytesMax } = storageLimits;
 
 export class LogReader {
@@ -32,7 +32,7 @@ export class LogReader {
   readonly #tail: LogTail;
   readonly #checksum: Checksum;
   readonly #siblingKeys: SiblingKeys;
-  /** Whether any entry was ever unreadable. Until then, reads need not check whether a damaged slot has recovered. */
+  /** Whether any entry was ever unreadable. Until then, reads need not check whether a corrupt slot has recovered. */
   #hasDamage = false;
 
   constructor(options: {
@@ -49,10 +49,7 @@ export class LogReader {
     this.#tail = options.tail;
   }
 
-  /**
-   * The record under a key. Rejects if an entry of its token is unreadable: the answer "nothing" might be
-   * wrong.
-   */
+  /** The record under a key. Rejects if an entry of its token is unreadable, since "not found" might be wrong. */
   get(space: KeySpace, key: Uint8Array, token: Token): MaybePromise<StoredRecord | undefined> {
     try {
       return this.#get(space, key, token);
@@ -65,7 +62,7 @@ export class LogReader {
     const table = space.table(token);
     const first = this.#shown(space, table, table.find(token));
     if (first < 0) return undefined;
-    // The usual case: one short entry, read synchronously.
+    // The usual case: one small entry, read synchronously.
     if (table.lengthAt(first) <= synchronousReadBytesMax && table.findNext(first) < 0) {
       const known = this.#fromMemory(space, key, token, first);
       if (known !== undefined) return known;
@@ -124,8 +121,8 @@ export class LogReader {
   }
 
   /**
-   * The digest of a key, for merging. Rejects with `RECORD_CORRUPT` if it can't be read. A damaged entry is tried again, or a
-   * single failure of the disk would silence the key until a client reads all of it.
+   * The digest of a key, for merging. Rejects with `RECORD_CORRUPT` if it can't be read. An entry marked as corrupt is read again:
+   * otherwise a single disk failure would block the key's digest until a client reads the whole record.
    */
   digest(space: KeySpace, key: Uint8Array, token: Token): MaybePromise<VersionDigest | undefined> {
     try {
@@ -153,10 +150,7 @@ export class LogReader {
     return found;
   }
 
-  /**
-   * The first slot of a token, from this one on, whose version has not gone from its cache; -1 if there is
-   * none.
-   */
+  /** The first slot of a token, from this slot on, whose version is not evicted; -1 if there is none. */
   #shown(space: KeySpace, table: PartitionIndex, first: number): number {
     let slot = first;
     while (slot >= 0 && space.isOwn && this.#index.isGoneAt(table, slot)) slot = table.findNext(slot);
@@ -169,7 +163,7 @@ export class LogReader {
 
   /**
    * Reads some hints for a target, from the start of a token range. A corrupt hint can't be delivered and would block the hints
-   * behind it, so it is forgotten. Anti-entropy repairs its key.
+   * after it, so it is forgotten. Anti-entropy repairs its key.
    */
   async hints(
     target: NodeId,
@@ -233,7 +227,7 @@ export class LogReader {
     return newest;
   }
 
-  /** The hint with the earliest stamp for each target. */
+  /** The hint with the earliest timestamp for each target. */
   oldestHints(): readonly OldestHint[] {
     const oldest: OldestHint[] = [];
     for (const [target, { tables }] of this.#index.hints) {
@@ -255,7 +249,7 @@ export class LogReader {
   }
 
   #placeOf(table: PartitionIndex, slot: number): EntryPlace {
-    // Merges, scrubs and the former process mark slots too.
+    // Slots may also have been marked by merges, by scrubs, or before a restart.
     if (table.isDamagedAt(slot)) this.#hasDamage = true;
     return this.#index.placeOf(table, slot);
   }
@@ -263,7 +257,7 @@ export class LogReader {
   /** The record of a slot from memory, if it was written lately and no entry was ever unreadable. */
   #fromMemory(space: KeySpace, key: Uint8Array, token: Token, slot: number): StoredRecord | undefined {
     const table = space.table(token);
-    // After damage, only the disk counts.
+    // After any corruption, reads bypass the in-memory tail.
     if (this.#hasDamage || table.isDamagedAt(slot)) return undefined;
     const length = table.lengthAt(slot);
     const segment = this.#index.segments.at(table.segmentAt(slot));

@@ -1,9 +1,9 @@
 /**
  * Reads many records at once, in disk order, with neighbours in one read.
  *
- * Records of neighbouring tokens lie anywhere in the log, so each would cost a call of its own. Sorted by
+ * Records of neighbouring tokens may be anywhere in the log, so each would cost a call of its own. Sorted by
  * place, the disk moves in one direction. After a bulk load, or an earlier transfer in token order, a whole
- * page lies together, and a few large reads fetch it.
+ * page is contiguous, and a few large reads fetch it.
  */
 
 import { errorCodeOf } from '../../core/errors.ts';
@@ -38,7 +38,7 @@ export class PlaceReader {
     this.#clock = options.clock;
   }
 
-  /** The verified records at these places, in the given order. Unreadable ones are left out and marked as damaged. */
+  /** The verified records at these places, in the given order. Unreadable ones are left out and marked as corrupt. */
   async read(space: KeySpace, places: readonly PlacedToken[]): Promise<readonly StoredRecord[]> {
     return (await this.readEach(space, places)).filter((record) => record !== undefined);
   }

@@ -38,7 +38,7 @@ function indexed(change: { readonly counter?: number; readonly checksum?: number
   return { key, token, table, slot, nameLength: 0 };
 }
 
-test('the version that the index tells of is believed, and no other', () => {
+test('a copy is accepted only if it has the version in the index', () => {
   const copy = { bytes: copied(5), start: 5 };
   assert.deepEqual(rememberedRecord(copy, indexed(), crc32)?.bytes, record.bytes);
   assert.equal(rememberedRecord(copy, indexed({ counter: 4 }), crc32), undefined);

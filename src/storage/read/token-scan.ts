@@ -1,9 +1,9 @@
 /**
- * Scans of the own space in token order, a page at a time.
+ * Scans of the own key space in token order, a page at a time.
  *
- * The index is in token order, so a page is a walk over it, and only the keys are read from disk. A cursor is
- * the last token with the number of its keys already passed. Keys of one token keep their order while the
- * store is open, and new ones are added behind them.
+ * The index is in token order, so a page is a walk over it, and only the keys are read from disk. A cursor is the last token with
+ * the number of its keys already passed. Keys of one token keep their order while the store is open, and new keys are added after
+ * them.
  */
 
 import { badRequest, errorCodeOf } from '../../core/errors.ts';
@@ -28,7 +28,7 @@ export interface ScanOptions {
   readonly limit: number;
 }
 
-/** Reads one page. Unreadable entries are left out; they have been reported as damage. */
+/** Reads one page. Unreadable entries are left out; they have been reported as corruption. */
 export function scanPage(index: LogIndex, reader: EntryReader, options: ScanOptions): ScanPage {
   const { tables } = index.own;
   const limit = Math.max(1, Math.min(options.limit, storageLimits.scanPageMax));
@@ -98,7 +98,7 @@ function formatCursor(position: Position): ScanCursor {
 function parseCursor(cursor: ScanCursor): Position {
   const match = /^([0-9a-f]{1,8})\.([0-9a-f]{1,8})\.(\d{1,9})$/.exec(cursor);
   if (match === null) {
-    throw badRequest(`${JSON.stringify(cursor.slice(0, 64))} is no cursor of a scan`);
+    throw badRequest(`${JSON.stringify(cursor.slice(0, 64))} is not a valid scan cursor`);
   }
   return {
     token: { high: Number.parseInt(match[1] ?? '', 16), low: Number.parseInt(match[2] ?? '', 16) },

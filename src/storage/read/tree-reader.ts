@@ -1,8 +1,8 @@
 /**
- * Serves anti-entropy: sums, versions and records of token ranges.
+ * Serves the Merkle tree of anti-entropy: sums, versions and records of token ranges.
  *
- * The index is in token order, and its slots have all the facts that owners compare. So sums and lists need no reads from the
- * disk. Slots move during writes, so a walk that pauses continues at a token.
+ * The index is in token order, and its slots have all the fields that replicas compare. So sums and listings need no reads from the
+ * disk. Slots move during writes, so a walk that pauses resumes at a token.
  */
 
 import { joinedActor } from '../../core/siblings/sibling-record.ts';
@@ -21,7 +21,7 @@ import type { PartitionIndex } from '../index/partition-index.ts';
 import type { PlacedToken, PlaceReader } from './place-reader.ts';
 import type { DamagedVersion, ListedVersion, RecordPage, VersionPage } from '../store.ts';
 
-/** Visits all slots of one token in one turn; returns false to end the walk before the next token. */
+/** Visits all slots of one token synchronously; returns false to stop the walk before the next token. */
 type VisitToken = (table: PartitionIndex, first: number, token: Token) => boolean;
 
 export class TreeReader {
@@ -155,7 +155,7 @@ export class TreeReader {
     const ofToken: PlacedToken[] = [];
     let bytes = 0;
     for (let slot = first; slot >= 0; slot = table.findNext(slot)) {
-      // Damaged entries are tried again, since the disk may have refused them only for a moment.
+      // Corrupt entries are tried again, since the disk may have refused them only for a moment.
       const place = this.#index.placeOf(table, slot);
       ofToken.push({ token, place });
       bytes += place.length - entryHeaderBytes;

@@ -16,7 +16,7 @@ export interface AppliedPosition {
 export const startOfLog: AppliedPosition = { segmentId: 0, offset: 0, sequence: 0 };
 
 /**
- * Whether a whole segment lies before a position. This includes a compacted segment that starts with the segment of the position,
+ * Whether a whole segment is before a position. This includes a compacted segment that starts with the segment of the position,
  * because only finished segments are compacted.
  */
 export function isBefore(segment: SegmentName, position: AppliedPosition): boolean {

@@ -178,7 +178,7 @@ test('a checkpoint is rejected with any bit of any byte changed', async () => {
   assert.equal((await load(disk)).result.kind, 'loaded');
 });
 
-test('a checkpoint is rejected when cut anywhere or followed by anything', async () => {
+test('a checkpoint is rejected when truncated anywhere or followed by anything', async () => {
   const { disk, bytes } = await written(smallTables);
   const whole = disk.readNow(path) ?? new Uint8Array(0);
   for (let length = 0; length < bytes; length++) {
@@ -186,7 +186,7 @@ test('a checkpoint is rejected when cut anywhere or followed by anything', async
     assert.equal((await load(disk)).result.kind, 'rejected', `cut to ${length}`);
   }
   disk.writeNow(path, Uint8Array.of(...whole, 0));
-  assert.match(reasonOf((await load(disk)).result), /goes on after its end/);
+  assert.match(reasonOf((await load(disk)).result), /continues after its end/);
 });
 
 test('a missing, unreadable or renamed checkpoint is rejected with the reason', async () => {
@@ -242,14 +242,14 @@ test('sections in another order, of another kind or in another number are reject
       },
     ],
     [
-      /not as many/,
+      /do not match its tail/,
       (writer) => {
         writer.append(1, encoded(headField, head));
         writer.append(5, encoded(tailField, { ...counts, actors: 1 }));
       },
     ],
     [
-      /not as many/,
+      /do not match its tail/,
       (writer) => {
         writer.append(1, encoded(headField, head));
         part(writer, 0);
@@ -286,7 +286,7 @@ test('sections in another order, of another kind or in another number are reject
   }
 });
 
-test('the tail is asked for after the last table, and tables are drawn one at a time', async () => {
+test('the tail is requested after the last table, and tables are requested one at a time', async () => {
   const disk = new SimDisk();
   await disk.makeDirectory('snapshot');
   const steps: string[] = [];

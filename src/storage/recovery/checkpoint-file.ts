@@ -4,10 +4,10 @@
  * `snapshot/<number>.ckpt`: sections as in section-file.ts, with records as in checkpoint-records.ts, of
  * these kinds in this order: 1 head · 2 table parts · 3 actors · 6 branches · 4 segments · 5 tail.
  *
- * Format 2 has no branches, and shorter slots. It is written while the cluster's level lets a node go back to a release that reads
- * no other. Callers see slots of the full width in either case.
+ * Format 2 has no branches, and shorter slots. It is written while the cluster's compatibility level allows a downgrade to a
+ * release that reads only format 2. Callers see slots of the full width in either case.
  *
- * The checkpoint is fuzzy: tables are dumped one by one while writes go on. They hold everything before the
+ * The checkpoint is fuzzy: tables are dumped one by one while writes continue. They hold everything before the
  * head's position, and some later changes. A replay from the position merges, so it may repeat these. Actors,
  * branches and segments come last, so that every ordinal in a slot is covered. A checkpoint only saves time: if it is
  * inconsistent, the index is rebuilt from the log.
@@ -69,7 +69,7 @@ export function checkpointPath(number: number): string {
   return `${snapshotDirectory}/${String(number).padStart(8, '0')}.ckpt`;
 }
 
-/** The number in a file name without its folder; undefined if it is no name of a checkpoint. */
+/** The number in a file name without its folder; undefined if it is not the name of a checkpoint. */
 export function parseCheckpointName(name: string): number | undefined {
   const match = /^(\d{8,10})\.ckpt$/.exec(name);
   if (match === null) return undefined;
@@ -80,10 +80,10 @@ export function parseCheckpointName(name: string): number | undefined {
 }
 
 /**
- * Writes a checkpoint, and resolves to the file's length once it is durable in its place. `tables` are drawn
- * one at a time, with writes in between; empty ones may be left out. `finish` is called after the last. Its
- * result must cover every ordinal in the tables, and the log must then be durable as far as they reach. The
- * folder must exist. Rejects with the disk's error.
+ * Writes a checkpoint, and resolves to the file's length once it is durable under its final name. `tables` are consumed one at a
+ * time, with writes in between; empty tables may be left out. `finish` is called after the last table. Its result must cover every
+ * ordinal in the tables, and by then every log entry that the tables point to must be durable. The folder must exist. Rejects with
+ * the disk's error.
  */
 export async function writeCheckpoint(
   disk: Disk,
@@ -122,9 +122,9 @@ export async function writeCheckpoint(
 }
 
 /**
- * Loads a checkpoint and passes each table to `visit`, which may keep its words, or reject the checkpoint by
- * throwing a `StoreError`. Damage and disk errors also reject it, as a value. After a rejection the caller
- * must discard all visited tables.
+ * Loads a checkpoint and passes each table to `visit`, which may keep its words, or reject the checkpoint by throwing a
+ * `StoreError`. Corruption and disk errors also return the result `rejected`. After a rejection the caller must discard all visited
+ * tables.
  */
 export async function loadCheckpoint(
   disk: Disk,
@@ -240,7 +240,7 @@ class CheckpointReader {
       counts.actors !== this.#actors.length ||
       counts.segments !== this.#segments.length
     ) {
-      throw malformed('its tables, actors or segments are not as many as its tail says');
+      throw malformed('its numbers of slots, actors or segments do not match its tail');
     }
     this.tail = {
       actors: this.#actors,

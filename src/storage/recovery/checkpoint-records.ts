@@ -42,7 +42,7 @@ import { slotWords } from '../index/index-slot.ts';
 export interface CheckpointHead {
   /** Number of the checkpoint in this data directory; part of the file name. */
   readonly number: number;
-  /** Tables of the own space. */
+  /** Tables of the own key space. */
   readonly partitions: number;
   /**
    * The tables hold every batch before this position, and replay starts here. `segmentId` is the segment's

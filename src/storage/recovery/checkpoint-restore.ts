@@ -58,7 +58,7 @@ export async function restoreCheckpoint(
   for (const segment of checkpoint.segments) {
     const name = parseSegmentName(segment.fileName);
     if (name === undefined || segments.some((other) => other.ordinal === segment.ordinal)) {
-      return `${checkpointPath(number)} names a segment ${segment.fileName} that there cannot be`;
+      return `${checkpointPath(number)} lists an invalid segment ${segment.fileName}`;
     }
     segments.push({ ...segment, name, extent: counts.take(segment.ordinal) });
   }
@@ -95,7 +95,7 @@ class SlotCounts {
 function restoreNames(index: LogIndex, checkpoint: Checkpoint, counts: SlotCounts): string | undefined {
   const partitions = index.own.tables.length;
   if (checkpoint.partitions !== partitions) {
-    return `is of ${checkpoint.partitions} partitions, the store of ${partitions}`;
+    return `has ${checkpoint.partitions} partitions, but the store has ${partitions}`;
   }
   if (!index.branches.restore(checkpoint.branches)) return 'has slots of branches that it does not name';
   for (const name of checkpoint.actors) index.actors.add(name);
@@ -107,7 +107,7 @@ function loadTable(index: LogIndex, loaded: CheckpointTable, counts: SlotCounts)
   const space = index.space(loaded.spaceName);
   const table = space.tables[loaded.table];
   if (table === undefined || table.count > 0) {
-    throw new StoreError('LOG_CORRUPT', `it has a table ${loaded.table} too many`);
+    throw new StoreError('LOG_CORRUPT', `it has an unexpected table ${loaded.table}`);
   }
   table.loadSorted(loaded.words, loaded.words.length / slotWords);
   let bytes = 0;

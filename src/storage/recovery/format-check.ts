@@ -1,6 +1,6 @@
 /**
  * Refuses a data directory that a later release has written, before anything in it changes. This release would mistake the
- * unknown formats for damage, and remove them.
+ * unknown formats for corruption, and remove them.
  *
  * Every file with a format names it at its start, in all formats to come: binary files as
  * `u32 magic · u16 format`, text files as `{"format":…`.
@@ -41,7 +41,7 @@ export async function refuseNewerFormats(disk: Disk): Promise<void> {
   }
 }
 
-/** The format at the start of a file; 0 if the file has none, because of a crash or damage, or is unreadable. */
+/** The format at the start of a file; 0 if the file has none, because of a crash or corruption, or is unreadable. */
 async function formatOf(disk: Disk, path: string): Promise<number> {
   const file = await disk.open(path, 'read');
   try {
@@ -63,6 +63,6 @@ function newerFormat(path: string, found: number, format: number): StoreError {
   return new StoreError(
     'FORMAT_UNSUPPORTED',
     `${path} has format ${found}, and this version reads up to format ${format}: a newer version has ` +
-      'written there. Start that one; nothing was changed.',
+      'written there. Start that version; nothing was changed.',
   );
 }

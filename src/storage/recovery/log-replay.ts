@@ -1,6 +1,6 @@
 /**
- * Replays the segments of the log in order, from its start or from the position of a checkpoint. Entries are counted over the
- * whole life of the log, which reveals gaps between segments.
+ * Replays the segments of the log in order, from its start or from the position of a checkpoint. Sequence numbers count all entries
+ * ever appended, which reveals gaps between segments.
  */
 
 import type { Checksum } from '../../core/crc32.ts';
@@ -70,7 +70,7 @@ export async function replayLog(options: LogReplayOptions): Promise<number> {
   return sequence;
 }
 
-/** Reports a damaged header. In a last file without any batch, it is a torn write like a torn batch. */
+/** Reports a corrupt header. In a last file without any batch, it is a torn write like a torn batch. */
 async function noteHeader(options: LogReplayOptions, position: number): Promise<void> {
   const { opened, quarantine } = options;
   const file = opened[position];
@@ -169,7 +169,7 @@ async function readSegment(options: SegmentReplayOptions): Promise<SegmentScanRe
   segment.end = result.end;
   segment.batchMark = result.batchMark;
   if (isCompacted && !result.endsEmpty) {
-    const reason = 'the file that a compaction wrote is cut short';
+    const reason = 'the file that a compaction wrote is truncated';
     quarantine.note({ file: segment.path, offset: result.end, bytes: 0, reason });
     return { ...result, hasLost: true, isDamaged: true };
   }
@@ -199,7 +199,7 @@ function replayEntry(
     throw new StoreError(
       'FORMAT_UNSUPPORTED',
       `the entry of kind ${entry.kind} at offset ${offset} of ${segment.path} is not one that this version ` +
-        'knows; it was written by a newer one, so start that',
+        'knows; start the newer version that wrote it',
     );
   }
   segment.note(dropKind, space, entry.length);
@@ -233,7 +233,7 @@ export async function openSegment(
   const size = await file.size();
   const header = await readHeader(file, size, checksum);
   const own = header !== undefined && isOf(header, name) ? header : undefined;
-  // In a checkpoint, a mark of zero means an unknown one.
+  // In a checkpoint, a batch mark of zero means unknown.
   const namedMark = named === undefined || named.batchMark === 0 ? undefined : named.batchMark;
   const segment = new Segment({
     ...name,
@@ -255,7 +255,7 @@ export async function openSegment(
   return { segment, size, hasHeader: own !== undefined, named };
 }
 
-/** Undefined if the header is damaged, or the disk refuses the read. */
+/** Undefined if the header is corrupt, or the disk refuses the read. */
 async function readHeader(
   file: DiskFile,
   size: number,

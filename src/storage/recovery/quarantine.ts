@@ -1,9 +1,9 @@
 /**
- * Lists damaged bytes of the log for the operator. It copies them aside before they are cut off or rewritten, so that a wrong
- * decision can't destroy acknowledged data.
+ * Lists corrupt byte ranges of the log for the operator. It copies them to the folder `quarantine` before they are truncated or
+ * rewritten, so that a wrong decision can't destroy acknowledged data.
  *
- * Damage other than a torn tail means that acknowledged data may be missing. The file `quarantine/evidence-lost` remembers this
- * over restarts, because the next start may load a checkpoint and never see the damage again. The file holds the cause, one word
+ * Corruption other than a torn tail means that acknowledged data may be missing. The file `quarantine/evidence-lost` remembers this
+ * across restarts, because the next start may load a checkpoint and never see the corruption again. The file holds the cause, one word
  * of `DoubtCause`. Any other content means `damaged`, like the empty file of an earlier release.
  */
 
@@ -28,7 +28,7 @@ export class Quarantine {
   #doubt: false | DoubtCause = false;
   /** Whether the mark is on the disk. */
   #isMarked = false;
-  /** Writes that a start postpones until it can no longer be refused. */
+  /** Writes that are postponed until recovery can no longer refuse to start. */
   #putOff: (() => Promise<void>)[] | undefined;
 
   constructor(options: { readonly disk: Disk; readonly observer: Observer }) {
@@ -51,7 +51,7 @@ export class Quarantine {
     return this.#doubt !== false && this.#doubt !== 'fresh';
   }
 
-  /** Loads the mark of an earlier start that lost something. */
+  /** Loads the marker file that records an earlier data loss. */
   async load(): Promise<void> {
     const entries = await this.#disk.list(quarantineDirectory);
     this.#isMarked = entries.some((entry) => entry.name === markerName);
@@ -100,7 +100,7 @@ export class Quarantine {
       this.#observer.log(
         'warn',
         'quarantine.not-marked',
-        'that acknowledged data may be missing could not be noted on disk; it holds until the next restart',
+        'acknowledged data may be missing, and this could not be recorded on disk; a restart may forget it',
         { error: errorMessageOf(error) },
       );
     }
@@ -115,7 +115,7 @@ export class Quarantine {
     this.#isMarked = true;
   }
 
-  /** Removes the mark after the owners have been compared: a key that is missing here is now certain to be missing. */
+  /** Removes the marker after a comparison with the other replicas: this store's "not found" is authoritative again. */
   async vouchAgain(): Promise<void> {
     await this.#disk.remove(markerPath);
     try {
@@ -128,7 +128,7 @@ export class Quarantine {
     this.#doubt = false;
   }
 
-  /** Lists a range and tells the operator, once. */
+  /** Lists a range and logs it, once. */
   note(range: QuarantinedRange): void {
     if (this.#ranges.some((known) => known.file === range.file && known.offset === range.offset)) return;
     this.#ranges.push(range);
@@ -137,7 +137,7 @@ export class Quarantine {
     this.#observer.log(
       'error',
       'log.quarantined',
-      `${range.bytes} bytes at offset ${range.offset} of ${range.file} are not believed: ${range.reason}`,
+      `${range.bytes} bytes at offset ${range.offset} of ${range.file} are corrupt or unreadable: ${range.reason}`,
       { file: range.file, offset: range.offset, bytes: range.bytes, reason: range.reason },
     );
   }
@@ -164,7 +164,7 @@ export class Quarantine {
       this.#observer.log(
         'warn',
         'quarantine.not-copied',
-        `the bytes at offset ${range.offset} of ${range.file} could not be copied aside`,
+        `the bytes at offset ${range.offset} of ${range.file} could not be copied to the quarantine folder`,
         { file: range.file, offset: range.offset, error: errorMessageOf(error) },
       );
     }

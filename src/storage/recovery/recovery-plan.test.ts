@@ -41,7 +41,7 @@ describe('recovery without a checkpoint', () => {
 });
 
 describe('recovery with a checkpoint', () => {
-  test('takes exactly the files it names and those after them', () => {
+  test('takes exactly the files that it lists and the later files', () => {
     const plan = planWithCheckpoint(names('1 2 3 4'), names('1 2'));
     assert.equal(texts(plan?.keep), '1-1.1 2-2.1 3-3.1 4-4.1');
   });
@@ -58,7 +58,7 @@ describe('recovery with a checkpoint', () => {
     assert.equal(texts(plan?.remove), '1-1.1 2-2.1');
   });
 
-  test('is not possible when a file that it names is gone', () => {
+  test('is not possible when a listed file is missing', () => {
     assert.equal(planWithCheckpoint(names('1 3'), names('1 2')), undefined);
     assert.equal(planWithCheckpoint(names('1-2.2'), names('1 2')), undefined);
   });

@@ -1,10 +1,10 @@
 /**
  * Decides which files in the folder belong to the log. Pure.
  *
- * The result of a compaction lies beside the files that it replaces until a checkpoint names it, so a crash
- * may leave both. With a checkpoint, the log is exactly the files that it names and the files written after
- * them. An unnamed result is deleted, and the compaction done again. Without a checkpoint the higher
- * generation of a range counts, because a result is complete before it gets its name.
+ * The output of a compaction stays beside its input files until a checkpoint lists it, so a crash may leave both. With a
+ * checkpoint, the log is exactly the files that it lists and the files written after them. An unlisted output is deleted, and the
+ * compaction done again. Without a checkpoint the higher generation of a range wins, because an output is complete before it gets
+ * its name.
  */
 
 import type { SegmentName } from '../log/segment-name.ts';

@@ -1,10 +1,10 @@
 /**
  * Recovers the log after a stop or a crash: it decides which files count, which bytes are valid, and where the next batch goes.
  *
- * A damaged log can always start. All acknowledged records before a damaged batch stay, and damaged bytes are listed and copied
- * aside. Only a log of a later release refuses the start, so the disk stays unchanged until the whole log has been read. Recovery
- * ends with a sync, because the data may have been in the page cache only, and a power cut could take back an answer that was
- * made from them.
+ * A store can always start on a corrupt log. All acknowledged records before a corrupt batch stay, and corrupt bytes are listed and
+ * quarantined. Only a log of a later release makes recovery refuse to start, so the disk stays unchanged until the whole log has
+ * been read. Recovery finishes with an fsync, because the data may have been in the page cache only, and a power cut could then
+ * undo data that a client has already read.
  */
 
 import type { Checksum } from '../../core/crc32.ts';
@@ -31,7 +31,7 @@ export interface RecoveryOptions {
   readonly checksum: Checksum;
   readonly partitions: number;
   readonly quarantine: Quarantine;
-  /** The store's options pass the caches on, since the actor of each entry also tells the cache of its key. */
+  /** The store's options pass the caches on, since the actor ordinal of each slot also identifies the cache of its key. */
   readonly caches?: StoreCaches;
 }
 
@@ -117,10 +117,10 @@ class Recovery {
     this.#sequenceMin = Math.max(this.#sequenceMin, checkpoint.position.sequence);
     const names = checkpoint.segments.map((segment) => segment.name);
     const plan = planWithCheckpoint(found, names);
-    if (plan === undefined) return 'a segment that it names is gone';
+    if (plan === undefined) return 'a segment that it lists is missing';
     const { segmentId } = checkpoint.position;
     const isHidden = plan.keep.some((name) => name.lastId < segmentId && !names.includes(name));
-    if (isHidden) return 'a segment that it does not name lies before its end';
+    if (isHidden) return 'a segment that it does not list precedes its position';
     const opened = await this.#open(plan, checkpoint);
     const attempt = { index, reader, plan, opened, checkpoint };
     let cut = opened.find((file) => file.size < requiredBytes(file, checkpoint));
@@ -130,9 +130,9 @@ class Recovery {
       if (cut === undefined) return await this.#finish(attempt, sequence);
     }
     for (const { segment } of opened) await segment.file.close();
-    // A checkpoint is published after a sync of the log, so the missing part had been durable.
+    // A checkpoint is published after an fsync of the log, so the missing part had been durable.
     await quarantine.noteDoubt('damaged');
-    return `the end of ${cut.segment.path} is gone`;
+    return `the end of ${cut.segment.path} is missing`;
   }
 
   #newIndex(): { readonly index: LogIndex; readonly reader: EntryReader } {
@@ -181,8 +181,7 @@ class Recovery {
     const opened: OpenedSegment[] = [];
     for (const name of plan.keep) {
       const known = named.get(segmentPath(name));
-      // Segments without a checkpoint are synced before they count, and some systems sync only writable
-      // files.
+      // Segments that no checkpoint lists are fsynced before they are used, and some systems fsync only writable files.
       const mode = known === undefined || name === plan.keep.at(-1) ? 'readwrite' : 'read';
       opened.push(await openSegment(disk, name, { checksum, mode, named: known }));
     }
@@ -201,7 +200,7 @@ class Recovery {
     return await replayLog({ ...this.#options, index, opened, from: checkpoint?.position ?? startOfLog });
   }
 
-  /** Cuts and deletes files, after all of them have been read. */
+  /** Truncates and deletes files, after all of them have been read. */
   async #finish(attempt: Attempt, sequence: number): Promise<RecoveredLog> {
     const { disk, quarantine } = this.#options;
     await disk.makeDirectory(logDirectory);
@@ -209,7 +208,7 @@ class Recovery {
     await disk.syncDirectory('');
     await quarantine.write();
     for (const path of [...this.#leftovers, ...this.#rejectedCheckpoints]) await disk.remove(path);
-    // The removal must be durable before the log is cut and grows again: a rejected checkpoint could then seem to fit.
+    // The removal must be durable before the log is truncated and grows again: a rejected checkpoint could then seem to fit.
     await disk.syncDirectory(snapshotDirectory);
     const { index, reader, plan, opened, checkpoint } = attempt;
     const last = opened.at(-1);
@@ -238,10 +237,7 @@ class Recovery {
     };
   }
 
-  /**
-   * Cuts the last segment to its last good batch and makes it durable. Returns it if it can take more
-   * batches.
-   */
+  /** Truncates the last segment to its last good batch and makes it durable. Returns it if it can take more batches. */
   async #finishLast(
     last: OpenedSegment,
     segments: SegmentTable,
@@ -256,8 +252,8 @@ class Recovery {
       await disk.remove(segment.path);
       return undefined;
     }
-    // The position of a checkpoint may lie behind an abandoned segment. This segment then counts as finished, and a replay would
-    // miss later batches in it.
+    // The position of a checkpoint may be in a later segment that was abandoned. The last segment then counts as finished, and a
+    // replay would miss further batches in it.
     const isBehindCheckpoint = segment.firstId < position.segmentId;
     let isFit = !segment.damaged && segment.generation === firstGeneration && !isBehindCheckpoint;
     if (segment.end < size) {
@@ -268,7 +264,7 @@ class Recovery {
         observer.log(
           'warn',
           'log.truncate-failed',
-          `the torn tail of ${segment.path} stays; a new segment is started`,
+          `the torn tail of ${segment.path} could not be truncated; a new segment is started`,
           { file: segment.path, offset: segment.end, error: errorMessageOf(error) },
         );
       }
@@ -293,7 +289,7 @@ export function replayedBytes(recovered: RecoveredLog): number {
   return position.segmentId === from.segmentId ? position.offset - from.offset : bytes;
 }
 
-/** The least length of a segment that fits a checkpoint. */
+/** The minimum length that a segment must have to match a checkpoint. */
 function requiredBytes({ segment, named }: OpenedSegment, checkpoint: RestoredCheckpoint): number {
   const { position } = checkpoint;
   const isPartlyBefore = segment.firstId === position.segmentId && !isBefore(segment, position);
@@ -301,10 +297,10 @@ function requiredBytes({ segment, named }: OpenedSegment, checkpoint: RestoredCh
 }
 
 /**
- * Rewrites the end of the log from `durableEnd` on with the same bytes, so that the next sync makes it
+ * Rewrites the end of the log from `durableEnd` on with the same bytes, so that the next fsync makes it
  * durable.
  *
- * After a failed sync, the page cache still has bytes that never reached the disk, in clean pages that no later sync writes
+ * After a failed fsync, the page cache still has bytes that never reached the disk, in clean pages that no later fsync writes
  * (Rebello et al. 2020). A restarted process reads them, and a power cut takes them back. Writing the same bytes to the same
  * place is harmless, even if it is interrupted. Unreadable bytes are not in the cache, and are skipped.
  */

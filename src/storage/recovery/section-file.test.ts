@@ -58,7 +58,7 @@ test('records of one kind share a section, which ends when it is full or the kin
   );
 });
 
-test('room for a record is zeroed, whatever was in the buffer before', async () => {
+test('space for a record is zeroed, whatever was in the buffer before', async () => {
   const writer = await writerOn(new SimDisk());
   writer.reserve(1, 100).fill(0xff);
   assert.deepEqual(writer.reserve(2, 100), new Uint8Array(100));
@@ -69,7 +69,7 @@ test('a record longer than a section is a bug of the writer', async () => {
   assert.throws(() => writer.reserve(1, storageLimits.sectionBytesMax + 1), { code: 'INTERNAL' });
 });
 
-test('how much of the file is left is told with each section', async () => {
+test('each section comes with the remaining length of the file', async () => {
   const disk = new SimDisk();
   const writer = await writerOn(disk);
   writer.append(1, new Uint8Array(10));
@@ -81,14 +81,14 @@ test('how much of the file is left is told with each section', async () => {
   assert.deepEqual(left, [12 + 20 + 12, 12]);
 });
 
-test('a file of another kind or format is rejected, however whole it is', async () => {
+test('an intact file of another kind or format is rejected', async () => {
   for (const other of [
     { ...format, magic: 1 },
     { ...format, format: 4 },
   ]) {
     const disk = new SimDisk();
     await (await writerOn(disk, other)).finish();
-    assert.match(rejectionOf(await readAll(disk)), /does not start as a file of format 3/);
+    assert.match(rejectionOf(await readAll(disk)), /does not have a valid header of format 3/);
   }
 });
 
@@ -111,7 +111,7 @@ test('sections that changed places, are missing or come twice are rejected', asy
   assert.equal((await readAll(disk)).result.kind, 'read');
   for (const order of [[2, 1, 0, 3, 4, 5], [0, 1, 4, 5], [2, 3, 4, 5], [0, 0, 1, 2, 3, 4, 5], []]) {
     disk.writeNow(path, arranged(order));
-    assert.match(rejectionOf(await readAll(disk)), /damaged section/, order.join());
+    assert.match(rejectionOf(await readAll(disk)), /corrupt section/, order.join());
   }
 });
 
@@ -148,7 +148,7 @@ test('a length of four gigabytes allocates nothing', async () => {
   assert.match(rejectionOf(await readAll(disk)), /4294967295 bytes at 8, which is too long/);
 });
 
-test('a long file is synced a little at a time as it is written', async () => {
+test('a large file is fsynced incrementally as it is written', async () => {
   let [unsynced, most] = [0, 0];
   const file: Pick<DiskFile, 'write' | 'sync'> = {
     write: (chunks) => {

@@ -1,5 +1,5 @@
 /**
- * The frame of checkpoints, which are written once and read as a whole.
+ * The container format of checkpoints: a file of checksummed sections, written once and read as a whole.
  *
  *   file     0  u32  magic number of the kind of file
  *            4  u16  format
@@ -10,9 +10,9 @@
  *            8  u32  CRC-32 of the whole file up to here, these four bytes left out, and the payload
  *           12       payload: records that state their own length
  *
- * Big-endian. Each checksum continues the one before it. So a section that was changed, moved, lost or doubled is noticed at the
- * next one at the latest, and the last section proves that the file is complete. A length from the file is checked against the
- * limit before anything is allocated for it. Reading a damaged file returns a reason instead of throwing, since its readers can
+ * Big-endian. Each checksum continues the previous checksum. So a section that was changed, moved, lost or duplicated is noticed by
+ * the next section at the latest, and the last section proves that the file is complete. A length from the file is checked against
+ * the limit before anything is allocated for it. Reading a corrupt file returns a reason instead of throwing, since its readers can
  * do without it.
  */
 
@@ -70,7 +70,7 @@ export class SectionWriter {
   }
 
   /**
-   * Reserves zeroed room for one record, to be filled before the next call. A section never splits a record.
+   * Reserves zeroed space for one record, to be filled before the next call. A section never splits a record.
    */
   reserve(kind: number, bytes: number): Uint8Array {
     assert(bytes <= storageLimits.sectionBytesMax, 'a record fits one section');
@@ -89,7 +89,7 @@ export class SectionWriter {
     this.reserve(kind, record.length).set(record);
   }
 
-  /** Writes the complete sections, and syncs every few of them. Syncs of the log wait behind these, so each must be short. */
+  /** Writes the complete sections, and fsyncs after every few. The log's fsyncs wait for these fsyncs, so each must be short. */
   async drain(): Promise<void> {
     const chunks = this.#pending;
     if (chunks.length === 0) return;
@@ -97,7 +97,7 @@ export class SectionWriter {
     await this.#file.write(chunks, this.#position);
     for (const chunk of chunks) {
       this.#position += chunk.length;
-      // The chunk begins a buffer of its own.
+      // The chunk is at the start of a buffer of its own.
       giveBack(new Uint8Array(chunk.buffer));
     }
     if (this.#position - this.#syncedEnd < storageLimits.maintenanceSyncBytes) return;
@@ -166,7 +166,7 @@ export interface SectionReading {
 }
 
 /**
- * Reads a whole file, section by section. Returns a reason if the file is unreadable or damaged, or if `visit` throws a
+ * Reads a whole file, section by section. Returns a reason if the file is unreadable or corrupt, or if `visit` throws a
  * `StoreError`. The sections visited before that are correct but incomplete.
  */
 export async function readSections(disk: Disk, path: string, options: SectionReading): Promise<SectionsRead> {
@@ -200,7 +200,7 @@ async function readAll(file: DiskFile, options: SectionReading): Promise<Section
   const found = readUint16(header, 4);
   const isKnown = found >= formatMin && found <= format.format && readUint16(header, 6) === 0;
   if (readUint32(header, 0) !== format.magic || !isKnown) {
-    return rejected(`${file.path} does not start as a file of format ${format.format} does`);
+    return rejected(`${file.path} does not have a valid header of format ${format.format}`);
   }
   let running = checksum(header);
   offset = fileHeaderBytes;
@@ -216,13 +216,13 @@ async function readAll(file: DiskFile, options: SectionReading): Promise<Section
       return rejected(`${file.path} ends at ${size}, within the section at ${offset}`);
     running = continueChecksum(checksum, running, section);
     if (readUint32(section, 8) !== running)
-      return rejected(`${file.path} has a damaged section at ${offset}`);
+      return rejected(`${file.path} has a corrupt section at ${offset}`);
     offset += section.length;
     const kind = readUint32(section, 0);
     if (kind === endKind) break;
     await visit(kind, section.subarray(sectionHeaderBytes), size - offset, found);
   }
-  if (offset !== size) return rejected(`${file.path} goes on after its end at ${offset}`);
+  if (offset !== size) return rejected(`${file.path} continues after its end at ${offset}`);
   return { kind: 'read', bytes: size };
 }
 

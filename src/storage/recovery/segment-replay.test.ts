@@ -24,9 +24,9 @@ async function readable(store: Store): Promise<number> {
   return found.filter((record) => record !== undefined).length;
 }
 
-describe('a read of the log that fails at a start', () => {
+describe('a read of the log that fails during recovery', () => {
   test('is tried again, and costs nothing when it then succeeds', async () => {
-    // The header of each segment is read when it is opened, where a failure ends the start. The contents are read later.
+    // The header of each segment is read when it is opened, where a failure aborts the start. The contents are read later.
     for (let times = 1; times <= 3; times++) {
       const disk = await diskWithRecords();
       const seen = new Set<string>();

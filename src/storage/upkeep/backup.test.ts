@@ -27,7 +27,7 @@ describe('a backup', () => {
     assert.ok(added <= (expected[0] ?? 0) + (expected[1] ?? 0), `${added} bytes added`);
   });
 
-  test('and its original stay apart, whichever is written to, restarted and compacted', async () => {
+  test('and its original stay independent, whichever is written to, restarted and compacted', async () => {
     const harness = new LogStoreHarness({ segmentBytesMax: 600, checkpointAfterBytes: 1_000 });
     let store = await harness.open();
     await fill(store, 'key');
@@ -56,7 +56,7 @@ describe('a backup', () => {
     await copy.close();
   });
 
-  test('ends where the store was at the last mark, whatever came since', async () => {
+  test('has the state of the store at the last mark, despite later writes', async () => {
     const harness = new LogStoreHarness({ segmentBytesMax: 600 });
     const store = await harness.open();
     await fill(store, 'before');
@@ -100,7 +100,7 @@ describe('a backup', () => {
     }
   });
 
-  test('that resolved is there after a power cut, and one that did not harms nothing', async () => {
+  test('survives a power cut once it has resolved, and does no harm if it has not', async () => {
     for (let at = 0; ; at++) {
       const harness = new LogStoreHarness({ segmentBytesMax: 600 });
       const store = await harness.open();

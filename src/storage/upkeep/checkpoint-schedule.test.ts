@@ -25,7 +25,7 @@ const options = {
   checkpointAfterBytes: 8_000,
   compactionDeadBytesMin: 0,
   compactionBytesPerSecond: Infinity,
-  // No time passes, so compaction never rests.
+  // No time passes, so compaction never pauses.
   clock: {
     wallNow: () => 0,
     monotonicNow: () => 0,

@@ -4,8 +4,8 @@
  * A checkpoint is a copy of the whole index, so its cost grows with the number of keys. It is therefore written only once the log
  * has grown by more than its size. The price is that a start after a crash replays that much log.
  *
- * Files that compaction has replaced are deleted only after a checkpoint. They cause an earlier one if they take much more space
- * than it does, as after a mass delete, which hardly lengthens the log.
+ * Files that compaction has replaced are deleted only after a checkpoint. They trigger an early checkpoint if they take much more
+ * space than the checkpoint does, as after a mass delete, which hardly lengthens the log.
  */
 
 /** All in bytes. */
@@ -14,18 +14,18 @@ export interface CheckpointFacts {
   readonly indexBytes: number;
   /** Growth of the log since the last checkpoint. */
   readonly appendedBytes: number;
-  /** The files that compaction has replaced since then, and those that it has written. */
+  /** The files that compaction has replaced since then, and the files that it has written. */
   readonly replacedBytes: number;
   readonly writtenBytes: number;
 }
 
-/** Log per checkpoint byte. The margin is for keys that arrive while the checkpoint is written. */
+/** Bytes of log growth per checkpoint byte. The margin is for keys that arrive while the checkpoint is written. */
 const appendedFactor = 1.1;
 /** Net space that a checkpoint must free, in multiples of its size. */
 const freedFactor = 2;
-/** After compaction has read this many times the size of a checkpoint, writing one adds little. */
+/** After compaction has read this many times the size of a checkpoint, a checkpoint adds little cost. */
 const replacedFactor = 10;
-/** Share of the log that rewrites which free little may keep on the disk twice. */
+/** Share of the log that may be on the disk twice because of rewrites that free little space. */
 const heldShareMax = 1 / 4;
 
 /** The growth of the log that makes a checkpoint due. */

@@ -1,9 +1,9 @@
 /**
- * Writes checkpoints of the index while writes go on.
+ * Writes checkpoints of the index while writes continue.
  *
  * A checkpoint begins at a position of the log, and the index holds everything before it. Tables are copied one at a time, with
- * turns in between, so they may include later changes. The log is synced before the checkpoint is published, so that a power cut
- * can't remove an entry to which a slot points. Files replaced by a compaction are deleted only after a checkpoint without them
+ * other work in between, so they may include later writes. The log is fsynced before the checkpoint is published, so that a power
+ * cut can't remove an entry to which a slot points. Files replaced by a compaction are deleted only after a checkpoint without them
  * is durable.
  */
 
@@ -128,11 +128,11 @@ export class Checkpointer {
     });
     this.#number = number;
     this.#lastWallMs = clock.wallNow();
-    // The second newest stays, in case the newest is damaged.
+    // The second newest stays, in case the newest is corrupt.
     await this.keep(2);
   }
 
-  /** Copies of the tables that are not empty, with a turn between portions of a few milliseconds. */
+  /** Copies of the non-empty tables. Yields to the event loop between portions. */
   async *#tables(): AsyncGenerator<CheckpointTable> {
     let copiedBytes = 0;
     for (const space of [...this.#options.index.spaces()]) {

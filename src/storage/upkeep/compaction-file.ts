@@ -72,10 +72,7 @@ export class CompactionFile {
     return offset;
   }
 
-  /**
-   * Writes the added entries as one batch, and syncs every few batches. Syncs of the log wait behind these, so each must be
-   * short.
-   */
+  /** Writes the added entries as one batch, and fsyncs every few batches. The log's fsyncs wait for these fsyncs, so each must be short. */
   async flush(): Promise<void> {
     if (this.#entries > 0) await this.#writeBatch();
     if (this.#position - this.#syncedEnd < storageLimits.maintenanceSyncBytes) return;

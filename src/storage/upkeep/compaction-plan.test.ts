@@ -33,7 +33,7 @@ function plan(...segments: CompactionCandidate[]): Omit<CompactionRun, 'cleanSeq
 }
 
 describe('a compaction plan', () => {
-  test('is none when at least half of every segment is live', () => {
+  test('is empty when at least half of every segment is live', () => {
     assert.equal(plan(), undefined);
     assert.equal(plan(segment(100), segment(60), segment(51)), undefined);
   });
@@ -67,7 +67,7 @@ describe('a compaction plan', () => {
     assert.equal(run?.to, 8);
   });
 
-  test('leaves what is half alive to die, as long as others free enough', () => {
+  test('skips half-live segments as long as other segments free enough', () => {
     const waiting = { ...compactionLimits, deadBytesMin: 150_000 };
     const written = [segment(2), segment(2), segment(30)];
     assert.equal(planCompaction(written, waiting)?.to, 1);
@@ -80,7 +80,7 @@ describe('a compaction plan', () => {
     assert.deepEqual(plan(segment(45), segment(90), segment(5)), { from: 2, to: 2, keepsDrops: false });
   });
 
-  test('leaves out what is not finished or is damaged', () => {
+  test('leaves out what is not finished or is corrupt', () => {
     const damaged = segment(5, { isEligible: false });
     assert.equal(plan(damaged), undefined);
     assert.deepEqual(plan(segment(40), damaged, segment(30)), { from: 2, to: 2, keepsDrops: false });
@@ -98,7 +98,7 @@ describe('a compaction plan', () => {
     });
   });
 
-  test('does not take a result that holds nothing again and again', () => {
+  test('does not compact an empty output again and again', () => {
     assert.equal(plan(segment(0, { bytes: 60 })), undefined);
     assert.equal(plan(segment(90), segment(0, { bytes: 120 }), segment(90)), undefined);
   });
@@ -139,7 +139,7 @@ describe('forgotten entries in a compaction plan', () => {
     return planCompaction(segments, compactionLimits);
   }
 
-  test('go with the oldest segment, for which there is nothing to outlive', () => {
+  test('are removed with the oldest segment, since no older version exists', () => {
     const expected = { from: 0, to: 0, keepsDrops: false, cleanSequence: everySequence };
     assert.deepEqual(run(segment(10, collected), segment(90)), expected);
   });
@@ -161,7 +161,7 @@ describe('forgotten entries in a compaction plan', () => {
     assert.equal(run(first, segment(90, { collectedBytes: 10_000, endSequence: 200 })), undefined);
   });
 
-  test('do not have a segment rewritten that cannot help, as behind a damaged one', () => {
+  test('do not trigger a rewrite that cannot help, such as after a corrupt segment', () => {
     const damaged = segment(90, { isEligible: false });
     assert.equal(run(damaged, segment(90), segment(15, collected)), undefined);
   });

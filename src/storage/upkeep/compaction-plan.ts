@@ -1,15 +1,15 @@
 /**
  * Decides which segments to rewrite next. Pure.
  *
- * A run of adjacent segments becomes one file, which keeps the log order. Rewriting pays if less than half of
- * the run would be kept, so that it frees more than it writes, or if many small segments, as restarts leave
- * them, become one. The best run frees the most bytes and copies few.
+ * A run of adjacent segments becomes one file, which keeps the log order. A rewrite is worthwhile if less than half of the run
+ * would be kept, so that it frees more than it writes, or if it joins many small segments, such as restarts leave. The best run
+ * frees the most bytes and copies few.
  *
  * Compaction waits until dead bytes fill a few segments (like Bitcask's merge triggers). Where clients
  * overwrite the same keys again and again, live data soon dies and need never be copied.
  *
- * Entries forgotten below the stability floor must be kept while an older segment may hold the versions they
- * superseded. Once they take a tenth of the log, segments are rewritten from the oldest on until they can go.
+ * Entries forgotten below the tombstone floor must be kept while an older segment may hold the versions they superseded. Once they
+ * take a tenth of the log, segments are rewritten, oldest first, until these entries can be removed.
  */
 
 import { storageLimits } from '../storage-limits.ts';
@@ -19,17 +19,17 @@ export interface CompactionCandidate {
   readonly bytes: number;
   readonly liveBytes: number;
   readonly dropBytes: number;
-  /** Bytes forgotten below the stability floor. */
+  /** Bytes forgotten below the tombstone floor. */
   readonly collectedBytes: number;
   /** No entry of this segment was superseded by an entry before this sequence. */
   readonly cleanSequence: number;
   /** Sequence at the start of the next segment. */
   readonly endSequence: number;
-  /** Whether records of hint spaces may lie in it. */
+  /** Whether it may hold hints. */
   readonly mayHoldHints: boolean;
   /** Whether a compaction wrote it, and the files that it replaced await a checkpoint. */
   readonly isPending: boolean;
-  /** Whether the segment is finished and undamaged, and its successor is known. */
+  /** Whether the segment is finished and intact, and its successor is known. */
   readonly isEligible: boolean;
 }
 
@@ -39,7 +39,7 @@ export interface CompactionRun {
   readonly to: number;
   /** Whether drops must stay, because an older segment may hold the entries that they removed. */
   readonly keepsDrops: boolean;
-  /** Forgotten entries before this sequence may go: no older segment holds the versions that they superseded. */
+  /** Forgotten entries before this sequence may be removed: no older segment holds the versions that they superseded. */
   readonly cleanSequence: number;
 }
 
@@ -54,18 +54,18 @@ export interface CompactionLimits {
 /** A run is rewritten if less than this share of it would be kept. The second value is for a full disk. */
 const keptShareMax = 0.5;
 const keptShareOfFullMax = 63 / 64;
-/** Bytes of a result beside the kept entries. Without them, an empty result would be rewritten again and again. */
+/** Bytes of an output file beyond the kept entries. Without them, an empty output would be rewritten again and again. */
 const overheadBytes = 128;
 /**
  * Prefers runs that free this many times more than they keep. The latest segment holds nearly all live versions of frequently
- * written keys, and these will soon be dead too. Other runs follow when no preferred one is left.
+ * written keys, and these will soon be dead too. Other runs follow when no preferred run is left.
  */
 const keptWeight = 4;
 /** A segment that keeps more than this share is not joined to a sparse run. */
 const keptShareOfOneMax = 0.75;
 /** Forgotten entries may take this share of the log before older segments are rewritten for them. */
 const collectedShareMax = 0.1;
-/** This many adjacent segments are joined if together they fill less than half of one. */
+/** This many adjacent segments are joined if together they fill less than half of a segment. */
 const smallSegmentsMin = 8;
 
 /** Picks the run to compact from all segments in log order; undefined if none is worthwhile. */
@@ -84,7 +84,7 @@ export function planCompaction(
   );
 }
 
-/** Picks the run that frees the most on a full disk. Its result must fit into the reserved room. */
+/** Picks the run that frees the most on a full disk. Its result must fit into the reserved space. */
 export function planForRoom(
   segments: readonly CompactionCandidate[],
   roomBytes: number,
@@ -98,9 +98,9 @@ export function planForRoom(
 }
 
 /**
- * The share of the event loop's time for compaction. It is small while compaction keeps up, and greatest when the log has three
- * times the usual dead bytes. The usual amount is the bytes that may gather anyway, plus the number of live bytes, because
- * half-alive segments are left alone.
+ * The share of the event loop's time for compaction. It is small while compaction keeps up, and reaches its maximum when the log
+ * has three times the usual dead bytes. The usual amount is `deadBytesMin` plus the number of live bytes, because half-live
+ * segments are not compacted.
  */
 export function compactionShare(
   segments: readonly CompactionCandidate[],
@@ -181,7 +181,7 @@ function collectingRun(segments: readonly CompactionCandidate[]): CompactionRun 
   if (collected <= bytes * collectedShareMax) return undefined;
   const last = rewritable.findLastIndex((segment) => segment.collectedBytes > 0);
   const endSequence = rewritable[last]?.endSequence ?? 0;
-  // Entries behind this sequence can't go before the next checkpoint.
+  // Entries after this sequence can't be removed before the next checkpoint.
   let cleanSequence = Number.MAX_SAFE_INTEGER;
   for (const [position, segment] of rewritable.slice(0, last + 1).entries()) {
     if (segment.isPending) {
@@ -205,7 +205,7 @@ export function runOf(segments: readonly CompactionCandidate[], from: number, to
   };
 }
 
-/** The least clean sequence of all segments before a position. */
+/** The lowest clean sequence of all segments before a position. */
 function cleanSequenceBefore(segments: readonly CompactionCandidate[], position: number): number {
   return segments
     .slice(0, position)

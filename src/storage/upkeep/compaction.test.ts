@@ -1,4 +1,4 @@
-/** Compaction as seen through the store: the entries that it frees and keeps, and writes meanwhile. */
+/** Compaction as seen through the store: which entries it frees and keeps, and concurrent writes. */
 
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
@@ -26,7 +26,7 @@ const small = {
   compactionDeadBytesMin: 0,
 } satisfies TestOptions;
 
-/** Writes all keys anew in each round; later calls write later versions. */
+/** Writes all keys again in each round; later calls write later versions. */
 async function overwrite(store: LogStore, rounds: number, keys: number): Promise<Map<string, StoredRecord>> {
   const wallMs = 1_000 + store.status().operations;
   const newest = new Map<string, StoredRecord>();
@@ -66,7 +66,7 @@ describe('compaction', () => {
     disk.crash();
     const restarted = await openTestStore(disk.session(), small);
     await assertHeld(restarted, ...newest.values());
-    assert.equal(restarted.status().logEntries, 400, 'the count of entries goes on');
+    assert.equal(restarted.status().logEntries, 400, 'the count of entries continues');
     for (const path of disk.paths()) if (path.endsWith('.ckpt')) disk.removeNow(path);
     disk.crash();
     const rebuilt = await openTestStore(disk.session(), small);
@@ -75,7 +75,7 @@ describe('compaction', () => {
     assert.equal(rebuilt.status().doubt, 'fresh');
   });
 
-  test('ends its file so that one that was cut short is found out', async () => {
+  test('ends its file with a marker, so that truncation is detected', async () => {
     const { disk, store } = await openOnDisk(small);
     await overwrite(store, 40, 10);
     await settled(store);
@@ -86,7 +86,7 @@ describe('compaction', () => {
     disk.truncateNow(first, (disk.readNow(first)?.length ?? 0) - batchHeaderBytes);
     const opened = await openTestStore(disk.session(), small);
     assert.equal(opened.status().doubt, 'damaged');
-    assert.match(opened.status().quarantined[0]?.reason ?? '', /cut short/);
+    assert.match(opened.status().quarantined[0]?.reason ?? '', /truncated/);
   });
 
   test('keeps keys of one token apart', async () => {
@@ -132,7 +132,7 @@ describe('compaction', () => {
     }
   });
 
-  test('drops what it can once nothing older may need it', async () => {
+  test('removes drops once no older segment may need them', async () => {
     const { store } = await openOnDisk(small);
     for (let round = 0; round < 20; round++) {
       for (let index = 0; index < 10; index++) {
@@ -194,7 +194,7 @@ describe('compaction', () => {
     await assertHeld(await openTestStore(disk.session(), small), newer, ...others.values());
   });
 
-  test('makes durable what an old entry is dead for before the old entry goes', async () => {
+  test('makes a newer version durable before it removes the superseded entry', async () => {
     const disk = new SimDisk();
     const relaxed: TestOptions = { ...small, durability: { mode: 'never' } };
     const store = await openTestStore(disk.session(), relaxed);
@@ -205,7 +205,7 @@ describe('compaction', () => {
     for (let index = 0; index < 6; index++) await store.merge(recordOf({ key: `filler ${index}` }));
     assert.equal(store.status().segments, 2);
     await store.sync();
-    // The second segment has no room for this batch, so it opens the third one, which is not synced.
+    // The second segment has no space for this batch, so it opens the third one, which is not fsynced.
     const newer = old.map(({ key }) => recordOf({ key, value: 'y'.repeat(120), wallMs: 2_000 }));
     let isCut = false;
     disk.beforeOperation = (_operation, path) => {
@@ -214,7 +214,7 @@ describe('compaction', () => {
       throw new SimulatedCrash();
     };
     await Promise.all(newer.map((record) => store.merge(record)));
-    // The power goes out before the checkpoint that follows the compaction.
+    // The power fails before the checkpoint that follows the compaction.
     while (!isCut) await new Promise<void>((resolve) => testClock.nextTurn(resolve));
     assert.ok(disk.paths().some((path) => path.endsWith('.2.seg')));
     await assertHeld(await openTestStore(disk.session(), relaxed), ...newer);
@@ -260,7 +260,7 @@ describe('compaction', () => {
     assert.deepEqual(Buffer.from((await read)?.bytes ?? []), Buffer.from(large.bytes));
   });
 
-  test('leaves a damaged segment alone and goes on with the others', async () => {
+  test('leaves a corrupt segment alone and continues with the others', async () => {
     const { disk, store } = await openOnDisk(small);
     const kept = Array.from({ length: 8 }, (_, index) =>
       recordOf({ key: `kept ${index}`, value: 'x'.repeat(180) }),
@@ -286,8 +286,8 @@ describe('compaction', () => {
   });
 
   for (const [what, isLive] of [
-    ['does not read what is dead in a segment of which little is alive', false],
-    ['leaves a segment alone of whose few live entries one is damaged', true],
+    ['does not read the dead entries of a mostly dead segment', false],
+    ['skips a mostly dead segment that has a corrupt live entry', true],
   ] as const) {
     test(what, async () => {
       const { disk, store } = await openOnDisk({ ...small, compactionDeadBytesMin: 6_000 });
@@ -301,14 +301,14 @@ describe('compaction', () => {
       const newest = await overwrite(store, 60, 5);
       await settled(store);
       assert.ok(store.status().compactions > 0);
-      assert.equal(disk.paths().includes(first), isLive, 'only what is damaged stays');
+      assert.equal(disk.paths().includes(first), isLive, 'only what is corrupt stays');
       await assertHeld(store, ...newest.values());
       if (isLive) await assert.rejects(Promise.resolve(store.get(live.key, live.token)));
       else await assertHeld(store, live);
     });
   }
 
-  test('begins after deletes of long values, which hardly lengthen the log', async () => {
+  test('begins after deletes of large values, which hardly lengthen the log', async () => {
     const { store } = await openOnDisk({ ...small, compactionDeadBytesMin: 4_000 });
     const records = Array.from({ length: 10 }, (_, index) =>
       recordOf({ key: `${index}`, value: 'x'.repeat(900) }),
@@ -328,7 +328,7 @@ describe('compaction', () => {
     );
   });
 
-  test('rewrites a damaged segment as soon as all that is alive in it can be read', async () => {
+  test('rewrites a corrupt segment as soon as all its live entries are readable', async () => {
     const { disk, store } = await openOnDisk({ ...small, compactionDeadBytesMin: 1e9 });
     const kept = Array.from({ length: 6 }, (_, index) =>
       recordOf({ key: `kept ${index}`, value: 'x'.repeat(180) }),
@@ -367,14 +367,14 @@ describe('compaction', () => {
     await assertHeld(store, ...newest.values());
   });
 
-  test('gives the room of what it replaced back, although the disk is too full for one more checkpoint', async () => {
+  test('frees the replaced files although the disk is too full for another checkpoint', async () => {
     const { disk, store } = await openOnDisk({ ...small, compactionDeadBytesMin: 1e9 });
     for (let index = 0; index < 100; index++) await store.merge(recordOf({ key: `kept ${index}` }));
     await store.checkpoint();
     await store.checkpoint();
     const newest = await overwrite(store, 30, 10);
     const before = disk.usedBytes;
-    // With the result of a compaction, there is no room left for a third checkpoint.
+    // With the result of a compaction, there is no space left for a third checkpoint.
     disk.capacityBytes = before + store.status().snapshotBytes;
     await store.compactNow();
     assert.ok(disk.usedBytes < before * 0.7, `${disk.usedBytes} of ${before} bytes are left`);
@@ -383,7 +383,7 @@ describe('compaction', () => {
     await assertHeld(await openTestStore(disk.session(), small), ...newest.values());
   });
 
-  test('that is told to stop while it repoints the index goes on to the end of that', async () => {
+  test('finishes repointing the index even if it is told to stop meanwhile', async () => {
     const disk = new SimDisk();
     let closing: Promise<void> | undefined;
     let turns = 0;
@@ -394,7 +394,7 @@ describe('compaction', () => {
         // The result already has its name, and no checkpoint that names it has begun.
         if (!isRepointing() || ++turns !== 2) return testClock.nextTurn(callback);
         closing = store.close();
-        // The store is told to stop only after a few turns.
+        // The store is told to stop only after a few event-loop ticks.
         void afterTurns(50).then(callback);
       },
     };

@@ -2,13 +2,13 @@
  * Rewrites a run of adjacent segments into one file with the entries that are still needed.
  *
  * It copies the entries to which the index points, byte for byte. It also keeps drops while an older segment may hold the entries
- * that they removed, and forgotten entries below the stability floor while an older segment may hold the versions that they
+ * that they removed, and forgotten entries below the tombstone floor while an older segment may hold the versions that they
  * superseded. Without them a replay would bring those back.
  *
- * The log is synced before the result gets its name, so that a newer version is durable before the entry that it replaces
- * disappears. Only then does the index move to the result, a portion at a time, except for entries superseded meanwhile. Replaced
- * files stay until a checkpoint without them is durable, so a crash at any instant leaves either them or the result. An empty
- * result is written too: it covers the ids of the run, so that no older file can take their place.
+ * The log is fsynced before the output gets its name, so that a newer version is durable before the entry that it replaces
+ * disappears. Only then is the index pointed to the output, a portion at a time, except for entries superseded meanwhile. Replaced
+ * files stay until a checkpoint without them is durable, so a crash at any instant leaves either those files or the output. An
+ * empty output is written too: it covers the ids of the run, so that no older file can take their place.
  */
 
 import type { Checksum } from '../../core/crc32.ts';
@@ -33,11 +33,9 @@ import type { StabilityFloors } from '../floors/stability-floors.ts';
 import { checkStopped, WorkShare } from './work-share.ts';
 import { giveBack } from '../../core/byte-pool.ts';
 
-/**
- * Segments with at most this share alive are not read whole: their live entries are found through the index.
- */
+/** Segments with at most this share of live bytes are not read whole: their live entries are found through the index. */
 const sparseShareMax = 1 / 8;
-/** Passing this many slots costs as much as looking up one entry. */
+/** Visiting this many slots costs as much as looking up one entry. */
 const slotsPerEntryMax = 16;
 
 export interface CompactionOptions {
@@ -79,7 +77,7 @@ interface PartOfRun {
 }
 
 /**
- * Compacts a run. Rejects, and leaves nothing behind, if the disk fails, a segment is damaged or the signal
+ * Compacts a run. Rejects, and leaves nothing behind, if the disk fails, a segment is corrupt or the signal
  * aborts.
  */
 export async function compact(options: CompactionOptions): Promise<CompactionResult> {
@@ -130,8 +128,7 @@ class Compaction {
       const segment = new Segment({ ...header, file, end: output.end });
       index.segments.add(segment);
       await this.#replace(segment);
-      // The result has some of the entries that were forgotten meanwhile: the ones that had been copied
-      // already.
+      // The output includes entries that were forgotten after they had been copied.
       const forgotten = collectedBytesOf(run) - collectedBefore;
       const copiedAndDead = this.#movedBytes - segment.liveBytes;
       segment.collectedBytes += this.#collectedBytes + Math.min(forgotten, copiedAndDead);
@@ -196,7 +193,7 @@ class Compaction {
     return this.#options.run[position + 1]?.sequence ?? this.#options.endSequence;
   }
 
-  /** Whether an older segment may hold versions that entries of this one superseded. */
+  /** Whether an older segment may hold versions that entries of this segment superseded. */
   #isNeededForReplay(position: number): boolean {
     return this.#endSequenceOf(position) > this.#options.cleanSequence;
   }
@@ -242,7 +239,7 @@ class Compaction {
 
   /**
    * Whether a dead entry must be kept because a replay without it could bring back the version it superseded.
-   * That may be true of a record forgotten below the stability floor, and of a drop, both in the own space.
+   * That may be true of a record forgotten below the tombstone floor, and of a drop, both in the own key space.
    */
   #isCollected(entry: EntryView, bytes: Uint8Array): boolean {
     if (entry.spaceName !== '') return false;
@@ -251,10 +248,10 @@ class Compaction {
     const { index, floors } = this.#options;
     const record = decodeRecord(payloadOf(entry, bytes));
     const { key, token, version } = record;
-    // The versions that it superseded have gone too.
+    // The versions that it superseded are evicted too.
     if (index.cuts.isGone(record)) return false;
     if (!isCollectable(version, floors.floorFor(token))) return false;
-    // A newer version of the key prevents a return too.
+    // A newer version of the key also keeps the superseded version from coming back.
     const slot = index.find(index.own, key, token);
     return slot < 0 || index.own.table(token).isDamagedAt(slot);
   }

@@ -52,7 +52,7 @@ test('a checkpoint of format 2 serves listings and expiries at once, and each ex
   assert.deepEqual([await expiredBy(store, 2_009), reads()], [10, 0]);
 });
 
-test('below the level of format 3, checkpoints are written as the former release wrote them', async () => {
+test('below the compatibility level of format 3, checkpoints are written as the former release wrote them', async () => {
   const disk = await formerDisk();
   const former = disk.readNow(checkpoint);
   disk.removeNow(checkpoint);
@@ -74,7 +74,7 @@ test('the upgrade completes all slots, and the next start reads no key', async (
   assert.deepEqual(await keysUnder(store, 'cart/'), ['cart/0', 'cart/1', 'cart/2']);
 });
 
-test('a key that the upgrade cannot read gets its branch when it is healed', async () => {
+test('a key that the upgrade cannot read gets its branch when it is repaired', async () => {
   const disk = await formerDisk();
   disk.corrupt(segment, Buffer.from(disk.readNow(segment) ?? []).indexOf('cart/1'), 1);
   const store = await upgraded(disk);

@@ -2,8 +2,8 @@
  * Completes slots that came from a checkpoint of format 2, which has neither expiries nor branches.
  *
  * It reads each of their keys once, in the background and within a share of the event loop's time. The store serves meanwhile:
- * listings read such keys, and an expiry is read when it is needed. It begins once checkpoints may have format 3, since the next
- * start would otherwise have to repeat it.
+ * listings read such keys, and an expiry is read when it is needed. The upgrade begins only once checkpoints may have format 3,
+ * since the next start would otherwise have to repeat it.
  */
 
 import { errorCodeOf, errorMessageOf } from '../../core/errors.ts';
@@ -66,12 +66,12 @@ export class IndexUpgrade {
         await nextTurn(clock);
       }
     }
-    // Otherwise only unreadable keys were left from an earlier upgrade.
+    // No checkpoint is needed if only unreadable keys were left from an earlier upgrade.
     if (index.branches.unknownSlots < keys) await checkpoint();
     observer.log('info', 'index.upgraded', 'the index is upgraded');
   }
 
-  /** Completes the slots of one turn. Returns the token at which to continue, since slots move. */
+  /** Completes the slots of one event-loop tick. Returns the token at which to continue, since slots move. */
   #completeSome(table: PartitionIndex, from: Token): Token | undefined {
     const { sweptSlotsPerTurn, sweptSlotsPerRead } = storageLimits;
     let work = 0;
@@ -84,7 +84,7 @@ export class IndexUpgrade {
     return undefined;
   }
 
-  /** An unreadable entry is marked as damaged, and the version that heals it has a complete slot. */
+  /** An unreadable entry is marked as corrupt, and the version that repairs it has a complete slot. */
   #complete(table: PartitionIndex, slot: number): void {
     const { index, entries } = this.#options;
     const key = entries.keySync(index.placeOf(table, slot), 0, table.tokenAt(slot));

@@ -1,4 +1,4 @@
-/** The walk through the index finds all live entries, whatever changes meanwhile, and doesn't hold up the event loop. */
+/** The walk through the index finds all live entries, whatever changes meanwhile, and doesn't block the event loop. */
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -59,7 +59,7 @@ test('live offsets come in order, from the given segments and every space', asyn
   assert.equal((await liveOffsets(index, [], walk)).size, 0);
 });
 
-test('a walk misses no key that stays, whatever comes and goes between its turns', async () => {
+test('a walk misses no remaining key, whichever keys are added and removed during its pauses', async () => {
   const { index, segments } = await fixture();
   const [first, second] = segments;
   const count = 4 * storageLimits.compactionSlotsSeenPerTurn;
@@ -68,7 +68,7 @@ test('a walk misses no key that stays, whatever comes and goes between its turns
   let turns = 0;
   const clock: Pick<Clock, 'nextTurn'> = {
     nextTurn: (callback) => {
-      // Slots before and behind the walk disappear, and other slots move.
+      // Slots before and after the position of the walk disappear, and other slots move.
       for (let change = 0; change < 300; change++) {
         const gone = (turns * 300 + change) * 7;
         const { key, token } = recordOf({ key: `key ${gone}` });
@@ -90,7 +90,7 @@ test('a walk misses no key that stays, whatever comes and goes between its turns
   assert.deepEqual(found, Uint32Array.from(found).sort());
 });
 
-test('a walk ends, however many keys have one token', async () => {
+test('a walk finishes, however many keys share one token', async () => {
   const { index, segments } = await fixture();
   const [first] = segments;
   const table = index.own.tables[0];

@@ -12,8 +12,8 @@ import type { Segment } from '../log/segment.ts';
 import type { WorkShare } from './work-share.ts';
 
 /**
- * The offsets of the live entries in each of these segments, ascending; an offset may appear twice. The segments are sealed, so
- * no entry comes to life during the walk. An entry that dies meanwhile may or may not be included.
+ * The offsets of the live entries in each of these segments, ascending; an offset may appear twice. The segments are sealed, so no
+ * entry becomes live during the walk. An entry that dies meanwhile may or may not be included.
  */
 export async function liveOffsets(
   index: LogIndex,
@@ -41,7 +41,7 @@ export async function liveOffsets(
 }
 
 class FoundOffsets {
-  /** Slots visited since the last turn of the event loop. */
+  /** Slots visited since the last event-loop tick. */
   seenThisTurn = 0;
   readonly #segments: readonly Segment[];
   /** By the ordinals of segments. */

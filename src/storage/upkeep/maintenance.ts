@@ -1,11 +1,11 @@
 /**
- * Keeps the log small and quick to start, in the background: checkpoints, compaction and backups. They run one at a time, so that
- * a checkpoint never sees half a compaction, and a backup can link every file.
+ * Schedules the store's background work: checkpoints, compaction and backups. They run one at a time, so that a checkpoint never
+ * sees half a compaction, and a backup can link every file.
  *
- * Several compactions may share a checkpoint (checkpoint-schedule.ts). Until then a crash may undo any of them, so the plan of
- * the next one assumes nothing about a result that is not also true of the files that it replaced.
+ * Several compactions may share a checkpoint (checkpoint-schedule.ts). Until that checkpoint a crash may undo any of them. So a
+ * compaction plan relies only on facts that hold both for an earlier output and for the files that it replaced.
  *
- * On a full disk, compaction frees one segment after the other. It uses the room of the log's reserve, which is restored after
+ * On a full disk, compaction frees one segment after the other. It uses the space of the log's reserve, which is restored after
  * each run.
  *
  * A failure here is logged, and the work is tried again at the next occasion.
@@ -68,9 +68,9 @@ export interface MaintenanceOptions {
 
 /** The result of a compaction whose replaced files are still on the disk. */
 interface PendingResult {
-  /** Its `Segment.cleanSequence` once they are gone. */
+  /** The output's `Segment.cleanSequence` once the replaced files are deleted. */
   readonly cleanSequence: number;
-  /** Whether they may hold hints. */
+  /** Whether the replaced files may hold hints. */
   readonly replacesHints: boolean;
 }
 
@@ -83,12 +83,12 @@ export class Maintenance {
   #replaced: Segment[] = [];
   readonly #pending = new Map<Segment, PendingResult>();
   #bytesSinceCheckpoint: number;
-  /** Growth of the log at which the next round looks whether a checkpoint is due. */
+  /** Growth of the log at which the next maintenance pass checks whether a checkpoint is due. */
   #dueAfterBytes: number;
   #bytesSinceReserve = 0;
-  /** Earliest time to compact a full disk again, after it had no room for that, on the monotonic clock. */
+  /** Earliest time to retry compaction on a full disk after it failed, on the monotonic clock. */
   #nextRoomMs = 0;
-  /** Dead bytes that the last round left. */
+  /** Dead bytes that the last maintenance pass left. */
   #deadBytesLeft = 0;
   #isRoundQueued = false;
   /** Whether a segment was finished after the last batch. */
@@ -118,7 +118,7 @@ export class Maintenance {
     return this.#compactedBytes;
   }
 
-  /** Counts growth of the log, and starts a round when a checkpoint is due or a segment was finished. */
+  /** Counts growth of the log, and starts a maintenance pass when a checkpoint is due or a segment was finished. */
   appended(bytes: number): void {
     this.#bytesSinceCheckpoint += bytes;
     this.#bytesSinceReserve += bytes;
@@ -131,7 +131,7 @@ export class Maintenance {
     this.#queueRound();
   }
 
-  /** Starts a round if deletes have made one due, since they hardly lengthen the log. To be called about once a second. */
+  /** Starts a maintenance pass if deletes have left enough dead bytes; they hardly lengthen the log. To be called about once a second. */
   checkDeadBytes(): void {
     const { segmentBytesMax, compactionDeadBytesMin } = this.#options;
     const newBytes = this.#deadBytes - this.#deadBytesLeft;
@@ -144,7 +144,7 @@ export class Maintenance {
       .reduce((sum, { end, liveBytes }) => sum + end - liveBytes, 0);
   }
 
-  /** Notes a finished segment, which may be worth a compaction. The next batch starts the round. */
+  /** Notes a finished segment, which may be worth a compaction. The next batch starts the maintenance pass. */
   sealed(): void {
     this.#hasSealed = true;
   }
@@ -167,8 +167,8 @@ export class Maintenance {
   }
 
   /**
-   * Finishes the last segment with `seal`, and rewrites every segment with dead entries, from the oldest on.
-   * Entries that a segment keeps only because of older ones can then go.
+   * Finishes the last segment with `seal`, and rewrites every segment with dead entries, oldest first. Entries that a segment keeps
+   * only because of older segments can then be removed.
    */
   compactNow(seal: () => Promise<void>): Promise<void> {
     return this.#enqueue(() => this.#options.spares.without(() => this.#compactAll(seal)));
@@ -229,7 +229,7 @@ export class Maintenance {
     }
   }
 
-  /** The first run with dead entries behind an id whose result fits into one segment. */
+  /** The first run after the segment `doneId` that has dead entries, and whose output fits into one segment. */
   #nextToClean(doneId: number): CompactionRun | undefined {
     const { index, segmentBytesMax, position } = this.#options;
     const segments = index.segments.inOrder();
@@ -251,7 +251,7 @@ export class Maintenance {
     return from < 0 ? undefined : runOf(candidates, from, segments.length - 1);
   }
 
-  /** Ends the work that can be interrupted, and waits for the rest. */
+  /** Aborts the work that can be interrupted, and waits for the rest. */
   async stop(): Promise<void> {
     this.#stop.abort();
     await this.#queue;
@@ -274,7 +274,7 @@ export class Maintenance {
   #queueRound(): void {
     if (this.#isRoundQueued || this.#stop.signal.aborted) return;
     this.#isRoundQueued = true;
-    // A round reports its failures itself.
+    // A maintenance pass reports its own failures.
     this.#enqueue(() => this.#round()).catch(() => undefined);
   }
 
@@ -310,11 +310,11 @@ export class Maintenance {
     };
   }
 
-  /** Deletes the files that compactions have replaced now, by writing a checkpoint without them. */
+  /** Deletes the files that compactions have replaced, by writing a checkpoint without them now. */
   async #deleteReplaced(): Promise<void> {
     if (this.#replaced.length === 0) return;
     await this.#checkpoint().catch((error: unknown) => {
-      // To make room, the files may have been freed without a checkpoint. Then only the next start takes longer.
+      // To free space, the files may have been freed without a checkpoint. Then only the next start takes longer.
       if (errorCodeOf(error) !== 'DISK_FULL' || this.#replaced.length > 0) throw error;
     });
   }
@@ -326,8 +326,8 @@ export class Maintenance {
     const { checkpointer, observer, reserve } = this.#options;
     if (reserve.isLent) {
       await this.#freeReplaced();
-      // A checkpoint only saves time, so it must leave the room that deletes and compaction need.
-      if (!(await this.#keepReserve())) throw new StoreError('DISK_FULL', 'no room for a checkpoint');
+      // A checkpoint only saves time, so it must leave the space that deletes and compaction need.
+      if (!(await this.#keepReserve())) throw new StoreError('DISK_FULL', 'no disk space for a checkpoint');
     }
     await this.#withRoom({ frees: false }, () => checkpointer.write());
     observer.log('debug', 'checkpoint.written', 'the index was written out', { logBytes: bytes });
@@ -353,7 +353,7 @@ export class Maintenance {
     return true;
   }
 
-  /** Repeats work that finds the disk full, as long as files can make room for it. */
+  /** Retries work that finds the disk full, as long as removing files can free space for it. */
   async #withRoom<Result>(use: { readonly frees: boolean }, work: () => Promise<Result>): Promise<Result> {
     for (;;) {
       try {
@@ -367,8 +367,8 @@ export class Maintenance {
   }
 
   /**
-   * Removes the next files that only save time. Work that `frees` room may also use the reserve, and the room of the last
-   * checkpoint. Returns false if nothing is left to remove.
+   * Removes the next files that the store can do without. Work that `frees` space may also use the reserve, and the space of the
+   * last checkpoint. Returns false if nothing is left to remove.
    */
   async #giveWay({ frees }: { readonly frees: boolean }): Promise<boolean> {
     const { spares, checkpointer, reserve } = this.#options;
@@ -431,7 +431,7 @@ export class Maintenance {
       signal: this.#stop.signal,
     };
     const result = await this.#withRoom({ frees: true }, () => compact(options)).catch((error: unknown) => {
-      // The next plan reads less of the damaged segment, or leaves it out.
+      // The next plan reads less of the corrupt segment, or leaves it out.
       const code = errorCodeOf(error);
       if (code === 'LOG_CORRUPT' || code === 'DISK_READ_FAILED') return this.#report('compaction', error);
       throw error;

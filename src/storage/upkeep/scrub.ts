@@ -1,9 +1,9 @@
 /**
- * Slowly rereads and verifies every entry that the index points to.
+ * The scrubber: rereads and verifies every entry that the index points to, at a limited rate.
  *
- * Disks rot unnoticed, and an unreadable copy is useless when the other owners fail. An entry with a wrong checksum, or with
- * another version than its slot, is marked as damaged. It then no longer counts in the sum of its partition, so anti-entropy
- * finds the difference and heals it. Its bytes are copied aside first. Simplified: dead entries are not read, because compaction
+ * Disks rot unnoticed, and an unreadable copy is useless when the other replicas fail. An entry with a wrong checksum, or with
+ * another version than its slot, is marked as corrupt. It then no longer counts in the sum of its partition, so anti-entropy finds
+ * the difference and repairs it. Its bytes are quarantined first. Simplified: dead entries are not read, because compaction
  * verifies all entries that it copies.
  */
 
@@ -43,7 +43,7 @@ export class Scrubber {
   /** See `Store.scrub`. */
   async run(options: ScrubOptions): Promise<ScrubReport> {
     if (this.#underWay !== undefined) {
-      throw new StoreError('OVERLOADED', 'a scrub is under way already', { retryable: true });
+      throw new StoreError('OVERLOADED', 'a scrub is already running', { retryable: true });
     }
     const progress = new ScrubProgress(options, this.#options.clock, this.#stopping.signal);
     this.#underWay = this.#run(progress);
@@ -54,7 +54,7 @@ export class Scrubber {
     }
   }
 
-  /** Ends a running scrub and waits for it. */
+  /** Stops a running scrub and waits for it. */
   async stop(): Promise<void> {
     this.#stopping.abort();
     // The caller of `run` gets the error.
@@ -69,7 +69,7 @@ export class Scrubber {
         if (table.recountSum()) continue;
         progress.sumMismatches++;
         const sum = `the sum of partition ${partition}`;
-        const message = `${sum} was not that of its versions; it has been put right`;
+        const message = `${sum} did not match its versions; it has been corrected`;
         this.#options.observer.log('error', 'scrub.sum-mismatch', message, { partition });
       }
     }
@@ -115,7 +115,7 @@ export class Scrubber {
         progress.corrupt++;
         index.markDamaged(space, token, place);
         const { segment, offset, length } = place;
-        const reason = 'a scrub found that the entry is not what was written';
+        const reason = 'a scrub found that the entry is corrupt';
         await quarantine.keep({ file: segment.path, offset, bytes: length, reason }, segment.file);
       }
     } finally {
@@ -133,7 +133,7 @@ function slotBehind(table: PartitionIndex, page: readonly Suspect[]): number {
   return slot;
 }
 
-/** The findings of a scrub so far, its rate, and its end. */
+/** Tracks the findings of a scrub, limits its rate, and notices when it must stop. */
 class ScrubProgress {
   records = 0;
   bytes = 0;

@@ -5,7 +5,7 @@ import { storageLimits } from '../storage-limits.ts';
 import type { Clock } from '../../ports/clock.ts';
 import { WorkShare } from './work-share.ts';
 
-/** A clock that advances during work and sleep, and measures both apart. */
+/** A clock that advances during work and sleep, and measures them separately. */
 class WorkClock implements Clock {
   worked = 0;
   slept = 0;
@@ -39,7 +39,7 @@ test('work takes its share of the time and no more', async () => {
   assert.ok(Math.abs(taken - storageLimits.maintenanceShare) < 0.01, `${taken} of the time`);
 });
 
-test('short work adds up before it rests', async () => {
+test('short slices of work accumulate before a pause', async () => {
   const clock = new WorkClock();
   const share = new WorkShare({ clock, signal: never });
   await share.slice(() => (clock.worked += 1));
@@ -48,14 +48,14 @@ test('short work adds up before it rests', async () => {
   assert.ok(clock.slept > 0);
 });
 
-test('a process that stood still for an hour does not rest for ten', async () => {
+test('a process that stalled for an hour does not pause for ten hours', async () => {
   const clock = new WorkClock();
   const share = new WorkShare({ clock, signal: never });
   await share.slice(() => (clock.worked += 3_600_000));
   assert.ok(clock.slept <= 1_000, `${clock.slept} ms`);
 });
 
-test('work that is to stop is not begun', async () => {
+test('work is not begun after the stop signal', async () => {
   const stop = new AbortController();
   stop.abort();
   const share = new WorkShare({ clock: new WorkClock(), signal: stop.signal });
@@ -67,7 +67,7 @@ test('work that is to stop is not begun', async () => {
   assert.equal(begun, 0);
 });
 
-test('work that must not be left half done goes on without a rest when it is to stop', async () => {
+test('work that must not be left half done continues without pauses after the stop signal', async () => {
   const stop = new AbortController();
   const clock = new WorkClock();
   const share = new WorkShare({ clock, signal: stop.signal });

@@ -1,17 +1,17 @@
 /**
- * Limits background work to a share of the event loop's time, beside its limit in bytes a second. With short entries, this work
- * delays clients more than the disk does.
+ * Throttles background work to a share of the event loop's time, in addition to its limit in bytes a second. With small entries,
+ * the CPU time of this work delays clients more than its disk I/O does.
  *
- * The work runs in slices short enough for clients to wait for one, with rests between them.
+ * The work runs in time slices that are short enough for clients to wait for, with pauses between them.
  */
 
 import { sleep, type Clock } from '../../ports/clock.ts';
 import { storageLimits } from '../storage-limits.ts';
 import { StoreError } from '../../core/errors.ts';
 
-/** Timers are coarse: many short rests would take much longer than asked. */
+/** Timers are coarse: many short pauses would take much longer than asked. */
 const restMsMin = 10;
-/** Slices take a millisecond or two. If one seems to take longer, the process was paused, and the rest would be too long. */
+/** Slices take a millisecond or two. If a slice seems to take longer, the process stalled, and the following pause would be too long. */
 const sliceMsMax = 50;
 
 export class WorkShare {
@@ -29,16 +29,14 @@ export class WorkShare {
     this.#signal = options.signal;
   }
 
-  /** Runs a slice of work, and rests once enough rest is due. Throws `STORE_CLOSED` when the store closes. */
+  /** Runs a slice of work, and pauses once enough pause time is due. Throws `STORE_CLOSED` when the store closes. */
   async slice(work: () => void): Promise<void> {
     checkStopped(this.#signal);
     await this.sliceToTheEnd(work);
     checkStopped(this.#signal);
   }
 
-  /**
-   * Like `slice`, for work that must not stay half done: when the store closes it continues without rests.
-   */
+  /** Like `slice`, for work that must not stay half done: when the store closes it continues without pauses. */
   async sliceToTheEnd(work: () => void): Promise<void> {
     const startMs = this.#clock.monotonicNow();
     work();

@@ -19,7 +19,7 @@ import { Appender } from './appender.ts';
 import { FreeingChanges } from './freeing-changes.ts';
 import type { StagedCommit } from './staging.ts';
 
-test('a full disk leaves nothing in memory of trees that were to begin', async () => {
+test('a full disk leaves no state in memory for new trees that it refused', async () => {
   const reader = new EntryReader({ checksum: crc32, onDamage: () => undefined });
   const index = new LogIndex({ segments: new SegmentTable(), reader, partitions: 4 });
   const commit: StagedCommit = new GroupCommit({

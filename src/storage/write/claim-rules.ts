@@ -1,6 +1,6 @@
 /**
- * Applies the acceptor's rules (core/consensus/acceptor.ts) to the store. A promise is a claim on the disk, or a ballot in memory
- * for the fast path. All methods are synchronous, so that nothing comes between a check and the append after it.
+ * Applies the acceptor's rules (core/consensus/acceptor.ts) to the store. A promise is stored on the disk (`claim`), or kept in
+ * memory for the fast path. All methods are synchronous, so that nothing comes between a check and the append after it.
  */
 
 import {
@@ -32,12 +32,12 @@ export interface ClaimRulesOptions {
   readonly isStaged: (space: KeySpace, key: TokenKey) => boolean;
   /** The newest version of a key, durable or on its way to the disk. */
   readonly heldOf: (space: KeySpace, key: TokenKey) => HeldVersion | undefined;
-  /** Keeps a claim that a refused record has revealed. */
+  /** Stores a promise for a ballot that a refused record has revealed. */
   readonly note: (key: KeyBytes, dot: Dot) => void;
 }
 
 export class ClaimRules {
-  /** For changes that this node coordinates. */
+  /** In-memory promises, for fast-path updates that this node coordinates. */
   readonly promises = new OwnPromises();
   readonly #options: ClaimRulesOptions;
 
@@ -94,12 +94,12 @@ export class ClaimRules {
     return compareDots(promised, claim) > 0 ? promised : claim;
   }
 
-  /** Whether there may be a claim or a promise. */
+  /** Whether there may be a promise, stored or in memory. */
   isAny(key: TokenKey): boolean {
     return this.promises.of(key.token) !== undefined || this.isStored(key);
   }
 
-  /** Whether there may be a claim on a key, durable or on its way to the disk. */
+  /** Whether there may be a stored promise on a key, durable or staged. */
   isStored(key: TokenKey): boolean {
     const { claims } = this.#options.index;
     if (claims.keys === 0 && claims.stagedBytes === 0) return false;

@@ -1,4 +1,4 @@
-/** An agreed version at an owner also claims the dots behind it for its writer. */
+/** A consensus version at a replica also acts as a promise: the dots right after it are reserved for its proposer. */
 
 import assert from 'node:assert/strict';
 import test from 'node:test';
@@ -35,7 +35,7 @@ async function refusal(
   return outcome instanceof Error ? errorCodeOf(outcome) : undefined;
 }
 
-test('only the writer of an agreed version can use the dots right behind it, and it needs no claim', async () => {
+test('only the proposer of a consensus version can use the dots right after it, and needs no prepare', async () => {
   const store = await openStore();
   for (const other of [stamped(5, 'n2.b'), stamped(6, 'n0.b'), stamped(5 + dotsClaimed, 'n2.b')]) {
     assert.equal(await refusal(store, 'claim', other), 'CLAIMED');
@@ -46,14 +46,14 @@ test('only the writer of an agreed version can use the dots right behind it, and
   assert.equal(await refusal(store, 'claim', stamped(0, 'n0.b', { ms: wallMs + 1 })), undefined);
 });
 
-test('no plain version comes between two changes of one claim, and what it leaves unequal is mended', async () => {
+test('no plain version comes between two updates of one prepare, and the resulting divergence is repaired', async () => {
   const store = await openStore();
   const plain = stamped(6, 'n2.b', { agreed: false });
   assert.equal((await store.claims(9)).length, 0);
   for (const path of ['read', 'handoff'] as const) {
     assert.equal(await refusal(store, path, plain), 'CLAIMED', path);
   }
-  // Another owner has this version. This node now treats the claim like any other, and the key is written again.
+  // Another replica has this version. This node now treats the promise like any other, and the key is rewritten.
   await store.sync();
   const claims = await store.claims(9);
   assert.deepEqual(
@@ -64,12 +64,12 @@ test('no plain version comes between two changes of one claim, and what it leave
   assert.equal((await store.claims(9)).length, 0);
 });
 
-test('an agreed version that other owners hold is taken, since no change goes on from the one before it', async () => {
+test('a consensus version that other replicas hold is accepted, since no update builds on the previous version', async () => {
   const store = await openStore();
   assert.equal(await refusal(store, 'handoff', stamped(6, 'n2.b')), undefined);
 });
 
-test('repeated claims and changes of one key make no owner read keys back from its disk', async () => {
+test('repeated prepares and updates of one key make no replica read keys back from its disk', async () => {
   const disk = new SimDisk().session();
   const open = disk.open.bind(disk);
   let reads = 0;

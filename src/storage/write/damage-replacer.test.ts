@@ -1,4 +1,4 @@
-/** Tests which versions give way to older records. The store contract has the other tests. */
+/** Tests which corrupt versions may be replaced by older records. The store contract has the other tests. */
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -6,7 +6,7 @@ import { test } from 'node:test';
 import { LogStoreHarness } from '../../../test/support/storage/log-store-harness-contract.ts';
 import { collidingKeys, recordOf, wholeRing } from '../../../test/support/storage/store-contract-records.ts';
 
-test('a damaged record that becomes readable while an older one is being written stays', async () => {
+test('a corrupt record that becomes readable while an older one is being written stays', async () => {
   const harness = new LogStoreHarness();
   const store = await harness.open();
   const older = recordOf({ key: 'k', value: 'older', wallMs: 1_500 });

@@ -1,12 +1,12 @@
 /**
- * Replaces an unreadable version by the records that other owners hold for its token.
+ * Replaces an unreadable version by the records that other replicas hold for its token.
  *
- * The damaged slot answers for its key until the new record is durable; both change in one turn when the
- * batch settles. If no owner holds a record, the slot is simply removed.
+ * The corrupt slot stays in the index until the new record is durable, and is replaced atomically when the batch settles. If no
+ * replica holds a record, the slot is simply removed.
  *
- * The key of the damaged entry may be unreadable, so no log entry can drop it. A restart forgets it because a checkpoint lacks
- * its slot. So only data that were read and are wrong are replaced. Data that the disk refused may be intact, and would come back
- * from the log.
+ * The key of the corrupt entry may be unreadable, so no log entry can drop it. A restart forgets it because a checkpoint lacks its
+ * slot. So an entry is replaced only if it was read and failed its checksum. An entry that the disk failed to read may be intact,
+ * and would come back from the log.
  */
 
 import { isCollectable } from '../../core/stability.ts';
@@ -43,7 +43,7 @@ export async function replaceDamaged(
   const kept = records.filter(
     (record) => compareTokens(record.token, token) === 0 && !isCollectable(record.version, floorMs),
   );
-  // Other keys with this token may be intact here. Only the lost one is replaced.
+  // Other keys with this token may be intact here. Only the lost key is replaced.
   const missing = kept.filter((record) => index.find(index.own, record.key, token) === slot);
   if (missing.length === 0) {
     index.removeSlot(index.own, table, slot);
@@ -54,7 +54,7 @@ export async function replaceDamaged(
   return supplanted.every(Boolean) && slotOf(table, damaged) < 0;
 }
 
-/** The slot of a version that is still damaged, or -1. */
+/** The slot of a version that is still corrupt, or -1. */
 function slotOf(table: PartitionIndex, { token, wallMs, counter, checksum }: SummedVersion): number {
   for (let slot = table.find(token); slot >= 0; slot = table.findNext(slot)) {
     const isSame = table.wallMsAt(slot) === wallMs && table.counterAt(slot) === counter;

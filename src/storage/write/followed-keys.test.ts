@@ -1,4 +1,4 @@
-/** The store of a region that follows another one, which decides on changes. */
+/** The store of a follower region, for keys whose home region is elsewhere. */
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -9,7 +9,7 @@ import { recordOf } from '../../../test/support/storage/store-contract-records.t
 import { partitionOf } from '../../core/ring/token.ts';
 import { StoreError } from '../../core/errors.ts';
 
-test('a later version stands for an agreed one where another region decides', async () => {
+test('a later version replaces a consensus version if another region is the home region', async () => {
   const { store } = await openOnDisk();
   await store.merge(recordOf({ key: 'a', wallMs: 5, agreed: true }));
   const older = runOf([recordOf({ key: 'a', wallMs: 4, agreed: true })]);
@@ -25,7 +25,7 @@ test('a later version stands for an agreed one where another region decides', as
   await store.close();
 });
 
-test('a store without floors takes what is older than the former ones, and forgets it again below new ones', async () => {
+test('a store that forgot its floors accepts versions below them, and collects them again below new floors', async () => {
   const { store } = await openOnDisk();
   const value = recordOf({ key: 'a', wallMs: 5, expiresAtMs: 8 });
   const partition = partitionOf(value.token, 16);

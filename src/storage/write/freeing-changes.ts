@@ -1,8 +1,8 @@
 /**
- * Tells which changes free room in the store. On a full disk, only these may use the reserve.
+ * Decides which writes free space in the store. On a full disk, only these may use the reserve.
  *
- * They are tombstones, removed hints and claims, versions shorter than the one before, and trees that lose an entry or a page.
- * Claims count too, since many deletes need an agreement of the owners.
+ * They are tombstones, removals of hints and promises, versions smaller than their predecessor, and trees that lose an entry or a
+ * page. Paxos promises count too, since many deletes need consensus.
  */
 
 import { noPages, PageTree } from '../../core/pages/page-tree.ts';
@@ -24,7 +24,7 @@ export class FreeingChanges {
     this.#entries = options.entries;
   }
 
-  /** Whether a change in the batch frees room. The others are written with it. */
+  /** Whether any write in the batch frees space. The rest of the batch is then written too. */
   areIn({ entries, rows }: StagedBatch): boolean {
     if (entries.some((entry) => this.has(entry))) return true;
     if (rows === undefined) return false;
@@ -49,7 +49,7 @@ export class FreeingChanges {
     try {
       return this.#entries.recordSync(place, space.nameBytes.length);
     } catch {
-      // Readers of the key will notice the damage.
+      // Readers of the key will notice the corruption.
       return undefined;
     }
   }

@@ -1,4 +1,4 @@
-/** Waiters for merges: one for a single merge, and one for a group that shares a promise. */
+/** Waiters for the outcomes of merges: `LoneMerge` for a single merge, and `MergeGroup` for merges that share a `Promise`. */
 
 import { StoreError, storeErrorOf } from '../../core/errors.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
@@ -6,7 +6,7 @@ import { changed, type MergeResult } from '../store.ts';
 
 type Outcome = MergeResult | StoreError;
 
-/** Waits for changes, and hears the outcome of each once. */
+/** Waits for merges, and receives the outcome of each once. */
 export interface MergeWaiter {
   decide(index: number, outcome: Outcome): void;
 }
@@ -40,7 +40,7 @@ export class MergeGroup implements MergeWaiter {
   }
 }
 
-/** The waiter for one merge; a refusal rejects its promise. */
+/** The waiter for one merge; a refusal rejects its `Promise`. */
 export class LoneMerge implements MergeWaiter {
   readonly #resolve: (result: MergeResult) => void;
   readonly #reject: (error: StoreError) => void;

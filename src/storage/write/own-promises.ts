@@ -1,10 +1,10 @@
 /**
- * Stamps that this node has promised in memory, for changes of keys that it owns and coordinates
+ * The ballots that this node has promised in memory, for fast-path updates of keys that it owns and coordinates
  * (replica/agreement/round.ts).
  *
- * A promise works like a claim: this node refuses versions of the key with earlier stamps. It ends when a version or claim that
- * is as late is on the disk. A crash loses all promises. Instead, the latest time that this node may have promised then applies
- * to the agreed versions of all keys.
+ * An in-memory promise works like a stored promise: this node refuses versions of the key below its ballot. It is released when a
+ * version or stored promise with at least that ballot is on the disk. A crash loses all in-memory promises. In their place, the
+ * latest time that this node may have promised then applies to the consensus versions of all keys.
  *
  * Two keys with one token share the later promise, which may refuse a little more than needed.
  */
@@ -13,7 +13,7 @@ import { compareDots, type Dot } from '../../core/record/dot.ts';
 import type { Token } from '../../core/ring/token.ts';
 
 export class OwnPromises {
-  /** Latest stamp that a former life of this node may have promised, in wall ms. */
+  /** Latest ballot time that an earlier incarnation of this node may have promised, in wall ms. */
   formerUntilMs = 0;
   readonly #dots = new Map<number, Dot>();
 
@@ -30,7 +30,7 @@ export class OwnPromises {
     if (known === undefined || compareDots(dot, known) > 0) this.#dots.set(numberOf(token), dot);
   }
 
-  /** Ends a promise, unless it is later than the dot. */
+  /** Releases a promise, unless its ballot is later than the dot. */
   end(token: Token, dot: Dot): void {
     const known = this.of(token);
     if (known !== undefined && compareDots(known, dot) <= 0) this.#dots.delete(numberOf(token));

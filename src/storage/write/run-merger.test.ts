@@ -1,4 +1,4 @@
-/** Runs that meet other writes of their keys before any of these is on the disk. */
+/** Runs of records that race with other writes of their keys before either is durable. */
 
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
@@ -34,7 +34,7 @@ function countsOf(store: LogStore): unknown {
 }
 
 describe('a run that is not on the disk yet', () => {
-  test('an older version of its key changes nothing, and is told what will be held', async () => {
+  test('an older version of its key changes nothing, and the result names the staged version', async () => {
     const store = await openTestStore(new SimDisk().session());
     const [newer, older] = [version('a', 9), version('a', 5)];
     const run = store.mergeRun(runOf([newer, version('b', 9)]));
@@ -45,7 +45,7 @@ describe('a run that is not on the disk yet', () => {
     await assertHeld(store, newer);
   });
 
-  test('two versions of a key in one run, or in two, come to the later one', async () => {
+  test('of two versions of a key in one run, or in two runs, the later version wins', async () => {
     for (const times of [
       [3, 7],
       [7, 3],
@@ -93,7 +93,7 @@ describe('a run that is not on the disk yet', () => {
     assert.equal(store.status().keys, 0);
   });
 
-  test('a version of one coordinator too many is refused alone, and its run is stored', async () => {
+  test('a version beyond the limit of coordinators is refused alone, and the rest of its run is stored', async () => {
     const { disk, store } = await openOnDisk();
     const known = Array.from({ length: storageLimits.actorsMax }, (_, index) =>
       recordOf({ key: `key ${index}`, actor: `n1.${index}` }),
@@ -128,7 +128,7 @@ describe('a run that is not on the disk yet', () => {
   });
 });
 
-test('runs and single writes in any order keep the latest of each key, and count alike', async () => {
+test('runs and single writes in any order keep the latest version of each key, and give the same counts', async () => {
   const keys = ['a', 'b', 'c', 'd', ...collidingKeys(3)];
   const record = fc
     .record({ key: fc.constantFrom(...keys), wallMs: fc.integer({ min: 1, max: 30 }) })

@@ -20,7 +20,7 @@ const key = encoder.encode('cart/1');
 const n2: NodeId = 'n2' as NodeId;
 const partitions = 16;
 
-/** A write with the stamp of its coordinator. `sees` are the times of the writes that its client had read. */
+/** A write with the timestamp of its coordinator. `sees` are the times of the writes that its client had read. */
 function writeAt(wallMs: number, value: string | undefined, sees: readonly number[] = []): StoredRecord {
   const seen = sees.map((ms) => seenOne(dotAt(ms))).reduce(joinSeen, nothingSeen);
   const written = { dot: dotAt(0), contentType: '', expiresAtMs: 0, value: encoder.encode(value ?? '') };
@@ -59,7 +59,7 @@ async function withStore(body: (store: LogStore, harness: LogStoreHarness) => Pr
   }
 }
 
-test('writes that arrive together are all kept, also after a restart from the log', async () => {
+test('writes that arrive together are all kept, even after a restart from the log', async () => {
   await withStore(async (store, harness) => {
     const plain = encodeRecord({ key: encoder.encode('plain'), dot: dotAt(5), value: key }, crc32);
     const run = runOf([writeAt(1, 'a'), plain, writeAt(2, 'b')], crc32);
@@ -85,7 +85,7 @@ test('a write replaces what its client had read, and a repeated one changes noth
   });
 });
 
-test('a plain value from before becomes a sibling', async () => {
+test('an earlier plain value becomes a sibling', async () => {
   await withStore(async (store) => {
     await store.merge(encodeRecord({ key, dot: dotAt(1), value: encoder.encode('old') }, crc32));
     await store.merge(writeAt(2, 'new'));
@@ -93,13 +93,13 @@ test('a plain value from before becomes a sibling', async () => {
   });
 });
 
-test('hints for one owner are joined, keep the time of the first, and outlive the acknowledgement of one', async () => {
+test('hints for one target are joined, keep the time of the first, and survive the acknowledgement of a single write', async () => {
   await withStore(async (store) => {
     const [first, second] = [writeAt(1_000, 'a'), writeAt(9_000, 'b')];
     await store.putHint(n2, first);
     const [delivered] = await store.readHints(n2, 1);
     await store.putHint(n2, second);
-    // The owner acknowledges the second write late, and then gets the hint with the first one.
+    // The replica acknowledges the second write late, and then gets the hint with the first one.
     await store.removeHint(n2, second);
     assert.ok(delivered !== undefined);
     await store.removeHint(n2, delivered);
@@ -112,7 +112,7 @@ test('hints for one owner are joined, keep the time of the first, and outlive th
   });
 });
 
-test('below the stability floor it is forgotten what was replaced', async () => {
+test('the record of replaced versions is forgotten below the tombstone floor', async () => {
   await withStore(async (store) => {
     await store.merge(writeAt(1, 'a'));
     await store.merge(writeAt(2, 'b', [1]));
@@ -139,7 +139,7 @@ test('below the stability floor it is forgotten what was replaced', async () => 
   });
 });
 
-test('versions of an old disk below the floor give way to the version that the owners agreed on', async () => {
+test('versions from an old disk below the floor are replaced by the version of the other replicas', async () => {
   await withStore(async (store) => {
     await store.merge(writeAt(1, 'deleted long ago'));
     await raise(store, 10);
@@ -149,7 +149,7 @@ test('versions of an old disk below the floor give way to the version that the o
   });
 });
 
-test('a client that never reads is refused in time, and healing still finds room', async () => {
+test('a client that never reads is refused early enough to leave space for repair', async () => {
   await withStore(async (store) => {
     const long = 'x'.repeat(1_200_000);
     const taken = await store.mergeRun(runOf([writeAt(1, long)], crc32), 'write');
@@ -168,7 +168,7 @@ function plainAt(wallMs: number, value: string, history?: History): StoredRecord
   return encodeRecord({ ...fields, ...(history === undefined ? {} : { history }) }, crc32);
 }
 
-test('hints from before a key kept siblings are forgotten once delivered, and none that holds more', async () => {
+test('hints from before a key kept siblings are forgotten once delivered, unless they hold further writes', async () => {
   await withStore(async (store) => {
     siblings.follow([]);
     await store.putHint(n2, plainAt(1_000, 'before'));
@@ -177,7 +177,7 @@ test('hints from before a key kept siblings are forgotten once delivered, and no
     assert.ok(before !== undefined);
     await store.removeHint(n2, before);
     assert.deepEqual(store.hints(), []);
-    // A plain write that was under way is acknowledged late.
+    // A plain write that was in flight is acknowledged late.
     await store.putHint(n2, writeAt(2_000, 'a'));
     const late = plainAt(3_000, 'b');
     await store.putHint(n2, late);
@@ -187,7 +187,7 @@ test('hints from before a key kept siblings are forgotten once delivered, and no
   });
 });
 
-test('a key that begins to keep siblings is free of what its owners had agreed on', async () => {
+test('a key that begins to keep siblings is no longer bound by earlier consensus', async () => {
   await withStore(async (store) => {
     siblings.follow([]);
     const agreed = plainAt(5, 'agreed', { ancestors: [], isWhole: true, repeats: false });
@@ -201,7 +201,7 @@ test('a key that begins to keep siblings is free of what its owners had agreed o
   });
 });
 
-test('a long collection of before stays whole until a writer has read it', async () => {
+test('an earlier large collection stays whole until a writer has read it', async () => {
   await withStore(async (store) => {
     siblings.follow([]);
     const fields = { key, dot: dotAt(5), value: encoder.encode('top'), isTree: true };

@@ -1,9 +1,9 @@
 /**
- * Merges records of keys that keep siblings. An arriving record is joined with the held one, and the result is stored as an
- * ordinary record, with a later dot than the held one.
+ * Merges records of keys that keep siblings. An arriving record is joined with the held record, and the result is stored as an
+ * ordinary record with a later dot.
  *
- * If a key has stopped keeping siblings, arriving siblings are still joined with held ones, since their owners may not have seen
- * each other's writes. Against a plain version, the later dot wins.
+ * If a key has stopped keeping siblings, arriving siblings are still joined with held siblings, since their replicas may not have
+ * seen each other's writes. Against a plain version, the later dot wins.
  *
  * Joining has to read the held record, which may take a while. So the merges of one key wait for each other. Otherwise two of
  * them could join the same record, and one result would be lost.
@@ -79,12 +79,12 @@ export class SiblingMerger {
     const floorMs = floors.floorFor(record.token);
     const isSettled = found !== undefined && found.wallMs <= floorMs;
     // In a partition for which the node doesn't vouch, an old disk may still have siblings that were deleted and forgotten
-    // elsewhere. Other owners send all siblings from below the floor again.
+    // elsewhere. Other replicas send all siblings from below the floor again.
     const isOutdated = isSettled && !floors.isVouched(partitionOf(record.token, floors.partitions));
     const held = isOutdated ? undefined : found;
     const arrived = siblingsOf(record);
     if (held !== undefined && holdsJust(held, joinStates(siblingsOf(held), arrived, sinceMs))) {
-      // Owners that joined the same writes in another order may have other dots. All adopt the latest.
+      // Replicas that joined the same writes in another order may have other dots. All adopt the latest.
       const isLater = record.actor === joinedActor && compareDots(record, held) > 0;
       if (isLater && holdsJust(record, siblingsOf(held))) return await appender.merge(space, record);
       return { changed: false, held: held.version };
@@ -104,7 +104,7 @@ export class SiblingMerger {
     return await appender.merge(space, joined, keepsSiblings && path !== 'return' ? 'handoff' : path);
   }
 
-  /** A hint keeps the time of its first write, with a higher counter, because the stability floor stays below the oldest hint. */
+  /** A hint keeps the time of its first write, with a higher counter, because the tombstone floor stays below the oldest hint. */
   async #mergeHint(space: KeySpace, record: StoredRecord): Promise<MergeResult> {
     const { checksum, appender, keys } = this.#options;
     const held = await this.#heldIn(space, record, 'handoff');
@@ -127,7 +127,7 @@ export class SiblingMerger {
   }
 
   /**
-   * The held record of a key. A damaged record can't be joined: writes of clients are refused, and a record that heals it
+   * The held record of a key. A corrupt record can't be joined: writes of clients are refused, and a record that repairs it
    * replaces it.
    */
   async #heldIn(
@@ -144,8 +144,8 @@ export class SiblingMerger {
   }
 
   /**
-   * Refuses a write of a client that makes the siblings of a key too many or too long. Room must be left for siblings that other
-   * owners have taken meanwhile.
+   * Refuses a client's write that makes the siblings of a key too many or too large. Space must be left for siblings that other
+   * replicas have accepted meanwhile.
    */
   #checkRoom(joined: StoredRecord, siblings: number, held: StoredRecord | undefined): void {
     const { siblingWritersMax } = storageLimits;
@@ -155,8 +155,8 @@ export class SiblingMerger {
     if (!isTooLong && siblings <= countMax) return;
     throw new StoreError(
       'LIMIT_EXCEEDED',
-      `this key would have ${siblings} siblings of ${joined.length} bytes in all, and may have ${countMax} of ` +
-        `${bytesMax}: read them, and write one value with the context of that read`,
+      `this key would have ${siblings} siblings of ${joined.length} bytes in all, but the limits are ${countMax} siblings and ` +
+        `${bytesMax} bytes: read the siblings, and write one value with the context of that read`,
     );
   }
 }
@@ -171,14 +171,14 @@ function hasTree({ siblings }: SiblingState, records: readonly (StoredRecord | u
 function besideTree(): StoreError {
   return new StoreError(
     'LIMIT_EXCEEDED',
-    'this key has a long collection from before it kept siblings, and no value can stand beside that: write with the ' +
+    'this key has a large collection from before it kept siblings, which cannot have a sibling: write with the ' +
       'ETag of the collection as X-Causal-Context, which replaces it',
   );
 }
 
 /**
- * Joins an arriving record with the held one. A settled record has no older versions to expect, so the result need not name
- * versions that were replaced before, even if the client's context does.
+ * Joins an arriving record with the held record. If the held record is at or below the floor, no older versions can arrive. The
+ * result then need not name the versions that were replaced earlier, even if the client's context names them.
  */
 function joinHeld(
   held: SiblingState,

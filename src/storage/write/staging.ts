@@ -1,8 +1,8 @@
 /**
- * Entries that were appended to a batch and are not durable yet.
+ * Staged entries: entries that were appended to a batch and are not durable yet.
  *
- * Merges compare with the newest of them, or two writes of one key in a batch could both win. Reads skip them, because they could
- * still be lost.
+ * A merge compares with the newest staged entry of its key; otherwise two writes of one key in a batch could both win. Reads skip
+ * staged entries, because they could still be lost.
  */
 
 import { equalRanges } from '../../core/bytes.ts';
@@ -26,18 +26,18 @@ export interface StagedEntryParts {
   readonly space: KeySpace;
   /** The record. A drop has only a key and a dot. */
   readonly version: IndexedVersion;
-  /** The record once more; undefined for a drop. */
+  /** The same record, with its value; undefined for a drop. */
   readonly record: StoredRecord | undefined;
   readonly batch: StagedBatch;
   /** Start of the entry, counted from the start of the batch. */
   readonly batchOffset: number;
   readonly length: number;
-  /** The replaced entry: one in the log, or an earlier staged one. */
+  /** The replaced entry: an entry in the log, or an earlier staged entry. */
   readonly replaces: EntryPlace | StagedEntry | undefined;
   /** Replaces a newer version that is still unreadable. */
   readonly supplants: boolean;
   readonly waiter: MergeWaiter;
-  /** Number of this change among those of its waiter. */
+  /** Number of this write among the writes of its waiter. */
   readonly waiterIndex: number;
 }
 
@@ -80,13 +80,12 @@ export class StagedEntry implements StagedEntryParts {
   }
 }
 
-/** Initial lists: enough for a node in a simulation, which starts thousands. */
+/** Initial number of buckets: enough for a node in a simulation, which starts thousands. */
 const bucketsMin = 64;
 
 /**
- * The newest staged entry of each key, in lists by token, compared by space and key. These lists replace a
- * `Map`, whose old tables keep the garbage collector busy with long settled entries (see
- * `replica/peers/call-table.ts`).
+ * The newest staged entry of each key, in a chained hash table by token. It replaces a `Map`, whose old tables keep the garbage
+ * collector busy with entries that settled long ago (see `replica/peers/call-table.ts`).
  */
 export class StagingMap {
   #buckets = emptyBuckets(bucketsMin);
@@ -159,7 +158,7 @@ function isOf({ space, version }: StagedEntry, ofSpace: KeySpace, key: KeyBytes)
   );
 }
 
-/** Number of rows with room at first. */
+/** Initial capacity, in rows. */
 const rowsAtFirst = 256;
 
 /** A run, its waiter, and the number of its records that have a row. */
@@ -170,12 +169,11 @@ export interface StagedRun {
 }
 
 /**
- * The rows (index-row.ts) of one batch. They hold the records of runs that wait for their sync, without an
+ * The rows (index-row.ts) of one batch. They hold the records of runs that wait for their fsync, without an
  * object for each.
  *
- * Words 13 and 14 of a row are the number of its run, and the record's place in that. A key has at most one
- * row, and only while no other change of it is staged. A further change turns the row into a `StagedEntry`,
- * and sets its word 7 to 0.
+ * Words 13 and 14 of a row are the number of its run, and the record's position in that run. A key has at most one row, and only
+ * while no other write of the key is staged. A further write turns the row into a `StagedEntry`, and sets its word 7 to 0.
  */
 export class StagedRows {
   /** The words of all rows, one after the other. */
@@ -187,7 +185,7 @@ export class StagedRows {
   /** Row numbers by token, plus one, in an open-addressed hash table. */
   #table = new Int32Array(4 * rowsAtFirst);
 
-  /** Makes room for a row; returns the position of its words. */
+  /** Makes space for a row; returns the position of its words. */
   reserve(): number {
     const at = this.count * rowWords;
     if (at === this.words.length) this.#grow();

@@ -1,9 +1,9 @@
 /**
- * Removes strays: versions below the stability floor that only this disk still has.
+ * Removes strays: versions below the tombstone floor that only this disk still has.
  *
  * Each stray is dropped by an entry of its own, like a delivered hint, so that a replay forgets it too. That
  * entry stays in the log while an older segment may hold the stray. Unreadable versions are left for the
- * owners to heal.
+ * replicas to repair.
  */
 
 import { keyBytes } from '../../core/record/key-bytes.ts';

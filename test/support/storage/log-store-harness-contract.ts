@@ -1,7 +1,7 @@
 /**
  * The store on a simulated disk, for its tests.
  *
- * The clock is real, but no test waits for it: the disk works in turns of the event loop.
+ * The clock is real, but no test waits for it: the disk works in event-loop ticks.
  */
 
 import type { StoredRecord } from '../../../src/core/record/record.ts';
@@ -38,7 +38,7 @@ export async function openOnDisk(
 }
 
 interface HoldingDisk extends SimDisk {
-  /** The ends of operations that `holds` has chosen. */
+  /** Functions that finish the operations that `holds` has selected. */
   readonly held: (() => void)[];
   holds: (operation: DiskOperation, bytes: number) => boolean;
   release(): void;
@@ -76,7 +76,7 @@ export async function openTestStore(disk: Disk, options: TestOptions = {}): Prom
     durability: { mode: 'always' },
     // The disk must hold only the writes of the test.
     preallocatedBytes: 0,
-    // By default each start writes a mebibyte of zeros, to keep room for the log.
+    // By default each start writes a mebibyte of zeros, to reserve space for the log.
     segmentBytesMax: 2 ** 20,
     // Reads must reach the disk.
     tailBytes: 0,
@@ -86,7 +86,7 @@ export async function openTestStore(disk: Disk, options: TestOptions = {}): Prom
   return store;
 }
 
-/** One disk and its store. `open` and similar methods return a new store, which replaces the one before. */
+/** One disk and its store. `open` and similar methods return a new store, which replaces the previous store. */
 export class LogStoreHarness {
   readonly partitions = 16;
   readonly disk = new SimDisk();
@@ -116,7 +116,7 @@ export class LogStoreHarness {
     return await this.#open();
   }
 
-  /** Flips a bit of a record's value on the disk, in the own space. No read has noticed it yet. */
+  /** Flips a bit of a record's value on the disk, in the own key space. No read has noticed it yet. */
   async rot(record: StoredRecord): Promise<LogStore> {
     for (const path of this.disk.paths().filter((each) => each.endsWith('.seg'))) {
       const at = Buffer.from(this.disk.readNow(path) ?? []).lastIndexOf(Buffer.from(record.bytes));

@@ -1,7 +1,7 @@
 /**
  * The model of a store, with a map for each space: the oracle of `src/storage/differential.test.ts`.
  *
- * It keeps everything, answers at once and never fails, so it has no disks, limits or stability floors.
+ * It keeps everything, answers at once and never fails, so it has no disks, limits or tombstone floors.
  */
 
 import type { EntryRun } from '../../../src/core/record/entry-run.ts';

@@ -4,8 +4,8 @@ import { SimulatedCrash } from '../../../src/sim/disk/disk-faults.ts';
 import type { SimDisk } from '../../../src/sim/disk/sim-disk.ts';
 
 /**
- * Cuts the power before the operation `at` from now on, counted from 0, while `work` goes on. Resolves to whether it
- * ended before.
+ * Runs `work`, and cuts the power before disk operation number `at`, counted from 0 from now. Resolves to whether `work` finished
+ * before the cut.
  */
 export async function endsBeforeCut(
   disk: SimDisk,

@@ -2,7 +2,7 @@
 
 import type { SlotEntry } from '../../../src/storage/index/index-slot.ts';
 
-/** The content of a slot, with zeros for all that does not matter to a test. */
+/** The content of a slot, with zeros for all fields that a test does not set. */
 export function slotEntryOf(fields: Partial<SlotEntry>): SlotEntry {
   return {
     tokenHigh: 0,

@@ -1,8 +1,8 @@
 /**
- * Store contract, agreement: an owner keeps its promises to nodes that claim a key.
+ * Store contract, consensus: a replica keeps its Paxos promises.
  *
- * The model holds one version and one claim. Random claims, writes and repairs of one key, with restarts in
- * between, must have the outcomes that the model predicts.
+ * The model holds one version and one promise. Random prepares, writes and repairs of one key, with restarts in between, must have
+ * the outcomes that the model predicts.
  */
 
 import assert from 'node:assert/strict';
@@ -38,7 +38,7 @@ const steps: fc.Arbitrary<readonly Step[]> = fc.array(
   { maxLength: 12 },
 );
 
-/** An owner that only follows the rules. Stamps are numbers, and 0 means nothing. */
+/** A model acceptor. Ballots are numbers, and 0 means none. */
 class ModelOwner {
   held = { stamp: 0, agreed: false };
   claim = 0;
@@ -62,24 +62,24 @@ class ModelOwner {
     )
       return 'CLAIMED';
     if (kind !== 'write' && !agreed && held.agreed && wallMs > held.stamp) {
-      // A round writes both under a later stamp.
+      // A Paxos round rewrites both under a higher ballot.
       this.claim = Math.max(this.claim, wallMs + 0.5);
       return 'CLAIMED';
     }
     if (isStanding && wallMs < this.claim && !isHeld) return 'CLAIMED';
-    // A coordinator that counts this owner must not mistake a later version for its own.
+    // A coordinator that counts this replica must not mistake a later version for its own.
     if (kind !== 'handoff' && wallMs < held.stamp && (agreed || held.agreed)) return 'CLAIMED';
     if (wallMs > held.stamp) this.held = { stamp: wallMs, agreed };
     return undefined;
   }
 }
 
-/** Each stamp names one version, and even stamps are agreed. */
+/** Each ballot identifies one version, and even ballots are consensus versions. */
 function isAgreed(wallMs: number): boolean {
   return wallMs % 2 === 0;
 }
 
-/** The version that an agreed one was made from. */
+/** The base version of a consensus version. */
 function baseOf(wallMs: number): number {
   return wallMs - 2;
 }
@@ -103,39 +103,36 @@ function codeOf(outcome: MergeResult | StoreError | undefined): ErrorCode | unde
 }
 
 export function contractOfAgreement(withStore: WithStore): void {
-  withStore(
-    'an owner keeps its promises to those who claim a key, over any restart',
-    async (first, harness) => {
-      let store: Store = first;
-      let round = 0;
-      await fc.assert(
-        fc.asyncProperty(steps, async (all) => {
-          const model = new ModelOwner();
-          const key = `a${round++}`;
-          for (const step of all) {
-            const [outcome] = await carryOut(store, key, step);
-            assert.equal(codeOf(outcome), model.judge(step), `${step.kind} ${step.wallMs}`);
-            // Claims that a refusal has left are written later.
-            await store.sync();
-            if (step.restart === 'stop') store = await harness.reopen();
-            if (step.restart === 'crash') store = await harness.crash();
-            if (step.restart === 'checkpoint') await store.checkpoint();
-            const { key: bytes, token } = recordOf({ key });
-            assert.equal((await store.get(bytes, token))?.wallMs ?? 0, model.held.stamp);
-            const claims = (await store.claims(1_000)).filter((claim) => claim.hasKey(bytes));
-            assert.deepEqual(
-              claims.map(({ wallMs }) => wallMs),
-              model.claim > model.held.stamp ? [Math.floor(model.claim)] : [],
-            );
-          }
-        }),
-        { numRuns: 60 },
-      );
-    },
-  );
+  withStore('a replica keeps its promises across any restart', async (first, harness) => {
+    let store: Store = first;
+    let round = 0;
+    await fc.assert(
+      fc.asyncProperty(steps, async (all) => {
+        const model = new ModelOwner();
+        const key = `a${round++}`;
+        for (const step of all) {
+          const [outcome] = await carryOut(store, key, step);
+          assert.equal(codeOf(outcome), model.judge(step), `${step.kind} ${step.wallMs}`);
+          // Promises that result from a refusal are written later.
+          await store.sync();
+          if (step.restart === 'stop') store = await harness.reopen();
+          if (step.restart === 'crash') store = await harness.crash();
+          if (step.restart === 'checkpoint') await store.checkpoint();
+          const { key: bytes, token } = recordOf({ key });
+          assert.equal((await store.get(bytes, token))?.wallMs ?? 0, model.held.stamp);
+          const claims = (await store.claims(1_000)).filter((claim) => claim.hasKey(bytes));
+          assert.deepEqual(
+            claims.map(({ wallMs }) => wallMs),
+            model.claim > model.held.stamp ? [Math.floor(model.claim)] : [],
+          );
+        }
+      }),
+      { numRuns: 60 },
+    );
+  });
 
   withStore(
-    'a promised stamp keeps out what lies before it, until a version or claim follows',
+    'an in-memory promise refuses lower ballots, until a version or stored promise follows',
     async (store) => {
       const held = recordOf({ key: 'a', wallMs: 5, agreed: true });
       await store.merge(held);
@@ -174,7 +171,7 @@ export function contractOfAgreement(withStore: WithStore): void {
     },
   );
 
-  withStore('a change without a claim replaces no version that it was made without', async (store) => {
+  withStore('a fast-path update replaces no version that it did not build on', async (store) => {
     const held = recordOf({ key: 'a', wallMs: 5, agreed: true });
     await store.merge(held);
     const codeFrom = async (wallMs: number): Promise<ErrorCode | undefined> => {
@@ -185,7 +182,7 @@ export function contractOfAgreement(withStore: WithStore): void {
     assert.equal(await codeFrom(5), undefined);
   });
 
-  withStore('a change goes on from a version that is on its way to the disk', async (store) => {
+  withStore('an update builds on a version that is not yet durable', async (store) => {
     const first = recordOf({ key: 'a', wallMs: 5, agreed: true });
     const writing = store.merge(first);
     assert.equal(store.onItsWay(first)?.wallMs, 5);
@@ -195,7 +192,7 @@ export function contractOfAgreement(withStore: WithStore): void {
   });
 
   withStore(
-    'after a restart nothing is taken that may lie before a forgotten promise',
+    'after a restart no version is accepted that may be below a lost promise',
     async (store, harness) => {
       const held = recordOf({ key: 'a', wallMs: 5, agreed: true });
       await store.merge(held);
@@ -217,19 +214,19 @@ export function contractOfAgreement(withStore: WithStore): void {
       assert.equal(
         (await store.claims(10)).length,
         1,
-        'so that a round writes again what healing has brought',
+        'so that a round writes again what repair has brought',
       );
-      // What is behind the bound was promised to nobody.
+      // No ballot above the bound was promised.
       const next = recordOf({ key: 'a', wallMs: 21, from });
       assert.equal(codeOf((await store.mergeRun(runOf([next]), 'write'))[0]), undefined);
-      // A partition that is being filled takes all.
+      // A partition that is being rebuilt accepts everything.
       const other = recordOf({ key: 'c', wallMs: 10, agreed: true });
       store.setVouched(partitionOf(other.token, harness.partitions), false);
       assert.equal(codeOf((await store.mergeRun(runOf([other])))[0]), undefined);
     },
   );
 
-  withStore('a key that keeps siblings takes no change', async (store) => {
+  withStore('a key that keeps siblings accepts no atomic update', async (store) => {
     const held = recordOf({ key: 'a', wallMs: 5, agreed: true });
     await store.merge(held);
     store.siblingKeys.follow([{ prefix: 'a', redis: 'newest' }]);
@@ -240,7 +237,7 @@ export function contractOfAgreement(withStore: WithStore): void {
     assert.equal(codeOf(outcome), 'HOME_AWAY');
   });
 
-  withStore('whoever claims a key is told of a long version that was on its way', async (store) => {
+  withStore('a prepare sees a large version that was not yet durable', async (store) => {
     const long = recordOf({ key: 'a', wallMs: 5, value: 'v'.repeat(limits.batchBytesMax), agreed: true });
     const written = store.mergeRun(runOf([long]), 'write');
     const [outcome] = await store.claim([recordOf({ key: 'a', wallMs: 6 })]);
@@ -249,22 +246,25 @@ export function contractOfAgreement(withStore: WithStore): void {
     assert.equal(codeOf((await written)[0]), undefined);
   });
 
-  withStore('a record that a claim refuses does not harm those that came with it', async (store, harness) => {
-    // The dots behind an agreed version are claimed by its writer.
-    await store.merge(recordOf({ key: 'a', wallMs: 5, agreed: true }));
-    const others = ['b', 'c'].map((key) => recordOf({ key, wallMs: 5, value: key }));
-    const [first = recordOf({ key: '' }), last = first] = others;
-    const refused = recordOf({ key: 'a', wallMs: 5, counter: 1, actor: 'n2.test' });
-    const outcomes = await store.mergeRun(runOf([first, refused, last]));
-    assert.deepEqual(outcomes.map(codeOf), [undefined, 'CLAIMED', undefined]);
-    await assertHeld(store, ...others);
-    assert.equal(store.status().queuedBytes, 0);
-    assert.equal((await store.claims(10)).length, 1);
-    await assertHeld(await harness.crash(), ...others);
-  });
+  withStore(
+    'a record that a promise refuses does not affect the other records of its run',
+    async (store, harness) => {
+      // The dots right after a consensus version are reserved for its proposer.
+      await store.merge(recordOf({ key: 'a', wallMs: 5, agreed: true }));
+      const others = ['b', 'c'].map((key) => recordOf({ key, wallMs: 5, value: key }));
+      const [first = recordOf({ key: '' }), last = first] = others;
+      const refused = recordOf({ key: 'a', wallMs: 5, counter: 1, actor: 'n2.test' });
+      const outcomes = await store.mergeRun(runOf([first, refused, last]));
+      assert.deepEqual(outcomes.map(codeOf), [undefined, 'CLAIMED', undefined]);
+      await assertHeld(store, ...others);
+      assert.equal(store.status().queuedBytes, 0);
+      assert.equal((await store.claims(10)).length, 1);
+      await assertHeld(await harness.crash(), ...others);
+    },
+  );
 
   withStore(
-    'a late plain version never replaces an open one, which is ended first',
+    'a late plain version never replaces a write intent, which is resolved first',
     async (first, harness) => {
       let store: Store = first;
       const { key, version } = recordOf({ key: 'a', wallMs: 5 });
@@ -287,7 +287,7 @@ export function contractOfAgreement(withStore: WithStore): void {
     },
   );
 
-  withStore('a floor ends claims, but not that of an open version', async (store, harness) => {
+  withStore('a floor removes promises, but not the promise of a write intent', async (store, harness) => {
     const { key, token, version } = recordOf({ key: 'a', wallMs: 5 });
     const step = { ledger: key, before: undefined, behind: undefined };
     await store.merge(encodeOpenVersion({ key, dot: version.dot }, step, crc32));
@@ -301,12 +301,12 @@ export function contractOfAgreement(withStore: WithStore): void {
     );
   });
 
-  withStore('a store that begins a life without all of its data keeps no claims', async (store, harness) => {
+  withStore('a store that restarts without all of its data keeps no promises', async (store, harness) => {
     const claim = recordOf({ key: 'a', wallMs: 5 });
     await store.claim([claim]);
     await store.stopVouching('lost');
     assert.deepEqual(await store.claims(10), []);
-    // What it is given lies below the claim.
+    // The record that it receives is below the promise.
     const [outcome] = await store.mergeRun(runOf([recordOf({ key: 'a', wallMs: 4, agreed: true })]));
     assert.equal(codeOf(outcome), undefined);
     await store.claim([recordOf({ key: 'b', wallMs: 5 })]);

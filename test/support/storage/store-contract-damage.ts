@@ -1,5 +1,5 @@
 /**
- * Store contract, damage: an unreadable version is listed and its key refuses reads. An older record replaces
+ * Store contract, corruption: an unreadable version is listed and its key refuses reads. An older record replaces
  * it only on request. All this survives restarts.
  */
 
@@ -24,13 +24,13 @@ async function refuses(store: Store): Promise<void> {
   await assert.rejects(Promise.resolve(store.get(rotten.key, rotten.token)), { code: 'RECORD_CORRUPT' });
 }
 
-/** A store with one damaged version, and its entry in the list of damage. */
+/** A store with one corrupt version, and its entry in the list of corrupt versions. */
 async function damaged(
   store: Store,
   harness: LogStoreHarness,
 ): Promise<{ readonly store: Store; readonly version: DamagedVersion }> {
   for (const record of [rotten, other]) await store.merge(record);
-  // A start that reads the log finds the damage itself; one from a checkpoint takes the version for intact.
+  // A start that replays the log finds the corruption; a start from a checkpoint assumes that the version is intact.
   await store.checkpoint();
   const opened = await harness.rot(rotten);
   await refuses(opened);
@@ -40,7 +40,7 @@ async function damaged(
 }
 
 export function contractOfDamage(withStore: WithStore): void {
-  withStore('only damaged versions are listed', async (store, harness) => {
+  withStore('only corrupt versions are listed', async (store, harness) => {
     assert.deepEqual(await store.listDamaged(wholeRing, 10), []);
     const { store: opened, version } = await damaged(store, harness);
     const { token, wallMs, counter, checksum } = version;
@@ -54,7 +54,7 @@ export function contractOfDamage(withStore: WithStore): void {
   });
 
   withStore(
-    'an older record loses against a damaged version, and the answer says so',
+    'an older record loses against a corrupt version, and the answer says so',
     async (store, harness) => {
       const { store: opened } = await damaged(store, harness);
       const result = await opened.merge(older);
@@ -65,7 +65,7 @@ export function contractOfDamage(withStore: WithStore): void {
     },
   );
 
-  withStore('an older record replaces a damaged version on request', async (store, harness) => {
+  withStore('an older record replaces a corrupt version on request', async (store, harness) => {
     const { store: opened, version } = await damaged(store, harness);
     assert.equal(await opened.replaceDamaged(version, [older, other]), true);
     for (const life of [() => opened, () => harness.crash(), () => harness.reopen(), () => harness.crash()]) {
@@ -81,7 +81,7 @@ export function contractOfDamage(withStore: WithStore): void {
     assert.equal(await held(last, older), 1_550);
   });
 
-  withStore('a damaged version that nobody else holds is forgotten on request', async (store, harness) => {
+  withStore('a corrupt version that nobody else holds is forgotten on request', async (store, harness) => {
     const { store: opened, version } = await damaged(store, harness);
     assert.equal(await opened.replaceDamaged(version, []), true);
     for (const life of [() => opened, () => harness.crash(), () => harness.reopen(), () => harness.crash()]) {
@@ -95,7 +95,7 @@ export function contractOfDamage(withStore: WithStore): void {
   });
 
   withStore(
-    'the key is never "not found" while an older record replaces the damage',
+    'the key is never "not found" while an older record replaces the corruption',
     async (store, harness) => {
       const { store: opened, version } = await damaged(store, harness);
       const replaced = opened.replaceDamaged(version, [older]);
@@ -119,7 +119,7 @@ export function contractOfDamage(withStore: WithStore): void {
     },
   );
 
-  withStore('a write over the damage stays', async (store, harness) => {
+  withStore('a write over the corruption stays', async (store, harness) => {
     const { store: opened, version } = await damaged(store, harness);
     const newer = recordOf({ key: 'k', value: 'newer', wallMs: 1_700 });
     await opened.merge(newer);
@@ -128,7 +128,7 @@ export function contractOfDamage(withStore: WithStore): void {
     assert.equal(await held(await harness.crash(), newer), 1_700);
   });
 
-  withStore('a version that is healed at the same time stays', async (store, harness) => {
+  withStore('a version that is repaired at the same time stays', async (store, harness) => {
     const { store: opened, version } = await damaged(store, harness);
     await Promise.all([opened.merge(rotten), opened.replaceDamaged(version, [older])]);
     assert.equal(await held(opened, rotten), 1_600);
@@ -141,7 +141,7 @@ export function contractOfDamage(withStore: WithStore): void {
     await refuses(opened);
   });
 
-  withStore('a record below the floor does not replace the damage', async (store, harness) => {
+  withStore('a record below the floor does not replace the corruption', async (store, harness) => {
     const { store: opened, version } = await damaged(store, harness);
     await opened.raiseFloors(
       Array.from({ length: harness.partitions }, (_, partition) => ({ partition, floorMs: 1_550 })),

@@ -56,7 +56,7 @@ export function contractOfDurability(withStore: WithStore): void {
     async (store, harness) => {
       const newer = recordOf({ key: 'a', value: 'newer', wallMs: 2_000 });
       const older = recordOf({ key: 'a', value: 'older', wallMs: 1_000 });
-      // The test does not await the newer write: the answer to the older one alone promises it.
+      // The test does not await the newer write: the acknowledgement of the older write alone guarantees it.
       store.merge(newer).catch(() => undefined);
       const result = await store.merge(older);
       const after = await harness.crash();
@@ -135,7 +135,7 @@ export function contractOfDurability(withStore: WithStore): void {
     );
 
     withStore(
-      `durability ${durability.mode} keeps writes over a crash after an explicit sync`,
+      `durability ${durability.mode} keeps writes over a crash after an explicit fsync`,
       async (store, harness) => {
         const records = Array.from({ length: 100 }, (_, index) => recordOf({ key: `key ${index}` }));
         await Promise.all(records.map((record) => store.merge(record)));

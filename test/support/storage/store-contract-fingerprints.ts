@@ -1,6 +1,6 @@
 /**
- * Store contract, fingerprints: a read may use them without a look at the key, so a store gives only those
- * that the token alone determines.
+ * Store contract, fingerprints: a read may use them without comparing the key, so a store returns only fingerprints that the token
+ * alone determines.
  */
 
 import assert from 'node:assert/strict';
@@ -54,7 +54,7 @@ export function contractOfFingerprints(withStore: WithStore): void {
     await holds(store, [one, another], ['unsure', 'unsure']);
   });
 
-  withStore('a damaged version has no certain fingerprint until it is healed', async (store, harness) => {
+  withStore('a corrupt version has no certain fingerprint until it is repaired', async (store, harness) => {
     const record = recordOf({ key: 'k', value: 'rotten' });
     await store.merge(record);
     await store.checkpoint();

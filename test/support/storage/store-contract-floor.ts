@@ -1,5 +1,5 @@
 /**
- * Store contract, stability floors: the store may forget some records below a floor, and then refuses them.
+ * Store contract, tombstone floors: the store may forget some records below a floor, and then refuses them.
  *
  * Most tests raise the floors of all partitions together, so that the token of a key does not matter.
  */
@@ -166,7 +166,7 @@ export function contractOfFloors(withStore: WithStore): void {
     await assertNothing(reopened, tombstone);
   });
 
-  withStore('an expiring value from such a time is forgotten in time', async (store) => {
+  withStore('an expiring value from below the floor is forgotten in time', async (store) => {
     await raise(store, 3_000);
     setVouched(store, false);
     assert.equal((await store.merge(expiring)).changed, true);
@@ -186,7 +186,7 @@ export function contractOfFloors(withStore: WithStore): void {
     assert.equal((await store.readHints(target, 10)).length, 2);
   });
 
-  withStore('floors never sink, and each partition has its own', async (store, harness) => {
+  withStore('floors never decrease, and each partition has its own', async (store, harness) => {
     const partition = partitionOf(tombstone.token, partitions);
     const other = (partition + 1) % partitions;
     await store.merge(tombstone);
@@ -203,7 +203,7 @@ export function contractOfFloors(withStore: WithStore): void {
     }
   });
 
-  withStore('a floor of no partition, or of no time, is refused', async (store) => {
+  withStore('a floor with an invalid partition or time is refused', async (store) => {
     for (const floor of [
       { partition: partitions, floorMs: 1 },
       { partition: -1, floorMs: 1 },
@@ -216,7 +216,7 @@ export function contractOfFloors(withStore: WithStore): void {
   });
 
   withStore(
-    'tombstones that are under way while the floor rises are forgotten with the others',
+    'tombstones that are in flight while the floor rises are forgotten with the others',
     async (store) => {
       const tombstones = Array.from({ length: 50 }, (_, index) =>
         recordOf({ key: `deleted ${index}`, tombstone: true, wallMs: 1_000 }),
@@ -262,7 +262,7 @@ export function contractOfFloors(withStore: WithStore): void {
     },
   );
 
-  withStore('strays of such a time are dropped, and stay away', async (store, harness) => {
+  withStore('strays below the floor are dropped, and do not come back', async (store, harness) => {
     const stray = recordOf({ key: 'stray', value: 's', wallMs: 1_500 });
     const [left, right] = collidingKeys(2).map((key) => recordOf({ key, value: 'c', wallMs: 1_600 }));
     assert.ok(left !== undefined && right !== undefined);
@@ -286,7 +286,7 @@ export function contractOfFloors(withStore: WithStore): void {
     }
   });
 
-  withStore('the oldest hint has the earliest stamp of all targets', async (store) => {
+  withStore('the oldest hint has the earliest timestamp of all targets', async (store) => {
     assert.equal(await store.oldestHint(), undefined);
     const put = [
       store.putHint(target, recordOf({ key: 'younger', wallMs: 2_000 })),

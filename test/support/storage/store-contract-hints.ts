@@ -1,8 +1,8 @@
 /**
- * Store contract, hints: records for absent owners, separate from the store's own.
+ * Store contract, hints: records for unreachable replicas, separate from the store's own.
  *
- * A hint is a promise to a client, so it is as durable as a merge. The store forgets it only after the
- * delivery of this very version.
+ * A hint may count toward an acknowledgement, so it is as durable as a merge. The store forgets it only after the delivery of that
+ * version.
  */
 
 import assert from 'node:assert/strict';
@@ -117,22 +117,25 @@ export function contractOfHints(withStore: WithStore): void {
     assert.deepEqual(await hintValues(await harness.reopen(), n2), valuesOf(record));
   });
 
-  withStore('at most the limit is read, at least one, and all in the end', async (store) => {
-    const records = Array.from({ length: 50 }, (_, index) => recordOf({ key: `key ${index}` }));
-    await Promise.all(records.map((record) => store.putHint(n2, record)));
-    assert.equal((await store.readHints(n2, 1)).length, 1);
-    const delivered = new Set<string>();
-    for (;;) {
-      const hints = await store.readHints(n2, 8);
-      assert.ok(hints.length <= 8);
-      if (hints.length === 0) break;
-      for (const hint of hints) {
-        delivered.add(keyText(hint.key));
-        await store.removeHint(n2, hint);
+  withStore(
+    'a read returns at least one hint and at most the limit, and repeated reads return all hints',
+    async (store) => {
+      const records = Array.from({ length: 50 }, (_, index) => recordOf({ key: `key ${index}` }));
+      await Promise.all(records.map((record) => store.putHint(n2, record)));
+      assert.equal((await store.readHints(n2, 1)).length, 1);
+      const delivered = new Set<string>();
+      for (;;) {
+        const hints = await store.readHints(n2, 8);
+        assert.ok(hints.length <= 8);
+        if (hints.length === 0) break;
+        for (const hint of hints) {
+          delivered.add(keyText(hint.key));
+          await store.removeHint(n2, hint);
+        }
       }
-    }
-    assert.equal(delivered.size, records.length);
-  });
+      assert.equal(delivered.size, records.length);
+    },
+  );
 
   withStore('the hints of a range of tokens can be read separately', async (store) => {
     const records = Array.from({ length: 20 }, (_, index) => recordOf({ key: `key ${index}` }));
@@ -204,7 +207,7 @@ export function contractOfHints(withStore: WithStore): void {
   });
 
   withStore(
-    'hints past the limit of a target are refused, and taken again once there is room',
+    'hints past the limit of a target are refused, and taken again once there is space',
     async (store) => {
       const [first, second] = ['a', 'b'].map((key) => recordOf({ key, value: 'x'.repeat(600) }));
       assert.ok(first !== undefined && second !== undefined);

@@ -129,7 +129,7 @@ export function contractOfMerging(withStore: WithStore): void {
     assert.equal((await store.get(record.key, record.token))?.version.tombstone, false);
   });
 
-  withStore('keys are any bytes, and none is another', async (store, harness) => {
+  withStore('keys may be any bytes, and stay distinct', async (store, harness) => {
     const keys = [
       ...[[0xff], [0xfe], [0x00], [0x00, 0x00], [0x2f], [0x61, 0x2f], [0x61], [0x61, 0x00]],
       ...[[0xc3, 0x28], [0xef, 0xbf, 0xbd], new Array<number>(4096).fill(0xff)],
@@ -196,7 +196,7 @@ export function contractOfMerging(withStore: WithStore): void {
   });
 
   for (const [how, mergeMany] of waysToMergeMany) {
-    withStore(`records merged at once ${how} are each judged by themselves`, async (store, harness) => {
+    withStore(`records merged at once ${how} are each judged separately`, async (store, harness) => {
       const held = recordOf({ key: 'held', value: 'held', wallMs: 5_000 });
       await store.merge(held);
       const older = recordOf({ key: 'held', value: 'older', wallMs: 4_000 });
@@ -218,7 +218,7 @@ export function contractOfMerging(withStore: WithStore): void {
     });
 
     withStore(
-      `of records merged at once ${how} one that is refused leaves the others alone`,
+      `when records are merged at once ${how}, a refused record does not affect the others`,
       async (store, harness) => {
         const floorMs = 10_000;
         const stale = recordOf({ key: 'a', value: 'stale', wallMs: floorMs - 1 });
@@ -276,7 +276,7 @@ export function contractOfMerging(withStore: WithStore): void {
   });
 }
 
-/** Bytes without a period of a power of two, so that a misplaced block shows. */
+/** Bytes whose pattern does not repeat at a power of two, so that a misplaced block is detected. */
 function patterned(length: number, seed: number): Uint8Array {
   return Uint8Array.from({ length }, (_, index) => (index * 31 + (index >>> 8) + seed) & 0xff);
 }

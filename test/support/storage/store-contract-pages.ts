@@ -1,6 +1,6 @@
 /**
- * Store contract, pages: a store has every page below the versions that it holds, over any restart, compaction and
- * backup. Pages are in no sum, and those that are forgotten do no harm when they come back.
+ * Store contract, pages: a store has every page of the versions that it holds, across any restart, compaction and backup. Pages are
+ * in no sum, and forgotten pages do no harm when they come back.
  */
 
 import assert from 'node:assert/strict';
@@ -64,7 +64,7 @@ function namesOf(...versions: readonly number[]): string[] {
 
 export function contractOfPages(withStore: WithStore): void {
   withStore(
-    'pages are there with the version that came with them, over any restart',
+    'pages are there with the version that came with them, across any restart',
     async (first, harness) => {
       let store: Store = first;
       for (const restart of ['none', 'crash', 'checkpoint', 'stop'] as const) {
@@ -89,7 +89,7 @@ export function contractOfPages(withStore: WithStore): void {
     let store: Store = first;
     for (let wallMs = 1_000; wallMs < 1_006; wallMs++) {
       const { root, pages } = versionAt(wallMs);
-      // Long values in front of it wait for a batch of their own, which short entries may pass.
+      // Large values in front of it wait for a batch of their own, which small entries may overtake.
       const long = [0, 1].map((at) =>
         store.merge(recordOf({ key: `long ${at}`, wallMs, value: 'x'.repeat(1_200_000) })),
       );
@@ -140,7 +140,7 @@ export function contractOfPages(withStore: WithStore): void {
     },
   );
 
-  withStore('a rotten page is missing until it comes again', async (first, harness) => {
+  withStore('a corrupt page is missing until it is stored again', async (first, harness) => {
     await write(first, 1_000);
     const [page] = versionAt(1_000).pages;
     assert.ok(page !== undefined);

@@ -25,9 +25,9 @@ export interface RecordSketch {
   readonly tombstone?: boolean;
   readonly expiresAtMs?: number;
   readonly contentType?: string;
-  /** The owners agreed on it. */
+  /** Whether it is a consensus version. */
   readonly agreed?: boolean;
-  /** The version that it was made from; the owners agreed on both. */
+  /** The base version that it was computed from; both are consensus versions. */
   readonly from?: Dot;
 }
 
@@ -110,7 +110,7 @@ export async function sumOfScan(
   return sum.value();
 }
 
-/** The store's own sum over its whole own space. */
+/** The store's own sum over its whole own key space. */
 export async function wholeSum(store: Store): Promise<VersionSum> {
   const sums = await store.sumRanges([wholeRing], Number.POSITIVE_INFINITY);
   return sums[0] ?? emptySum;

@@ -1,6 +1,6 @@
 /**
- * Store contract, removal: a record that the node does not own is deleted for good once its owners have it,
- * and no other record with it.
+ * Store contract, removal: a record that the node does not own is deleted permanently once its owners have it, and no other record
+ * is affected.
  */
 
 import assert from 'node:assert/strict';

@@ -1,7 +1,7 @@
 /**
- * Store contract, scans: every key of the own space exactly once, in token order, page by page.
+ * Store contract, scans: every key of the own key space exactly once, in token order, page by page.
  *
- * Anti-entropy and handover rely on scans: a key that a scan skips never heals.
+ * Anti-entropy and handover rely on scans: a key that a scan skips is never repaired.
  */
 
 import assert from 'node:assert/strict';
@@ -141,7 +141,7 @@ export function contractOfScans(withStore: WithStore): void {
     assert.deepEqual(keys(after), keys(before));
   });
 
-  withStore('hints are no part of a scan', async (store) => {
+  withStore('hints are not part of a scan', async (store) => {
     const target = 'n2';
     assert.ok(isNodeId(target));
     await store.putHint(target, recordOf({ key: bytesOf('hinted') }));

@@ -33,7 +33,7 @@ export function contractOfScrubs(withStore: WithStore): void {
     assert.deepEqual(store.status().quarantined, []);
   });
 
-  withStore('a stopped scrub ends and reports its progress', async (store) => {
+  withStore('a stopped scrub finishes early and reports its progress', async (store) => {
     await fill(store);
     const stop = new AbortController();
     // At this rate the first page alone would take an hour.
@@ -45,7 +45,7 @@ export function contractOfScrubs(withStore: WithStore): void {
     assert.ok(report.records > 0 && report.records < 200, `${report.records} records`);
   });
 
-  withStore('closing the store ends its scrub', async (store) => {
+  withStore('closing the store stops its scrub', async (store) => {
     await fill(store);
     const { promise: hasBegun, resolve } = openPromise<void>();
     const scrub = store.scrub({ bytesPerSecond: 1, onProgress: () => resolve() });

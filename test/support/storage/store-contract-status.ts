@@ -1,4 +1,4 @@
-/** Store contract, status and close: the figures for operators, and the answers of a closed store. */
+/** Store contract, status and close: the statistics for operators, and the behaviour of a closed store. */
 
 import assert from 'node:assert/strict';
 
@@ -9,7 +9,7 @@ import { digestOf, recordOf } from './store-contract-records.ts';
 import type { WithStore } from './with-store.ts';
 
 export function contractOfStatus(withStore: WithStore): void {
-  withStore('an empty store is open, empty and undamaged', async (store) => {
+  withStore('an empty store is open, empty and intact', async (store) => {
     const status = store.status();
     assert.equal(status.state, 'open');
     assert.equal(status.reason, '');
@@ -37,7 +37,7 @@ export function contractOfStatus(withStore: WithStore): void {
   );
 
   withStore(
-    'the count of log entries continues over restarts, and operations start at zero',
+    'the count of log entries continues across restarts, and operations start at zero',
     async (store, harness) => {
       for (const wallMs of [1_000, 2_000, 3_000]) await store.merge(recordOf({ key: 'a', wallMs }));
       const written = store.status().logEntries;
@@ -66,7 +66,7 @@ export function contractOfStatus(withStore: WithStore): void {
     assert.equal(store.status().queuedBytes, 0);
   });
 
-  withStore('sizes and the last sync are reported', async (store) => {
+  withStore('sizes and the last fsync are reported', async (store) => {
     const records = Array.from({ length: 50 }, (_, index) =>
       recordOf({ key: `key ${index}`, value: 'v'.repeat(200) }),
     );
@@ -87,7 +87,7 @@ export function contractOfStatus(withStore: WithStore): void {
     assert.ok(store.status().liveBytes <= before - 9_000);
   });
 
-  withStore('closing waits for open writes', async (store, harness) => {
+  withStore('closing waits for writes in flight', async (store, harness) => {
     const records = Array.from({ length: 100 }, (_, index) => recordOf({ key: `key ${index}` }));
     const versions = records.map((_, index) => recordOf({ key: 'hot', wallMs: 1_000 + index }));
     const merges = [...records, ...versions].map((record) => store.merge(record));
@@ -102,7 +102,7 @@ export function contractOfStatus(withStore: WithStore): void {
     assert.deepEqual(held === undefined ? undefined : digestOf(held), digestOf(newest.version));
   });
 
-  withStore('closing waits for open reads and a backup', async (store, harness) => {
+  withStore('closing waits for reads in flight and a backup', async (store, harness) => {
     const records = Array.from({ length: 100 }, (_, index) => recordOf({ key: `key ${index}` }));
     await Promise.all(records.map((record) => store.merge(record)));
     const reads = records.map((record) => store.get(record.key, record.token));

@@ -1,8 +1,8 @@
 /**
- * Store contract, sums and ranges: anti-entropy compares owners by sums and fetches ranges.
+ * Store contract, sums and ranges: anti-entropy compares replicas by sums and fetches ranges.
  *
- * A wrong sum hides a difference for ever, or shows one that never heals. A version that a page skips never
- * reaches another owner.
+ * A wrong sum hides a difference for ever, or shows a difference that is never repaired. A version that a page skips never reaches
+ * another replica.
  */
 
 import assert from 'node:assert/strict';
@@ -63,7 +63,7 @@ function byTokenAndChecksum(left: ListedVersion, right: ListedVersion): number {
   return compareTokens(left.token, right.token) || left.checksum - right.checksum;
 }
 
-/** Reads all versions of a range page by page, and checks the promises of each page. */
+/** Reads all versions of a range page by page, and checks the guarantees of each page. */
 async function listAll(store: Store, range: TokenRange, limit: number): Promise<readonly ListedVersion[]> {
   const all: ListedVersion[] = [];
   for (let first: Token | undefined = range.first; first !== undefined;) {
@@ -248,28 +248,31 @@ export function contractOfTrees(withStore: WithStore): void {
     }
   });
 
-  withStore('records are read by their tokens, and the answer names those without room', async (store) => {
-    const records = variedRecords();
-    await mergeAll(store, records);
-    const absent = recordOf({ key: 'never written' }).token;
-    const tokens = [
-      absent,
-      ...new Map(records.map(({ token }) => [`${token.high}.${token.low}`, token])).values(),
-    ];
-    const read: StoredRecord[] = [];
-    let rounds = 0;
-    for (let rest: readonly Token[] = tokens; rest.length > 0; rounds++) {
-      const page = await store.readTokens(rest, 4_000);
-      assert.ok(page.rest.length < rest.length, 'each read gets on');
-      assert.deepEqual(page.rest, rest.slice(rest.length - page.rest.length));
-      read.push(...page.records);
-      rest = page.rest;
-    }
-    assert.ok(rounds > 5);
-    assert.deepEqual(keysOf(read), keysOf(records));
-    assert.deepEqual(await store.readTokens([absent], 1_000), { records: [], rest: [] });
-    assert.deepEqual(await store.readTokens([], 1_000), { records: [], rest: [] });
-  });
+  withStore(
+    'records are read by their tokens, and the result names the tokens that did not fit',
+    async (store) => {
+      const records = variedRecords();
+      await mergeAll(store, records);
+      const absent = recordOf({ key: 'never written' }).token;
+      const tokens = [
+        absent,
+        ...new Map(records.map(({ token }) => [`${token.high}.${token.low}`, token])).values(),
+      ];
+      const read: StoredRecord[] = [];
+      let rounds = 0;
+      for (let rest: readonly Token[] = tokens; rest.length > 0; rounds++) {
+        const page = await store.readTokens(rest, 4_000);
+        assert.ok(page.rest.length < rest.length, 'each read gets on');
+        assert.deepEqual(page.rest, rest.slice(rest.length - page.rest.length));
+        read.push(...page.records);
+        rest = page.rest;
+      }
+      assert.ok(rounds > 5);
+      assert.deepEqual(keysOf(read), keysOf(records));
+      assert.deepEqual(await store.readTokens([absent], 1_000), { records: [], rest: [] });
+      assert.deepEqual(await store.readTokens([], 1_000), { records: [], rest: [] });
+    },
+  );
 
   withStore('a sum taken while others write counts all records that stay', async (store, { partitions }) => {
     const records = variedRecords();

@@ -31,20 +31,17 @@ export function contractOfVouching(withStore: WithStore): void {
     },
   );
 
-  withStore(
-    'that a store is vouched for again is remembered, even by an empty one',
-    async (store, harness) => {
-      await store.vouchAgain();
-      assert.equal(causeOf(store), false);
-      const crashed = await harness.crash();
-      assert.equal(causeOf(crashed), false);
-      assert.equal(causeOf(await harness.reopen()), false);
-    },
-  );
+  withStore('a store remembers that it vouches again, even if it is empty', async (store, harness) => {
+    await store.vouchAgain();
+    assert.equal(causeOf(store), false);
+    const crashed = await harness.crash();
+    assert.equal(causeOf(crashed), false);
+    assert.equal(causeOf(await harness.reopen()), false);
+  });
 
   for (const cause of ['lost', 'rolled-back', 'damaged'] as const) {
     withStore(
-      `a store that is not vouched for, because ${cause}, is not after a crash and a reopen`,
+      `a store that stopped vouching (${cause}) still does not vouch after a crash and a reopen`,
       async (store, harness) => {
         await store.stopVouching(cause);
         assert.equal(causeOf(store), cause);

@@ -1,6 +1,6 @@
 /**
- * The promises of every `Store`, as tests. Each theme has its own file beside this one, and each test gets a
- * store on an empty disk. Failing properties print their seed.
+ * The guarantees of every `Store`, as tests. Each topic has its own file in this folder, and each test gets a store on an empty
+ * disk. Failing properties print their seed.
  */
 
 import { describe, test } from 'node:test';
@@ -41,12 +41,12 @@ export function storeContract(name: string, settings: TestOptions = {}): void {
     describe('fingerprints', () => contractOfFingerprints(withStore));
     describe('vouching', () => contractOfVouching(withStore));
     describe('hints', () => contractOfHints(withStore));
-    describe('agreement', () => contractOfAgreement(withStore));
+    describe('consensus', () => contractOfAgreement(withStore));
     describe('pages', () => contractOfPages(withStore));
     describe('removal', () => contractOfRemoval(withStore));
-    describe('stability floors', () => contractOfFloors(withStore));
+    describe('tombstone floors', () => contractOfFloors(withStore));
     describe('durability', () => contractOfDurability(withStore));
-    describe('damage', () => contractOfDamage(withStore));
+    describe('corruption', () => contractOfDamage(withStore));
     describe('scrubs', () => contractOfScrubs(withStore));
     describe('status and close', () => contractOfStatus(withStore));
   });

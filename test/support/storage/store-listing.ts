@@ -8,7 +8,7 @@ import { bytesOf } from './store-contract-records.ts';
 
 const decoder = new TextDecoder();
 
-/** Returns a function that tells the number of reads since its last call. */
+/** Returns a function that returns the number of reads since its last call. */
 export function countReads(disk: SimDisk): () => number {
   let reads = 0;
   disk.beforeOperation = (operation) => void (reads += Number(operation === 'read'));
