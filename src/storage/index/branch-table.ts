@@ -6,7 +6,7 @@
  *   1              the key has no branch
  *   2              the key is a hash tag
  *   3 and up       a branch in the dictionary
- *   0x8000 and up  a hash of a branch for which the dictionary had no room
+ *   0x8000 and up  a hash of a branch for which the dictionary had no space
  *
  * The dictionary is bounded, since every key may have a branch of its own. When it is full, hashes keep listings selective, and
  * only the names are lost. Keys of one branch may have both kinds of ordinal.
@@ -40,7 +40,7 @@ class Branch {
   /** Slots that are not tombstones, and how many of them have no expiry. */
   values = 0;
   lastingValues = 0;
-  /** No value expires later. */
+  /** Upper bound of the expiries of the branch's values. */
   latestExpiryMs = 0;
 
   constructor(ordinal: number) {
@@ -117,7 +117,7 @@ export class BranchTable implements SlotTally {
     if (--branch.values === branch.lastingValues) branch.latestExpiryMs = 0;
   }
 
-  /** The branches that have keys at a time. */
+  /** The branches that have unexpired keys at `nowMs`. */
   list(nowMs: number): BranchList {
     const named = this.#byOrdinal.slice(firstNamed).filter((branch) => branch.hasKeys(nowMs));
     return {

@@ -40,7 +40,7 @@ interface SummedPiece {
   readonly outside: Uint8Array | undefined;
 }
 
-/** `Entry` and `Rows` are the notes that the store keeps about appended records. */
+/** `Entry` and `Rows` are the bookkeeping that the store attaches to appended records. */
 export class Batch<Entry = unknown, Rows = unknown> {
   /** In log order. */
   readonly entries: Entry[] = [];

@@ -85,7 +85,7 @@ export class Segment implements SegmentName {
     this.path = segmentPath(parts);
   }
 
-  /** Counts an entry of the segment, even if the index does not point to it. */
+  /** Adds an entry to the segment's counters, even if the index does not point to it. */
   note(kind: number, space: { readonly isOwn: boolean; readonly isTree: boolean }, length: number): void {
     if (kind === dropKind) {
       if (space.isOwn) this.collectedBytes += length;

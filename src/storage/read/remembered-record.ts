@@ -23,7 +23,7 @@ export interface IndexedKey {
   readonly nameLength: number;
 }
 
-/** The record in a copy, if it is the one in the index slot. */
+/** The record in a copy, if it is the version in the index slot. */
 export function rememberedRecord(
   copy: CopiedBytes,
   sought: IndexedKey,

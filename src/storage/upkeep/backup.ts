@@ -2,7 +2,7 @@
  * Copies the store to a new folder, mostly by hard links: a finished file never changes, so a second name
  * serves as a copy.
  *
- * The last segment is copied, because both stores may still append to it. Copies of several stores can end at the same moment. A
+ * The last segment is copied, because both stores may still append to it. Several stores can mark the same moment for their copies. A
  * backup has no `node-state.json`, so a node that starts on it is a new actor, whose dots are new.
  */
 

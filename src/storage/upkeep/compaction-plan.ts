@@ -195,7 +195,7 @@ function collectingRun(segments: readonly CompactionCandidate[]): CompactionRun 
   return undefined;
 }
 
-/** A run, with the rules that follow from the segments before it. */
+/** Builds a run, and derives from the earlier segments which drops and forgotten entries it must keep. */
 export function runOf(segments: readonly CompactionCandidate[], from: number, to: number): CompactionRun {
   return {
     from,

@@ -104,7 +104,7 @@ export class SiblingMerger {
     return await appender.merge(space, joined, keepsSiblings && path !== 'return' ? 'handoff' : path);
   }
 
-  /** A hint keeps the time of its first write, with a higher counter, because the tombstone floor stays below the oldest hint. */
+  /** A joined hint keeps the time of its first write, so that it still holds the tombstone floor below that write. Its counter rises. */
   async #mergeHint(space: KeySpace, record: StoredRecord): Promise<MergeResult> {
     const { checksum, appender, keys } = this.#options;
     const held = await this.#heldIn(space, record, 'handoff');
@@ -161,7 +161,7 @@ export class SiblingMerger {
   }
 }
 
-/** Whether one of the siblings would be the root of a tree. Pages are only kept for a tree with a record of its own. */
+/** Whether a sibling would be the root of a tree. That is not allowed: pages are kept only for a root that has its own record. */
 function hasTree({ siblings }: SiblingState, records: readonly (StoredRecord | undefined)[]): boolean {
   const possible = records.flatMap((record) => (record === undefined ? [] : possibleRecords(record)));
   const trees = possible.filter(({ isTree }) => isTree);
