@@ -222,7 +222,7 @@ export class KeyTree {
     const isWhole = cursor === null;
     if (this.#found !== undefined) {
       const found = `${keys.size.toLocaleString('en')} found`;
-      return isWhole ? found : `${found} so far, ${Math.floor(100 * share)} % looked at`;
+      return isWhole ? found : `${found} so far, ${Math.floor(100 * share)} % scanned`;
     }
     const count = keys.size + [...seen.values()].reduce((sum, each) => sum + each, 0);
     if (cursor === undefined) return 'Looking…';
@@ -264,7 +264,7 @@ function moreOf(name: string, level: number, listing: Listing): readonly Row[] {
   const { cursor, isReading, share, problem, hasMoreBranches } = listing;
   if (cursor === null) return [];
   if (problem !== '') return [{ kind: 'more', name, level, label: 'can’t be read now' }];
-  const further = `${hasMoreBranches ? 'there may be more branches: ' : ''}look further, ${Math.floor(100 * share)} % looked at`;
+  const further = `${hasMoreBranches ? 'there may be more branches: ' : ''}look further, ${Math.floor(100 * share)} % scanned`;
   const label = isReading || cursor === undefined ? 'looking…' : further;
   return [{ kind: 'more', name, level, label }];
 }

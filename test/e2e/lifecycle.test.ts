@@ -276,5 +276,5 @@ test('up shows the log of a node that does not start', async () => {
   const { code, stderr } = await onCluster('up');
   assert.equal(code, 1);
   assert.match(stderr, /n3 \(127\.0\.0\.1:\d+\) did not start \(exit code 2\)\. Its log, .*node\.log, ends:/);
-  assert.match(stderr, /node-state\.json cannot be believed/);
+  assert.match(stderr, /node-state\.json is corrupt/);
 });

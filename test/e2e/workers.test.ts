@@ -171,7 +171,7 @@ test('when a worker cannot start none of them runs, and the reason is reported',
   await writeFile(join(second, 'node-state.json'), 'torn');
   const { code, stderr } = await serve('2', 'torn').result;
   assert.equal(code, 2, stderr);
-  assert.match(stderr, /node-state\.json cannot be believed/);
+  assert.match(stderr, /node-state\.json is corrupt/);
   assert.match(stderr, /Worker 2 exited with code 2 before it served, so none is kept running/);
 });
 

@@ -110,7 +110,7 @@ function stateText(state: NodeState): string {
 function damaged(what: string): StoreError {
   return new StoreError(
     'LOG_CORRUPT',
-    `${nodeStatePath} cannot be believed: ${what}. Restore it from a backup, or move the whole data ` +
+    `${nodeStatePath} is corrupt: ${what}. Restore it from a backup, or move the whole data ` +
       'directory away and start empty: the other replicas then refill this node.',
   );
 }
