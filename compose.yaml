@@ -1,5 +1,5 @@
 # Three nodes, each with a volume of its own: `make docker-up`, then http://127.0.0.1:9001 to 9003.
-# A fourth joins them while they run: `docker compose --profile more up -d` (docs/members.md).
+# A fourth joins them while they run: `docker compose --profile more up -d` (docs/operations/membership.md).
 name: mini-dynamo
 
 x-node: &node

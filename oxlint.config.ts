@@ -1,5 +1,5 @@
 /**
- * Lint rules. The layers of docs/architecture.md are rules here: a file imports only from its own layer
+ * Lint rules. The layers of docs/internals/architecture.md are rules here: a file imports only from its own layer
  * and those below it, and the layers that also run in the simulator and in a browser get time,
  * randomness, network and disk from ports alone. test/lint/layers.test.ts plants violations of each
  * and sees them caught.

@@ -1,4 +1,4 @@
-/** The results of collections.ts, as a file and as the table in docs/performance.md. */
+/** The results of collections.ts, as a file and as the table in docs/reference/performance.md. */
 
 import * as z from 'zod';
 

@@ -7,7 +7,7 @@
  *   node benchmark/collections.ts [--entries 1000000] [--short 100] [--rounds 5] [--seconds 2] [--connections 50]
  *     [--json benchmark/report/collections.json]
  *
- * The JSON file is the source of the table in docs/performance.md: `node test/docs/performance.test.ts --update` writes that.
+ * The JSON file is the source of the table in docs/reference/performance.md: `node test/docs/performance.test.ts --update` writes that.
  */
 
 import { writeFileSync } from 'node:fs';

@@ -11,7 +11,7 @@ spec:
 
 ---
 # Source: mini-dynamo/templates/configmap.yaml
-# Part of the chart in deploy/helm; docs/kubernetes.md tells how to use it.
+# Part of the chart in deploy/helm; docs/operations/kubernetes.md tells how to use it.
 apiVersion: v1
 kind: ConfigMap
 metadata:

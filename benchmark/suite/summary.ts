@@ -1,6 +1,6 @@
 /**
  * The summary of a report: writes and reads a second at 64 connections, their cost, their latency under load, ratios to other servers, and
- * queue throughput. The report begins with it, and docs/performance.md has it as tables.
+ * queue throughput. The report begins with it, and docs/reference/performance.md has it as tables.
  */
 
 import { numberText } from './html/number-text.ts';

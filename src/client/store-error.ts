@@ -10,7 +10,7 @@ export type StoreErrorOutcome = 'unknown' | 'not-applied' | 'conflict';
 
 /** The error of a failed request. Check `code` and `outcome`; the wording of `message` may change. */
 export class StoreError extends Error {
-  /** A stable code, listed in docs/errors.md; `UNREACHABLE` or `TIMEOUT` if no node replied. */
+  /** A stable code, listed in docs/reference/errors.md; `UNREACHABLE` or `TIMEOUT` if no node replied. */
   readonly code: string;
   /** Whether the failed write was applied; undefined for reads. */
   readonly outcome: StoreErrorOutcome | undefined;

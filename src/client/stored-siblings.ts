@@ -1,4 +1,4 @@
-/** Parses a node's response for a key that keeps siblings (docs/http-api.md). */
+/** Parses a node's response for a key that keeps siblings (docs/reference/http-api.md). */
 
 import type { Sent } from './failover.ts';
 import { storedValueOf, type NewValue, type StoredValue } from './replaced-value.ts';

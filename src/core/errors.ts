@@ -71,7 +71,7 @@ export const errorCodes = [
   'INTERNAL',
 ] as const;
 
-/** Stable error codes; the HTTP status and the meaning of each are listed in docs/errors.md. */
+/** Stable error codes; the HTTP status and the meaning of each are listed in docs/reference/errors.md. */
 export type ErrorCode = (typeof errorCodes)[number];
 
 const knownCodes: ReadonlySet<string> = new Set(errorCodes);

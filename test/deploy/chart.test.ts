@@ -139,7 +139,8 @@ test(
   'the first rollout has the right image from the start, as a change of it would wait for one node alone',
   { skip: withoutPosix },
   () => {
-    const [command = '', create] = /^sed .*$/m.exec(read('docs/kubernetes.md'))?.[0].split(' | ') ?? [];
+    const [command = '', create] =
+      /^sed .*$/m.exec(read('docs/operations/kubernetes.md'))?.[0].split(' | ') ?? [];
     assert.equal(create, 'kubectl create --filename -');
     const { stdout } = spawnSync('sh', ['-c', command], { cwd: repository, encoding: 'utf8' });
     const images = [...stdout.matchAll(/^ *image: (.*)$/gm)].map(([, image]) => image);

@@ -51,12 +51,12 @@ test('containers are replaced one by one, each when its node can be spared', (t)
     const question = `curl -sfo /dev/null http://${ports[0]?.replace(/:\d+$/, '')}/spare`;
     return [question, question, `docker compose up --detach --no-deps --wait --force-recreate ${name}`];
   });
-  const called = calledBy(t, commandsBelow('Containers', 'docs/operations.md'));
+  const called = calledBy(t, commandsBelow('Containers', 'docs/operations/troubleshooting.md'));
   assert.deepEqual(called, expected);
 });
 
 test('services on several machines are restarted one by one, each when its node can be spared', (t) => {
-  const called = calledBy(t, commandsBelow('Rolling restart', 'docs/operations.md'));
+  const called = calledBy(t, commandsBelow('Rolling restart', 'docs/operations/troubleshooting.md'));
   const expected = ['n1', 'n2', 'n3'].flatMap((node) => {
     const ask = (page: string): string => `curl -sf http://${node}:9001/${page}`;
     const restart = `ssh ${node} sudo systemctl restart mini-dynamo`;
@@ -66,7 +66,7 @@ test('services on several machines are restarted one by one, each when its node 
 });
 
 test('the new image goes to the container of the StatefulSet', () => {
-  const commands = commandsBelow('Rolling upgrade', 'docs/upgrades.md');
+  const commands = commandsBelow('Rolling upgrade', 'docs/operations/upgrades.md');
   const [, set, container] = /set image statefulset\/(\S+) ([^=]+)=/.exec(commands) ?? [];
   const named = z.object({ name: z.string() });
   const template = z.object({ spec: z.object({ containers: z.array(named) }) });
@@ -83,7 +83,9 @@ test('the new image goes to the container of the StatefulSet', () => {
 });
 
 test('a node has time to stop wherever it runs', () => {
-  const seconds = Number(/stop a node cleanly within (\d+) seconds/.exec(read('docs/command-line.md'))?.[1]);
+  const seconds = Number(
+    /stop a node cleanly within (\d+) seconds/.exec(read('docs/reference/command-line.md'))?.[1],
+  );
   const graces = [
     /^TimeoutStopSec=(\d+)$/m.exec(read('deploy/mini-dynamo.service')),
     /stop_grace_period: (\d+)s$/m.exec(read('compose.yaml')),

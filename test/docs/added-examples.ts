@@ -1,4 +1,4 @@
-/** Asks for the examples of docs/extending.md, where `extending.test.ts` has added them. */
+/** Asks for the examples of docs/internals/extending.md, where `extending.test.ts` has added them. */
 
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
@@ -22,7 +22,7 @@ test('the command is served to who may read its key, and documented', async (con
     '-NOPERM No permissions to access a key\r\n',
     "-ERR wrong number of arguments for 'reverse' command\r\n",
   ]);
-  const page = readFileSync(new URL('../../docs/redis-reference.md', import.meta.url), 'utf8');
+  const page = readFileSync(new URL('../../docs/reference/redis-commands.md', import.meta.url), 'utf8');
   assert.match(page, /^\| string \| .*`REVERSE`/m);
 });
 

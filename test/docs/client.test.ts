@@ -1,4 +1,4 @@
-/** The examples of docs/client.md run as they stand there, each behind the first statements of the page. */
+/** The examples of docs/guides/client-library.md run as they stand there, each behind the first statements of the page. */
 
 import assert from 'node:assert/strict';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -11,7 +11,7 @@ import { startHarness } from '../support/frontends/test-harness.ts';
 import { startRedisHarness } from '../support/redis/test-harness.ts';
 
 const root = path.join(import.meta.dirname, '../..');
-const page = readFileSync(path.join(root, 'docs/client.md'), 'utf8');
+const page = readFileSync(path.join(root, 'docs/guides/client-library.md'), 'utf8');
 const examples = Array.from(page.matchAll(/```ts\n([\s\S]*?)```/g), ([, code = '']) => code);
 const library = pathToFileURL(path.join(root, 'src/client/client.ts')).href;
 /** They go on until somebody ends them, or start nodes, which test/e2e/test-cluster.test.ts does. */

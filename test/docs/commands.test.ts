@@ -10,9 +10,9 @@ import { Command, CommanderError } from 'commander';
 import { createProgram } from '../../src/cli/commands/program.ts';
 
 const repository = path.join(import.meta.dirname, '../..');
-const pages = globSync(['*.md', 'docs/*.md', 'examples/*.md'], { cwd: repository }).filter(
-  (page) => page !== 'CHANGELOG.md',
-);
+const pages = globSync(['*.md', 'docs/{guides,reference,operations,internals}/*.md', 'examples/*.md'], {
+  cwd: repository,
+}).filter((page) => page !== 'CHANGELOG.md');
 
 interface Written {
   readonly page: string;
@@ -77,7 +77,7 @@ test('every command in a page is one that the program takes', async () => {
 
 test('commands for a first try begin with npx, which finds the program of a project and of a checkout', () => {
   const firstPages = pages.filter((page) =>
-    /^(?:README|CONTRIBUTING|docs\/(?:console|simulation|tour)|examples\/.*)\.md$/.test(page),
+    /^(?:README|CONTRIBUTING|docs\/\w+\/(?:console|simulation|tutorial)|examples\/.*)\.md$/.test(page),
   );
   const typed = firstPages.flatMap(commandsIn).filter(({ isTyped }) => isTyped);
   assert.ok(typed.length > 0);
@@ -89,7 +89,7 @@ test('commands for a first try begin with npx, which finds the program of a proj
 
 test("pages for production never use npx, which downloads a stranger's package where this one is not installed", () => {
   const names =
-    'backup deployment from-redis going-live high-availability members monitoring nodes-file operations regions runbooks security upgrades';
+    'backup configuration deployment high-availability membership migrating-from-redis monitoring production regions runbooks security troubleshooting upgrades';
   const production = pages.filter((page) => names.split(' ').includes(path.basename(page, '.md')));
   assert.ok(production.length > 10);
   assert.deepEqual(

@@ -1,4 +1,4 @@
-/** What docs/extending.md adds is documented, permitted and served, in a copy of the sources. */
+/** What docs/internals/extending.md adds is documented, permitted and served, in a copy of the sources. */
 
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
@@ -23,11 +23,11 @@ function addBelow(file: string, line: string, block: string): void {
 test('a command and a route that are added as the page says are documented, permitted and served', async (context) => {
   const tree = new MutatedTree();
   context.after(() => tree.remove());
-  const page = readFileSync(join(repository, 'docs/extending.md'), 'utf8');
+  const page = readFileSync(join(repository, 'docs/internals/extending.md'), 'utf8');
   const additions = [...page.matchAll(addition)];
   assert.equal(additions.length, page.split('\nIn [').length - 1, 'a block has another form');
   for (const [, file = '', line = '', block = ''] of additions) {
-    addBelow(join(tree.root, 'docs', file), line, block);
+    addBelow(join(tree.root, 'docs/internals', file), line, block);
   }
   // A test that runs in another one would report to that.
   const { NODE_TEST_CONTEXT: _, ...env } = process.env;

@@ -71,8 +71,8 @@ test('every page and heading that a message, a comment or a test names is there'
 });
 
 test('a function that a table names beside its file is there', () => {
-  const page = readFileSync(path.join(repository, 'docs/architecture.md'), 'utf8');
-  const named = Array.from(page.matchAll(/^\| \[.*?\]\(\.\.\/(.*?)\) `(.*?)` \|/gm));
+  const page = readFileSync(path.join(repository, 'docs/internals/architecture.md'), 'utf8');
+  const named = Array.from(page.matchAll(/^\| \[.*?\]\(\.\.\/\.\.\/(.*?)\) `(.*?)` \|/gm));
   assert.ok(named.length > 10);
   const missing = named.filter(
     ([, file = '', name = '']) =>

@@ -1,4 +1,4 @@
-/** docs/monitoring.md has the metrics of the code, and docs/operations.md every alert. */
+/** docs/operations/monitoring.md has the metrics of the code, and docs/operations/troubleshooting.md every alert. */
 
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
@@ -6,8 +6,8 @@ import { test } from 'node:test';
 import { metrics } from '../../src/frontends/http/metric-table.ts';
 import { alertRules } from './deploy-files.ts';
 
-test('docs/monitoring.md explains every metric of the code, and no other', () => {
-  const page = readFileSync(new URL('../../docs/monitoring.md', import.meta.url), 'utf8');
+test('docs/operations/monitoring.md explains every metric of the code, and no other', () => {
+  const page = readFileSync(new URL('../../docs/operations/monitoring.md', import.meta.url), 'utf8');
   const [, section = ''] = /^## Metrics\n([^]*?)^## /m.exec(page) ?? [];
   const rows = Array.from(section.matchAll(/^\| (`.*?`) \|/gm), ([, names = '']) => names.split(', '));
   const expected = metrics.map(({ name }) => `\`${name}\``);
@@ -15,12 +15,13 @@ test('docs/monitoring.md explains every metric of the code, and no other', () =>
 });
 
 test('the page for operators has a row for each alert, in bold if it is critical', () => {
-  const page = readFileSync(new URL('../../docs/operations.md', import.meta.url), 'utf8');
+  const page = readFileSync(new URL('../../docs/operations/troubleshooting.md', import.meta.url), 'utf8');
   const rows = Array.from(page.matchAll(/^\| ((?:\*\*)?`MiniDynamo.*?) \|/gm), ([, alert = '']) => alert);
   const rules = alertRules();
   const expected = rules.map(({ alert, labels }) =>
     labels.severity === 'critical' ? `**\`${alert}\`**` : `\`${alert}\``,
   );
   assert.deepEqual(rows.toSorted(), expected.toSorted());
-  for (const { annotations } of rules) assert.equal(annotations.help, 'docs/operations.md#alerts');
+  for (const { annotations } of rules)
+    assert.equal(annotations.help, 'docs/operations/troubleshooting.md#alerts');
 });

@@ -1,5 +1,6 @@
 /**
- * README, docs/performance.md, docs/going-live.md and the report say what the results file says. `node test/docs/performance.test.ts
+ * README, docs/reference/performance.md, docs/operations/production.md and the report say what the
+ * results file says. `node test/docs/performance.test.ts
  * --update` makes them anew.
  */
 
@@ -12,9 +13,9 @@ import { outsideReferences, reportHtml } from '../../benchmark/suite/html/write-
 import { readResults } from '../../benchmark/suite/results-file.ts';
 import { summaryMarkdown } from '../../benchmark/suite/summary.ts';
 
-const page = new URL('../../docs/performance.md', import.meta.url);
+const page = new URL('../../docs/reference/performance.md', import.meta.url);
 const readme = new URL('../../README.md', import.meta.url);
-const goingLive = new URL('../../docs/going-live.md', import.meta.url);
+const goingLive = new URL('../../docs/operations/production.md', import.meta.url);
 const folder = new URL('../../benchmark/report/', import.meta.url);
 const report = new URL('index.html', folder);
 const tables = /(<!-- summary: .* -->\n\n)([^]*?)(\n<!-- end of summary -->)/;
@@ -25,7 +26,7 @@ const results = readResults(new URL('results.json', folder).pathname);
 assert.ok(results !== undefined);
 const isUpdate = process.argv.includes('--update');
 
-test('docs/performance.md has the figures of the results file', () => {
+test('docs/reference/performance.md has the figures of the results file', () => {
   const text = readFileSync(page, 'utf8');
   const expected = summaryMarkdown(results);
   if (isUpdate) {
@@ -38,7 +39,7 @@ test('docs/performance.md has the figures of the results file', () => {
   assert.equal(tables.exec(text)?.[2], expected, 'node test/docs/performance.test.ts --update writes them');
 });
 
-test('docs/performance.md has the figures of collections as they were measured', () => {
+test('docs/reference/performance.md has the figures of collections as they were measured', () => {
   const text = readFileSync(page, 'utf8');
   const measured: unknown = JSON.parse(readFileSync(new URL('collections.json', folder), 'utf8'));
   const expected = collectionsMarkdown(collectionResultsSchema.parse(measured));
@@ -61,7 +62,7 @@ test('the README has the newest figures', () => {
   assert.match(text, figures);
 });
 
-test('docs/going-live.md says how much one core does', () => {
+test('docs/operations/production.md says how much one core does', () => {
   const [, ...costs] =
     /^\| mini-dynamo, HTTP \|.*?\|.*?\| ([\d.]+).*?\| ([\d.]+)/m.exec(summaryMarkdown(results)) ?? [];
   // Milliseconds of processor time for a thousand requests.

@@ -1,4 +1,4 @@
-/** docs/redis-reference.md and the code say the same. `node test/docs/redis.test.ts --update` rewrites the table of commands. */
+/** docs/reference/redis-commands.md and the code say the same. `node test/docs/redis.test.ts --update` rewrites the table of commands. */
 
 import assert from 'node:assert/strict';
 import { readFileSync, writeFileSync } from 'node:fs';
@@ -6,11 +6,11 @@ import { test } from 'node:test';
 import { clientLimits } from '../../src/frontends/client-limits.ts';
 import { commands } from '../../src/frontends/redis/command-table.ts';
 
-const file = new URL('../../docs/redis-reference.md', import.meta.url);
+const file = new URL('../../docs/reference/redis-commands.md', import.meta.url);
 const page = readFileSync(file, 'utf8');
 const table = /(<!-- commands: .* -->\n\n)([^]*?)(\n<!-- end of commands -->)/;
 
-test('docs/redis-reference.md lists every command of the command table', () => {
+test('docs/reference/redis-commands.md lists every command of the command table', () => {
   const rows = [...new Set(commands.map(({ group }) => group))].map((group) => {
     const all = commands.filter((command) => command.group === group);
     const names = all.map(({ name }) => `\`${name.toUpperCase()}\``);
@@ -28,7 +28,7 @@ test('docs/redis-reference.md lists every command of the command table', () => {
 });
 
 test('the pages about Redis name the limits that hold', () => {
-  const guide = readFileSync(new URL('../../docs/redis.md', import.meta.url), 'utf8');
+  const guide = readFileSync(new URL('../../docs/guides/redis-clients.md', import.meta.url), 'utf8');
   const text = `${guide}${page}`.replaceAll(/\s+/g, ' ');
   const grouped = (value: number): string => value.toLocaleString('en-US');
   for (const limit of [

@@ -1,5 +1,5 @@
 /**
- * Takes the screenshots of docs/console.md and the README: `node test/e2e/console-pictures.ts`. They show a healthy shop, and the
+ * Takes the screenshots of docs/guides/console.md and the README: `node test/e2e/console-pictures.ts`. They show a healthy shop, and the
  * operator's view once a node is down.
  */
 
@@ -101,6 +101,6 @@ async function picture(name: string, key: string, act: (page: Page) => Promise<v
   await act(page);
   await page.mouse.move(0, 0);
   await sleep(1_000);
-  await page.screenshot({ path: fileURLToPath(new URL(`../../docs/${name}.png`, import.meta.url)) });
+  await page.screenshot({ path: fileURLToPath(new URL(`../../docs/images/${name}.png`, import.meta.url)) });
   await page.close();
 }

@@ -1,4 +1,4 @@
-/** The clients and proxies of docs/high-availability.md, all at once, while the node that they use fails. */
+/** The clients and proxies of docs/operations/high-availability.md, all at once, while the node that they use fails. */
 
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';

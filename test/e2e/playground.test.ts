@@ -1,6 +1,6 @@
 /**
  * The playground in a real browser: served by a node, and as a site below a path of another server.
- * `PLAYGROUND_PICTURE=1` updates docs/playground.png.
+ * `PLAYGROUND_PICTURE=1` updates docs/images/playground.png.
  */
 
 import assert from 'node:assert/strict';
@@ -19,7 +19,7 @@ import { startCluster, type TestCluster } from '../../src/cli/cluster/test-clust
 import { accessibilityFaults, withoutBrowser, openPage, startBrowser } from './browser.ts';
 import { runCommand } from './run-command.ts';
 
-const picture = fileURLToPath(new URL('../../docs/playground.png', import.meta.url));
+const picture = fileURLToPath(new URL('../../docs/images/playground.png', import.meta.url));
 const gzipBytesMax = 250_000;
 const types: Readonly<Record<string, string>> = {
   html: 'text/html; charset=utf-8',

@@ -78,7 +78,7 @@ test('a node of a cluster gets a worker, and copies stay on different machines',
       ],
     ]);
     assert.equal(code, 2, stderr);
-    assert.match(stderr, /worker-2 holds the records of worker 2.*docs\/deployment\.md/);
+    assert.match(stderr, /worker-2 holds the records of worker 2.*docs\/operations\/deployment\.md/);
   } finally {
     await rewrite(2);
     await onCluster('kill', 'n1', 'n2');

@@ -2,7 +2,7 @@
  * Packages that people put on a Redis server do their main job on real nodes, as they come from npm. Each
  * uses two nodes, and operations that must be atomic run on both concurrently.
  *
- * `node test/e2e/works-with.test.ts --update` rewrites the table of docs/works-with.md, with the commands
+ * `node test/e2e/works-with.test.ts --update` rewrites the table of docs/guides/compatible-packages.md, with the commands
  * that the packages sent.
  */
 
@@ -45,7 +45,7 @@ import { openChat } from './chat-server.ts';
 import { boundMs } from './patience.ts';
 
 const host = '127.0.0.1';
-const page = new URL('../../docs/works-with.md', import.meta.url);
+const page = new URL('../../docs/guides/compatible-packages.md', import.meta.url);
 const table = /(<!-- packages: .* -->\n\n)([^]*?)(\n<!-- end of packages -->)/;
 /** Commands that clients send automatically when they connect. */
 const greetings = new Set(['AUTH', 'CLIENT', 'COMMAND', 'HELLO', 'INFO', 'PING', 'QUIT', 'SELECT']);
@@ -359,7 +359,7 @@ const jobs: readonly Job[] = [
   },
 ];
 
-test('packages for Redis do their job on two nodes, and docs/works-with.md lists them', async (context) => {
+test('packages for Redis do their job on two nodes, and docs/guides/compatible-packages.md lists them', async (context) => {
   const cluster = await ThrowawayCluster.create({
     nodes: 3,
     settings: { timing: { requestTimeoutMs: 60_000 }, groups: ['{}', 'bull:'] },

@@ -15,7 +15,7 @@ import * as z from 'zod';
 
 const repository = path.join(import.meta.dirname, '../..');
 
-/** Bottom first; the same list as in docs/architecture.md. */
+/** Bottom first; the same list as in docs/internals/architecture.md. */
 const layers = [
   'core',
   'protocol',

@@ -28,7 +28,7 @@ if (without === undefined) {
   }
 } else {
   const chosen = removals.filter(({ fault }) => fault.startsWith(without));
-  if (chosen.length === 0) throw new Error(`docs/consensus.md has no rule ${without}`);
+  if (chosen.length === 0) throw new Error(`docs/internals/consensus.md has no rule ${without}`);
   for (const removal of chosen)
     console.log(`${removal.fault}\n${searchWithout(removal).counterExample ?? 'No guarantee fails.'}\n`);
 }

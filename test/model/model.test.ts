@@ -1,5 +1,6 @@
 /**
- * Checks that the rules of docs/consensus.md keep its guarantees in every state of each small configuration, and that each rule is needed.
+ * Checks that the rules of docs/internals/consensus.md keep its guarantees in every state of each
+ * small configuration, and that each rule is needed.
  */
 
 import assert from 'node:assert/strict';
@@ -29,7 +30,7 @@ describe('without a rule, the search finds a violation', () => {
   }
 
   it('every rule of the specification is removed once', () => {
-    const specification = readFileSync(new URL('../../docs/consensus.md', import.meta.url), 'utf8');
+    const specification = readFileSync(new URL('../../docs/internals/consensus.md', import.meta.url), 'utf8');
     const specified = [...specification.matchAll(/^\| ([APFWCT]\d) \|/gm)].map(([, id]) => id);
     assert.deepEqual([...new Set(removals.map(({ fault }) => fault.slice(0, 2)))], specified);
   });

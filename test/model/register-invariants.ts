@@ -1,5 +1,5 @@
 /**
- * The guarantees of docs/consensus.md, checked in every state of the register model.
+ * The guarantees of docs/internals/consensus.md, checked in every state of the register model.
  *
  * They are stated in terms of what clients see. In any state, a new round could run alone at any
  * prepare quorum, and would return the highest

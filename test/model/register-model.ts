@@ -1,5 +1,5 @@
 /**
- * The register model: one key under Paxos, the fast path, plain writes, hints, reads, repair and eviction (docs/consensus.md).
+ * The register model: one key under Paxos, the fast path, plain writes, hints, reads, repair and eviction (docs/internals/consensus.md).
  *
  * A step (state transition) is one message at one replica, with its reply. No step is ever forced, so
  * every message may be lost and every actor may die

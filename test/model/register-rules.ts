@@ -1,5 +1,5 @@
 /**
- * The rules of docs/consensus.md as the register model uses them. The acceptor, the quorum sizes, histories and new versions
+ * The rules of docs/internals/consensus.md as the register model uses them. The acceptor, the quorum sizes, histories and new versions
  * (versions.ts) are the product's own code. A test removes a rule by replacing one member (removed-rules.ts).
  */
 

@@ -1,5 +1,6 @@
 /**
- * Each rule of docs/consensus.md removed or weakened, with the configuration in which that breaks a guarantee. A rule of the product
+ * Each rule of docs/internals/consensus.md removed or weakened, with the configuration in which
+ * that breaks a guarantee. A rule of the product
  * is removed by hiding the state that the rule checks from its function.
  */
 

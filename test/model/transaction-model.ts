@@ -1,5 +1,5 @@
 /**
- * Transactions over two keys, x and y (docs/consensus.md, "Transactions").
+ * Transactions over two keys, x and y (docs/internals/consensus.md, "Transactions").
  *
  * The register model shows that a key is linearizable. So here a key is one cell, where a prepare is a read, and an accept succeeds
  * if no other accept has since that read. Transaction records change atomically. A coordinator may give up or crash at any step.

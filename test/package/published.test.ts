@@ -73,12 +73,12 @@ test('the package holds the compiled program and what it reads, and no source or
     'nodes.json',
     'LICENSE',
     // Messages name its pages.
-    'docs/security.md',
+    'docs/operations/security.md',
   ]) {
     assert.ok(files.includes(file), `${file} is missing`);
   }
   const allowed =
-    /^(bin\/[\w-]+\.mjs|deploy\/.+|dist\/.+\.(js|d\.ts|story)|dist\/(require|types)\/package\.json|dist\/licenses\.txt|dist\/lua\/\w+\.\w+\.wasm|dist\/static\/(console|playground)\/\w+\.(html|css|svg|txt)|docs\/[\w-]+\.(md|png)|examples\/[\w-]+\.(mjs|md|json)|package\.json|nodes\.json|LICENSE|README\.md|CHANGELOG\.md)$/;
+    /^(bin\/[\w-]+\.mjs|deploy\/.+|dist\/.+\.(js|d\.ts|story)|dist\/(require|types)\/package\.json|dist\/licenses\.txt|dist\/lua\/\w+\.\w+\.wasm|dist\/static\/(console|playground)\/\w+\.(html|css|svg|txt)|docs\/README\.md|docs\/(guides|reference|operations|internals|images)\/[\w-]+\.(md|png)|examples\/[\w-]+\.(mjs|md|json)|package\.json|nodes\.json|LICENSE|README\.md|CHANGELOG\.md)$/;
   assert.deepEqual(
     files.filter((file) => !allowed.test(file)),
     [],

@@ -11,7 +11,7 @@ import { formerNodes, withoutRelease } from '../support/releases/former-release.
 import { consensusPaths, playMixedSeeds, upgradePlan } from '../support/releases/mixed-seeds.ts';
 import { supportedReleases } from '../support/releases/release-list.ts';
 
-/** Seeds of each scenario. More are for changes of what nodes send or store: see docs/extending.md. */
+/** Seeds of each scenario. More are for changes of what nodes send or store: see docs/internals/extending.md. */
 const seeds = Number(process.env['SEEDS'] ?? 1);
 const firstSeed = Number(process.env['FIRST_SEED'] ?? 1);
 const scenarios = [

@@ -1,4 +1,4 @@
-# docs/kubernetes.md explains how to install, secure and scale the cluster.
+# docs/operations/kubernetes.md explains how to install, secure and scale the cluster.
 
 image: mini-dynamo
 imagePullSecrets: []
@@ -8,7 +8,7 @@ replicas: 3
 # The pods that bootstrap the cluster. Never change this after the installation.
 founders: 3
 
-# Fields of nodes.json (docs/nodes-file.md). The chart adds `nodes`, `tls`, `peerTls` and `users`.
+# Fields of nodes.json (docs/reference/configuration.md). The chart adds `nodes`, `tls`, `peerTls` and `users`.
 settings:
   partitions: 256
   'n': 3

@@ -43,7 +43,7 @@ export function statusAdvice(
   const advice = [...new Set([...absent, ...own, ...healing])];
   if (advice.length > 0 || !members.some(isBlocked)) return advice;
   return [
-    'No lasting cause was found, so run status again in a minute. If the problem persists, see docs/operations.md#the-tombstone-floor-is-blocked.',
+    'No lasting cause was found, so run status again in a minute. If the problem persists, see docs/operations/troubleshooting.md#the-tombstone-floor-is-blocked.',
   ];
 }
 
@@ -72,7 +72,7 @@ function absenceAdvice(members: readonly MemberState[], command: Command): reado
       return `The other nodes reach ${id}: check the network and the certificates between this machine and ${id}.`;
     if (!members.some((member) => member.isUp))
       return 'Start the nodes, or check the network and the certificates between this machine and them.';
-    return `Start ${node}. If it is permanently lost, replace it (docs/runbooks.md#replace-a-dead-machine), or continue without it: ${command('remove', node)}`;
+    return `Start ${node}. If it is permanently lost, replace it (docs/operations/runbooks.md#replace-a-dead-machine), or continue without it: ${command('remove', node)}`;
   });
 }
 
@@ -108,7 +108,7 @@ function upkeepAdvice(
         ]
       : []),
     ...(certificateRemarks(id, peers, nowMs).length > 0
-      ? ['Renew the certificates: docs/runbooks.md#rotate-certificates.']
+      ? ['Renew the certificates: docs/operations/runbooks.md#rotate-certificates.']
       : []),
     ...((load?.queued ?? 0) > 0
       ? [`If requests keep waiting at ${id}, add nodes or workers, or reduce the load.`]

@@ -64,7 +64,7 @@ export async function makeWorkerFolders(folders: WorkerFolders): Promise<void> {
 
 function leftBehind({ dataDirectory, workers, hasCopies }: WorkerFolders, worker: number): StoreError {
   const remedy = hasCopies
-    ? 'Start with the earlier number; docs/deployment.md explains how to remove a worker.'
+    ? 'Start with the earlier number; docs/operations/deployment.md explains how to remove a worker.'
     : 'Start with the earlier number, or with another --data-dir.';
   return new StoreError(
     'CONFIG_INVALID',

@@ -362,7 +362,7 @@ function openDoorRemarks(
   const forPeers = outside([peerListen ?? listen]);
   if (forPeers === undefined || peerTls !== undefined || nodes.length === 1) return [];
   return [
-    `there are users but no peerTls, so whoever reaches ${forPeers} can still impersonate a node: see docs/security.md#tls`,
+    `there are users but no peerTls, so whoever reaches ${forPeers} can still impersonate a node: see docs/operations/security.md#tls`,
   ];
 }
 

@@ -1,6 +1,6 @@
 /**
  * `simulate --trace` and `--history`: write the events of one seed as files for other programs
- * (docs/simulation.md).
+ * (docs/internals/simulation.md).
  */
 
 import { closeSync, openSync, writeFileSync, writeSync } from 'node:fs';

@@ -1,6 +1,6 @@
 /**
  * The acceptor's rules: whether a replica may promise a ballot, or store a version, given what it has promised and accepted for the
- * key. docs/consensus.md specifies them, and test/model searches them exhaustively.
+ * key. docs/internals/consensus.md specifies them, and test/model searches them exhaustively.
  *
  * Each key is a CASPaxos register (Rystsov 2018) whose ballots are timestamps. Plain writes share the register: a replica takes
  * them, last write wins, until it has promised or accepted something. Every rule orders versions by their ballots alone.

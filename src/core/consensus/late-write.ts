@@ -1,6 +1,6 @@
 /**
  * Decides whether a round adopts a late write: a plain write that reaches the replicas from a hint, after they have promised or
- * accepted something for its key (docs/consensus.md).
+ * accepted something for its key (docs/internals/consensus.md).
  *
  * Ballots can't decide it, since rewrites put old values under new ballots. So the write's timestamp is compared with the time at
  * which a client last wrote the key. If the write is later, only rewrites have followed it. It is then inserted into the key's

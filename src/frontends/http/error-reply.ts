@@ -3,7 +3,7 @@
  * under the HTTP status of the code.
  *
  * A 4xx is a plain line unless the client's `Accept` names JSON. 503 and 507 are for programs that retry, so
- * they are JSON unless the client prefers text. `docs/errors.md` lists the meaning of each code.
+ * they are JSON unless the client prefers text. `docs/reference/errors.md` lists the meaning of each code.
  */
 
 import type { IncomingHttpHeaders, OutgoingHttpHeader } from 'node:http';

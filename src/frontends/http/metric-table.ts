@@ -1,7 +1,7 @@
 /**
  * The metrics of `/metrics`: the name, type and meaning of each metric, and where its value comes from.
  *
- * `docs/monitoring.md#metrics` explains them, too. The names are stable: dashboards and alerts depend on them.
+ * `docs/operations/monitoring.md#metrics` explains them, too. The names are stable: dashboards and alerts depend on them.
  */
 
 import type { Durations } from '../../core/durations.ts';

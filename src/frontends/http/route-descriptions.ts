@@ -1,4 +1,4 @@
-/** The purpose and query of each route, for `/openapi.json`. docs/http-api.md says more. */
+/** The purpose and query of each route, for `/openapi.json`. docs/reference/http-api.md says more. */
 
 import * as z from 'zod';
 

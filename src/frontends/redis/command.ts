@@ -1,7 +1,8 @@
 /**
  * The description of a command: its name, its arity, the positions of its keys, and its handler.
  *
- * `COMMAND`, the arity check, the ordering of pipelined commands and docs/redis-reference.md are all derived from this description.
+ * `COMMAND`, the arity check, the ordering of pipelined commands and
+ * docs/reference/redis-commands.md are all derived from this description.
  */
 
 import type { Parts } from '../../core/parts.ts';

@@ -1,4 +1,4 @@
-/** The quorum sizes of consensus (see the table in docs/consensus.md), and how long a proposer waits for replies. */
+/** The quorum sizes of consensus (see the table in docs/internals/consensus.md), and how long a proposer waits for replies. */
 
 import type { NodeConfig, NodeId } from '../../core/config.ts';
 import type { NodeContext } from '../node-context.ts';

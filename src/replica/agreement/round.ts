@@ -1,6 +1,6 @@
 /**
  * One Paxos round for a batch of updates, on one record or several. Each record is a CASPaxos register (Rystsov, "CASPaxos: Replicated
- * State Machines without logs", 2018). Rule ids refer to docs/consensus.md.
+ * State Machines without logs", 2018). Rule ids refer to docs/internals/consensus.md.
  *
  * 1. Get the base. The fast path uses this node's own copies (change-run.ts). Otherwise, or once the fast path has failed, the round
  *    prepares its ballot for each record, and takes the highest version in the prepare quorum (P1).

@@ -1,5 +1,5 @@
 /**
- * Replays the plain writes among hints, so that their holder may delete them (W3 in docs/consensus.md).
+ * Replays the plain writes among hints, so that their holder may delete them (W3 in docs/internals/consensus.md).
  *
  * A hint may be the only basis of an acknowledgement, and one replica's reply proves nothing: the other replicas may have rewritten an
  * older value under a higher ballot. So the write goes to all replicas under its original timestamp. It is settled once a plain-write

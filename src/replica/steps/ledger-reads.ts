@@ -1,6 +1,6 @@
 /**
  * Reads that find a write intent (core/record/open-version.ts). The transaction record decides between the before and the after image (T6
- * in docs/consensus.md). A read never waits for the transaction.
+ * in docs/internals/consensus.md). A read never waits for the transaction.
  *
  * 1. If the transaction record says committed, return the after image.
  * 2. Otherwise the transaction has not committed, or it committed so long ago that its record was removed. In the latter case a majority

@@ -1,5 +1,6 @@
 /**
- * Commits, aborts and resolves multi-key transactions (T2 to T5 in docs/consensus.md). A ledger is a register that holds many transaction
+ * Commits, aborts and resolves multi-key transactions (T2 to T5 in docs/internals/consensus.md). A
+ * ledger is a register that holds many transaction
  * records of one coordinator (core/steps/ledger.ts).
  *
  * A transaction commits when its coordinator adds a commit record to the ledger. A proposer that wants to replace an intent must first

@@ -1,5 +1,6 @@
 /**
- * The examples of docs/high-availability.md as running programs. Each adds the current time to the set that has its name, and prints
+ * The examples of docs/operations/high-availability.md as running programs. Each adds the
+ * current time to the set that has its name, and prints
  * the time once that is acknowledged. Queue libraries do so in a job, with the time at which it was enqueued.
  */
 
@@ -15,7 +16,7 @@ import { repositoryRoot } from '../run-command.ts';
 /** The interpreter for which Debian installs `python3-redis`. */
 export const python = '/usr/bin/python3';
 
-const page = readFileSync(join(repositoryRoot, 'docs', 'high-availability.md'), 'utf8');
+const page = readFileSync(join(repositoryRoot, 'docs', 'operations/high-availability.md'), 'utf8');
 
 /** Replaces the addresses of the examples by these ports of the loopback. */
 export function withPorts(text: string, ports: readonly number[]): string {

@@ -1,4 +1,4 @@
-/** HAProxy with deploy/haproxy.cfg, and nginx with the block of docs/high-availability.md. Only their addresses are replaced. */
+/** HAProxy with deploy/haproxy.cfg, and nginx with the block of docs/operations/high-availability.md. Only their addresses are replaced. */
 
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';

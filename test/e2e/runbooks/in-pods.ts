@@ -1,5 +1,5 @@
 /**
- * docs/kubernetes.md, with a machine for each pod. This file does the kubelet's part: it gives a rendered container its
+ * docs/operations/kubernetes.md, with a machine for each pod. This file does the kubelet's part: it gives a rendered container its
  * volumes, variables and user, and starts its command.
  */
 
@@ -49,7 +49,7 @@ export class InPods {
   };
 
   async #install(): Promise<void> {
-    const [, install = ''] = blocksOf('kubernetes.md', 'Install', 2);
+    const [, install = ''] = blocksOf('operations/kubernetes.md', 'Install', 2);
     for (const id of [admin, ...pods, job]) {
       copyFileSync(this.#packageFile, this.machines.pathOn(id, '/root/mini-dynamo.tgz'));
       // The image has the package in /app.
@@ -65,7 +65,11 @@ export class InPods {
   }
 
   async #grow(): Promise<void> {
-    const [scale = '', plan = '', apply = ''] = blocksOf('kubernetes.md', 'From three pods to five', 3);
+    const [scale = '', plan = '', apply = ''] = blocksOf(
+      'operations/kubernetes.md',
+      'From three pods to five',
+      3,
+    );
     await this.#app.writingDuring(founders, async () => {
       await this.#type(scale);
       await this.#rollOut();
@@ -84,7 +88,7 @@ export class InPods {
     await eventually(async () =>
       assert.equal((await this.#app.ask('mini-dynamo-0', `/kv/${key}`, { value: 'mistake' })).status, 204),
     );
-    const { args } = parse(/^args: .*$/m.exec(ofRepository('docs/kubernetes.md'))?.[0] ?? '') as {
+    const { args } = parse(/^args: .*$/m.exec(ofRepository('docs/operations/kubernetes.md'))?.[0] ?? '') as {
       args: string[];
     };
     await eventually(() =>
@@ -94,7 +98,11 @@ export class InPods {
   }
 
   async #shrink(): Promise<void> {
-    const [plan = '', apply = '', scale = ''] = blocksOf('kubernetes.md', 'From five pods to three', 3);
+    const [plan = '', apply = '', scale = ''] = blocksOf(
+      'operations/kubernetes.md',
+      'From five pods to three',
+      3,
+    );
     const preStop = this.#pod.containers[0].lifecycle?.preStop.exec.command ?? [];
     await this.#app.writingDuring(founders, async () => {
       await planAndApply(this.#type, { plan, apply, isDone: () => this.#app.hasOwners(founders) });

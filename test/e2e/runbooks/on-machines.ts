@@ -1,4 +1,4 @@
-/** docs/going-live.md and docs/runbooks.md, one after the other on one cluster, while an application writes. */
+/** docs/operations/production.md and docs/operations/runbooks.md, one after the other on one cluster, while an application writes. */
 
 import assert from 'node:assert/strict';
 import { X509Certificate } from 'node:crypto';
@@ -35,7 +35,7 @@ export class OnMachines {
 
   async #goLive(): Promise<void> {
     const { machines } = this;
-    const [init = '', install = '', put = ''] = blocksOf('going-live.md', 'Install', 3);
+    const [init = '', install = '', put = ''] = blocksOf('operations/production.md', 'Install', 3);
     const lines = (block: string): readonly string[] => block.trim().split('\n');
     assert.ok(lines(init + install + put).length <= 10);
     const printed = await machines.run(admin, init);
@@ -48,7 +48,7 @@ export class OnMachines {
       /^Uid:\s+(\d+)/m.exec(machines.read('store-1', `/proc/${this.#pidOn('store-1')}/status`))?.slice(1) ??
       [];
     assert.ok(Number(user) > 0, 'the node runs as an unprivileged user');
-    const [status = '', backups = ''] = blocksOf('going-live.md', 'Backups and alerts', 2);
+    const [status = '', backups = ''] = blocksOf('operations/production.md', 'Backups and alerts', 2);
     await eventually(async () => {
       const table = await machines.run(admin, status);
       assert.equal(
@@ -63,7 +63,7 @@ export class OnMachines {
   }
 
   async #add(): Promise<void> {
-    const [install = '', plan = '', apply = ''] = blocksOf('runbooks.md', 'Add a machine', 3);
+    const [install = '', plan = '', apply = ''] = blocksOf('operations/runbooks.md', 'Add a machine', 3);
     await this.#app.writingDuring(this.#members, async () => {
       await this.#type(install);
       await this.#change({ plan, apply }, [...this.#members, 'store-4']);
@@ -73,7 +73,7 @@ export class OnMachines {
 
   async #replace(): Promise<void> {
     const [install = '', plan = '', apply = '', forget = ''] = blocksOf(
-      'runbooks.md',
+      'operations/runbooks.md',
       'Replace a dead machine',
       4,
     );
@@ -96,7 +96,7 @@ export class OnMachines {
   }
 
   async #reinstall(): Promise<void> {
-    const [install = ''] = blocksOf('runbooks.md', 'Reinstall a machine', 1);
+    const [install = ''] = blocksOf('operations/runbooks.md', 'Reinstall a machine', 1);
     const all = '/etc/mini-dynamo /etc/systemd/system/* /var/lib/mini-dynamo /usr/local/lib /root/*';
     await this.machines.run('store-2', `systemctl kill --signal KILL mini-dynamo; rm -r ${all}`);
     const others = this.#members.filter((id) => id !== 'store-2');
@@ -105,7 +105,7 @@ export class OnMachines {
   }
 
   async #restore(): Promise<void> {
-    const [restore = '', start = ''] = blocksOf('runbooks.md', 'Restore the whole cluster', 2);
+    const [restore = '', start = ''] = blocksOf('operations/runbooks.md', 'Restore the whole cluster', 2);
     const [variables = '', job = ''] = this.machines.read(admin, '/etc/cron.d/mini-dynamo').split('\n');
     const [, nightly] = /^(?:\S+ ){5}root (.*)$/.exec(job) ?? [];
     const saved = this.#app.acknowledged;
@@ -126,7 +126,7 @@ export class OnMachines {
   }
 
   async #rotate(): Promise<void> {
-    const [rotate = ''] = blocksOf('runbooks.md', 'Rotate certificates', 1);
+    const [rotate = ''] = blocksOf('operations/runbooks.md', 'Rotate certificates', 1);
     const pids = this.#members.map((id) => this.#pidOn(id));
     const issued = (id: string): string =>
       new X509Certificate(this.machines.read(admin, `/root/shop/${id}/${id}.crt`)).serialNumber;
@@ -146,7 +146,7 @@ export class OnMachines {
   }
 
   async #addUser(): Promise<void> {
-    const [add = ''] = blocksOf('runbooks.md', 'Add a user', 1);
+    const [add = ''] = blocksOf('operations/runbooks.md', 'Add a user', 1);
     const token = (await this.#type(add)).trim();
     const get = `mini-dynamo get greeting --addr https://store-5:9001 --user reports:${token}`;
     assert.equal(await eventually(() => this.#type(`NODE_EXTRA_CA_CERTS=ca.crt ${get}`)), 'hello');
@@ -154,7 +154,7 @@ export class OnMachines {
 
   /** The next version is this one with another number; `upgrade.test.ts` has the former releases. */
   async #upgrade(): Promise<void> {
-    const [backup = '', upgrade = ''] = blocksOf('runbooks.md', 'Upgrade', 2);
+    const [backup = '', upgrade = ''] = blocksOf('operations/runbooks.md', 'Upgrade', 2);
     const renumber = `sed -i 's/^  "version": ".*"/  "version": "99.0.0"/' package/package.json`;
     await this.machines.run(admin, `tar -xf mini-dynamo.tgz\n${renumber}\ntar -cf mini-dynamo.tgz package`);
     await this.#app.writingDuring(this.#members, async () => {
@@ -171,7 +171,7 @@ export class OnMachines {
 
   /** Types a block in the shell that "Before each runbook" has prepared. */
   readonly #type = (block: string): Promise<string> => {
-    const [before = ''] = blocksOf('runbooks.md', 'Before each runbook', 1);
+    const [before = ''] = blocksOf('operations/runbooks.md', 'Before each runbook', 1);
     return this.machines.run(
       admin,
       before.replace(/^machines=.*/m, `machines='${this.#members.join(' ')}'`) + block,

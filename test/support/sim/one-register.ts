@@ -3,7 +3,7 @@
  * follow a discipline of writing.
  *
  * Nodes crash, clocks are off and networks misbehave as the seed's plan says. `KeyRegister` judges the
- * history, and docs/promises.md says what each discipline achieves.
+ * history, and docs/reference/guarantees.md says what each discipline achieves.
  */
 
 import type { Dot } from '../../../src/core/record/dot.ts';

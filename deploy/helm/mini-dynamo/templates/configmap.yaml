@@ -1,4 +1,4 @@
-# Part of the chart in deploy/helm; docs/kubernetes.md tells how to use it.
+# Part of the chart in deploy/helm; docs/operations/kubernetes.md tells how to use it.
 apiVersion: v1
 kind: ConfigMap
 metadata:

@@ -1,5 +1,6 @@
 /**
- * `ACL`: describes the users in the format of Redis. It is read-only, since users are defined in the nodes file (`docs/security.md#users`).
+ * `ACL`: describes the users in the format of Redis. It is read-only, since users are defined in the
+ * nodes file (`docs/operations/security.md#users`).
  */
 
 import { randomBytes } from 'node:crypto';

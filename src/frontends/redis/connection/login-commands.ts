@@ -1,4 +1,4 @@
-/** `AUTH`: authenticates a connection. Users are defined in the nodes file, see `docs/security.md#users`. */
+/** `AUTH`: authenticates a connection. Users are defined in the nodes file, see `docs/operations/security.md#users`. */
 
 import { textOfSecret } from '../../access/password-check.ts';
 import { defaultUser } from '../../access/users.ts';

@@ -114,7 +114,10 @@ test('before a login exactly the documented commands are answered', async (conte
   ]);
   const queries = ['masters', 'master', 'get-master-addr-by-name', 'sentinels', 'replicas', 'slaves'];
   assert.deepEqual(open, ['hello', 'quit', 'reset', 'auth', ...queries.map((word) => `sentinel ${word}`)]);
-  const page = readFileSync(new URL('../../../../docs/high-availability.md', import.meta.url), 'utf8');
+  const page = readFileSync(
+    new URL('../../../../docs/operations/high-availability.md', import.meta.url),
+    'utf8',
+  );
   for (const word of queries) {
     assert.match(await stage.ask('SENTINEL', word, ...(word === 'masters' ? [] : ['any'])), /^\*/);
     assert.ok(page.includes(`\`${word.toUpperCase()}`), word);

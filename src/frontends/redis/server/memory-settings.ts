@@ -1,6 +1,7 @@
 /**
  * `maxmemory` and `maxmemory-policy`. They make the whole keyspace a cache, whose size applies to the whole cluster, not to a single server
- * (docs/nodes-file.md#caches). By default a full Redis refuses writes, but this store can only evict keys. So a size without an eviction
+ * (docs/reference/configuration.md#caches). By default a full Redis refuses writes, but this store
+ * can only evict keys. So a size without an eviction
  * policy is refused: the user might not expect to lose keys.
  */
 
