@@ -13,7 +13,7 @@ COPY package.json package-lock.json .npmrc ./
 RUN npm ci --ignore-scripts --omit=dev
 
 FROM node:26-bookworm-slim
-# All but the first as for any node that the program starts itself (src/cli/cluster/program-process.ts).
+# All but the first as for any node that the program starts itself (src/program/program-process.ts).
 ENV NODE_ENV=production MALLOC_MMAP_THRESHOLD_=131072 GLIBC_TUNABLES=glibc.malloc.hugetlb=1
 WORKDIR /app
 COPY --from=dependencies /app/node_modules node_modules

@@ -7,7 +7,10 @@
 
 import { defineConfig, type OxlintOverride } from 'oxlint';
 
-/** Bottom first. The client library stands on nothing: applications load it without the store. */
+/**
+ * Bottom first. The client library imports no other layer: applications load it without the store. The rules match folder
+ * names in import paths, so no subfolder may have the name of a higher layer.
+ */
 const layers = [
   'client',
   'core',
@@ -19,6 +22,11 @@ const layers = [
   'platform',
   'sim',
   'playground',
+  'program',
+  'config',
+  'server',
+  'testing',
+  'tools',
   'cli',
 ];
 

@@ -12,7 +12,7 @@ import { parseArgs } from 'node:util';
 
 import { Redis } from 'ioredis';
 
-import { pageOf } from '../src/cli/asking/ask.ts';
+import { pageOf } from '../src/program/api-client/typed-request.ts';
 import { ZipfKeys } from '../src/sim/clients/zipf-keys.ts';
 import { SimRandom } from '../src/sim/kernel/sim-random.ts';
 import { startRedis } from './redis-process.ts';

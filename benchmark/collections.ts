@@ -16,7 +16,7 @@ import { parseArgs } from 'node:util';
 
 import type { Redis } from 'ioredis';
 
-import type { ThrowawayCluster } from '../src/cli/cluster/throwaway-cluster.ts';
+import type { ThrowawayCluster } from '../src/testing/throwaway-cluster.ts';
 import { hashOfKey, keyOfName } from '../src/core/pages/tree-keys.ts';
 import type { CollectionResults } from './collection-results.ts';
 import { Started } from './server-process.ts';

@@ -2,7 +2,7 @@
 
 import { spawnSync } from 'node:child_process';
 
-import { freePorts } from '../src/cli/cluster/free-ports.ts';
+import { freePorts } from '../src/server/local-cluster/free-ports.ts';
 import { startServer, textOf, type RunningServer } from './server-process.ts';
 
 /** etcd's own default of 2 GiB would refuse writes in the middle of a long run. */

@@ -14,8 +14,8 @@ import { setTimeout as sleep } from 'node:timers/promises';
 
 import { Redis } from 'ioredis';
 
-import { childEnvironment } from '../src/cli/cluster/compile-cache.ts';
-import { waitUntil } from '../src/cli/cluster/wait-until.ts';
+import { childEnvironment } from '../src/program/compile-cache.ts';
+import { waitUntil } from '../src/program/wait-until.ts';
 import { FaultNetwork } from '../test/e2e/faults/fault-network.ts';
 import { endWithOutside, isInsideOwnNetwork, runInOwnNetwork } from '../test/e2e/faults/own-network.ts';
 import { serverPort, systems, type CaseResult, type System } from './failover-systems.ts';

@@ -4,7 +4,7 @@ import { readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 
 import { findProgram } from '../scripts/test-environment.mjs';
-import { heapFlags } from '../src/cli/cluster/program-process.ts';
+import { heapFlags } from '../src/program/program-process.ts';
 import { redisProgram } from './redis-process.ts';
 
 export const faults = ['killed', 'frozen', 'cut off'] as const;

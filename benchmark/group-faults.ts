@@ -13,10 +13,10 @@ import { parseArgs } from 'node:util';
 
 import type { Redis } from 'ioredis';
 
-import { AnyMember } from '../src/cli/cluster/any-member.ts';
-import { joinHere } from '../src/cli/cluster/join-here.ts';
-import { processesOf } from '../src/cli/cluster/local-cluster.ts';
-import { waitUntil } from '../src/cli/cluster/wait-until.ts';
+import { AnyMember } from '../src/cli/options/any-member.ts';
+import { joinHere } from '../src/server/local-cluster/join-here.ts';
+import { processesOf } from '../src/server/local-cluster/local-cluster.ts';
+import { waitUntil } from '../src/program/wait-until.ts';
 import { errorMessageOf } from '../src/core/errors.ts';
 import { figuresSchema } from '../src/frontends/http/cluster-routes.ts';
 import { countMs, latencies, percentilesOf } from './latencies.ts';

@@ -16,7 +16,7 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 
-import { freePorts } from '../src/cli/cluster/free-ports.ts';
+import { freePorts } from '../src/server/local-cluster/free-ports.ts';
 import { defaultVnodes, partitionsFor } from '../src/core/config.ts';
 import { runOf } from '../src/core/record/entry-run.ts';
 import { encodeRecord } from '../src/core/record/record.ts';

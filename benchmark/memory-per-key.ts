@@ -15,9 +15,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs, promisify } from 'node:util';
 
-import { childEnvironment } from '../src/cli/cluster/compile-cache.ts';
-import { freePorts } from '../src/cli/cluster/free-ports.ts';
-import { heapFlags, mainPath } from '../src/cli/cluster/program-process.ts';
+import { childEnvironment } from '../src/program/compile-cache.ts';
+import { freePorts } from '../src/server/local-cluster/free-ports.ts';
+import { heapFlags, mainPath } from '../src/program/program-process.ts';
 import { defaultVnodes, partitionsFor } from '../src/core/config.ts';
 import { encodeRecord } from '../src/core/record/record.ts';
 import { latestLevel } from '../src/core/ring/cluster-level.ts';

@@ -9,8 +9,8 @@ import { mkdir, mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 
-import { freePorts } from '../src/cli/cluster/free-ports.ts';
-import { waitUntil } from '../src/cli/cluster/wait-until.ts';
+import { freePorts } from '../src/server/local-cluster/free-ports.ts';
+import { waitUntil } from '../src/program/wait-until.ts';
 
 export interface RunningServer {
   readonly urls: readonly URL[];

@@ -2,7 +2,7 @@
  * Compiles the package's `dist` folder. Modules are bundled: loading them one by one would take half of the startup time, and users
  * need not install `zod` and the other bundled packages.
  *
- *   cli, client, sim   ES modules, and what they share in `shared`
+ *   cli, client, ...   ES modules, in the folders of their sources, and what they share in `shared`
  *   require            the exports as CommonJS, for Jest and others that can't load ES modules
  *   types              declarations for both, as CommonJS, which either kind of program may import
  *   lua, static        the Lua VM, the console and the playground
@@ -20,9 +20,9 @@ const root = path.join(import.meta.dirname, '..');
 const source = path.join(root, 'src');
 const commonJs = '{ "type": "commonjs" }\n';
 /** The entry points of processes and threads. */
-const programs = ['cli/main', 'cli/simulate/seed-worker', 'cli/cluster/keeper'];
+const programs = ['cli/main', 'cli/simulate/seed-worker', 'testing/keeper'];
 /** The modules behind the package's exports. */
-const exported = ['client/client', 'cli/cluster/test-cluster', 'cli/node/start-node', 'sim/simulation-api'];
+const exported = ['client/client', 'testing/test-cluster', 'server/start-node', 'sim/simulation-api'];
 /** All entry points, relative to `src`. */
 export const entries = [...programs, ...exported];
 const luaFile = 'wasmoon-lua5.1/dist/liblua5.1.wasm';

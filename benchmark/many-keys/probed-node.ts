@@ -8,8 +8,8 @@ import { createInterface } from 'node:readline';
 import type { Readable } from 'node:stream';
 import { setTimeout as sleep } from 'node:timers/promises';
 
-import { childEnvironment } from '../../src/cli/cluster/compile-cache.ts';
-import { heapFlags, mainPath } from '../../src/cli/cluster/program-process.ts';
+import { childEnvironment } from '../../src/program/compile-cache.ts';
+import { heapFlags, mainPath } from '../../src/program/program-process.ts';
 import { textOf } from '../server-process.ts';
 import type { ProbeReport } from './node-probe.ts';
 

@@ -6,11 +6,11 @@ import { promisify } from 'node:util';
 import { Redis, type RedisOptions } from 'ioredis';
 
 import { clusterSchema } from '../../src/frontends/http/answers.ts';
-import type { ClusterNode } from '../../src/cli/cluster/cluster-node.ts';
-import { quorumFor } from '../../src/cli/cluster/cluster-settings.ts';
-import { mainPath } from '../../src/cli/cluster/program-process.ts';
-import { ThrowawayCluster } from '../../src/cli/cluster/throwaway-cluster.ts';
-import { waitUntil } from '../../src/cli/cluster/wait-until.ts';
+import type { ClusterNode } from '../../src/config/cluster-node.ts';
+import { quorumFor } from '../../src/config/cluster-settings.ts';
+import { mainPath } from '../../src/program/program-process.ts';
+import { ThrowawayCluster } from '../../src/testing/throwaway-cluster.ts';
+import { waitUntil } from '../../src/program/wait-until.ts';
 import { textOf, type RunningServer } from '../server-process.ts';
 import { clusterPids } from './process-figures.ts';
 

@@ -7,11 +7,11 @@
 
 import { CommanderError } from 'commander';
 
-import { exitCodeOf, exitCodes } from './command-failure.ts';
-import { translateGoFlags } from './node/go-demo-flags.ts';
+import { exitCodeOf, exitCodes } from '../program/command-failure.ts';
+import { translateGoFlags } from '../server/go-demo-flags.ts';
 import { createProgram } from './commands/program.ts';
-import { describeError, reasonOf } from './system-error.ts';
-import { outliveOutput, remark } from './terminal.ts';
+import { describeError, reasonOf } from '../program/system-error.ts';
+import { outliveOutput, remark } from '../program/terminal.ts';
 
 outliveOutput((error) => {
   if (process.exitCode === undefined) remark(`The results cannot be written: ${reasonOf(error)}`);

@@ -5,7 +5,7 @@ import type { AddressInfo } from 'node:net';
 import { test } from 'node:test';
 
 import { startHarness } from '../../test/support/frontends/test-harness.ts';
-import { startCluster } from '../cli/cluster/test-cluster.ts';
+import { startCluster } from '../testing/test-cluster.ts';
 import { connect } from './client.ts';
 
 function after(delayMs: number, callback: () => void): () => void {

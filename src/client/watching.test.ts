@@ -3,8 +3,8 @@
 import assert from 'node:assert/strict';
 import { after, before, describe, test, type TestContext } from 'node:test';
 
-import { startCluster, type TestCluster } from '../cli/cluster/test-cluster.ts';
-import { waitUntil } from '../cli/cluster/wait-until.ts';
+import { startCluster, type TestCluster } from '../testing/test-cluster.ts';
+import { waitUntil } from '../program/wait-until.ts';
 import { boundMs } from '../../test/e2e/patience.ts';
 import { startHarness } from '../../test/support/frontends/test-harness.ts';
 import { lostConnection } from '../../test/support/sim/simulated-fetch.ts';

@@ -1,7 +1,7 @@
 /**
  * The settings of a node, with their defaults and the reason for each.
  *
- * These are validated values; `cli/cluster/nodes-file.ts` reads and checks `nodes.json`.
+ * These are validated values; `config/nodes-file.ts` reads and checks `nodes.json`.
  */
 
 import type { CacheLimit } from './caches/cache-limits.ts';

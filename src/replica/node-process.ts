@@ -2,7 +2,7 @@
  * The life cycle of a node's process: the order in which its components are opened and closed, and the in-process restart after its disk
  * turns out to be an old copy.
  *
- * The server (`cli/node/compose-node.ts`) and the simulator (`sim/sim-node.ts`) both start their nodes with it, so simulated crashes hit
+ * The server (`server/compose-node.ts`) and the simulator (`sim/sim-node.ts`) both start their nodes with it, so simulated crashes hit
  * the same sequence as in production.
  *
  * A process may run several lives (incarnations). When a peer shows that the disk was lost or rolled back, the store stays open, while the

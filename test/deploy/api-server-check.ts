@@ -16,8 +16,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 
-import { requestNode } from '../../src/cli/asking/node-client.ts';
-import { freePorts } from '../../src/cli/cluster/free-ports.ts';
+import { requestNode } from '../../src/program/api-client/node-client.ts';
+import { freePorts } from '../../src/server/local-cluster/free-ports.ts';
 import { createAuthority, issueCertificate } from '../../src/cli/init/authority.ts';
 import { eventually } from '../e2e/runbooks/manual.ts';
 import { chartFolder, everything, manifestOf, manifestsIn, render } from './chart.ts';

@@ -6,7 +6,7 @@ import { readFileSync } from 'node:fs';
 import path from 'node:path';
 import { test } from 'node:test';
 
-import { parseNodesFile } from '../../src/cli/cluster/nodes-file.ts';
+import { parseNodesFile } from '../../src/config/nodes-file.ts';
 import { withoutPosix, withoutProgram } from '../support/skips.ts';
 import { chartFolder, everything, manifestOf, manifestsIn, render } from './chart.ts';
 

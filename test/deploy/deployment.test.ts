@@ -10,7 +10,7 @@ import { test } from 'node:test';
 import { DockerfileParser } from 'dockerfile-ast';
 
 import { withoutLinux, withoutProgram } from '../support/skips.ts';
-import { exitCodes } from '../../src/cli/command-failure.ts';
+import { exitCodes } from '../../src/program/command-failure.ts';
 import { serveCommand } from '../../src/cli/commands/serve.ts';
 
 const repository = path.join(import.meta.dirname, '../..');

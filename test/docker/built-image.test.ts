@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { test } from 'node:test';
 
-import { freePorts } from '../../src/cli/cluster/free-ports.ts';
+import { freePorts } from '../../src/server/local-cluster/free-ports.ts';
 import { healthCheckOf, replayImage, startInImage } from './replayed-image.ts';
 
 const repository = path.join(import.meta.dirname, '../..');

@@ -8,8 +8,8 @@ import { test } from 'node:test';
 import { parse } from 'yaml';
 import * as z from 'zod';
 import { unsupported } from '../support/skips.ts';
-import { formatAddress } from '../../src/cli/address.ts';
-import { readNodesFile } from '../../src/cli/cluster/nodes-file.ts';
+import { formatAddress } from '../../src/program/address.ts';
+import { readNodesFile } from '../../src/config/nodes-file.ts';
 
 const repository = path.join(import.meta.dirname, '../..');
 

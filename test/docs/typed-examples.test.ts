@@ -26,7 +26,7 @@ const compilerOptions = {
   skipLibCheck: true,
   paths: {
     'mini-dynamo': [path.join(root, 'src/client/client.ts')],
-    'mini-dynamo/testing': [path.join(root, 'src/cli/cluster/test-cluster.ts')],
+    'mini-dynamo/testing': [path.join(root, 'src/testing/test-cluster.ts')],
   },
 };
 

@@ -10,9 +10,9 @@ import { readdir, readFile, readlink } from 'node:fs/promises';
 import { after, afterEach, before, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 
-import { hasStatus, statusText } from '../../src/cli/asking/key-client.ts';
-import { runningProcess } from '../../src/cli/cluster/pid-file.ts';
-import { ThrowawayCluster } from '../../src/cli/cluster/throwaway-cluster.ts';
+import { hasStatus, statusText } from '../../src/program/api-client/key-client.ts';
+import { runningProcess } from '../../src/server/pid-file.ts';
+import { ThrowawayCluster } from '../../src/testing/throwaway-cluster.ts';
 import { eachInParallel, missingAt, numbered } from './load.ts';
 
 const concurrency = 64;

@@ -12,9 +12,9 @@ import { test } from 'node:test';
 import * as z from 'zod';
 
 import { withoutProgram } from '../support/skips.ts';
-import { freePorts } from '../../src/cli/cluster/free-ports.ts';
-import { ThrowawayCluster } from '../../src/cli/cluster/throwaway-cluster.ts';
-import { waitUntil } from '../../src/cli/cluster/wait-until.ts';
+import { freePorts } from '../../src/server/local-cluster/free-ports.ts';
+import { ThrowawayCluster } from '../../src/testing/throwaway-cluster.ts';
+import { waitUntil } from '../../src/program/wait-until.ts';
 import { alertRules } from '../docs/deploy-files.ts';
 import { boundMs } from './patience.ts';
 

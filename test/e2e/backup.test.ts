@@ -9,12 +9,12 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { gzipSync } from 'node:zlib';
 
 import { Hash } from '../../src/frontends/values/collections/hash.ts';
-import { formatAddress } from '../../src/cli/address.ts';
-import { ask, nodeAt } from '../../src/cli/asking/ask.ts';
-import { hasStatus, statusText } from '../../src/cli/asking/key-client.ts';
-import { requestNode } from '../../src/cli/asking/node-client.ts';
-import { freePorts } from '../../src/cli/cluster/free-ports.ts';
-import { ThrowawayCluster } from '../../src/cli/cluster/throwaway-cluster.ts';
+import { formatAddress } from '../../src/program/address.ts';
+import { ask, nodeAt } from '../../src/program/api-client/typed-request.ts';
+import { hasStatus, statusText } from '../../src/program/api-client/key-client.ts';
+import { requestNode } from '../../src/program/api-client/node-client.ts';
+import { freePorts } from '../../src/server/local-cluster/free-ports.ts';
+import { ThrowawayCluster } from '../../src/testing/throwaway-cluster.ts';
 import { encodeValue } from '../../src/frontends/values/key-value.ts';
 import { connect } from '../../src/client/client.ts';
 import { eachInParallel } from './load.ts';

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { after, before, describe, test } from 'node:test';
 
-import { startCluster, type TestCluster } from '../../src/cli/cluster/test-cluster.ts';
+import { startCluster, type TestCluster } from '../../src/testing/test-cluster.ts';
 import { tokenHashOf } from '../../src/frontends/access/password-hash.ts';
 import { boundMs } from './patience.ts';
 

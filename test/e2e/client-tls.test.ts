@@ -14,9 +14,9 @@ import { createClient } from '@redis/client';
 import { Redis } from 'ioredis';
 
 import { missing } from '../support/skips.ts';
-import { logPathOf } from '../../src/cli/cluster/node-log.ts';
-import { ThrowawayCluster } from '../../src/cli/cluster/throwaway-cluster.ts';
-import { waitUntil } from '../../src/cli/cluster/wait-until.ts';
+import { logPathOf } from '../../src/server/local-cluster/node-log.ts';
+import { ThrowawayCluster } from '../../src/testing/throwaway-cluster.ts';
+import { waitUntil } from '../../src/program/wait-until.ts';
 import { hashPassword, tokenHashOf } from '../../src/frontends/access/password-hash.ts';
 import { boundMs } from './patience.ts';
 import { repositoryRoot, runCommand } from './run-command.ts';

@@ -6,7 +6,7 @@
 import { fileURLToPath } from 'node:url';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Browser, Page } from 'playwright-core';
-import { startCluster, type TestCluster } from '../../src/cli/cluster/test-cluster.ts';
+import { startCluster, type TestCluster } from '../../src/testing/test-cluster.ts';
 import { openPage, startBrowser } from './browser.ts';
 
 const players =

@@ -14,8 +14,8 @@ import { pathToFileURL } from 'node:url';
 
 import { build, stop } from 'esbuild';
 
-import { startCluster, type TestCluster } from '../../src/cli/cluster/test-cluster.ts';
-import { waitUntil } from '../../src/cli/cluster/wait-until.ts';
+import { startCluster, type TestCluster } from '../../src/testing/test-cluster.ts';
+import { waitUntil } from '../../src/program/wait-until.ts';
 import type { Client } from '../../src/client/client.ts';
 import { withoutBrowser, openPage, startBrowser } from './browser.ts';
 import { boundMs } from './patience.ts';

@@ -15,10 +15,10 @@ import { test, type TestContext } from 'node:test';
 import { promisify } from 'node:util';
 
 import { unsupported, withoutLinux, withoutProgram } from '../support/skips.ts';
-import { hasStatus, statusText, type KeyClient } from '../../src/cli/asking/key-client.ts';
-import { healthOf } from '../../src/cli/asking/node-answer.ts';
-import { ThrowawayCluster } from '../../src/cli/cluster/throwaway-cluster.ts';
-import { waitUntil } from '../../src/cli/cluster/wait-until.ts';
+import { hasStatus, statusText, type KeyClient } from '../../src/program/api-client/key-client.ts';
+import { healthOf } from '../../src/program/api-client/health-check.ts';
+import { ThrowawayCluster } from '../../src/testing/throwaway-cluster.ts';
+import { waitUntil } from '../../src/program/wait-until.ts';
 import { boundMs } from './patience.ts';
 import { mainPath } from './run-command.ts';
 import { serveNode } from './serve-process.ts';

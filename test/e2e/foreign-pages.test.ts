@@ -7,7 +7,7 @@ import type { AddressInfo } from 'node:net';
 import { test } from 'node:test';
 import { chromium } from 'playwright-core';
 
-import { startCluster } from '../../src/cli/cluster/test-cluster.ts';
+import { startCluster } from '../../src/testing/test-cluster.ts';
 import { browserProgram, openPage, withoutBrowser } from './browser.ts';
 import { boundMs } from './patience.ts';
 

@@ -8,9 +8,9 @@ import { gunzipSync } from 'node:zlib';
 
 import { Redis } from 'ioredis';
 
-import { pageOf } from '../../src/cli/asking/ask.ts';
-import { ThrowawayCluster } from '../../src/cli/cluster/throwaway-cluster.ts';
-import { waitUntil } from '../../src/cli/cluster/wait-until.ts';
+import { pageOf } from '../../src/program/api-client/typed-request.ts';
+import { ThrowawayCluster } from '../../src/testing/throwaway-cluster.ts';
+import { waitUntil } from '../../src/program/wait-until.ts';
 import { latestLevel } from '../../src/core/ring/cluster-level.ts';
 import { boundMs } from './patience.ts';
 

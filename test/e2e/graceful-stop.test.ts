@@ -6,10 +6,10 @@ import { connect, type Socket } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { after, before, test } from 'node:test';
 
-import { hasStatus, statusText } from '../../src/cli/asking/key-client.ts';
-import { replyFields } from '../../src/cli/asking/reply-fields.ts';
-import { ThrowawayCluster } from '../../src/cli/cluster/throwaway-cluster.ts';
-import { waitUntil } from '../../src/cli/cluster/wait-until.ts';
+import { hasStatus, statusText } from '../../src/program/api-client/key-client.ts';
+import { replyFields } from '../../src/program/api-client/reply-fields.ts';
+import { ThrowawayCluster } from '../../src/testing/throwaway-cluster.ts';
+import { waitUntil } from '../../src/program/wait-until.ts';
 import { numbered } from './load.ts';
 import { boundMs } from './patience.ts';
 import { serveNode } from './serve-process.ts';

@@ -11,10 +11,10 @@ import { describe, test, type TestContext } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Redis } from 'ioredis';
 
-import { firstOfFreePorts, freePorts } from '../../src/cli/cluster/free-ports.ts';
-import { processesOf } from '../../src/cli/cluster/local-cluster.ts';
-import { ThrowawayCluster } from '../../src/cli/cluster/throwaway-cluster.ts';
-import { waitUntil } from '../../src/cli/cluster/wait-until.ts';
+import { firstOfFreePorts, freePorts } from '../../src/server/local-cluster/free-ports.ts';
+import { processesOf } from '../../src/server/local-cluster/local-cluster.ts';
+import { ThrowawayCluster } from '../../src/testing/throwaway-cluster.ts';
+import { waitUntil } from '../../src/program/wait-until.ts';
 import { tokenHashOf } from '../../src/frontends/access/password-hash.ts';
 import { missing, withoutLinux, withoutProgram } from '../support/skips.ts';
 import {

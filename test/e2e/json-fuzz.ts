@@ -8,8 +8,8 @@
 import assert from 'node:assert/strict';
 import { parseArgs } from 'node:util';
 
-import { ThrowawayCluster } from '../../src/cli/cluster/throwaway-cluster.ts';
-import { waitUntil } from '../../src/cli/cluster/wait-until.ts';
+import { ThrowawayCluster } from '../../src/testing/throwaway-cluster.ts';
+import { waitUntil } from '../../src/program/wait-until.ts';
 import { SimRandom } from '../../src/sim/kernel/sim-random.ts';
 import { mismatchOf, type ApiDocument } from '../support/frontends/described-answers.ts';
 import { boundMs } from './patience.ts';

@@ -10,9 +10,9 @@ import { Agent } from 'node:http';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 
-import { KeyClient, hasStatus, statusText } from '../../src/cli/asking/key-client.ts';
-import { ThrowawayCluster } from '../../src/cli/cluster/throwaway-cluster.ts';
-import { waitUntil } from '../../src/cli/cluster/wait-until.ts';
+import { KeyClient, hasStatus, statusText } from '../../src/program/api-client/key-client.ts';
+import { ThrowawayCluster } from '../../src/testing/throwaway-cluster.ts';
+import { waitUntil } from '../../src/program/wait-until.ts';
 
 const connections = 64;
 /** The nodes die at most this long after there is load. */

@@ -6,10 +6,10 @@ import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 
-import { hasStatus, statusText } from '../../src/cli/asking/key-client.ts';
-import { formatAddress } from '../../src/cli/address.ts';
-import { runningProcess } from '../../src/cli/cluster/pid-file.ts';
-import { ThrowawayCluster } from '../../src/cli/cluster/throwaway-cluster.ts';
+import { hasStatus, statusText } from '../../src/program/api-client/key-client.ts';
+import { formatAddress } from '../../src/program/address.ts';
+import { runningProcess } from '../../src/server/pid-file.ts';
+import { ThrowawayCluster } from '../../src/testing/throwaway-cluster.ts';
 import { contentOf } from './folder-content.ts';
 import { runCommand, type CommandResult } from './run-command.ts';
 

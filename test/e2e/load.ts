@@ -1,7 +1,7 @@
 /** A small load for the end-to-end tests, and a check that it was stored. */
 
-import type { KeyClient } from '../../src/cli/asking/key-client.ts';
-import { waitUntil } from '../../src/cli/cluster/wait-until.ts';
+import type { KeyClient } from '../../src/program/api-client/key-client.ts';
+import { waitUntil } from '../../src/program/wait-until.ts';
 
 const arriveWithinMs = 60_000;
 const readers = 16;

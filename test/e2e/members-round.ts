@@ -14,9 +14,9 @@ import { Agent } from 'node:http';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 
-import { hasStatus, KeyClient, statusText } from '../../src/cli/asking/key-client.ts';
-import { ThrowawayCluster } from '../../src/cli/cluster/throwaway-cluster.ts';
-import { waitUntil } from '../../src/cli/cluster/wait-until.ts';
+import { hasStatus, KeyClient, statusText } from '../../src/program/api-client/key-client.ts';
+import { ThrowawayCluster } from '../../src/testing/throwaway-cluster.ts';
+import { waitUntil } from '../../src/program/wait-until.ts';
 import { clusterPage, misplacedKeys } from './copies-on-owners.ts';
 import { eachInParallel, numbered } from './load.ts';
 import { runCommand, startCommand } from './run-command.ts';

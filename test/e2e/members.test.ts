@@ -12,10 +12,10 @@ import { text } from 'node:stream/consumers';
 import { after, before, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 
-import { hasStatus, KeyClient, statusText } from '../../src/cli/asking/key-client.ts';
-import { runningProcess } from '../../src/cli/cluster/pid-file.ts';
-import { ThrowawayCluster } from '../../src/cli/cluster/throwaway-cluster.ts';
-import { waitUntil } from '../../src/cli/cluster/wait-until.ts';
+import { hasStatus, KeyClient, statusText } from '../../src/program/api-client/key-client.ts';
+import { runningProcess } from '../../src/server/pid-file.ts';
+import { ThrowawayCluster } from '../../src/testing/throwaway-cluster.ts';
+import { waitUntil } from '../../src/program/wait-until.ts';
 import { clusterPage, misplacedKeys } from './copies-on-owners.ts';
 import { eachInParallel, numbered } from './load.ts';
 import { boundMs } from './patience.ts';

@@ -9,8 +9,8 @@ import { after, before, describe, test } from 'node:test';
 import { createClient, createCluster } from '@redis/client';
 import { Cluster, Redis } from 'ioredis';
 
-import { ThrowawayCluster } from '../../src/cli/cluster/throwaway-cluster.ts';
-import { waitUntil } from '../../src/cli/cluster/wait-until.ts';
+import { ThrowawayCluster } from '../../src/testing/throwaway-cluster.ts';
+import { waitUntil } from '../../src/program/wait-until.ts';
 import { connect } from '../../src/client/client.ts';
 import { openChat } from './chat-server.ts';
 import { boundMs } from './patience.ts';

@@ -5,10 +5,10 @@ import { cp, readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 
-import { freePorts } from '../../src/cli/cluster/free-ports.ts';
-import { hasStatus, statusText } from '../../src/cli/asking/key-client.ts';
-import { ThrowawayCluster } from '../../src/cli/cluster/throwaway-cluster.ts';
-import { waitUntil } from '../../src/cli/cluster/wait-until.ts';
+import { freePorts } from '../../src/server/local-cluster/free-ports.ts';
+import { hasStatus, statusText } from '../../src/program/api-client/key-client.ts';
+import { ThrowawayCluster } from '../../src/testing/throwaway-cluster.ts';
+import { waitUntil } from '../../src/program/wait-until.ts';
 import { boundMs } from './patience.ts';
 import { startCommand } from './run-command.ts';
 import { serveNode } from './serve-process.ts';

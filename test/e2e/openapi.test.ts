@@ -7,7 +7,7 @@ import path from 'node:path';
 import { test } from 'node:test';
 import { promisify } from 'node:util';
 
-import { startCluster } from '../../src/cli/cluster/test-cluster.ts';
+import { startCluster } from '../../src/testing/test-cluster.ts';
 import { mismatchOf, type ApiDocument } from '../support/frontends/described-answers.ts';
 import { installedOnce, npm } from '../support/releases/installed-once.ts';
 

@@ -12,9 +12,9 @@ import { after, before, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { connect as connectTls } from 'node:tls';
 
-import { processesOf } from '../../src/cli/cluster/local-cluster.ts';
-import { ThrowawayCluster } from '../../src/cli/cluster/throwaway-cluster.ts';
-import { waitUntil } from '../../src/cli/cluster/wait-until.ts';
+import { processesOf } from '../../src/server/local-cluster/local-cluster.ts';
+import { ThrowawayCluster } from '../../src/testing/throwaway-cluster.ts';
+import { waitUntil } from '../../src/program/wait-until.ts';
 import { boundMs } from './patience.ts';
 import { repositoryRoot } from './run-command.ts';
 

@@ -5,10 +5,10 @@ import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 
-import { hasStatus, statusText } from '../../src/cli/asking/key-client.ts';
-import { logPathOf } from '../../src/cli/cluster/node-log.ts';
-import { ThrowawayCluster } from '../../src/cli/cluster/throwaway-cluster.ts';
-import { waitUntil } from '../../src/cli/cluster/wait-until.ts';
+import { hasStatus, statusText } from '../../src/program/api-client/key-client.ts';
+import { logPathOf } from '../../src/server/local-cluster/node-log.ts';
+import { ThrowawayCluster } from '../../src/testing/throwaway-cluster.ts';
+import { waitUntil } from '../../src/program/wait-until.ts';
 import { deployedQueries } from '../docs/deploy-files.ts';
 import { eachInParallel, missingAt, numbered } from './load.ts';
 import { boundMs } from './patience.ts';

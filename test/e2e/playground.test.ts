@@ -15,7 +15,7 @@ import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { gzipSync } from 'node:zlib';
 import type { Browser, Page } from 'playwright-core';
-import { startCluster, type TestCluster } from '../../src/cli/cluster/test-cluster.ts';
+import { startCluster, type TestCluster } from '../../src/testing/test-cluster.ts';
 import { accessibilityFaults, withoutBrowser, openPage, startBrowser } from './browser.ts';
 import { runCommand } from './run-command.ts';
 

@@ -11,9 +11,9 @@ import { createClient } from '@redis/client';
 import { Redis } from 'ioredis';
 
 import { withoutProgram } from '../support/skips.ts';
-import { hasStatus, statusText } from '../../src/cli/asking/key-client.ts';
-import { ThrowawayCluster } from '../../src/cli/cluster/throwaway-cluster.ts';
-import { waitUntil } from '../../src/cli/cluster/wait-until.ts';
+import { hasStatus, statusText } from '../../src/program/api-client/key-client.ts';
+import { ThrowawayCluster } from '../../src/testing/throwaway-cluster.ts';
+import { waitUntil } from '../../src/program/wait-until.ts';
 import { numbered } from './load.ts';
 import { boundMs } from './patience.ts';
 import { clusterClients, countThroughDeath } from './redis-cluster.ts';

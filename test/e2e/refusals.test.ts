@@ -10,7 +10,7 @@ import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 
 import { withoutLinux } from '../support/skips.ts';
-import { freePorts } from '../../src/cli/cluster/free-ports.ts';
+import { freePorts } from '../../src/server/local-cluster/free-ports.ts';
 import { refusingPort } from '../support/platform/refusing-port.ts';
 import { mainPath, repositoryRoot, runCommand } from './run-command.ts';
 

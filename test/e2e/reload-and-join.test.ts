@@ -17,9 +17,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 
-import { childEnvironment } from '../../src/cli/cluster/compile-cache.ts';
-import { firstOfFreePorts, freePorts } from '../../src/cli/cluster/free-ports.ts';
-import { waitUntil } from '../../src/cli/cluster/wait-until.ts';
+import { childEnvironment } from '../../src/program/compile-cache.ts';
+import { firstOfFreePorts, freePorts } from '../../src/server/local-cluster/free-ports.ts';
+import { waitUntil } from '../../src/program/wait-until.ts';
 import { addMachines, createCluster } from '../../src/cli/init/cluster-folder.ts';
 import { parseMachines } from '../../src/cli/init/machines.ts';
 import { withoutLinux, withoutProgram } from '../support/skips.ts';

@@ -5,7 +5,7 @@ import { once } from 'node:events';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 
-import { childEnvironment } from '../../src/cli/cluster/compile-cache.ts';
+import { childEnvironment } from '../../src/program/compile-cache.ts';
 
 export const repositoryRoot = join(import.meta.dirname, '..', '..');
 export const mainPath = join(repositoryRoot, 'src', 'cli', 'main.ts');

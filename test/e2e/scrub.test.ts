@@ -3,8 +3,8 @@
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
 
-import { hasStatus, statusText } from '../../src/cli/asking/key-client.ts';
-import { ThrowawayCluster } from '../../src/cli/cluster/throwaway-cluster.ts';
+import { hasStatus, statusText } from '../../src/program/api-client/key-client.ts';
+import { ThrowawayCluster } from '../../src/testing/throwaway-cluster.ts';
 import { damageValue } from './damage-value.ts';
 import { runCommand, type CommandResult } from './run-command.ts';
 

@@ -1,8 +1,8 @@
 /** A node of a throwaway cluster in the foreground, so that a test sees how its process exits. */
 
-import { runningProcess } from '../../src/cli/cluster/pid-file.ts';
-import type { ThrowawayCluster } from '../../src/cli/cluster/throwaway-cluster.ts';
-import { waitUntil } from '../../src/cli/cluster/wait-until.ts';
+import { runningProcess } from '../../src/server/pid-file.ts';
+import type { ThrowawayCluster } from '../../src/testing/throwaway-cluster.ts';
+import { waitUntil } from '../../src/program/wait-until.ts';
 import { boundMs } from './patience.ts';
 import { startCommand, type CommandResult } from './run-command.ts';
 import type { ChildProcess } from 'node:child_process';

@@ -7,10 +7,10 @@ import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Redis } from 'ioredis';
 
-import { keyPath, requestNode, type NodeReply } from '../../src/cli/asking/node-client.ts';
-import { logPathOf } from '../../src/cli/cluster/node-log.ts';
-import { ThrowawayCluster } from '../../src/cli/cluster/throwaway-cluster.ts';
-import { waitUntil } from '../../src/cli/cluster/wait-until.ts';
+import { keyPath, requestNode, type NodeReply } from '../../src/program/api-client/node-client.ts';
+import { logPathOf } from '../../src/server/local-cluster/node-log.ts';
+import { ThrowawayCluster } from '../../src/testing/throwaway-cluster.ts';
+import { waitUntil } from '../../src/program/wait-until.ts';
 import { boundMs } from './patience.ts';
 import { runCommand, type CommandResult } from './run-command.ts';
 import { serveNode } from './serve-process.ts';

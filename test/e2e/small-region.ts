@@ -2,9 +2,9 @@
 
 import assert from 'node:assert/strict';
 
-import { formatAddress } from '../../src/cli/address.ts';
-import { freePorts } from '../../src/cli/cluster/free-ports.ts';
-import { ThrowawayCluster } from '../../src/cli/cluster/throwaway-cluster.ts';
+import { formatAddress } from '../../src/program/address.ts';
+import { freePorts } from '../../src/server/local-cluster/free-ports.ts';
+import { ThrowawayCluster } from '../../src/testing/throwaway-cluster.ts';
 import { runCommand } from './run-command.ts';
 
 export async function regionOf(id: string): Promise<ThrowawayCluster> {

@@ -7,11 +7,11 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 
-import { childEnvironment } from '../../src/cli/cluster/compile-cache.ts';
-import { freePorts } from '../../src/cli/cluster/free-ports.ts';
-import { runningProcess } from '../../src/cli/cluster/pid-file.ts';
-import { waitUntil } from '../../src/cli/cluster/wait-until.ts';
-import { startNode } from '../../src/cli/node/start-node.ts';
+import { childEnvironment } from '../../src/program/compile-cache.ts';
+import { freePorts } from '../../src/server/local-cluster/free-ports.ts';
+import { runningProcess } from '../../src/server/pid-file.ts';
+import { waitUntil } from '../../src/program/wait-until.ts';
+import { startNode } from '../../src/server/start-node.ts';
 import { boundMs } from './patience.ts';
 import { repositoryRoot } from './run-command.ts';
 

@@ -9,9 +9,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 
-import { waitUntil } from '../../src/cli/cluster/wait-until.ts';
+import { waitUntil } from '../../src/program/wait-until.ts';
 import { connect, StoreError, unionOfSets } from '../../src/client/client.ts';
-import { startCluster, type TestCluster } from '../../src/cli/cluster/test-cluster.ts';
+import { startCluster, type TestCluster } from '../../src/testing/test-cluster.ts';
 import { boundMs } from './patience.ts';
 import { repositoryRoot } from './run-command.ts';
 
@@ -174,7 +174,7 @@ test('dev serves until Ctrl+C, and keeps its data where that is asked for', asyn
 
 test('nothing is left of a cluster whose test run was killed', async () => {
   const source = `
-    import { startCluster } from './src/cli/cluster/test-cluster.ts';
+    import { startCluster } from './src/testing/test-cluster.ts';
     const cluster = await startCluster({ nodes: 2 });
     console.log(JSON.stringify({ folder: cluster.folder, urls: cluster.nodes.map((node) => cluster.url(node)) }));
     setInterval(() => undefined, 1000);

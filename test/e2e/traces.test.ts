@@ -6,9 +6,9 @@ import type { AddressInfo } from 'node:net';
 import { after, before, test } from 'node:test';
 import { text } from 'node:stream/consumers';
 
-import { formatAddress } from '../../src/cli/address.ts';
-import { ThrowawayCluster } from '../../src/cli/cluster/throwaway-cluster.ts';
-import { waitUntil } from '../../src/cli/cluster/wait-until.ts';
+import { formatAddress } from '../../src/program/address.ts';
+import { ThrowawayCluster } from '../../src/testing/throwaway-cluster.ts';
+import { waitUntil } from '../../src/program/wait-until.ts';
 import { multibulk, RawRedisClient } from '../support/redis/test-harness.ts';
 import { hasRisen } from './copies-on-owners.ts';
 import { boundMs } from './patience.ts';

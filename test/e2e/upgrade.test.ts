@@ -7,10 +7,10 @@ import assert from 'node:assert/strict';
 import { rm } from 'node:fs/promises';
 import { test, type TestContext } from 'node:test';
 
-import { formatAddress } from '../../src/cli/address.ts';
-import { hasStatus, statusText } from '../../src/cli/asking/key-client.ts';
-import { ThrowawayCluster } from '../../src/cli/cluster/throwaway-cluster.ts';
-import { waitUntil } from '../../src/cli/cluster/wait-until.ts';
+import { formatAddress } from '../../src/program/address.ts';
+import { hasStatus, statusText } from '../../src/program/api-client/key-client.ts';
+import { ThrowawayCluster } from '../../src/testing/throwaway-cluster.ts';
+import { waitUntil } from '../../src/program/wait-until.ts';
 import { firstLevel, levelFor } from '../../src/core/ring/cluster-level.ts';
 import { formerProgram, withoutRelease } from '../support/releases/former-release.ts';
 import { releases, type Release } from '../support/releases/release-list.ts';

@@ -11,10 +11,10 @@ import { createClient } from '@redis/client';
 import { Redis } from 'ioredis';
 
 import { missing } from '../support/skips.ts';
-import { hasStatus } from '../../src/cli/asking/key-client.ts';
-import { logPathOf } from '../../src/cli/cluster/node-log.ts';
-import { ThrowawayCluster } from '../../src/cli/cluster/throwaway-cluster.ts';
-import { waitUntil } from '../../src/cli/cluster/wait-until.ts';
+import { hasStatus } from '../../src/program/api-client/key-client.ts';
+import { logPathOf } from '../../src/server/local-cluster/node-log.ts';
+import { ThrowawayCluster } from '../../src/testing/throwaway-cluster.ts';
+import { waitUntil } from '../../src/program/wait-until.ts';
 import { connect, StoreError } from '../../src/client/client.ts';
 import { withoutBrowser, openPage, startBrowser } from './browser.ts';
 import { boundMs } from './patience.ts';

@@ -5,10 +5,10 @@ import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { test } from 'node:test';
 
-import { firstOfFreePorts, freePorts } from '../../src/cli/cluster/free-ports.ts';
-import { hasStatus, KeyClient } from '../../src/cli/asking/key-client.ts';
-import { ThrowawayCluster } from '../../src/cli/cluster/throwaway-cluster.ts';
-import { waitUntil } from '../../src/cli/cluster/wait-until.ts';
+import { firstOfFreePorts, freePorts } from '../../src/server/local-cluster/free-ports.ts';
+import { hasStatus, KeyClient } from '../../src/program/api-client/key-client.ts';
+import { ThrowawayCluster } from '../../src/testing/throwaway-cluster.ts';
+import { waitUntil } from '../../src/program/wait-until.ts';
 import { numbered } from './load.ts';
 import { boundMs } from './patience.ts';
 import { runCommand } from './run-command.ts';

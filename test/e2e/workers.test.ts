@@ -8,11 +8,11 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 
-import { firstOfFreePorts, freePorts } from '../../src/cli/cluster/free-ports.ts';
-import { hasStatus, KeyClient, statusText } from '../../src/cli/asking/key-client.ts';
-import { runningProcess, stillRuns, type RunningProcess } from '../../src/cli/cluster/pid-file.ts';
-import { waitUntil } from '../../src/cli/cluster/wait-until.ts';
-import { workerDirectory } from '../../src/cli/cluster/worker-folders.ts';
+import { firstOfFreePorts, freePorts } from '../../src/server/local-cluster/free-ports.ts';
+import { hasStatus, KeyClient, statusText } from '../../src/program/api-client/key-client.ts';
+import { runningProcess, stillRuns, type RunningProcess } from '../../src/server/pid-file.ts';
+import { waitUntil } from '../../src/program/wait-until.ts';
+import { workerDirectory } from '../../src/server/worker-folders.ts';
 import { numbered } from './load.ts';
 import { boundMs } from './patience.ts';
 import { startCommand, type RunningCommand } from './run-command.ts';

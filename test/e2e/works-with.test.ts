@@ -37,8 +37,8 @@ import { createStorage } from 'unstorage';
 import redisDriver from 'unstorage/drivers/redis';
 
 import manifest from '../../package.json' with { type: 'json' };
-import { ThrowawayCluster } from '../../src/cli/cluster/throwaway-cluster.ts';
-import { waitUntil } from '../../src/cli/cluster/wait-until.ts';
+import { ThrowawayCluster } from '../../src/testing/throwaway-cluster.ts';
+import { waitUntil } from '../../src/program/wait-until.ts';
 import { redisLimitsFor } from '../../src/frontends/redis/redis-limits.ts';
 import { RequestParser } from '../../src/frontends/redis/protocol/request-parser.ts';
 import { openChat } from './chat-server.ts';

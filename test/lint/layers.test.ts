@@ -26,10 +26,15 @@ const layers = [
   'platform',
   'sim',
   'playground',
+  'program',
+  'config',
+  'server',
+  'testing',
+  'tools',
   'cli',
 ];
 const portable = ['core', 'protocol', 'ports', 'storage', 'replica', 'sim', 'playground'];
-const touchingTheMachine = ['frontends', 'platform', 'cli'];
+const touchingTheMachine = layers.filter((layer) => !portable.includes(layer));
 
 const mayImport = (layer: string, other: string): boolean =>
   layers.indexOf(other) <= layers.indexOf(layer) && !(portable.includes(layer) && other === 'platform');

@@ -117,19 +117,19 @@ export const accessMutations: readonly Mutation[] = [
   {
     name: 'access-broken-file',
     promise: 'users that are gone from the file do not open the store to everybody',
-    file: 'src/cli/node/users-watch.ts',
+    file: 'src/server/users-watch.ts',
     find: 'throw new Error(`${nodesFile} no longer has users; a restart would turn authentication off`);',
     replace: 'access.users = undefined; return;',
-    tests: ['src/cli/node/users-watch.test.ts'],
+    tests: ['src/server/users-watch.test.ts'],
   },
   {
     name: 'access-same-file',
     promise:
       'a file of users stays the same file, so its service may read it and a container sees the change',
-    file: 'src/cli/rewrite-file.ts',
+    file: 'src/program/rewrite-file.ts',
     find: 'await overwriteOrPutBack(real, bytes);',
     replace: "await (await import('node:fs/promises')).rename(copy, real);",
-    tests: ['src/cli/cluster/users-edit.test.ts'],
+    tests: ['src/config/users-edit.test.ts'],
   },
   {
     name: 'access-tracked-keys-are-judged',

@@ -65,9 +65,9 @@ export const clusterIdMutations: readonly Mutation[] = [
   {
     name: 'cluster-id-at-start',
     promise: 'an answer from another cluster keeps no node from starting',
-    file: 'src/cli/node/cluster-check.ts',
+    file: 'src/server/cluster-check.ts',
     find: ' && ring.cluster_id === clusterId',
     replace: '',
-    tests: ['src/cli/node/cluster-check.test.ts'],
+    tests: ['src/server/cluster-check.test.ts'],
   },
 ];

@@ -204,9 +204,9 @@ export const groupMutations: readonly Mutation[] = [
   {
     name: 'groups-restored',
     promise: 'a key that was taken into its group is restored, and not deleted',
-    file: 'src/cli/transfer/merge-backup.ts',
+    file: 'src/tools/backup/merge-backup.ts',
     find: 'if (isDelete && groupKeys.groupOf(keyBytes(key)) !== undefined) return;',
     replace: '',
-    tests: ['src/cli/transfer/merge-backup.test.ts'],
+    tests: ['src/tools/backup/merge-backup.test.ts'],
   },
 ];

@@ -14,7 +14,7 @@ import path from 'node:path';
 import { after, before, describe, test } from 'node:test';
 import { unsupported, withoutLinux, withoutProgram } from '../support/skips.ts';
 import { isSupported, nodeMajorMin, pinnedRuntime, runtimePackages } from '../../bin/runtime.mjs';
-import { quoted } from '../../src/cli/printed-command.ts';
+import { quoted } from '../../src/program/printed-command.ts';
 import manifest from '../../package.json' with { type: 'json' };
 import runtime from '../../runtime/package.json' with { type: 'json' };
 

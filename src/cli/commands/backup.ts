@@ -4,18 +4,18 @@ import { rmdir } from 'node:fs/promises';
 import { basename, resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 
-import { formatAddress, type Address } from '../address.ts';
-import { AnyMember } from '../cluster/any-member.ts';
-import { readNodesFileOrDefault } from '../cluster/nodes-file-choice.ts';
-import { ask } from '../asking/ask.ts';
-import { healthOf, type InspectedNode } from '../asking/node-answer.ts';
-import { requestNode } from '../asking/node-client.ts';
-import { LoginFailure } from '../asking/reply-fields.ts';
-import type { AnswerTo } from '../asking/routes.ts';
-import { CommandFailure } from '../command-failure.ts';
-import { formatBytes, remark, say } from '../terminal.ts';
-import { BackupSeries } from '../transfer/backup-series.ts';
-import { LastingFailure, takeBackup } from '../transfer/take-backup.ts';
+import { formatAddress, type Address } from '../../program/address.ts';
+import { AnyMember } from '../options/any-member.ts';
+import { readNodesFileOrDefault } from '../../config/nodes-file-choice.ts';
+import { ask } from '../../program/api-client/typed-request.ts';
+import { healthOf, type InspectedNode } from '../../program/api-client/health-check.ts';
+import { requestNode } from '../../program/api-client/node-client.ts';
+import { LoginFailure } from '../../program/api-client/reply-fields.ts';
+import type { AnswerTo } from '../../program/api-client/routes.ts';
+import { CommandFailure } from '../../program/command-failure.ts';
+import { formatBytes, remark, say } from '../../program/terminal.ts';
+import { BackupSeries } from '../../tools/backup/backup-series.ts';
+import { LastingFailure, takeBackup } from '../../tools/backup/take-backup.ts';
 import { chooseNode, askingCommand, type ClientOptions } from '../options/client-command.ts';
 import {
   parseInteger,

@@ -7,12 +7,12 @@
 
 import { Command } from 'commander';
 
-import { CommandFailure } from '../command-failure.ts';
+import { CommandFailure } from '../../program/command-failure.ts';
 import { withExamples } from '../options/command-options.ts';
 import { stories, type Story } from '../demo/demo-stories.ts';
 import { Steps } from '../demo/steps.ts';
-import { say } from '../terminal.ts';
-import { ThrowawayCluster } from '../cluster/throwaway-cluster.ts';
+import { say } from '../../program/terminal.ts';
+import { ThrowawayCluster } from '../../testing/throwaway-cluster.ts';
 
 const interruptedExitCode = 130;
 

@@ -6,8 +6,8 @@ import { resolve } from 'node:path';
 import { Command } from 'commander';
 
 import { openPromise } from '../../core/open-promise.ts';
-import { nodesMax, TestCluster } from '../cluster/test-cluster.ts';
-import { formatTable, say } from '../terminal.ts';
+import { nodesMax, TestCluster } from '../../testing/test-cluster.ts';
+import { formatTable, say } from '../../program/terminal.ts';
 import { parseInteger, withExamples, withPrivateFiles } from '../options/command-options.ts';
 
 interface DevOptions {

@@ -2,11 +2,11 @@
 
 import { basename, dirname } from 'node:path';
 
-import { requestNode } from '../asking/node-client.ts';
-import { replyFields } from '../asking/reply-fields.ts';
-import type { ClusterNode } from '../cluster/cluster-node.ts';
-import { clientAddressOf, nameOf } from '../cluster/cluster-settings.ts';
-import { killNode, stopNode, type EndOutcome } from '../cluster/end-process.ts';
+import { requestNode } from '../../program/api-client/node-client.ts';
+import { replyFields } from '../../program/api-client/reply-fields.ts';
+import type { ClusterNode } from '../../config/cluster-node.ts';
+import { clientAddressOf, nameOf } from '../../config/cluster-settings.ts';
+import { killNode, stopNode, type EndOutcome } from '../../server/local-cluster/stop-process.ts';
 import {
   chosenNodes,
   localNodeOf,
@@ -15,12 +15,12 @@ import {
   processOf,
   type ClusterLocation,
   type LocalCluster,
-} from '../cluster/local-cluster.ts';
-import type { RunningProcess } from '../cluster/pid-file.ts';
-import { CommandFailure } from '../command-failure.ts';
+} from '../../server/local-cluster/local-cluster.ts';
+import type { RunningProcess } from '../../server/pid-file.ts';
+import { CommandFailure } from '../../program/command-failure.ts';
 import { clusterCommand, waitOption, withExamples } from '../options/command-options.ts';
-import { printedCommand } from '../printed-command.ts';
-import { remark, say } from '../terminal.ts';
+import { printedCommand } from '../../program/printed-command.ts';
+import { remark, say } from '../../program/terminal.ts';
 
 /** A clean stop drains requests and writes a checkpoint: seconds, even with millions of keys. */
 const defaultStopWaitMs = 20_000;

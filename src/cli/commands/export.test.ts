@@ -9,8 +9,8 @@ import { test } from 'node:test';
 import { withoutPosix } from '../../../test/support/skips.ts';
 import { temporaryFolder } from '../../../test/support/frontends/stored-node.ts';
 import { startHarness } from '../../../test/support/frontends/test-harness.ts';
-import { childEnvironment } from '../cluster/compile-cache.ts';
-import { forEachAtOnce, PatientClient } from '../transfer/patient-client.ts';
+import { childEnvironment } from '../../program/compile-cache.ts';
+import { forEachAtOnce, PatientClient } from '../../tools/retrying-client.ts';
 
 const main = join(import.meta.dirname, '..', 'main.ts');
 

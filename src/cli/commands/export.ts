@@ -8,14 +8,14 @@ import { Option } from 'commander';
 
 import { errnoOf } from '../../platform/disk/disk-error.ts';
 import { keyNameOf } from '../../frontends/values/json-key.ts';
-import { CommandFailure, UsageFailure } from '../command-failure.ts';
-import { reasonOf } from '../system-error.ts';
-import { isRead, remark } from '../terminal.ts';
-import { exportKeys, type ExportedPart } from '../transfer/export-keys.ts';
-import { lineOf } from '../transfer/json-line.ts';
-import { failUnlessDone, runLongTask, type LongTask } from '../transfer/long-task.ts';
-import { PatientClient } from '../transfer/patient-client.ts';
-import { CommandWriter } from '../transfer/redis/commands-of-key.ts';
+import { CommandFailure, UsageFailure } from '../../program/command-failure.ts';
+import { reasonOf } from '../../program/system-error.ts';
+import { isRead, remark } from '../../program/terminal.ts';
+import { exportKeys, type ExportedPart } from '../../tools/export-keys.ts';
+import { lineOf } from '../../tools/json-line.ts';
+import { failUnlessDone, runLongTask, type LongTask } from '../../tools/long-task.ts';
+import { PatientClient } from '../../tools/retrying-client.ts';
+import { CommandWriter } from '../../tools/redis-migration/commands-of-key.ts';
 import { askingCommand, chooseNode, type ClientOptions } from '../options/client-command.ts';
 import { withExamples, withPrivateFiles } from '../options/command-options.ts';
 

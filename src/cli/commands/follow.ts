@@ -4,16 +4,16 @@ import { tmpdir } from 'node:os';
 
 import { InvalidArgumentError } from 'commander';
 
-import { formatAddress, parseAddress, type Address } from '../address.ts';
-import { ownLogin } from '../asking/login.ts';
-import { CommandFailure, UsageFailure } from '../command-failure.ts';
-import { remark, say } from '../terminal.ts';
-import { runLongTask, type LongTask } from '../transfer/long-task.ts';
-import { compareStores } from '../transfer/redis/compare-stores.ts';
-import { DatabaseClients } from '../transfer/redis/database-clients.ts';
-import { follow } from '../transfer/redis/follower.ts';
-import { NodeClients, type NodeOptions } from '../transfer/redis/node-clients.ts';
-import type { RedisServer } from '../transfer/redis/redis-client.ts';
+import { formatAddress, parseAddress, type Address } from '../../program/address.ts';
+import { ownLogin } from '../../program/api-client/login.ts';
+import { CommandFailure, UsageFailure } from '../../program/command-failure.ts';
+import { remark, say } from '../../program/terminal.ts';
+import { runLongTask, type LongTask } from '../../tools/long-task.ts';
+import { compareStores } from '../../tools/redis-migration/compare-stores.ts';
+import { DatabaseClients } from '../../tools/redis-migration/database-clients.ts';
+import { follow } from '../../tools/redis-migration/follower.ts';
+import { NodeClients, type NodeOptions } from '../../tools/redis-migration/node-clients.ts';
+import type { RedisServer } from '../../tools/redis-migration/redis-client.ts';
 import { askingCommand, chooseNode, type ClientOptions } from '../options/client-command.ts';
 import { withExamples, withPrivateFiles } from '../options/command-options.ts';
 

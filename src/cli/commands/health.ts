@@ -1,12 +1,12 @@
 /** `mini-dynamo health`: checks the health of every node. Exit code 1 if a node is unhealthy. */
 
 import { chooseNodes, inspectCommand, type InspectOptions } from '../options/inspect-command.ts';
-import type { Address } from '../address.ts';
-import { addressOfNodeIn } from '../cluster/own-address.ts';
-import { CommandFailure } from '../command-failure.ts';
+import type { Address } from '../../program/address.ts';
+import { addressOfNodeIn } from '../../server/own-address.ts';
+import { CommandFailure } from '../../program/command-failure.ts';
 import { withExamples } from '../options/command-options.ts';
-import { healthOf } from '../asking/node-answer.ts';
-import { formatTable, say } from '../terminal.ts';
+import { healthOf } from '../../program/api-client/health-check.ts';
+import { formatTable, say } from '../../program/terminal.ts';
 
 export const healthCommand = withExamples(
   inspectCommand('health')

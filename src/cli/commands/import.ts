@@ -6,20 +6,20 @@
 import { createReadStream, fstatSync } from 'node:fs';
 import { stat } from 'node:fs/promises';
 
-import { ownLogin } from '../asking/login.ts';
-import { CommandFailure, UsageFailure } from '../command-failure.ts';
-import { programLimits } from '../program-limits.ts';
-import { remark, say } from '../terminal.ts';
-import { entriesOfLines, importKeys, type ImportEntry } from '../transfer/import-keys.ts';
-import { jsonEntries } from '../transfer/json-entries.ts';
-import { failUnlessDone, runLongTask, type LongTask } from '../transfer/long-task.ts';
-import { PatientClient } from '../transfer/patient-client.ts';
-import { appendOnlyFiles } from '../transfer/redis/append-only-folder.ts';
-import { HeldExpiries } from '../transfer/redis/held-expiries.ts';
-import { entriesOfRedis, isOfRedis } from '../transfer/redis/redis-file.ts';
-import { CommandSender } from '../transfer/redis/sent-commands.ts';
-import { countsText, sumOf } from '../transfer/version-writer.ts';
-import { peeked, unzipped, writtenLines, type Chunks } from '../transfer/written-lines.ts';
+import { ownLogin } from '../../program/api-client/login.ts';
+import { CommandFailure, UsageFailure } from '../../program/command-failure.ts';
+import { programLimits } from '../../program/program-limits.ts';
+import { remark, say } from '../../program/terminal.ts';
+import { entriesOfLines, importKeys, type ImportEntry } from '../../tools/import-keys.ts';
+import { jsonEntries } from '../../tools/json-entries.ts';
+import { failUnlessDone, runLongTask, type LongTask } from '../../tools/long-task.ts';
+import { PatientClient } from '../../tools/retrying-client.ts';
+import { appendOnlyFiles } from '../../tools/redis-migration/append-only-folder.ts';
+import { HeldExpiries } from '../../tools/redis-migration/held-expiries.ts';
+import { entriesOfRedis, isOfRedis } from '../../tools/redis-migration/redis-file.ts';
+import { CommandSender } from '../../tools/redis-migration/sent-commands.ts';
+import { countsText, sumOf } from '../../tools/version-writer.ts';
+import { peeked, unzipped, writtenLines, type Chunks } from '../../tools/written-lines.ts';
 import { askingCommand, chooseNode, type ClientOptions } from '../options/client-command.ts';
 import { parseInteger, withExamples } from '../options/command-options.ts';
 

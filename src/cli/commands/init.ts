@@ -4,13 +4,13 @@ import { basename, join, resolve } from 'node:path';
 
 import { Command, Option } from 'commander';
 
-import { loginVariable } from '../asking/login.ts';
-import { UsageFailure } from '../command-failure.ts';
+import { loginVariable } from '../../program/api-client/login.ts';
+import { UsageFailure } from '../../program/command-failure.ts';
 import { addMachines, createCluster, renewCertificates } from '../init/cluster-folder.ts';
 import { parseHost, parseMachines, type Machine } from '../init/machines.ts';
 import { withExamples } from '../options/command-options.ts';
-import { printedCommand, quoted } from '../printed-command.ts';
-import { formatTable, remark, say } from '../terminal.ts';
+import { printedCommand, quoted } from '../../program/printed-command.ts';
+import { formatTable, remark, say } from '../../program/terminal.ts';
 
 interface InitOptions {
   readonly add?: boolean;

@@ -7,12 +7,12 @@ import { fstatSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { buffer } from 'node:stream/consumers';
 
-import { keyPath } from '../asking/node-client.ts';
-import { CommandFailure, UsageFailure } from '../command-failure.ts';
+import { keyPath } from '../../program/api-client/node-client.ts';
+import { CommandFailure, UsageFailure } from '../../program/command-failure.ts';
 import { clientCommand, sameCluster, sendKeyRequest, type ClientOptions } from '../options/client-command.ts';
 import { parseHeaderText, parseInteger, withExamples } from '../options/command-options.ts';
-import { reasonOf } from '../system-error.ts';
-import { say, writeBytes } from '../terminal.ts';
+import { reasonOf } from '../../program/system-error.ts';
+import { say, writeBytes } from '../../program/terminal.ts';
 
 interface PutOptions extends ClientOptions {
   readonly file?: string;

@@ -6,9 +6,9 @@ import {
   dataDirectoryOf,
   openLocalCluster,
   type ClusterLocation,
-} from '../cluster/local-cluster.ts';
-import { lastLines, logPathOf, newLines, sizeOf } from '../cluster/node-log.ts';
-import { isRead, remark, say } from '../terminal.ts';
+} from '../../server/local-cluster/local-cluster.ts';
+import { lastLines, logPathOf, newLines, sizeOf } from '../../server/local-cluster/node-log.ts';
+import { isRead, remark, say } from '../../program/terminal.ts';
 
 const followEveryMs = 250;
 

@@ -17,14 +17,14 @@ import {
   planWarnings,
   progressText,
   removedTexts,
-} from '../asking/members-text.ts';
-import { agreedSettingsText } from '../asking/settings-text.ts';
-import type { AnyMember } from '../cluster/any-member.ts';
-import { CommandFailure, exitCodes, UsageFailure } from '../command-failure.ts';
+} from '../output/members-text.ts';
+import { agreedSettingsText } from '../output/settings-text.ts';
+import type { AnyMember } from '../options/any-member.ts';
+import { CommandFailure, exitCodes, UsageFailure } from '../../program/command-failure.ts';
 import { sameCluster } from '../options/client-command.ts';
 import { parseInteger, parseWeight, withExamples } from '../options/command-options.ts';
 import { findMember, inspectCommand, type InspectOptions } from '../options/inspect-command.ts';
-import { remark, say } from '../terminal.ts';
+import { remark, say } from '../../program/terminal.ts';
 
 export const membersCommand = withExamples(
   inspectCommand('members')

@@ -5,7 +5,7 @@ import { test } from 'node:test';
 
 import { CommanderError, type Command } from 'commander';
 
-import { exitCodeOf, exitCodes } from '../command-failure.ts';
+import { exitCodeOf, exitCodes } from '../../program/command-failure.ts';
 import { createProgram } from './program.ts';
 
 function helpOf(command: Command): string {

@@ -2,7 +2,7 @@
 
 import { Command } from 'commander';
 
-import { packageVersion } from '../version.ts';
+import { packageVersion } from '../../program/version.ts';
 
 type Load = () => Promise<Command>;
 

@@ -1,17 +1,17 @@
 /** `mini-dynamo ps`: lists the nodes with their processes, health and readiness. */
 
-import { addressesOf } from '../cluster/cluster-settings.ts';
-import type { ClusterNode } from '../cluster/cluster-node.ts';
+import { addressesOf } from '../../config/cluster-settings.ts';
+import type { ClusterNode } from '../../config/cluster-node.ts';
 import { clusterCommand, withExamples } from '../options/command-options.ts';
 import {
   openLocalCluster,
   processOf,
   type ClusterLocation,
   type LocalCluster,
-} from '../cluster/local-cluster.ts';
-import { healthOf, readinessOf } from '../asking/node-answer.ts';
+} from '../../server/local-cluster/local-cluster.ts';
+import { healthOf, readinessOf } from '../../program/api-client/health-check.ts';
 import { formatDuration } from '../../core/duration-text.ts';
-import { formatTable, say } from '../terminal.ts';
+import { formatTable, say } from '../../program/terminal.ts';
 
 export const psCommand = withExamples(
   clusterCommand('ps').description('list the nodes, their processes and whether they are ready').action(ps),

@@ -1,17 +1,17 @@
 /** `mini-dynamo regions`: shows, adds and removes regions, which are remote clusters that replicate the same keys. */
 
 import { levelFor } from '../../core/ring/cluster-level.ts';
-import type { Address } from '../address.ts';
-import { formatAddress } from '../address.ts';
-import { pageOf } from '../asking/ask.ts';
-import { regionsTable } from '../asking/regions-text.ts';
-import { AnyMember } from '../cluster/any-member.ts';
-import { waitUntil } from '../cluster/wait-until.ts';
-import { UsageFailure } from '../command-failure.ts';
+import type { Address } from '../../program/address.ts';
+import { formatAddress } from '../../program/address.ts';
+import { pageOf } from '../../program/api-client/typed-request.ts';
+import { regionsTable } from '../output/regions-text.ts';
+import { AnyMember } from '../options/any-member.ts';
+import { waitUntil } from '../../program/wait-until.ts';
+import { UsageFailure } from '../../program/command-failure.ts';
 import { sameCluster } from '../options/client-command.ts';
 import { parseNodeAddress, withExamples } from '../options/command-options.ts';
 import { findMember, inspectCommand, type InspectOptions } from '../options/inspect-command.ts';
-import { say } from '../terminal.ts';
+import { say } from '../../program/terminal.ts';
 
 /**
  * Maximum wait for a new cluster to settle: its nodes need some seconds to connect and to migrate the first keys into key groups.

@@ -3,9 +3,9 @@
  * as the quorums can be met without it, so that clients can continue meanwhile.
  */
 
-import { bringUp, waitUntilReady } from '../cluster/bring-up.ts';
-import type { ClusterNode } from '../cluster/cluster-node.ts';
-import { stopNode } from '../cluster/end-process.ts';
+import { bringUp, waitUntilReady } from '../../server/local-cluster/bring-up.ts';
+import type { ClusterNode } from '../../config/cluster-node.ts';
+import { stopNode } from '../../server/local-cluster/stop-process.ts';
 import {
   chosenNodes,
   mainProcessOf,
@@ -13,12 +13,12 @@ import {
   processesOf,
   type ClusterLocation,
   type LocalCluster,
-} from '../cluster/local-cluster.ts';
-import { waitUntil } from '../cluster/wait-until.ts';
-import { spareAnswer, type SpareAnswer } from '../asking/spare-answer.ts';
-import { CommandFailure } from '../command-failure.ts';
-import { printedCommand } from '../printed-command.ts';
-import { remark, say } from '../terminal.ts';
+} from '../../server/local-cluster/local-cluster.ts';
+import { waitUntil } from '../../program/wait-until.ts';
+import { spareAnswer, type SpareAnswer } from '../../program/api-client/spare-check.ts';
+import { CommandFailure } from '../../program/command-failure.ts';
+import { printedCommand } from '../../program/printed-command.ts';
+import { remark, say } from '../../program/terminal.ts';
 import { clusterCommand, secondsOption, withExamples } from '../options/command-options.ts';
 
 /**

@@ -6,17 +6,17 @@
 import { resolve } from 'node:path';
 
 import { foundingRecord } from '../../core/ring/cluster-record.ts';
-import { nodeConfigOf, type ClusterSettings } from '../cluster/cluster-settings.ts';
-import { dataDirectoryOf, openLocalCluster } from '../cluster/local-cluster.ts';
-import { defaultDataRoot } from '../cluster/nodes-file-choice.ts';
-import { CommandFailure, UsageFailure } from '../command-failure.ts';
-import { remark, say } from '../terminal.ts';
-import { lackOf, missingIn, readManifest, type BackupManifest } from '../transfer/backup-manifest.ts';
-import { failUnlessDone, runLongTask, type LongTask } from '../transfer/long-task.ts';
-import { mergeBackup } from '../transfer/merge-backup.ts';
-import { PatientClient } from '../transfer/patient-client.ts';
-import { restoreFolders, type FolderToFill } from '../transfer/restore-folders.ts';
-import { countsText } from '../transfer/version-writer.ts';
+import { nodeConfigOf, type ClusterSettings } from '../../config/cluster-settings.ts';
+import { dataDirectoryOf, openLocalCluster } from '../../server/local-cluster/local-cluster.ts';
+import { defaultDataRoot } from '../../config/nodes-file-choice.ts';
+import { CommandFailure, UsageFailure } from '../../program/command-failure.ts';
+import { remark, say } from '../../program/terminal.ts';
+import { lackOf, missingIn, readManifest, type BackupManifest } from '../../tools/backup/backup-manifest.ts';
+import { failUnlessDone, runLongTask, type LongTask } from '../../tools/long-task.ts';
+import { mergeBackup } from '../../tools/backup/merge-backup.ts';
+import { PatientClient } from '../../tools/retrying-client.ts';
+import { restoreFolders, type FolderToFill } from '../../tools/backup/restore-folders.ts';
+import { countsText } from '../../tools/version-writer.ts';
 import { chooseNode, askingCommand, type ClientOptions } from '../options/client-command.ts';
 import { parseInteger, withExamples, withPrivateFiles } from '../options/command-options.ts';
 

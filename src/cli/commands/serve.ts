@@ -15,11 +15,17 @@ import { Command, InvalidArgumentError, Option } from 'commander';
 import type { Durability } from '../../core/config.ts';
 import { openPromise } from '../../core/open-promise.ts';
 import { errorMessageOf, isError } from '../../core/errors.ts';
-import { programLimits } from '../program-limits.ts';
+import { programLimits } from '../../program/program-limits.ts';
 import type { Observer } from '../../ports/observer.ts';
-import { formatAddress, localAddressOf, parseListenAddress, urlOf, type Address } from '../address.ts';
-import { durabilityForm, engines, formatDurability, parseDurability } from '../cluster/cluster-settings.ts';
-import { CommandFailure, exitCodes } from '../command-failure.ts';
+import {
+  formatAddress,
+  localAddressOf,
+  parseListenAddress,
+  urlOf,
+  type Address,
+} from '../../program/address.ts';
+import { durabilityForm, engines, formatDurability, parseDurability } from '../../config/cluster-settings.ts';
+import { CommandFailure, exitCodes } from '../../program/command-failure.ts';
 import {
   parseInteger,
   parseNodeAddress,
@@ -27,27 +33,27 @@ import {
   withExamples,
   withPrivateFiles,
 } from '../options/command-options.ts';
-import { saveCompileCache } from '../cluster/compile-cache.ts';
-import type { RunningNode } from '../node/compose-node.ts';
-import { differenceOf, settingsDifferenceOf } from '../cluster/record-nodes.ts';
-import { firstFreePort, firstOfFreePorts } from '../cluster/free-ports.ts';
-import { logPathOf } from '../cluster/node-log.ts';
-import { Hangup } from '../node/hangup.ts';
-import { LogFile } from '../node/log-file.ts';
-import { createLogObserver, logFormats, logLevels } from '../node/log-observer.ts';
-import { tuneHeap } from '../cluster/program-process.ts';
+import { saveCompileCache } from '../../program/compile-cache.ts';
+import type { RunningNode } from '../../server/compose-node.ts';
+import { differenceOf, settingsDifferenceOf } from '../../config/record-nodes.ts';
+import { firstFreePort, firstOfFreePorts } from '../../server/local-cluster/free-ports.ts';
+import { logPathOf } from '../../server/local-cluster/node-log.ts';
+import { Hangup } from '../../server/hangup.ts';
+import { LogFile } from '../../server/log-file.ts';
+import { createLogObserver, logFormats, logLevels } from '../../server/log-observer.ts';
+import { tuneHeap } from '../../program/program-process.ts';
 import {
   serveSettings,
   type FreeAddresses,
   type ServeOptions,
   type ServeSettings,
   type WorkerCount,
-} from '../node/serve-settings.ts';
-import { printedCommand, quoted } from '../printed-command.ts';
-import { describeError } from '../system-error.ts';
-import { say } from '../terminal.ts';
-import { openWorkerChannel, tellFailure } from '../node/worker-channel.ts';
-import { checkWorkerFolders } from '../cluster/worker-folders.ts';
+} from '../../server/serve-settings.ts';
+import { printedCommand, quoted } from '../../program/printed-command.ts';
+import { describeError } from '../../program/system-error.ts';
+import { say } from '../../program/terminal.ts';
+import { openWorkerChannel, tellFailure } from '../../server/worker-channel.ts';
+import { checkWorkerFolders } from '../../server/worker-folders.ts';
 
 /** Shorter than the time after which a supervisor kills the node: 20 s for `down`, 30 s for Docker Compose. */
 const stopBoundMs = 15_000;
@@ -146,7 +152,7 @@ async function serveHere(options: ServeOptions): Promise<void> {
   if (isWorker && settings.workers > 1) return await serveAsWorker(settings, own);
   for (const warning of settings.warnings) observer.log('warn', 'config.suspicious', warning);
   if (settings.workers > 1) {
-    const { serveWorkers } = await import('../node/serve-workers.ts');
+    const { serveWorkers } = await import('../../server/serve-workers.ts');
     process.exit(await serveWorkers(settings, own, (address) => whatToTry(settings, address)));
   }
   const { dataDirectory, config } = settings;
@@ -241,7 +247,7 @@ async function untilStopped(
   const gone = openPromise<string>();
   let outcome: 'asked' | 'gone' = 'asked';
   // Imported late: the modules of a node take half a second to load, and other commands don't need them.
-  const { composeNode } = await import('../node/compose-node.ts');
+  const { composeNode } = await import('../../server/compose-node.ts');
   const running = await composeNode(settings, {
     observer,
     onFatal: (reason) => void endWithFailure(reason, life.running, observer),

@@ -1,12 +1,12 @@
 /** `mini-dynamo settings`: shows the cluster-wide settings, and changes them online. */
 
 import { sizeWarnings } from '../../frontends/caches-schema.ts';
-import { withAmbiguousNumbersQuoted } from '../json-file.ts';
-import { cachesText, endedText, settingsText } from '../asking/settings-text.ts';
-import { UsageFailure } from '../command-failure.ts';
+import { withAmbiguousNumbersQuoted } from '../../program/json-file.ts';
+import { cachesText, endedText, settingsText } from '../output/settings-text.ts';
+import { UsageFailure } from '../../program/command-failure.ts';
 import { withExamples } from '../options/command-options.ts';
 import { findMember, inspectCommand, type InspectOptions } from '../options/inspect-command.ts';
-import { remark, say } from '../terminal.ts';
+import { remark, say } from '../../program/terminal.ts';
 
 interface SettingsOptions extends InspectOptions {
   readonly siblings?: readonly unknown[];

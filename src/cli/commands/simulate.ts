@@ -8,7 +8,7 @@
 import { Command } from 'commander';
 
 import { seedMax } from '../../sim/kernel/sim-random.ts';
-import { programLimits } from '../program-limits.ts';
+import { programLimits } from '../../program/program-limits.ts';
 import type { SimulateOptions } from '../simulate/simulate-run.ts';
 import { parseInteger, withExamples } from '../options/command-options.ts';
 

@@ -3,13 +3,13 @@
 import { randomBytes } from 'node:crypto';
 
 import { limits } from '../../core/limits.ts';
-import { CommandFailure } from '../command-failure.ts';
+import { CommandFailure } from '../../program/command-failure.ts';
 import { withExamples } from '../options/command-options.ts';
 import { chooseNodes, inspectCommand, type InspectOptions } from '../options/inspect-command.ts';
-import { hasStatus, KeyClient, statusText } from '../asking/key-client.ts';
-import type { NodeReply } from '../asking/node-client.ts';
+import { hasStatus, KeyClient, statusText } from '../../program/api-client/key-client.ts';
+import type { NodeReply } from '../../program/api-client/node-client.ts';
 import { expect, Steps } from '../demo/steps.ts';
-import { say } from '../terminal.ts';
+import { say } from '../../program/terminal.ts';
 
 export const smokeCommand = withExamples(
   inspectCommand('smoke')

@@ -6,13 +6,13 @@ import { join } from 'node:path';
 import { errorMessageOf } from '../../core/errors.ts';
 import type { ClusterMember } from '../../core/ring/cluster-record.ts';
 import { isLoopbackName } from '../../frontends/http/page-guard.ts';
-import { parseAddress } from '../address.ts';
-import { bringUp, defaultStartWaitMs, waitUntilConnected } from '../cluster/bring-up.ts';
-import { nameOf, nodeOf } from '../cluster/cluster-settings.ts';
-import type { ClusterNode } from '../cluster/cluster-node.ts';
-import { withLogin } from '../asking/login.ts';
-import { readinessOf } from '../asking/node-answer.ts';
-import { joinHere, type JoiningOptions } from '../cluster/join-here.ts';
+import { parseAddress } from '../../program/address.ts';
+import { bringUp, defaultStartWaitMs, waitUntilConnected } from '../../server/local-cluster/bring-up.ts';
+import { nameOf, nodeOf } from '../../config/cluster-settings.ts';
+import type { ClusterNode } from '../../config/cluster-node.ts';
+import { withLogin } from '../../program/api-client/login.ts';
+import { readinessOf } from '../../program/api-client/health-check.ts';
+import { joinHere, type JoiningOptions } from '../../server/local-cluster/join-here.ts';
 import { clusterCommand, parseWeight, waitOption, withExamples } from '../options/command-options.ts';
 import {
   chosenNodes,
@@ -20,12 +20,12 @@ import {
   openLocalCluster,
   type ClusterLocation,
   type LocalCluster,
-} from '../cluster/local-cluster.ts';
-import { nodesOfRecord } from '../cluster/record-nodes.ts';
-import { UsageFailure } from '../command-failure.ts';
-import { printedCommand } from '../printed-command.ts';
-import { remark, say } from '../terminal.ts';
-import { waitUntil } from '../cluster/wait-until.ts';
+} from '../../server/local-cluster/local-cluster.ts';
+import { nodesOfRecord } from '../../config/record-nodes.ts';
+import { UsageFailure } from '../../program/command-failure.ts';
+import { printedCommand } from '../../program/printed-command.ts';
+import { remark, say } from '../../program/terminal.ts';
+import { waitUntil } from '../../program/wait-until.ts';
 
 /** Running nodes find each other within a second. */
 const readyWaitMs = 5_000;

@@ -1,7 +1,7 @@
 /** `mini-dynamo status`: prints a line for each node, from its own debug pages. */
 
-import { formatAddress } from '../address.ts';
-import { CommandFailure } from '../command-failure.ts';
+import { formatAddress } from '../../program/address.ts';
+import { CommandFailure } from '../../program/command-failure.ts';
 import { withExamples } from '../options/command-options.ts';
 import {
   floorCell,
@@ -15,13 +15,18 @@ import {
   loadRemarks,
 } from '../../frontends/http/status-figures.ts';
 import { requestRemarks } from '../../frontends/http/recent-json.ts';
-import { statusAdvice, type MemberState } from '../asking/status-advice.ts';
+import { statusAdvice, type MemberState } from '../output/status-advice.ts';
 import { sameCluster } from '../options/client-command.ts';
 import { chooseNodes, inspectCommand, type InspectOptions } from '../options/inspect-command.ts';
-import { pageOf } from '../asking/ask.ts';
-import { healthOf, readinessOf, type InspectedNode, type NodeAnswer } from '../asking/node-answer.ts';
-import { spareAnswer } from '../asking/spare-answer.ts';
-import { formatBytes, formatTable, say } from '../terminal.ts';
+import { pageOf } from '../../program/api-client/typed-request.ts';
+import {
+  healthOf,
+  readinessOf,
+  type InspectedNode,
+  type NodeAnswer,
+} from '../../program/api-client/health-check.ts';
+import { spareAnswer } from '../../program/api-client/spare-check.ts';
+import { formatBytes, formatTable, say } from '../../program/terminal.ts';
 
 export const statusCommand = withExamples(
   inspectCommand('status')

@@ -6,20 +6,20 @@ import {
   waitUntilConnected,
   waitUntilGrouped,
   waitUntilReady,
-} from '../cluster/bring-up.ts';
-import { urlOf } from '../address.ts';
-import { addressesOf, clientAddressOf, startedNodes } from '../cluster/cluster-settings.ts';
-import { withLogin } from '../asking/login.ts';
-import { LoginFailure } from '../asking/reply-fields.ts';
+} from '../../server/local-cluster/bring-up.ts';
+import { urlOf } from '../../program/address.ts';
+import { addressesOf, clientAddressOf, startedNodes } from '../../config/cluster-settings.ts';
+import { withLogin } from '../../program/api-client/login.ts';
+import { LoginFailure } from '../../program/api-client/reply-fields.ts';
 import { clusterCommand, waitOption, withExamples } from '../options/command-options.ts';
 import {
   openLocalCluster,
   processOf,
   type ClusterLocation,
   type LocalCluster,
-} from '../cluster/local-cluster.ts';
-import { printedCommand, quoted } from '../printed-command.ts';
-import { formatTable, remark, say } from '../terminal.ts';
+} from '../../server/local-cluster/local-cluster.ts';
+import { printedCommand, quoted } from '../../program/printed-command.ts';
+import { formatTable, remark, say } from '../../program/terminal.ts';
 
 interface UpOptions extends ClusterLocation {
   readonly wait: number;

@@ -7,15 +7,15 @@
  * records from the other replicas. `compact` frees the space of superseded and purged versions.
  */
 
-import { ask } from '../asking/ask.ts';
-import type { InspectedNode } from '../asking/node-answer.ts';
-import { failIfAny, runJob } from '../asking/node-job.ts';
-import { waitUntil } from '../cluster/wait-until.ts';
-import { CommandFailure, UsageFailure } from '../command-failure.ts';
+import { ask } from '../../program/api-client/typed-request.ts';
+import type { InspectedNode } from '../../program/api-client/health-check.ts';
+import { failIfAny, runJob } from '../../program/api-client/node-job.ts';
+import { waitUntil } from '../../program/wait-until.ts';
+import { CommandFailure, UsageFailure } from '../../program/command-failure.ts';
 import { sameCluster } from '../options/client-command.ts';
 import { parseInteger, withExamples } from '../options/command-options.ts';
 import { chooseNodes, inspectCommand, type InspectOptions } from '../options/inspect-command.ts';
-import { formatBytes, remark, say } from '../terminal.ts';
+import { formatBytes, remark, say } from '../../program/terminal.ts';
 
 interface RepairOptions extends InspectOptions {
   readonly partition?: number;

@@ -9,12 +9,12 @@ import { errorMessageOf } from '../../core/errors.ts';
 import { hashPassword, newToken, tokenHashOf } from '../../frontends/access/password-hash.ts';
 import { defaultUser } from '../../frontends/access/users.ts';
 import { decodeWrittenText } from '../../platform/written-text.ts';
-import { defaultConfigPath } from '../cluster/nodes-file-choice.ts';
-import { changeUsers, readUsers, type StoredUser, type StoredUsers } from '../cluster/users-edit.ts';
-import { CommandFailure, UsageFailure } from '../command-failure.ts';
-import { printedCommand } from '../printed-command.ts';
-import { askSecretly } from '../secret-input.ts';
-import { formatTable, remark, say } from '../terminal.ts';
+import { defaultConfigPath } from '../../config/nodes-file-choice.ts';
+import { changeUsers, readUsers, type StoredUser, type StoredUsers } from '../../config/users-edit.ts';
+import { CommandFailure, UsageFailure } from '../../program/command-failure.ts';
+import { printedCommand } from '../../program/printed-command.ts';
+import { askSecretly } from '../../program/secret-input.ts';
+import { formatTable, remark, say } from '../../program/terminal.ts';
 import { withExamples } from '../options/command-options.ts';
 
 interface AddOptions {

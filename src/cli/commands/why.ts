@@ -2,9 +2,9 @@
 
 import { chooseNode, clientCommand, type ClientOptions } from '../options/client-command.ts';
 import { withExamples } from '../options/command-options.ts';
-import { ask, nodeAt } from '../asking/ask.ts';
-import { say } from '../terminal.ts';
-import { whyText } from '../asking/why-text.ts';
+import { ask, nodeAt } from '../../program/api-client/typed-request.ts';
+import { say } from '../../program/terminal.ts';
+import { whyText } from '../output/why-text.ts';
 
 interface WhyOptions extends ClientOptions {
   readonly json?: boolean;

@@ -5,10 +5,10 @@
  * timeout, and never for a fixed time.
  */
 
-import { hasStatus, statusText } from '../asking/key-client.ts';
+import { hasStatus, statusText } from '../../program/api-client/key-client.ts';
 import { expect, type Steps } from './steps.ts';
-import type { ThrowawayCluster } from '../cluster/throwaway-cluster.ts';
-import { waitUntil } from '../cluster/wait-until.ts';
+import type { ThrowawayCluster } from '../../testing/throwaway-cluster.ts';
+import { waitUntil } from '../../program/wait-until.ts';
 
 /** Longest wait for hints to be written or delivered, which usually takes seconds. */
 const healBoundMs = 30_000;

@@ -1,7 +1,7 @@
 /** The steps that `smoke` and `demo` run. Each prints its sentence with ✔ or ✘. */
 
 import { errorMessageOf } from '../../core/errors.ts';
-import { say } from '../terminal.ts';
+import { say } from '../../program/terminal.ts';
 
 /** A step whose sentence turned out wrong; the message is the reason. */
 class StepFailure extends Error {

@@ -13,7 +13,7 @@ import { promisify } from 'node:util';
 
 import { errorMessageOf } from '../../core/errors.ts';
 import { errnoOf } from '../../platform/disk/disk-error.ts';
-import { CommandFailure } from '../command-failure.ts';
+import { CommandFailure } from '../../program/command-failure.ts';
 
 const authorityDays = 3_650;
 const certificateDays = 365;

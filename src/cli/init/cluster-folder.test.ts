@@ -8,7 +8,7 @@ import { temporaryFolder } from '../../../test/support/frontends/stored-node.ts'
 import { withoutPosix, withoutProgram } from '../../../test/support/skips.ts';
 import { tokenHashOf } from '../../frontends/access/password-hash.ts';
 import { credentialProblems } from '../../platform/tls/peer-certificate.ts';
-import { readNodesFile } from '../cluster/nodes-file.ts';
+import { readNodesFile } from '../../config/nodes-file.ts';
 import { namesIn } from './authority.ts';
 import { addMachines, createCluster, renewCertificates } from './cluster-folder.ts';
 import { parseMachines } from './machines.ts';

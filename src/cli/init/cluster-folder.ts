@@ -15,14 +15,14 @@ import { isIP } from 'node:net';
 import { dirname, join } from 'node:path';
 
 import { newToken, tokenHashOf } from '../../frontends/access/password-hash.ts';
-import { formatAddress, type Address } from '../address.ts';
-import { loginVariable } from '../asking/login.ts';
-import { clientAddressOf, quorumFor, startedNodes } from '../cluster/cluster-settings.ts';
-import { parseNodesFile } from '../cluster/nodes-file.ts';
-import { UsageFailure } from '../command-failure.ts';
-import { parseJson, readJsonText } from '../json-file.ts';
-import { lineOf, withMember } from '../json-member.ts';
-import { reasonOf } from '../system-error.ts';
+import { formatAddress, type Address } from '../../program/address.ts';
+import { loginVariable } from '../../program/api-client/login.ts';
+import { clientAddressOf, quorumFor, startedNodes } from '../../config/cluster-settings.ts';
+import { parseNodesFile } from '../../config/nodes-file.ts';
+import { UsageFailure } from '../../program/command-failure.ts';
+import { parseJson, readJsonText } from '../../program/json-file.ts';
+import { lineOf, withMember } from '../../program/json-member.ts';
+import { reasonOf } from '../../program/system-error.ts';
 import { createAuthority, issueCertificate, namesIn, type KeyPair } from './authority.ts';
 import type { Machine } from './machines.ts';
 

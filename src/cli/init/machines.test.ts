@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
 
-import { formatAddress } from '../address.ts';
-import { UsageFailure } from '../command-failure.ts';
+import { formatAddress } from '../../program/address.ts';
+import { UsageFailure } from '../../program/command-failure.ts';
 import { parseHost, parseMachines } from './machines.ts';
 
 const read = (...words: readonly string[]): readonly string[] =>

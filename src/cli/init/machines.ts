@@ -2,8 +2,8 @@
 
 import { isIP } from 'node:net';
 
-import { parseAddress, type Address } from '../address.ts';
-import { UsageFailure } from '../command-failure.ts';
+import { parseAddress, type Address } from '../../program/address.ts';
+import { UsageFailure } from '../../program/command-failure.ts';
 
 const defaultPort = 9001;
 /** Names become folders, file names and arguments of the unit, so they have nothing that needs quoting. */

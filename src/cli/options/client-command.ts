@@ -8,17 +8,17 @@
 import { Command } from 'commander';
 
 import { clientLimits } from '../../frontends/client-limits.ts';
-import { formatAddress, urlOf, type Address } from '../address.ts';
-import { clientAddressOf, nodeOf, startedNodes } from '../cluster/cluster-settings.ts';
-import type { ClusterNode } from '../cluster/cluster-node.ts';
-import { CommandFailure } from '../command-failure.ts';
+import { formatAddress, urlOf, type Address } from '../../program/address.ts';
+import { clientAddressOf, nodeOf, startedNodes } from '../../config/cluster-settings.ts';
+import type { ClusterNode } from '../../config/cluster-node.ts';
+import { CommandFailure } from '../../program/command-failure.ts';
 import { parseInteger, parseNodeAddress } from './command-options.ts';
-import { firstAnswering } from '../asking/first-answering.ts';
-import { withLogin } from '../asking/login.ts';
-import { requestNode, type NodeRequest } from '../asking/node-client.ts';
-import { defaultConfigPath, readNodesFileOrDefault } from '../cluster/nodes-file-choice.ts';
-import { printedCommand } from '../printed-command.ts';
-import { checkLogin, describeRefusal } from '../asking/reply-fields.ts';
+import { firstAnswering } from '../../program/api-client/node-choice.ts';
+import { withLogin } from '../../program/api-client/login.ts';
+import { requestNode, type NodeRequest } from '../../program/api-client/node-client.ts';
+import { defaultConfigPath, readNodesFileOrDefault } from '../../config/nodes-file-choice.ts';
+import { printedCommand } from '../../program/printed-command.ts';
+import { checkLogin, describeRefusal } from '../../program/api-client/reply-fields.ts';
 
 export interface ClientOptions {
   readonly config: string;

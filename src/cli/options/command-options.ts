@@ -3,9 +3,9 @@
 import { Command, InvalidArgumentError, Option } from 'commander';
 
 import { fractionWarning } from '../../core/ambiguous-number.ts';
-import { remark } from '../terminal.ts';
-import { parseAddress, type Address } from '../address.ts';
-import { defaultConfigPath, defaultDataRoot } from '../cluster/nodes-file-choice.ts';
+import { remark } from '../../program/terminal.ts';
+import { parseAddress, type Address } from '../../program/address.ts';
+import { defaultConfigPath, defaultDataRoot } from '../../config/nodes-file-choice.ts';
 
 /** A command for the local cluster, with `--config` and `--data-dir`. */
 export function clusterCommand(name: string): Command {

@@ -2,15 +2,15 @@
 
 import { Command } from 'commander';
 
-import { withLogin } from '../asking/login.ts';
-import type { InspectedNode } from '../asking/node-answer.ts';
-import { formatAddress, type Address } from '../address.ts';
-import { nodeOf, type ClusterSettings } from '../cluster/cluster-settings.ts';
-import type { ClusterNode } from '../cluster/cluster-node.ts';
-import { CommandFailure } from '../command-failure.ts';
+import { withLogin } from '../../program/api-client/login.ts';
+import type { InspectedNode } from '../../program/api-client/health-check.ts';
+import { formatAddress, type Address } from '../../program/address.ts';
+import { nodeOf, type ClusterSettings } from '../../config/cluster-settings.ts';
+import type { ClusterNode } from '../../config/cluster-node.ts';
+import { CommandFailure } from '../../program/command-failure.ts';
 import { parseNodeAddress } from './command-options.ts';
-import type { AnyMember } from '../cluster/any-member.ts';
-import { defaultConfigPath, readNodesFileOrDefault } from '../cluster/nodes-file-choice.ts';
+import type { AnyMember } from './any-member.ts';
+import { defaultConfigPath, readNodesFileOrDefault } from '../../config/nodes-file-choice.ts';
 
 export interface InspectOptions {
   readonly config: string;
@@ -33,14 +33,14 @@ export function inspectCommand(name: string): Command {
  */
 export async function findMember({ config, dataDir, addr }: InspectOptions): Promise<AnyMember> {
   if (addr === undefined) return await memberOf(await readNodesFileOrDefault(config, dataDir));
-  const { AnyMember } = await import('../cluster/any-member.ts');
+  const { AnyMember } = await import('./any-member.ts');
   return new AnyMember([addr], { nodes: [], tls: undefined });
 }
 
 /** Imports its modules late: they take a while to load, and a health check does not need them. */
 async function memberOf(settings: ClusterSettings): Promise<AnyMember> {
-  const { AnyMember } = await import('../cluster/any-member.ts');
-  const { firstAnswering } = await import('../asking/first-answering.ts');
+  const { AnyMember } = await import('./any-member.ts');
+  const { firstAnswering } = await import('../../program/api-client/node-choice.ts');
   const addresses = settings.nodes.map(({ address }) => address);
   // A dead machine is silent, and each request to it would take its whole timeout.
   const probed = addresses.length > 1 ? await firstAnswering(addresses) : undefined;

@@ -7,7 +7,7 @@ import { inMacrotask } from '../../sim/kernel/drain.ts';
 import { Narrator } from '../../sim/narrator.ts';
 import { judgeSeed } from '../../sim/plans/seed-verdict.ts';
 import type { SwarmPlan } from '../../sim/plans/swarm-plan.ts';
-import { printedCommand } from '../printed-command.ts';
+import { printedCommand } from '../../program/printed-command.ts';
 import type { SeedReport } from './seed-runner.ts';
 
 /** Number of lines to print from the end of the story, where the violation is. */

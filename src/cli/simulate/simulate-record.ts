@@ -11,8 +11,8 @@ import { historyJson } from '../../sim/linearizability/history-json.ts';
 import { judgeSeed } from '../../sim/plans/seed-verdict.ts';
 import type { SwarmPlan } from '../../sim/plans/swarm-plan.ts';
 import { TraceLog } from '../../sim/kernel/trace-log.ts';
-import { CommandFailure } from '../command-failure.ts';
-import { reasonOf } from '../system-error.ts';
+import { CommandFailure } from '../../program/command-failure.ts';
+import { reasonOf } from '../../program/system-error.ts';
 
 /** A trace is written in pieces of about this length. */
 const pieceLength = 1 << 16;

@@ -9,14 +9,14 @@ import { availableParallelism } from 'node:os';
 import { scenarios } from '../../sim/scenarios/scenario-list.ts';
 import { planOfSeed } from '../../sim/plans/seed-verdict.ts';
 import { seedMax } from '../../sim/kernel/sim-random.ts';
-import { CommandFailure, UsageFailure } from '../command-failure.ts';
+import { CommandFailure, UsageFailure } from '../../program/command-failure.ts';
 import { formatScenario, readScenarioFile, type Scenario } from './scenario-file.ts';
 import { sweepSeeds, type SweepResult, type SweepTotals } from './seed-sweep.ts';
 import { describeFailure } from './simulate-failure.ts';
 import { shrinkFailure } from './simulate-shrink.ts';
 import { writeHistory, writeTrace } from './simulate-record.ts';
-import { programLimits } from '../program-limits.ts';
-import { remark, say } from '../terminal.ts';
+import { programLimits } from '../../program/program-limits.ts';
+import { remark, say } from '../../program/terminal.ts';
 
 /** One seed in twenty runs twice, and both traces must have the same hash. */
 const twiceOneIn = 20;

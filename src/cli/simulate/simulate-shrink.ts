@@ -7,10 +7,10 @@ import { seedMax } from '../../sim/kernel/sim-random.ts';
 import type { SwarmPlan } from '../../sim/plans/swarm-plan.ts';
 import { formatScenario, type Scenario } from './scenario-file.ts';
 import { SeedRunner, type SeedReport } from './seed-runner.ts';
-import { CommandFailure } from '../command-failure.ts';
-import { printedCommand } from '../printed-command.ts';
-import { reasonOf } from '../system-error.ts';
-import { remark, say } from '../terminal.ts';
+import { CommandFailure } from '../../program/command-failure.ts';
+import { printedCommand } from '../../program/printed-command.ts';
+import { reasonOf } from '../../program/system-error.ts';
+import { remark, say } from '../../program/terminal.ts';
 
 /** A smaller plan gives other histories, so it is tried with several seeds. */
 const seedsPerPlan = 8;

@@ -7,9 +7,9 @@ import { parseRunLink, type SharedRun } from '../../playground/run-link.ts';
 import { inMacrotask } from '../../sim/kernel/drain.ts';
 import { playStory, type PlayedStory } from '../../sim/stories/play-story.ts';
 import { storySeed } from '../../sim/stories/story-script.ts';
-import { CommandFailure, UsageFailure } from '../command-failure.ts';
-import { readJsonText } from '../json-file.ts';
-import { say } from '../terminal.ts';
+import { CommandFailure, UsageFailure } from '../../program/command-failure.ts';
+import { readJsonText } from '../../program/json-file.ts';
+import { say } from '../../program/terminal.ts';
 
 /** `source` is a file, a link of the playground, or the part of a link that begins with `#`. */
 export async function tellStory(source: string, seed: number | undefined): Promise<void> {

@@ -40,7 +40,7 @@ import { streamCommands } from './streams/stream-commands.ts';
 import { scriptCommands } from './scripts/script-commands.ts';
 import { ScriptRunner } from './scripts/script-runner.ts';
 import { sentinelCommands } from './sentinel/sentinel-commands.ts';
-import { serverCommands } from './server/server-commands.ts';
+import { serverCommands } from './admin/server-commands.ts';
 import { bitCommands } from './strings/bit-commands.ts';
 import { bitFieldCommands } from './strings/bit-field-commands.ts';
 import { countingCommands } from './strings/counting-commands.ts';

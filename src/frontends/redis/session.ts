@@ -30,10 +30,10 @@ import type { EventShares } from './messages/event-shares.ts';
 import type { ClientPause } from './connection/client-pause.ts';
 import type { KeyFollowers } from './tracking/key-followers.ts';
 import type { Sentinel } from './sentinel/sentinel.ts';
-import type { CommandFigures } from './server/command-figures.ts';
-import type { KeySample } from './server/key-sample.ts';
-import type { Monitors } from './server/monitors.ts';
-import type { RecentRates } from './server/recent-rates.ts';
+import type { CommandFigures } from './admin/command-figures.ts';
+import type { KeySample } from './admin/key-sample.ts';
+import type { Monitors } from './admin/monitors.ts';
+import type { RecentRates } from './admin/recent-rates.ts';
 import type { RequestMemory } from '../recent/request-memory.ts';
 import type { Want } from './waiting/want.ts';
 

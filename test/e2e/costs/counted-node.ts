@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { createInterface, type Interface } from 'node:readline';
-import type { ThrowawayCluster } from '../../../src/cli/cluster/throwaway-cluster.ts';
+import type { ThrowawayCluster } from '../../../src/testing/throwaway-cluster.ts';
 import { startCommand, type RunningCommand } from '../run-command.ts';
 import { answerPrefix } from './allocation-probe.ts';
 

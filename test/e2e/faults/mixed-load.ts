@@ -8,7 +8,7 @@
 import { Agent } from 'node:http';
 import { setTimeout as sleep } from 'node:timers/promises';
 
-import { requestNode } from '../../../src/cli/asking/node-client.ts';
+import { requestNode } from '../../../src/program/api-client/node-client.ts';
 import { brokenBy } from '../../../src/sim/scenarios/under-faults.ts';
 import type { BrokenPromise } from '../../../src/sim/checkers/broken-promise.ts';
 import { describeOperation, onlyLaterWritesWin } from '../../../src/sim/checkers/only-later-writes-win.ts';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
-import type { NodeReply } from '../../../src/cli/asking/node-client.ts';
+import type { NodeReply } from '../../../src/program/api-client/node-client.ts';
 import { readOutcomeOf, writeOutcomeOf } from './recorded-outcome.ts';
 
 const dot = { wallMs: 1_764_000_000_000, counter: 2, actor: 'n1.k3f9xa' };

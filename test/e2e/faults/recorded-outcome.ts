@@ -3,8 +3,8 @@
 import type { Dot } from '../../../src/core/record/dot.ts';
 import { errorCodes, type ErrorCode } from '../../../src/core/errors.ts';
 import { latestOfEntityTags } from '../../../src/frontends/http/entity-tag.ts';
-import { replyFields, replyMessage } from '../../../src/cli/asking/reply-fields.ts';
-import type { NodeReply } from '../../../src/cli/asking/node-client.ts';
+import { replyFields, replyMessage } from '../../../src/program/api-client/reply-fields.ts';
+import type { NodeReply } from '../../../src/program/api-client/node-client.ts';
 import type { ReadOutcome, WriteOutcome } from '../../../src/replica/requests/request-outcomes.ts';
 import type { NoAnswer } from '../../../src/sim/clients/history.ts';
 

@@ -4,7 +4,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 
 import { Redis } from 'ioredis';
 
-import { formatAddress, type Address } from '../../../src/cli/address.ts';
+import { formatAddress, type Address } from '../../../src/program/address.ts';
 import { errorMessageOf } from '../../../src/core/errors.ts';
 
 export class RedisConnections {

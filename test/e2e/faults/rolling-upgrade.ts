@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 
-import { waitUntil } from '../../../src/cli/cluster/wait-until.ts';
+import { waitUntil } from '../../../src/program/wait-until.ts';
 import type { SimRandom } from '../../../src/sim/kernel/sim-random.ts';
 import { boundMs } from '../patience.ts';
 import type { FaultCluster } from './fault-cluster.ts';

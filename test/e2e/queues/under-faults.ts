@@ -18,9 +18,9 @@ import { text } from 'node:stream/consumers';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 
-import { openLocalCluster, processesOf } from '../../../src/cli/cluster/local-cluster.ts';
-import { startCluster, type TestCluster } from '../../../src/cli/cluster/test-cluster.ts';
-import { waitUntil } from '../../../src/cli/cluster/wait-until.ts';
+import { openLocalCluster, processesOf } from '../../../src/server/local-cluster/local-cluster.ts';
+import { startCluster, type TestCluster } from '../../../src/testing/test-cluster.ts';
+import { waitUntil } from '../../../src/program/wait-until.ts';
 
 const { values: options, positionals } = parseArgs({
   allowPositionals: true,

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
 
-import { keepAliveAgent, requestNode } from '../../../src/cli/asking/node-client.ts';
+import { keepAliveAgent, requestNode } from '../../../src/program/api-client/node-client.ts';
 import { clusterSchema, type ClusterPage } from '../../../src/frontends/http/answers.ts';
 import { boundMs } from '../patience.ts';
 import { admin, type Machines } from './machines.ts';

@@ -17,7 +17,7 @@ import {
 import { DockerfileParser } from 'dockerfile-ast';
 import { parse } from 'yaml';
 
-import { quoted } from '../../../src/cli/printed-command.ts';
+import { quoted } from '../../../src/program/printed-command.ts';
 import { manifestOf, render, type Pod } from '../../deploy/chart.ts';
 import { Application } from './application.ts';
 import { admin, Machines } from './machines.ts';

@@ -12,7 +12,7 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 
 import manifest from '../../../package.json' with { type: 'json' };
-import { quoted } from '../../../src/cli/printed-command.ts';
+import { quoted } from '../../../src/program/printed-command.ts';
 import { FaultNetwork } from '../faults/fault-network.ts';
 import { boundMs } from '../patience.ts';
 

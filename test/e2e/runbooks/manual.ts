@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 
 import { errorMessageOf } from '../../../src/core/errors.ts';
-import { waitUntil } from '../../../src/cli/cluster/wait-until.ts';
+import { waitUntil } from '../../../src/program/wait-until.ts';
 import { boundMs } from '../patience.ts';
 
 /** The blocks of shell commands below a heading, which must be `count`, so that a new one is not left untested. */

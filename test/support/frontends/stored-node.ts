@@ -5,9 +5,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { TestContext } from 'node:test';
 
-import type { InspectedNode } from '../../../src/cli/asking/node-answer.ts';
-import { readManifest, type BackupManifest } from '../../../src/cli/transfer/backup-manifest.ts';
-import { takeBackup } from '../../../src/cli/transfer/take-backup.ts';
+import type { InspectedNode } from '../../../src/program/api-client/health-check.ts';
+import { readManifest, type BackupManifest } from '../../../src/tools/backup/backup-manifest.ts';
+import { takeBackup } from '../../../src/tools/backup/take-backup.ts';
 import { FileDisk } from '../../../src/platform/disk/file-disk.ts';
 import { StoreCopies } from '../../../src/platform/disk/store-copies.ts';
 import type { CopiesWithOthers } from '../../../src/replica/steps/ledger-hold.ts';

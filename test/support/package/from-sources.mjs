@@ -5,8 +5,8 @@ import { registerHooks } from 'node:module';
 /** @type {Readonly<Record<string, string>>} */
 const sources = {
   'mini-dynamo': 'client/client.ts',
-  'mini-dynamo/node': 'cli/node/start-node.ts',
-  'mini-dynamo/testing': 'cli/cluster/test-cluster.ts',
+  'mini-dynamo/node': 'server/start-node.ts',
+  'mini-dynamo/testing': 'testing/test-cluster.ts',
 };
 
 registerHooks({

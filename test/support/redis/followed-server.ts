@@ -12,8 +12,8 @@ import type { TestContext } from 'node:test';
 import { crc64Of } from '../../../src/frontends/redis/keys/crc64.ts';
 import { lengthBytes } from '../../../src/frontends/redis/keys/dumped-words.ts';
 import type { DumpReader } from '../../../src/frontends/redis/keys/packed-lists.ts';
-import { PulledBytes } from '../../../src/cli/transfer/redis/pulled-bytes.ts';
-import { bytesOfCommand, commandIn, replyIn } from '../../../src/cli/transfer/redis/resp.ts';
+import { PulledBytes } from '../../../src/tools/redis-migration/pulled-bytes.ts';
+import { bytesOfCommand, commandIn, replyIn } from '../../../src/tools/redis-migration/resp.ts';
 import { multibulk, startRedisHarness, type RedisHarness } from './test-harness.ts';
 
 interface Saved {

@@ -1,4 +1,4 @@
-/** `CLIENT` across the nodes of a simulated cluster. `server/operators.test.ts` covers a single node. */
+/** `CLIENT` across the nodes of a simulated cluster. `admin/operators.test.ts` covers a single node. */
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';

@@ -16,7 +16,7 @@ import {
   textReply,
   type Reply,
 } from '../reply.ts';
-import { isInClusterMode, redisVersion } from '../server/info.ts';
+import { isInClusterMode, redisVersion } from '../admin/info.ts';
 import { setClientName } from './client-commands.ts';
 import { logIn } from './login-commands.ts';
 import type { Session } from '../session.ts';

@@ -9,7 +9,7 @@ import {
   type EndedRequest,
   type Failure,
 } from '../../recent/recent-requests.ts';
-import { publicWordsOf, shownWordsOf } from '../server/shown-words.ts';
+import { publicWordsOf, shownWordsOf } from '../admin/shown-words.ts';
 import type { Session } from '../session.ts';
 
 /** As in Redis. */

@@ -5,8 +5,8 @@
 import type { ChannelMessage } from '../../../protocol/channel-messages.ts';
 import type { MessagesApi } from '../../../replica/messages/message-exchange.ts';
 import { CommandError } from '../reply.ts';
-import { callText, type Monitors, type WatchedServer } from '../server/monitors.ts';
-import type { ShownCall } from '../server/shown-words.ts';
+import { callText, type Monitors, type WatchedServer } from '../admin/monitors.ts';
+import type { ShownCall } from '../admin/shown-words.ts';
 
 /** The client that runs the transaction or script. */
 interface Publisher {

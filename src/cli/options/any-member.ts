@@ -1,0 +1,59 @@
+/**
+ * Sends cluster requests to any member, and fails over to another member if the first is down.
+ *
+ * A POST that may have arrived is not sent again: another member would refuse it, or do it twice.
+ */
+
+import { parseRecord } from '../../core/ring/cluster-record-text.ts';
+import { formatAddress, type Address } from '../../program/address.ts';
+import type { ClusterNode } from '../../config/cluster-node.ts';
+import { nodesFromHere, type FileNodes } from '../../config/record-nodes.ts';
+import { CommandFailure } from '../../program/command-failure.ts';
+import type { ClusterPage } from '../../frontends/http/answers.ts';
+import { tryToAsk } from '../../program/api-client/typed-request.ts';
+import type { AnswerTo, RouteName } from '../../program/api-client/routes.ts';
+
+export class AnyMember {
+  readonly #file: FileNodes;
+  /** The member that answered last comes first. */
+  #addresses: readonly Address[];
+
+  /** `first` are addresses to begin with. */
+  constructor(first: readonly Address[], file: FileNodes) {
+    this.#addresses = first;
+    this.#file = file;
+  }
+
+  /** The members and their state. Later requests may go to any of them. */
+  async cluster(): Promise<{ readonly page: ClusterPage; readonly nodes: readonly ClusterNode[] }> {
+    const page = await this.ask('GET /cluster');
+    const nodes = nodesFromHere(parseRecord(JSON.stringify(page.record)).members, this.#file);
+    const known = new Set(this.#addresses.map(formatAddress));
+    const further = nodes
+      .map(({ address }) => address)
+      .filter((address) => !known.has(formatAddress(address)));
+    this.#addresses = [...this.#addresses, ...further];
+    return { page, nodes };
+  }
+
+  /** Throws `CommandFailure` if no member answers, or with the reason if one refuses. */
+  async ask<Name extends RouteName>(route: Name, body?: unknown): Promise<AnswerTo<Name>> {
+    const silent: string[] = [];
+    for (const address of this.#addresses) {
+      const said = await tryToAsk(address, route, { body });
+      if (said.kind === 'told') {
+        this.#addresses = [address, ...this.#addresses.filter((other) => other !== address)];
+        return said.answer;
+      }
+      if (said.kind === 'refused') throw new CommandFailure(said.message);
+      const name = formatAddress(address);
+      if (said.kind === 'unanswered' && route.startsWith('POST')) {
+        throw new CommandFailure(
+          `${name} did not answer (${said.message}), and may have applied the request: check with mini-dynamo members.`,
+        );
+      }
+      silent.push(`  ${name}: ${said.message}`);
+    }
+    throw new CommandFailure(['No member answers. Is the cluster up?', ...silent].join('\n'));
+  }
+}

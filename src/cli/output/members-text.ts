@@ -1,0 +1,171 @@
+/** The texts of `members`, `plan` and `apply`. */
+
+import { levelFor } from '../../core/ring/cluster-level.ts';
+import { namedPartitions } from '../../core/ring/cluster-record.ts';
+import { formatDuration } from '../../core/duration-text.ts';
+import { formatBytes, formatTable } from '../../program/terminal.ts';
+import type { ClusterPage, PlanPage } from '../../frontends/http/answers.ts';
+
+type Member = ClusterPage['members'][number];
+
+/** A line for each member. */
+export function membersTable({ members, changing }: ClusterPage): string {
+  const hasZones = members.some(({ zone }) => zone !== '');
+  const rows = members
+    .toSorted(byId)
+    .map((member) => [
+      member.id,
+      member.clients,
+      member.program ?? '-',
+      ...(hasZones ? [member.zone] : []),
+      String(member.weight),
+      String(member.owns),
+      stateOf(member, members, changing),
+    ]);
+  const heading = ['NODE', 'ADDRESS', 'VERSION', ...(hasZones ? ['ZONE'] : []), 'WEIGHT', 'OWNS', 'STATE'];
+  return formatTable([heading, ...rows], { numbers: ['WEIGHT', 'OWNS'] });
+}
+
+/** The compatibility level of the cluster, and what blocks a higher level. */
+export function levelText({ level, members }: ClusterPage): string {
+  const latest = Math.max(level, ...members.map(({ speaks }) => speaks ?? level));
+  if (latest === level) return `The cluster has compatibility level ${level}.`;
+  const behind = members.filter(({ speaks }) => (speaks ?? 0) <= level).map(({ id }) => id);
+  return behind.length === 0
+    ? `The cluster has compatibility level ${level}, and all members support a higher one: run mini-dynamo upgrade to finalize the upgrade.`
+    : `The cluster has compatibility level ${level}. Level ${latest} needs an upgrade of ${behind.join(', ')}.`;
+}
+
+/** The id of the cluster, or what it waits for; undefined at a compatibility level without ids. */
+export function clusterIdText({ cluster_id: clusterId, level, members }: ClusterPage): string | undefined {
+  if (clusterId !== null) return `The cluster id is ${clusterId}.`;
+  if (level < levelFor.clusterIds) return undefined;
+  const down = members.filter(({ up }) => !up).map(({ id }) => id);
+  return `The cluster gets its id once all members are up${down.length === 0 ? '' : `: start ${down.join(', ')}`}.`;
+}
+
+/** n10 comes after n9. */
+function byId(left: { readonly id: string }, right: { readonly id: string }): number {
+  return left.id.localeCompare(right.id, 'en', { numeric: true });
+}
+
+function stateOf(member: Member, members: readonly Member[], changing: boolean): string {
+  const { id, heard_by: heardBy, silent_ms: silentMs, wish, owns, to_fetch: toFetch } = member;
+  // Members that are down report no heartbeats.
+  const deaf = members.filter((other) => other.id !== id && isAlive(other) && !heardBy.includes(other.id));
+  const parts: string[] = [];
+  if (!isAlive(member)) {
+    parts.push(
+      silentMs === null ? 'down, never seen' : `down ${formatDuration(silentMs)}, seen by no member`,
+    );
+  } else
+    parts.push(
+      deaf.length === 0 ? 'up' : `up, but unreachable from ${deaf.map((other) => other.id).join(', ')}`,
+    );
+  if (toFetch > 0) parts.push(`fetching ${toFetch} partitions`);
+  if (wish?.go === 'leave' && owns === 0 && !changing) parts.push('handing over its remaining data');
+  else if (wish !== null) parts.push(wishText(wish));
+  return parts.join(', ');
+}
+
+/** Whether any member receives this member's heartbeats. The member that replies counts itself as up. */
+function isAlive({ up, heard_by: heardBy }: Member): boolean {
+  return up || heardBy.length > 0;
+}
+
+/** A sentence for each member that was removed and may come back. */
+export function removedTexts({ removed }: ClusterPage): readonly string[] {
+  return removed.map(({ id, up, to_hand_over: left }) =>
+    up
+      ? `${id} was removed, and is back: it hands over ${left ?? 'its'} records, and then exits.`
+      : `${id} was removed. If it comes back, it hands over its unreplicated writes; tombstones are kept until then.`,
+  );
+}
+
+function wishText(wish: NonNullable<Member['wish']>): string {
+  const { go, replaced_by: successor, weight, zone } = wish;
+  if (successor !== undefined) return `to be replaced by ${successor}`;
+  if (go !== undefined) return go === 'leave' ? 'to leave' : 'to be removed';
+  return [
+    ...(weight === undefined ? [] : [`to get weight ${weight}`]),
+    ...(zone === undefined ? [] : [`to be in zone ${zone === '' ? 'none' : zone}`]),
+  ].join(' and ');
+}
+
+/** The changes of a plan in one sentence: `n4 joins: 192 of 768 copies move, 1.2 GiB`. */
+export function planSentence(plan: PlanPage): string {
+  const { moving, copies, bytes } = plan;
+  const size = bytes === null || bytes === 0 ? '' : `, about ${formatBytes(bytes)}`;
+  const what = changesIn(plan);
+  return `${what === '' ? '' : `${what}: `}${moving} of ${copies} copies move${size}`;
+}
+
+/** Whether applying this plan would change anything. */
+export function isEmptyPlan({ moving, members }: PlanPage): boolean {
+  return moving === 0 && members.every(({ wish }) => wish === null);
+}
+
+function changesIn({ members }: PlanPage): string {
+  const changes = members.flatMap(({ node, wish, owns, will_own: willOwn }) => {
+    if (wish === null)
+      return owns === 0 && willOwn > 0 && !isSuccessor(node, members) ? [`${node} joins`] : [];
+    const { go, replaced_by: successor, weight, zone } = wish;
+    if (successor !== undefined) return [`${nodeOf(successor, members)} replaces ${node}`];
+    if (go !== undefined) return [go === 'leave' ? `${node} leaves` : `${node} is removed`];
+    return [
+      ...(weight === undefined ? [] : [`${node} gets weight ${weight}`]),
+      ...(zone === undefined ? [] : [`${node} is in zone ${zone === '' ? 'none' : zone}`]),
+    ];
+  });
+  return [...new Set(changes)].join(', ');
+}
+
+function isSuccessor(node: string, members: PlanPage['members']): boolean {
+  return members.some(
+    ({ wish }) => wish?.replaced_by !== undefined && nodeOf(wish.replaced_by, members) === node,
+  );
+}
+
+function nodeOf(id: string, members: PlanPage['members']): string {
+  return members.find((member) => member.id === id)?.node ?? id;
+}
+
+export function planTable({ members }: PlanPage): string {
+  const rows = members
+    .toSorted(byId)
+    .map(({ id, owns, will_own: willOwn }) => [id, String(owns), String(willOwn)]);
+  return formatTable([['NODE', 'OWNS', 'WILL OWN'], ...rows], { numbers: ['OWNS', 'WILL OWN'] });
+}
+
+/** Risks of applying a plan. */
+export function planWarnings({ endangered, crowded }: PlanPage): readonly string[] {
+  return [
+    ...(endangered.length === 0
+      ? []
+      : [
+          `Writes may be lost in partitions ${namedPartitions(endangered)}: too few of their replicas can hand over their data. ` +
+            'Start the missing nodes, or apply it with --accept-loss.',
+        ]),
+    ...(crowded === 0
+      ? []
+      : [
+          `${crowded} partitions get several new owners at once: requests for their keys may wait until the new owners have ` +
+            'fetched the data.',
+        ]),
+  ];
+}
+
+/** The progress of a change; empty when no change is in progress. */
+export function progressText({ changing, members }: ClusterPage): string {
+  if (changing) {
+    const fetching = members.filter(({ gains }) => gains > 0);
+    const done = fetching.map(
+      ({ id, gains, to_fetch: toFetch }) => `${id} has ${gains - toFetch} of ${gains}`,
+    );
+    const down = fetching.filter((member) => !isAlive(member)).map(({ id }) => id);
+    const waiting = down.length === 0 ? '' : `; waiting for ${down.join(', ')} (down)`;
+    return done.length === 0 ? 'switching owners' : `${done.join(', ')} partitions${waiting}`;
+  }
+  const leaving = members.filter(({ wish, owns }) => wish?.go === 'leave' && owns === 0).map(({ id }) => id);
+  return leaving.length === 0 ? '' : `${leaving.join(', ')} is handing over its remaining data`;
+}

@@ -1,0 +1,137 @@
+/**
+ * What `status` advises below its remarks: for each cause that blocks the tombstone floor, a restart or a quorum, the action that
+ * removes it. Advice follows from the fields of the debug pages, never from the wording of their messages.
+ */
+
+import { certificateRemarks, type AntiEntropyPage } from '../../frontends/http/status-figures.ts';
+import type { AnswerTo } from '../../program/api-client/routes.ts';
+import type { SpareAnswer } from '../../program/api-client/spare-check.ts';
+
+/** The state that one member reported; a page is undefined if the member did not return it. */
+export interface MemberState {
+  readonly id: string;
+  /** The node of which the member is a worker, or else its id. */
+  readonly node: string;
+  readonly isUp: boolean;
+  /** The error code of `/health`; undefined for a healthy member. */
+  readonly healthCode?: string | undefined;
+  readonly ring?: Pick<AnswerTo<'GET /debug/ring'>, 'removed'> | undefined;
+  readonly peers?: AnswerTo<'GET /debug/peers'> | undefined;
+  readonly ae?: AntiEntropyPage | undefined;
+  readonly floor?: AnswerTo<'GET /debug/floor'> | undefined;
+  readonly hints?: AnswerTo<'GET /debug/hints'> | undefined;
+  readonly load?: Pick<AnswerTo<'GET /debug/load'>, 'queued'> | undefined;
+  readonly regions?:
+    | { readonly others: readonly { readonly name: string; readonly problem: string }[] }
+    | undefined;
+  readonly spare?: SpareAnswer | undefined;
+}
+
+/** Prints a command for the same cluster. */
+type Command = (...words: readonly string[]) => string;
+
+/** A sentence for each action, the most urgent first. */
+export function statusAdvice(
+  members: readonly MemberState[],
+  command: Command,
+  nowMs: number,
+): readonly string[] {
+  const absent = absenceAdvice(members, command);
+  const own = members.flatMap((member) => [...healthAdvice(member), ...upkeepAdvice(member, command, nowMs)]);
+  // Replicas can't be in sync before the absent members are back.
+  const healing = absent.length > 0 ? [] : members.flatMap((member) => healingAdvice(member, command));
+  const advice = [...new Set([...absent, ...own, ...healing])];
+  if (advice.length > 0 || !members.some(isBlocked)) return advice;
+  return [
+    'No lasting cause was found, so run status again in a minute. If the problem persists, see docs/operations/troubleshooting.md#the-tombstone-floor-is-blocked.',
+  ];
+}
+
+function isBlocked({ floor, spare }: MemberState): boolean {
+  return spare?.spare === false || floor?.partitions.some(({ reason }) => reason !== '') === true;
+}
+
+function absenceAdvice(members: readonly MemberState[], command: Command): readonly string[] {
+  const removed = new Set(members.flatMap(({ ring }) => ring?.removed ?? []));
+  const unheard = members.flatMap(({ id, peers }) =>
+    (peers?.peers ?? [])
+      .filter((peer) => !peer.up && !removed.has(peer.id))
+      .map((peer) => ({ by: id, id: peer.id })),
+  );
+  const isHeard = (id: string): boolean =>
+    members.some(({ peers }) => peers?.peers.some((peer) => peer.id === id && peer.up) === true);
+  const memberOf = (id: string): MemberState | undefined => members.find((member) => member.id === id);
+  const silent = [...members.filter(({ isUp }) => !isUp), ...unheard].map(({ id }) => id);
+  return [...new Set(silent)].map((id) => {
+    const { isUp = false, node = id } = memberOf(id) ?? {};
+    const deaf = unheard.filter((one) => one.id === id).map(({ by }) => by);
+    if (deaf.length > 0 && (isUp || isHeard(id))) {
+      return `${id} runs, but is unreachable from ${deaf.join(', ')}: check the network and the certificates between them. Their logs have the reason.`;
+    }
+    if (isHeard(id))
+      return `The other nodes reach ${id}: check the network and the certificates between this machine and ${id}.`;
+    if (!members.some((member) => member.isUp))
+      return 'Start the nodes, or check the network and the certificates between this machine and them.';
+    return `Start ${node}. If it is permanently lost, replace it (docs/operations/runbooks.md#replace-a-dead-machine), or continue without it: ${command('remove', node)}`;
+  });
+}
+
+function healthAdvice({ id, healthCode }: MemberState): readonly string[] {
+  if (healthCode === undefined) return [];
+  if (healthCode === 'DISK_FULL') return [`Give the disk of ${id} more space, or delete keys.`];
+  if (healthCode === 'DISK_SLOW') return [`Move other programs off the disk of ${id}, or replace the disk.`];
+  if (healthCode.startsWith('CLOCK')) return [`Correct the clock of ${id} (NTP).`];
+  return [`Read the log of ${id}, which has the cause of ${healthCode}.`];
+}
+
+function upkeepAdvice(
+  { id, ring, peers, load, regions, spare }: MemberState,
+  command: Command,
+  nowMs: number,
+): readonly string[] {
+  const removed = ring?.removed ?? [];
+  // Workers are removed by the name of their node.
+  const awaited = removed.filter(
+    (one) => !removed.some((other) => one.replace(/-\d+$/, '') === other && other !== one),
+  );
+  return [
+    ...awaited.map(
+      (node) =>
+        `${node} was removed, and tombstones are kept for a day in case it returns. If its disk is lost, stop waiting: ${command('remove', node)}`,
+    ),
+    ...(regions?.others ?? []).flatMap(({ name, problem }) =>
+      problem === '' ? [] : [`Reconnect region ${name}, or remove it. Details: ${command('regions')}`],
+    ),
+    ...(spare?.possible === false
+      ? [
+          'Every restart makes requests fail, because the quorums need all nodes: add nodes, or lower r or w in the nodes file.',
+        ]
+      : []),
+    ...(certificateRemarks(id, peers, nowMs).length > 0
+      ? ['Renew the certificates: docs/operations/runbooks.md#rotate-certificates.']
+      : []),
+    ...((load?.queued ?? 0) > 0
+      ? [`If requests keep waiting at ${id}, add nodes or workers, or reduce the load.`]
+      : []),
+  ];
+}
+
+function healingAdvice({ id, ae, hints }: MemberState, command: Command): readonly string[] {
+  const isBehind = ae !== undefined && (!ae.evidence.complete || ae.owners.some(({ level }) => !level));
+  const automatic =
+    ae?.enabled === false
+      ? `Anti-entropy is off at ${id}, so repair`
+      : 'Anti-entropy brings the replicas in sync. To repair';
+  const waiting = (ae?.foreign?.records ?? 0) + (ae?.foreign?.hints ?? 0);
+  return [
+    ...(isBehind ? [`${automatic} them now: ${command('repair')}`] : []),
+    ...(waiting > 0
+      ? [`Wait until ${id} has handed its records to their new owners. Progress: ${command('members')}`]
+      : []),
+    ...(hints !== undefined && hints.count > 0 && hints.last_error !== ''
+      ? [
+          `${id} delivers its hints as soon as their targets accept writes. Check the targets: ${command('health')}`,
+        ]
+      : []),
+  ];
+}

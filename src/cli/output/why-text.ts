@@ -1,0 +1,91 @@
+/** Formats the answer of `/debug/why` for people. */
+
+import type * as z from 'zod';
+
+import { joinedActor } from '../../core/siblings/sibling-record.ts';
+import type { whySchema } from '../../frontends/http/answers.ts';
+import { cameOf, verdictOf } from '../../frontends/http/why-sentences.ts';
+import { formatBytes, formatTable } from '../../program/terminal.ts';
+
+type Why = z.infer<typeof whySchema>;
+type Copy = Why['hints'][number] | NonNullable<Why['nodes'][number]['copy']>;
+type Node = Why['nodes'][number];
+
+/** The placement of the key, a line for each involved node and each hint, and a verdict. */
+export function whyText(why: Why): string {
+  const { token, partition, owners, fallbacks, newest, collection, hints } = why;
+  const lines = [
+    `token ${token}, partition ${partition}, owners ${owners.join(' ')}` +
+      (fallbacks.length === 0 ? '' : `, fallbacks ${fallbacks.join(' ')}`),
+  ];
+  if (newest !== null) {
+    const at = new Date(newest.ts).toISOString();
+    const version = `${newest.ts}-${newest.counter}-${newest.actor}`;
+    const by = newest.actor === joinedActor ? 'merges writes up to' : `timestamped by ${newest.writer_id} at`;
+    lines.push(`newest version ${version}, ${by} ${at}`);
+  }
+  if (collection !== undefined && collection !== null) {
+    const { type, elements, bytes } = collection;
+    lines.push(`${type.replace('_', ' ')} of ${elements} elements, about ${formatBytes(bytes)}`);
+  }
+  const shown = why.nodes.filter(isOfInterest);
+  const heading = ['NODE', 'ROLE', 'HOLDS', 'VERSION', 'SIZE', 'CHECKSUM', 'SOURCE'];
+  lines.push('', formatTable([heading, ...shown.map(rowOf)]));
+  for (const hint of hints) {
+    lines.push(`hint: ${hint.holder} keeps ${describe(hint)} for ${hint.target} (${dotOf(hint)})`);
+  }
+  lines.push(...siblingLines(why), '', verdictOf(why));
+  return lines.join('\n');
+}
+
+/** A line for each sibling, with the nodes that have it. */
+function siblingLines({ nodes }: Why): string[] {
+  const holders = new Map<string, string[]>();
+  const lines = new Map<string, string>();
+  for (const { id, copy } of nodes) {
+    for (const sibling of copy?.siblings ?? []) {
+      const name = dotOf(sibling);
+      holders.set(name, [...(holders.get(name) ?? []), id]);
+      const until = sibling.expires_at_ms === undefined ? '' : `, ${describe(sibling)}`;
+      const at = new Date(sibling.ts).toISOString();
+      const size = formatBytes(sibling.bytes);
+      lines.set(name, `sibling ${name}, ${size}, written through ${sibling.writer_id} at ${at}${until}`);
+    }
+  }
+  return [...lines].map(([name, line]) => `${line}: on ${holders.get(name)?.join(' ')}`);
+}
+
+function isOfInterest(node: Node): boolean {
+  return node.role === 'owner' || node.copy !== null || node.failure !== null;
+}
+
+function rowOf(node: Node): readonly string[] {
+  const { id, role, copy } = node;
+  // A node that lost data can still show its copies, but a missing copy there does not count as "not found".
+  const remark = node.witness === false ? ' (does not vouch)' : '';
+  if (node.state !== 'answered') return [id, role, node.state, '-', '-', '-', '-'];
+  if (node.failure !== null) return [id, role, node.failure, '-', '-', '-', '-'];
+  if (copy === null) return [id, role, `nothing${remark}`, '-', '-', '-', '-'];
+  const age = copy.newest ? 'newest' : 'older';
+  return [
+    id,
+    role,
+    `${describe(copy)}, ${age}${remark}`,
+    dotOf(copy),
+    formatBytes(copy.bytes),
+    copy.checksum,
+    cameOf(id, copy),
+  ];
+}
+
+function describe(copy: Copy): string {
+  if (copy.deleted) return 'tombstone';
+  if (copy.siblings !== undefined && copy.siblings.length > 1) return `${copy.siblings.length} siblings`;
+  if (copy.expires_at_ms === undefined) return 'value';
+  const at = new Date(copy.expires_at_ms).toISOString();
+  return copy.expired === true ? `expired at ${at}` : `value until ${at}`;
+}
+
+function dotOf(copy: Copy): string {
+  return `${copy.ts}-${copy.counter}-${copy.actor}`;
+}

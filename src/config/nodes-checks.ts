@@ -1,0 +1,180 @@
+/**
+ * Checks `nodes.json` across its fields: repeated names and addresses, and numbers that contradict each
+ * other. The defaults of quorum and timing are here too, because the checks include them.
+ */
+
+import { problemWithCaches } from '../core/caches/cache-limits.ts';
+import {
+  defaultQuorum,
+  defaultTiming,
+  defaultVnodes,
+  partitionsFor,
+  type QuorumSettings,
+  type Timing,
+} from '../core/config.ts';
+import { limits } from '../core/limits.ts';
+import { formatAddress, type Address } from '../program/address.ts';
+import type { NodesFile } from './nodes-schema.ts';
+import { engineRemarks } from './cluster-settings.ts';
+import { hasWorkers, membersOf, workerProblems, workersOf } from './worker-members.ts';
+
+/** Every contradiction in the file, a sentence each. */
+export function contradictionsOf(file: NodesFile): string[] {
+  const problems: string[] = [];
+  const { n, r, w } = quorumOf(file);
+  const members = memberCount(file);
+  if (n > members) {
+    const origin = file.n === undefined ? ' (the default)' : '';
+    problems.push(
+      `n is ${n}${origin}, but must be at most ${members}, the number of nodes: each replica needs its own node`,
+    );
+  }
+  if (r > n) problems.push(`r is ${r}, but must be at most n, which is ${n}`);
+  if (w > n) problems.push(`w is ${w}, but must be at most n, which is ${n}`);
+  // Duplicates include the addresses of workers, which are known only if the workers are valid.
+  const workers = problemsOfWorkers(file);
+  problems.push(...workers, ...(workers.length === 0 ? duplicates(file) : []));
+  problems.push(...partitionProblems(file), ...timingProblems(file));
+  const { caches = [], siblings, groups } = file;
+  const ofCaches = problemWithCaches(caches, { ...(siblings && { siblings }), ...(groups && { groups }) });
+  if (ofCaches !== undefined) problems.push(`caches is invalid: ${ofCaches}`);
+  if (file.tls?.clientCertificates === true && file.tls.ca === undefined) {
+    problems.push(
+      'tls.ca is missing; with tls.clientCertificates it must be the CA that signs the client certificates',
+    );
+  }
+  return problems;
+}
+
+function memberCount(file: NodesFile): number {
+  return file.nodes.reduce((sum, node) => sum + workersOf(node), 0);
+}
+
+function problemsOfWorkers(file: NodesFile): string[] {
+  const { nodes } = file;
+  const problems = nodes.flatMap((node, index) =>
+    workerProblems(node).map((problem) => `nodes[${index}].${problem}`),
+  );
+  const members = memberCount(file);
+  if (members > limits.membersMax) {
+    problems.push(`the nodes have ${members} workers together, but may have at most ${limits.membersMax}`);
+  }
+  if (!nodes.some(hasWorkers)) return problems;
+  const zones = new Set(nodes.map((node) => node.zone));
+  if (zones.has(undefined) && zones.size > 1) {
+    problems.push(
+      'some nodes have a zone; with workers either all or none must have one (a machine is a zone)',
+    );
+  } else if (!zones.has(undefined) && zones.size < quorumOf(file).n && nodes.length >= quorumOf(file).n) {
+    // Placement spreads replicas over zones, not machines, so a zone with two replicas might keep both on one machine.
+    problems.push(
+      `n is ${quorumOf(file).n} and there are ${zones.size} zones; with workers there must be at least n, ` +
+        'or none: two replicas of a key could be on one machine',
+    );
+  }
+  return problems;
+}
+
+function duplicates(file: NodesFile): string[] {
+  const problems: string[] = [];
+  const seen = new Map<string, string>();
+  function once(kind: string, value: string, field: string, shown: string): void {
+    const first = seen.get(`${kind} ${value}`);
+    if (first === undefined) seen.set(`${kind} ${value}`, field);
+    else problems.push(`${field} is ${JSON.stringify(shown)}, but must differ from ${first}`);
+  }
+  file.nodes.forEach((node, index) => {
+    const field = `nodes[${index}]`;
+    // Ids name data directories, and some file systems treat `n1` and `N1` as one name.
+    once('id', node.id.toLowerCase(), `${field}.id`, node.id);
+    once('addr', placeOf(node.addr), `${field}.addr`, formatAddress(node.addr));
+    if (node.peerAddr === undefined) return;
+    once('addr', placeOf(node.peerAddr), `${field}.peerAddr`, formatAddress(node.peerAddr));
+    for (const { id, address } of membersOf([node]).slice(1)) {
+      once('id', id.toLowerCase(), `the id of worker ${id} of ${field}`, id);
+      once('addr', placeOf(address), `the address of worker ${id} of ${field}`, formatAddress(address));
+    }
+  });
+  return problems;
+}
+
+/** A canonical form for comparing addresses. `localhost` is the only name whose IP address is fixed. */
+function placeOf({ host, port }: Address): string {
+  return formatAddress({ host: host === 'localhost' ? '127.0.0.1' : host, port });
+}
+
+function partitionProblems(file: NodesFile): string[] {
+  const { partitions } = file;
+  const members = memberCount(file);
+  if (partitions === undefined) {
+    const { vnodes = defaultVnodes } = file;
+    const derived = partitionsFor(file.nodes.length, vnodes);
+    if (derived >= members) return [];
+    return [
+      `vnodes is ${vnodes}, which makes ${derived} partitions, but there must be at least ${members}, ` +
+        'the number of workers',
+    ];
+  }
+  if (!Number.isInteger(Math.log2(partitions))) {
+    return [`partitions is ${partitions}, but must be a power of two from 1 to ${limits.partitionsMax}`];
+  }
+  if (partitions < members) {
+    return [`partitions is ${partitions}, but must be at least ${members}, the number of nodes`];
+  }
+  return [];
+}
+
+function timingProblems(file: NodesFile): string[] {
+  const timing = timingOf(file);
+  const problems: string[] = [];
+  if (timing.peerDownAfterMs <= timing.heartbeatMs) {
+    problems.push(
+      `timing.peerDownAfterMs is ${timing.peerDownAfterMs}, but must be above timing.heartbeatMs, ` +
+        `which is ${timing.heartbeatMs}: between two heartbeats every peer is silent`,
+    );
+  }
+  if (timing.hintRetryMsMax < timing.hintRetryMsMin) {
+    problems.push(
+      `timing.hintRetryMsMax is ${timing.hintRetryMsMax}, but must be at least timing.hintRetryMsMin, ` +
+        `which is ${timing.hintRetryMsMin}`,
+    );
+  }
+  return problems;
+}
+
+export function quorumOf(file: NodesFile): QuorumSettings {
+  return { n: file.n ?? defaultQuorum.n, r: file.r ?? defaultQuorum.r, w: file.w ?? defaultQuorum.w };
+}
+
+/** The timing, with defaults. */
+export function timingOf(file: NodesFile): Timing {
+  const given = Object.entries(file.timing ?? {}).filter(([, value]) => value !== undefined);
+  return { ...defaultTiming, ...Object.fromEntries(given) };
+}
+
+/** Settings that are allowed but most likely a mistake, a sentence each. */
+export function warningsOf(file: NodesFile): string[] {
+  const { n, r, w } = quorumOf(file);
+  const warnings = engineRemarks(file.engine);
+  if (r + w <= n) {
+    warnings.push(`r + w is ${r + w}, not above n (${n}): a read may miss an acknowledged write`);
+  }
+  if (file.partitions !== undefined && file.vnodes !== undefined) {
+    warnings.push('vnodes is not used, because partitions is given');
+  }
+  if (file.nodes.some(hasWorkers) && file.nodes.length < n) {
+    const nodes = file.nodes.length === 1 ? 'is one node' : `are ${file.nodes.length} nodes`;
+    warnings.push(
+      `n is ${n} and there ${nodes}: workers of one machine hold several copies of a key, ` +
+        'and all are lost if that machine fails',
+    );
+  }
+  for (const { prefix } of file.caches ?? []) {
+    if (!prefix.endsWith('*')) continue;
+    const meant = JSON.stringify(prefix.slice(0, -1));
+    warnings.push(
+      `the cache ${JSON.stringify(prefix)} matches only keys with a literal *: write ${meant} for all keys with this prefix`,
+    );
+  }
+  return warnings;
+}

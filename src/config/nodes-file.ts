@@ -1,0 +1,177 @@
+/**
+ * `nodes.json`: the members of a cluster and their shared settings, checked before anything starts.
+ *
+ * The check is strict, because a misspelt field would silently have no effect, and two nodes with different
+ * quorums lose writes. It reports all problems at once, each with the file, the field, its value and the
+ * allowed values. The schema is the Go demo's (`nodes[].id`, `nodes[].addr`, `vnodes`, `n`, `r`, `w`) with
+ * optional fields added.
+ */
+
+import { dirname, resolve } from 'node:path';
+
+import {
+  defaultClusterName,
+  defaultScrubMs,
+  defaultVnodes,
+  isNodeId,
+  partitionsFor,
+} from '../core/config.ts';
+import { StoreError } from '../core/errors.ts';
+import { sizeWarnings } from '../frontends/caches-schema.ts';
+import { storageLimits } from '../storage/storage-limits.ts';
+import {
+  canConnectWith,
+  ofNode,
+  reachedBy,
+  startedNodes,
+  type ClientTlsSettings,
+  type ClusterSettings,
+  type PeerTlsSettings,
+  type UsersSettings,
+} from './cluster-settings.ts';
+import type { ClusterNode } from './cluster-node.ts';
+import { contradictionsOf, quorumOf, timingOf, warningsOf } from './nodes-checks.ts';
+import { checkShape, type NodesFile } from './nodes-schema.ts';
+import { checkUsers } from './users-schema.ts';
+import { membersOf, workersOf, type NodeEntry } from './worker-members.ts';
+import { parseJson, readJsonText } from '../program/json-file.ts';
+
+/** Reads and checks a file, for the node `self` or for a command; throws `CONFIG_INVALID` with every problem found. */
+export async function readNodesFile(path: string, self?: string): Promise<ClusterSettings> {
+  const settings = await withUsersRead(parseNodesFile(await readJsonText(path, fileHint), path), path);
+  return withLocalCertificate(settings, self);
+}
+
+/** Records which node's TLS files this machine has: `self`, or else the first node whose files exist here. */
+function withLocalCertificate(settings: ClusterSettings, self: string | undefined): ClusterSettings {
+  const { tls, nodes } = settings;
+  if (tls === undefined) return settings;
+  const own = self !== undefined && isNodeId(self) ? self : undefined;
+  const localNode = own ?? startedNodes(settings).find((node) => canConnectWith(ofNode(tls, node)))?.id;
+  const local = { ...tls, localNode };
+  return { ...settings, tls: local, nodes: nodes.map((node) => reachedBy(node, local)) };
+}
+
+async function withUsersRead(settings: ClusterSettings, path: string): Promise<ClusterSettings> {
+  const { users } = settings;
+  return users === undefined || users.path === path
+    ? settings
+    : { ...settings, users: await readUsersFile(users.path) };
+}
+
+/** Reads the users of a file beside the nodes file. Throws `CONFIG_INVALID`. */
+async function readUsersFile(path: string): Promise<UsersSettings> {
+  const checked = checkUsers(parseJson(await readJsonText(path, usersHint), path));
+  if (!checked.ok) throw refusal(path, checked.problems);
+  return { path, entries: checked.users };
+}
+
+/**
+ * Checks the text of a nodes file; `path` is only for messages. Users in a file of their own are left out, so the
+ * result lets no client in. Throws `CONFIG_INVALID`.
+ */
+export function parseNodesFile(text: string, path: string): ClusterSettings {
+  const fields = parseJson(text, path);
+  const shape = checkShape(fields);
+  if (!shape.ok) throw refusal(path, shape.problems);
+  const contradictions = contradictionsOf(shape.file);
+  if (contradictions.length > 0) throw refusal(path, contradictions);
+  // A value that passes `checkShape` is an object.
+  return settingsOf(shape.file, path, fields as Readonly<Record<string, unknown>>);
+}
+
+/** The settings of a node that has joined: fields of a nodes file without `nodes`. Throws `CONFIG_INVALID`. */
+export async function parseSharedSettings(
+  fields: Readonly<Record<string, unknown>>,
+  { nodes, path }: { readonly nodes: readonly ClusterNode[]; readonly path: string },
+): Promise<ClusterSettings> {
+  const shape = checkShape({ ...fields, nodes: nodes.map(({ id }) => ({ id, addr: 'localhost:1' })) });
+  if (!shape.ok) throw refusal(path, shape.problems);
+  return { ...(await withUsersRead(settingsOf(shape.file, path, fields), path)), nodes };
+}
+
+const fileHint =
+  'A cluster of three on this machine: {"nodes":[{"id":"n1","addr":"127.0.0.1:9001"},' +
+  '{"id":"n2","addr":"127.0.0.1:9002"},{"id":"n3","addr":"127.0.0.1:9003"}],"vnodes":64,"n":3,"r":2,"w":2}';
+
+const usersHint = 'Add a user: mini-dynamo user add alice --write cart/';
+
+/** `fields` is the file as it was written. */
+function settingsOf(
+  file: NodesFile,
+  path: string,
+  fields: Readonly<Record<string, unknown>>,
+): ClusterSettings {
+  const tls = clientTlsOf(file, path);
+  // Counts nodes, not workers, so that adding workers keeps the number of partitions.
+  const partitions = file.partitions ?? partitionsFor(file.nodes.length, file.vnodes ?? defaultVnodes);
+  const ofEachNode = new Set(['nodes', 'vnodes', 'engine', 'peerTls', 'tls', 'users']);
+  const shared = Object.entries(fields).filter(([name]) => !ofEachNode.has(name));
+  return {
+    path,
+    nodes: membersOf(file.nodes).map((node) => reachedBy(node, tls)),
+    config: {
+      clusterName: file.clusterName ?? defaultClusterName,
+      partitions,
+      quorum: quorumOf(file),
+      quorumMode: file.quorumMode ?? 'sloppy',
+      valueBytesMax: file.valueBytesMax ?? storageLimits.valueBytesDefault,
+      timing: timingOf(file),
+      antiEntropy: file.antiEntropy ?? true,
+      hintedHandoff: file.hintedHandoff ?? true,
+      scrubMs: file.scrubDays === undefined ? defaultScrubMs : Math.round(file.scrubDays * 86_400_000),
+      ...(file.siblings && { siblings: file.siblings }),
+      ...(file.groups && { groups: file.groups }),
+      ...(file.caches && { caches: file.caches }),
+      upgrade: file.upgrade ?? 'automatic',
+    },
+    allowedOrigins: file.allowedOrigins ?? [],
+    redisFlush: file.redisFlush ?? false,
+    redisTransactions: file.redisTransactions ?? 'all',
+    durability: file.durability ?? { mode: 'always' },
+    peerTls: peerTlsOf(file, path),
+    tls,
+    users: usersOf(file, path),
+    warnings: [...warningsOf(file), ...sizeWarnings(fields['caches'])].map(
+      (warning) => `${path}: ${warning}`,
+    ),
+    shared: { ...Object.fromEntries(shared), partitions },
+  };
+}
+
+/** The settings of a single node, for `serve` without a `nodes.json`. Each key has one copy, on one worker. */
+export function singleNodeSettings(entry: NodeEntry): ClusterSettings {
+  const clusterName = `${defaultClusterName}-single`;
+  const partitions = partitionsFor(workersOf(entry), defaultVnodes);
+  const fields = { clusterName, partitions, n: 1, r: 1, w: 1 };
+  return { ...settingsOf({ ...fields, nodes: [entry] }, '', fields), path: undefined };
+}
+
+/** Paths are relative to the folder of the nodes file, not to the working directory. */
+function peerTlsOf({ peerTls }: NodesFile, path: string): PeerTlsSettings | undefined {
+  if (peerTls === undefined) return undefined;
+  const at = (file: string): string => resolve(dirname(path), file);
+  return {
+    ca: at(peerTls.ca),
+    cert: at(peerTls.cert),
+    key: at(peerTls.key),
+    mode: peerTls.mode ?? 'required',
+  };
+}
+
+function clientTlsOf({ tls }: NodesFile, path: string): ClientTlsSettings | undefined {
+  if (tls === undefined) return undefined;
+  const at = (file: string): string => resolve(dirname(path), file);
+  const { ca, cert, key, mode = 'required', clientCertificates = false } = tls;
+  return { ca: ca && at(ca), cert: at(cert), key: at(key), mode, clientCertificates };
+}
+
+function usersOf({ users }: NodesFile, path: string): UsersSettings | undefined {
+  if (users === undefined) return undefined;
+  if (typeof users === 'string') return { path: resolve(dirname(path), users), entries: [] };
+  return { path, entries: users };
+}
+
+function refusal(path: string, problems: readonly string[]): StoreError {
+  return new StoreError('CONFIG_INVALID', problems.map((problem) => `${path}: ${problem}`).join('\n'));
+}

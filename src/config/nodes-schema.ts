@@ -1,0 +1,201 @@
+/**
+ * The shape of `nodes.json`, field by field. Every schema states the allowed values as "must be …", for the
+ * sentences of `schema-problems.ts`.
+ */
+
+import * as z from 'zod';
+
+import { ambiguousNumber, unambiguousForm } from '../core/ambiguous-number.ts';
+import { defaultTiming, isNodeId, type NodeId } from '../core/config.ts';
+import { programLimits } from '../program/program-limits.ts';
+import { clientLimits } from '../frontends/client-limits.ts';
+import { limits } from '../core/limits.ts';
+import { storageLimits } from '../storage/storage-limits.ts';
+import { addressForm, parseAddress, type Address } from '../program/address.ts';
+import { durabilityForm, engines, parseDurability } from './cluster-settings.ts';
+import { problemsOf } from '../program/schema-problems.ts';
+import { cachesSchema } from '../frontends/caches-schema.ts';
+import { parseOrigin } from '../frontends/http/allowed-origins.ts';
+import { siblingsSchema } from '../frontends/siblings-schema.ts';
+import { userFields, usersSchema } from './users-schema.ts';
+import { problemWithNames } from '../core/groups/group-names.ts';
+
+const error = 'must be a list such as ["{}", "bull:"]: "{}" for keys that share a {tag}, and key prefixes';
+
+const groupsSchema = z.array(z.string({ error }), { error }).superRefine((names, context) => {
+  const problem = problemWithNames(names);
+  if (problem !== undefined) context.addIssue({ code: 'custom', message: `it ${problem}` });
+});
+
+const idForm = '1 to 64 letters, digits, "_" or "-"';
+
+/** Reads a number in quotation marks as a number. */
+function numberIn(written: unknown): unknown {
+  return typeof written === 'string' && /^\s*\d+(?:\.\d+)?\s*$/.test(written) ? Number(written) : written;
+}
+
+function integer(min: number, max: number) {
+  const error = `must be an integer from ${min} to ${max}`;
+  const unambiguous = (written: unknown, context: z.core.$RefinementCtx): unknown => {
+    const number = typeof written === 'string' ? ambiguousNumber(written) : undefined;
+    if (number === undefined || number.grouped > max) return numberIn(written);
+    context.addIssue({ code: 'custom', message: `must be ${unambiguousForm(number)}` });
+    return z.NEVER;
+  };
+  return z.preprocess(unambiguous, z.int({ error }).min(min, { error }).max(max, { error }));
+}
+
+function text(form: string, pattern: RegExp): z.ZodString {
+  const error = `must be ${form}`;
+  return z.string({ error }).regex(pattern, { error });
+}
+
+/** A schema for a text that `parse` turns into a value. */
+function parsed<Value>(form: string, parse: (text: string) => Value | undefined) {
+  const error = `must be ${form}`;
+  return z.string({ error }).transform((value, context): Value => {
+    const result = parse(value);
+    if (result !== undefined) return result;
+    context.addIssue({ code: 'custom', message: error });
+    return z.NEVER;
+  });
+}
+
+/** A schema for a number within bounds, which `form` describes in words. */
+function number(form: string, check: (schema: z.ZodNumber, error: string) => z.ZodNumber) {
+  const error = `must be ${form}`;
+  return z.preprocess(numberIn, check(z.number({ error }), error)).optional();
+}
+
+/** A schema for one of these texts. `meaning` is added to the error message. */
+function choice<const Choices extends readonly [string, ...string[]]>(choices: Choices, meaning = '') {
+  const error = `must be ${choices.map((each) => `"${each}"`).join(' or ')}${meaning}`;
+  return z.enum(choices, { error }).optional();
+}
+
+function flag(whether: string) {
+  const named = new Map<unknown, boolean>([
+    ['true', true],
+    ['false', false],
+  ]);
+  const schema = z.boolean({ error: `must be true or false: whether ${whether}` });
+  return z.preprocess((written) => named.get(written) ?? written, schema).optional();
+}
+
+const addressSchema = z.string({ error: `must be ${addressForm}` }).transform((value, context): Address => {
+  const parsed = parseAddress(value);
+  if (parsed.ok) return parsed.address;
+  context.addIssue({ code: 'custom', message: `must be ${parsed.allowed}` });
+  return z.NEVER;
+});
+
+const nodeSchema = z.strictObject(
+  {
+    id: parsed(idForm, (value): NodeId | undefined => (isNodeId(value) ? value : undefined)),
+    addr: addressSchema,
+    peerAddr: addressSchema.optional(),
+    zone: text('1 to 64 printable characters', /^[^\p{C}]{1,64}$/u).optional(),
+    weight: number('a number above 0, up to 1000', (schema, error) =>
+      schema.gt(0, { error }).max(1000, { error }),
+    ),
+    workers: integer(1, programLimits.workersMax).optional(),
+  },
+  { error: 'must be an object such as {"id":"n1","addr":"127.0.0.1:9001"}' },
+);
+
+const timingMs = integer(1, 3_600_000).optional();
+const timingSchema = z.strictObject(
+  {
+    requestTimeoutMs: integer(1, clientLimits.requestTimeoutMsMax).optional(),
+    hedgeAfterMs: timingMs,
+    clockSkewMsMax: timingMs,
+    heartbeatMs: timingMs,
+    peerDownAfterMs: timingMs,
+    hintRetryMsMin: timingMs,
+    hintRetryMsMax: timingMs,
+    antiEntropyMs: timingMs,
+    floorMs: timingMs,
+    floorLagMs: timingMs,
+    awaitRemovedMs: integer(1, 30 * 86_400_000).optional(),
+  },
+  { error: `must be an object with some of ${Object.keys(defaultTiming).join(', ')}` },
+);
+
+const pathForm = 'the path of a PEM file, relative to this file; {id} stands for the id of the node';
+const pathSchema = text(pathForm, /^[^\p{Cc}]+$/u);
+const tlsFields = { cert: pathSchema, key: pathSchema, mode: choice(['required', 'optional']) };
+const tlsError = 'must be an object such as {"ca":"ca.crt","cert":"{id}.crt","key":"{id}.key"}';
+const peerTlsSchema = z.strictObject({ ca: pathSchema, ...tlsFields }, { error: tlsError });
+const clientTlsSchema = z.strictObject(
+  {
+    ca: pathSchema.optional(),
+    ...tlsFields,
+    clientCertificates: flag('clients must present a certificate'),
+  },
+  { error: tlsError },
+);
+
+const nodesError = `must be a list of 1 to ${limits.membersMax} nodes`;
+
+const fileSchema = z.strictObject(
+  {
+    clusterName: text('1 to 64 letters, digits, ".", "_" or "-"', /^[A-Za-z0-9._-]{1,64}$/).optional(),
+    nodes: z
+      .array(nodeSchema, { error: nodesError })
+      .min(1, { error: nodesError })
+      .max(limits.membersMax, { error: nodesError }),
+    vnodes: integer(1, limits.partitionsMax).optional(),
+    partitions: integer(1, limits.partitionsMax).optional(),
+    n: integer(1, limits.membersMax).optional(),
+    r: integer(1, limits.membersMax).optional(),
+    w: integer(1, limits.membersMax).optional(),
+    quorumMode: choice(['sloppy', 'strict']),
+    valueBytesMax: integer(1, storageLimits.valueBytesCeiling).optional(),
+    timing: timingSchema.optional(),
+    antiEntropy: flag('anti-entropy is enabled'),
+    hintedHandoff: flag('hinted handoff is enabled'),
+    redisFlush: flag('FLUSHALL of Redis clients may delete all keys'),
+    redisTransactions: choice(['all', 'batch', 'one-key'], ': the mode of Redis transactions'),
+    allowedOrigins: z
+      .array(parsed('an origin such as "https://app.example.org", without a path or "*"', parseOrigin), {
+        error: 'must be a list such as ["https://app.example.org"]',
+      })
+      .optional(),
+    scrubDays: number('a number of days from 0 (never) to 365', (schema, error) =>
+      schema.min(0, { error }).max(365, { error }),
+    ),
+    siblings: siblingsSchema.optional(),
+    groups: groupsSchema.optional(),
+    caches: cachesSchema.optional(),
+    upgrade: choice(['automatic', 'manual'], ': whether mini-dynamo upgrade has to finalize an upgrade'),
+    engine: choice(engines),
+    durability: parsed(durabilityForm, parseDurability).optional(),
+    peerTls: peerTlsSchema.optional(),
+    tls: clientTlsSchema.optional(),
+    users: usersSchema.optional(),
+  },
+  { error: 'must be an object with "nodes"' },
+);
+
+/** The file as checked field by field, before defaults. */
+export type NodesFile = z.infer<typeof fileSchema>;
+
+/** Checks each field separately; `nodes-checks.ts` compares fields with each other. */
+export function checkShape(
+  raw: unknown,
+):
+  | { readonly ok: true; readonly file: NodesFile }
+  | { readonly ok: false; readonly problems: readonly string[] } {
+  const result = fileSchema.safeParse(raw);
+  if (result.success) return { ok: true, file: result.data };
+  return { ok: false, problems: problemsOf(raw, result.error, fieldsAt) };
+}
+
+function fieldsAt(path: readonly PropertyKey[]): string[] {
+  if (path[0] === 'nodes') return Object.keys(nodeSchema.shape);
+  if (path[0] === 'timing') return Object.keys(timingSchema.shape);
+  if (path[0] === 'users') return userFields;
+  if (path[0] === 'tls') return Object.keys(clientTlsSchema.shape);
+  if (path[0] === 'peerTls') return Object.keys(peerTlsSchema.shape);
+  return Object.keys(fileSchema.shape);
+}

@@ -1,0 +1,147 @@
+/**
+ * The members of a cluster record, as nodes with their addresses.
+ *
+ * A nodes file takes precedence for the addresses of its nodes: an address can change there while the record, which needs a
+ * majority, still names the former address.
+ */
+
+import { foundingRecord, type ClusterMember, type ClusterRecord } from '../core/ring/cluster-record.ts';
+import type { SharedSettings } from '../core/config.ts';
+import { StoreError } from '../core/errors.ts';
+import { describeSiblings } from '../platform/network/siblings-setting.ts';
+import { formatAddress, parseAddress, type Address } from '../program/address.ts';
+import { clientAddressOf, reachedBy, type ClusterSettings } from './cluster-settings.ts';
+import type { ClusterNode } from './cluster-node.ts';
+
+/** The nodes of a nodes file, and the TLS settings by which clients reach all of them. */
+export type FileNodes = Pick<ClusterSettings, 'nodes' | 'tls'>;
+
+/** Stands for the nodes file of a node that has none. */
+export const noFile: FileNodes = { nodes: [], tls: undefined };
+
+/** The members as nodes. A member that `file` lists too is taken from the file. */
+export function nodesOfRecord(
+  members: readonly ClusterMember[],
+  { nodes, tls }: FileNodes,
+): readonly ClusterNode[] {
+  return members.map(
+    (member) => nodes.find(({ id }) => id === member.id) ?? reachedBy(nodeOfMember(member), tls),
+  );
+}
+
+/**
+ * The members as a command on this machine reaches them. Nodes in containers know each other by names that
+ * mean nothing outside, where their ports are published: if all nodes of the file are published on one host,
+ * the nodes that joined are assumed to be published there too.
+ */
+export function nodesFromHere(members: readonly ClusterMember[], file: FileNodes): readonly ClusterNode[] {
+  const listed = members.flatMap((member) => {
+    const here = file.nodes.find(({ id }) => id === member.id);
+    return here === undefined ? [] : [{ here: here.address, there: nodeOfMember(member).address }];
+  });
+  const hosts = new Set(listed.map(({ here }) => here.host));
+  const [host] = hosts;
+  const isPublished = listed.every(({ here, there }) => here.host !== there.host && here.port === there.port);
+  return nodesOfRecord(members, file).map((node) =>
+    file.nodes.includes(node) || host === undefined || hosts.size > 1 || !isPublished
+      ? node
+      : { ...node, address: { ...node.address, host } },
+  );
+}
+
+/** Follows the members of a running node, which change without a restart. */
+export function nodesNow(record: () => ClusterRecord, file: FileNodes): () => readonly ClusterNode[] {
+  let seen: ClusterRecord | undefined;
+  let nodes: readonly ClusterNode[] = [];
+  return () => {
+    const present = record();
+    if (present !== seen) nodes = nodesOfRecord(present.members, file);
+    seen = present;
+    return nodes;
+  };
+}
+
+/** A sentence if the nodes file lists other members than the cluster record, which takes precedence; undefined if they match. */
+export function differenceOf(
+  file: Pick<ClusterSettings, 'path' | 'nodes'>,
+  { members }: Pick<ClusterRecord, 'members'>,
+): string | undefined {
+  const listed = file.nodes.map(({ id }) => id).toSorted();
+  const present = members.map(({ id }) => id).toSorted();
+  if (listed.join() === present.join()) return undefined;
+  return (
+    `${file.path ?? 'The nodes file'} lists ${listed.join(', ')}, but the members are ${present.join(', ')}: ` +
+    'the membership has changed since the cluster was created'
+  );
+}
+
+/** A sentence for a nodes file whose shared settings differ from the settings in the cluster record; undefined if they are equal. */
+export function settingsDifferenceOf(
+  path: string | undefined,
+  { siblings, groups = [] }: SharedSettings,
+  { settings }: Pick<ClusterRecord, 'settings'>,
+): string | undefined {
+  const named = (names: readonly string[]): string =>
+    names
+      .map((name) => JSON.stringify(name))
+      .toSorted()
+      .join(', ');
+  const differences = [
+    settings?.siblings && {
+      what: 'keeps siblings of',
+      listed: describeSiblings(siblings),
+      agreed: describeSiblings(settings.siblings),
+    },
+    settings?.groups && { what: 'has groups of', listed: named(groups), agreed: named(settings.groups) },
+  ].flatMap((difference) => {
+    if (difference === undefined || difference.listed === difference.agreed) return [];
+    const { what, listed, agreed } = difference;
+    return [`${what} ${listed || 'no keys'}, but the cluster-wide setting is ${agreed || 'no keys'}`];
+  });
+  if (differences.length === 0) return undefined;
+  return `${path ?? 'The nodes file'} ${differences.join(', and ')}: "mini-dynamo settings" changes that`;
+}
+
+/** The identity of the cluster that is founded by the nodes of a file. */
+export function foundingOf({ nodes, config: { partitions, quorum } }: ClusterSettings): number {
+  return foundingRecord(nodes.map(memberOfNode), { partitions, replicas: quorum.n }).founding;
+}
+
+export function memberOfNode(node: ClusterNode): ClusterMember {
+  const { id, weight, zone, worker } = node;
+  return {
+    id,
+    weight,
+    zone,
+    disk: '',
+    ...placeOfNode(node),
+    ...(worker === undefined ? {} : { node: worker.node }),
+  };
+}
+
+export function placeOfNode(node: ClusterNode): Pick<ClusterMember, 'address' | 'clients'> {
+  const address = formatAddress(node.peerAddress ?? node.address);
+  return { address, clients: formatAddress(clientAddressOf(node)) };
+}
+
+function nodeOfMember(member: ClusterMember): ClusterNode {
+  const { id, weight, zone, node } = member;
+  const [clients, peers] = [addressOf(member, 'clients'), addressOf(member, 'address')];
+  if (node === undefined) {
+    const peerAddress = member.clients === member.address ? undefined : peers;
+    return { id, address: clients, peerAddress, zone, weight, worker: undefined };
+  }
+  // The first worker has the id of its node, and the others are `<id>-2`, `<id>-3` and so on.
+  const number = id === node ? 1 : Number(id.slice(node.length + 1));
+  const worker = { number, node, sharedAddress: clients };
+  return { id, address: peers, peerAddress: undefined, zone, weight, worker };
+}
+
+function addressOf(member: ClusterMember, field: 'address' | 'clients'): Address {
+  const parsed = parseAddress(member[field]);
+  if (parsed.ok) return parsed.address;
+  throw new StoreError(
+    'RECORD_INVALID',
+    `the ${field} of ${member.id}, ${member[field]}, must be ${parsed.allowed}`,
+  );
+}

@@ -1,0 +1,127 @@
+/** Reads and changes the users of a nodes file. They are in that file, or in another one that it names. */
+
+import { stat } from 'node:fs/promises';
+import { dirname, resolve } from 'node:path';
+
+import { StoreError } from '../core/errors.ts';
+import { parseJson, readJsonText } from '../program/json-file.ts';
+import { gapOf, lineOf, memberText, withMember, withValue } from '../program/json-member.ts';
+import { programLimits } from '../program/program-limits.ts';
+import { rewriteFile } from '../program/rewrite-file.ts';
+import { parseNodesFile } from './nodes-file.ts';
+import { checkUsers } from './users-schema.ts';
+
+/** A user as the file has it. */
+export interface StoredUser {
+  readonly password?: string;
+  readonly token?: string;
+  readonly read?: readonly string[];
+  readonly write?: readonly string[];
+  readonly channels?: readonly string[];
+  readonly monitor?: boolean;
+  readonly admin?: boolean;
+}
+
+export interface StoredUsers {
+  /** The file that has the users. */
+  readonly path: string;
+  readonly users: ReadonlyMap<string, StoredUser>;
+  /** The text of that file with other users. Throws `CONFIG_INVALID` if a node would refuse them. */
+  readonly textWith: (users: ReadonlyMap<string, StoredUser>) => string;
+}
+
+/** Reads the users of a nodes file; none if it has none yet. Throws `CONFIG_INVALID`. */
+export async function readUsers(nodesPath: string): Promise<StoredUsers> {
+  const text = await readJsonText(nodesPath, 'Users are stored in the nodes file; name it with -c.');
+  parseNodesFile(text, nodesPath);
+  const { users } = parseJson(text, nodesPath) as { readonly users?: string | Record<string, StoredUser> };
+  if (typeof users === 'string') return await readUsersFile(resolve(dirname(nodesPath), users));
+  return {
+    path: nodesPath,
+    users: usersByName(users ?? {}),
+    textWith: (changed) => {
+      const changedText = withMember(
+        text,
+        'users',
+        usersText(memberText(text, 'users'), changed, gapOf(text)),
+      );
+      parseNodesFile(changedText, nodesPath);
+      return changedText;
+    },
+  };
+}
+
+/**
+ * Applies `change` to the users, and resolves to the result. Other commands that change users wait meanwhile.
+ * Throws `CONFIG_INVALID`, with nothing written, if a node would refuse the changed users.
+ */
+export async function changeUsers(
+  nodesPath: string,
+  change: (stored: StoredUsers) => ReadonlyMap<string, StoredUser>,
+): Promise<ReadonlyMap<string, StoredUser>> {
+  const { path } = await readUsers(nodesPath);
+  let changed: ReadonlyMap<string, StoredUser> = new Map();
+  await rewriteFile(path, {
+    model: nodesPath,
+    next: async () => {
+      const stored = await readUsers(nodesPath);
+      changed = change(stored);
+      const text = stored.textWith(changed);
+      const bytes = Buffer.byteLength(text);
+      if (bytes <= programLimits.nodesFileBytesMax) return text;
+      throw new StoreError(
+        'CONFIG_INVALID',
+        `${path} would have ${bytes} bytes, and nodes read at most ${programLimits.nodesFileBytesMax}`,
+      );
+    },
+  });
+  return changed;
+}
+
+async function readUsersFile(path: string): Promise<StoredUsers> {
+  const isThere = await stat(path).then(
+    () => true,
+    (error: NodeJS.ErrnoException) => error.code !== 'ENOENT',
+  );
+  const text = isThere ? await readJsonText(path, '') : undefined;
+  const raw = text === undefined ? {} : parseJson(text, path);
+  if (isThere) refuseUnlessValid(raw, path);
+  return {
+    path,
+    users: usersByName(raw as Record<string, StoredUser>),
+    textWith: (changed) => {
+      refuseUnlessValid(Object.fromEntries(changed), path);
+      return `${usersText(text, changed, '\n')}${text === undefined ? '\n' : ''}`;
+    },
+  };
+}
+
+/** Names in the form in which nodes compare them. */
+function usersByName(users: Readonly<Record<string, StoredUser>>): ReadonlyMap<string, StoredUser> {
+  return new Map(Object.entries(users).map(([name, user]) => [name.normalize('NFC'), user]));
+}
+
+function refuseUnlessValid(raw: unknown, path: string): void {
+  const checked = checkUsers(raw);
+  if (checked.ok) return;
+  throw new StoreError('CONFIG_INVALID', checked.problems.map((problem) => `${path}: ${problem}`).join('\n'));
+}
+
+/**
+ * The text of an object with these users: `written` with only the changed ones edited, or else a new object with a line
+ * for each. `gap` is the white space before its field in the file.
+ */
+function usersText(written: string | undefined, users: ReadonlyMap<string, StoredUser>, gap: string): string {
+  if (written === undefined) {
+    const indent = gap.includes('\n') ? '  ' : '';
+    const lines = [...users].map(([name, user]) => `${gap}${indent}${JSON.stringify(name)}: ${lineOf(user)}`);
+    return `{${lines.join(',')}${gap}}`;
+  }
+  const spellings = new Map(
+    Object.keys(parseJson(written, '') as object).map((name) => [name.normalize('NFC'), name]),
+  );
+  return withValue(
+    written,
+    Object.fromEntries([...users].map(([name, user]) => [spellings.get(name) ?? name, user])),
+  );
+}

@@ -1,0 +1,96 @@
+/**
+ * Puts, gets and deletes over HTTP, and reads a node's own view of a key, for `smoke`, `demo` and the
+ * end-to-end tests.
+ */
+
+import type { Agent } from 'node:http';
+
+import type { Address } from '../address.ts';
+import { keyPath, requestNode, type NodeReply } from './node-client.ts';
+import { ask, nodeAt } from './typed-request.ts';
+
+const requestTimeoutMs = 10_000;
+
+/** The record of a key on one node's own disk. */
+export type LocalRecord =
+  | { readonly kind: 'nothing' }
+  | { readonly kind: 'value'; readonly value: Buffer }
+  | { readonly kind: 'tombstone' };
+
+export class KeyClient {
+  readonly #address: Address;
+  readonly #agent: Agent | undefined;
+
+  constructor(address: Address, agent?: Agent) {
+    this.#address = address;
+    this.#agent = agent;
+  }
+
+  put(key: Uint8Array | string, value: Uint8Array | string, query = ''): Promise<NodeReply> {
+    return this.request('PUT', `${keyPath(bytesOf(key))}${query}`, bytesOf(value));
+  }
+
+  get(key: Uint8Array | string, query = ''): Promise<NodeReply> {
+    return this.request('GET', `${keyPath(bytesOf(key))}${query}`);
+  }
+
+  delete(key: Uint8Array | string): Promise<NodeReply> {
+    return this.request('DELETE', keyPath(bytesOf(key)));
+  }
+
+  request(method: string, path: string, body?: Uint8Array): Promise<NodeReply> {
+    return requestNode(this.#address, {
+      method,
+      path,
+      headers: { accept: 'application/json' },
+      ...(body === undefined ? {} : { body }),
+      ...(this.#agent === undefined ? {} : { agent: this.#agent }),
+      timeoutMs: requestTimeoutMs,
+    });
+  }
+
+  /** The node's own record of a key, by `POST /internal/get`, which asks no other node. */
+  async localRecord(key: string): Promise<LocalRecord> {
+    const answer = await ask(nodeAt(this.#address), 'POST /internal/get', { body: { key } });
+    if (!answer.found) return { kind: 'nothing' };
+    if (answer.record.deleted) return { kind: 'tombstone' };
+    return { kind: 'value', value: Buffer.from(answer.record.value, 'base64') };
+  }
+
+  /** The number of hints that this node keeps for others. */
+  async hintCount(): Promise<number> {
+    return (await ask(nodeAt(this.#address), 'GET /debug/hints')).count;
+  }
+
+  async peersUp(): Promise<readonly string[]> {
+    const { peers } = await ask(nodeAt(this.#address), 'GET /debug/peers');
+    return peers.filter((peer) => peer.up).map((peer) => peer.id);
+  }
+
+  /** The owners of a key and their fallbacks, in order. */
+  async placementOf(
+    key: string,
+  ): Promise<{ readonly owners: readonly string[]; readonly fallbacks: readonly string[] }> {
+    const { key: place } = await ask(nodeAt(this.#address), 'GET /debug/ring', { query: { key } });
+    return place ?? { owners: [], fallbacks: [] };
+  }
+}
+
+/** The status of a reply for a message, with the reason of a failure. */
+export function statusText(reply: NodeReply): string {
+  if (reply.kind !== 'answered') return reply.message;
+  const body = reply.status >= 400 ? ` ${reply.body.toString('utf8').trim().slice(0, 200)}` : '';
+  return `${reply.status}${body}`;
+}
+
+/** Whether the node answered with this status. */
+export function hasStatus(
+  reply: NodeReply,
+  status: number,
+): reply is NodeReply & { readonly kind: 'answered' } {
+  return reply.kind === 'answered' && reply.status === status;
+}
+
+function bytesOf(content: Uint8Array | string): Uint8Array {
+  return typeof content === 'string' ? Buffer.from(content) : content;
+}

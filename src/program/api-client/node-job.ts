@@ -1,0 +1,60 @@
+/**
+ * Runs a long job on a node: one request starts it, and further requests poll it until it finishes.
+ *
+ * The job continues if this command is interrupted, and the node refuses a second job of the same kind meanwhile.
+ */
+
+import { errorMessageOf } from '../../core/errors.ts';
+import { setTimeout as sleep } from 'node:timers/promises';
+
+import { CommandFailure } from '../command-failure.ts';
+import { ask, toldBy, tryToAsk, type Input } from './typed-request.ts';
+import type { InspectedNode } from './health-check.ts';
+import { reports, type JobName, type Report } from './routes.ts';
+
+const pollMs = 200;
+const patienceMs = 60_000;
+
+/** Starts a job and resolves to its report; throws `CommandFailure` when it is refused or fails. */
+export async function runJob<Name extends JobName>(
+  node: InspectedNode,
+  job: Name,
+  input: Input = {},
+  onProgress: (report: Report<Name>) => void = () => undefined,
+): Promise<Report<Name>> {
+  return await followJob(node, job, await ask(node, `POST /debug/${job}`, input), onProgress);
+}
+
+/** Resolves to the report of a job that was started; throws `CommandFailure` when it fails. */
+export async function followJob<Name extends JobName>(
+  node: InspectedNode,
+  job: Name,
+  begun: { readonly number: number },
+  onProgress: (report: Report<Name>) => void = () => undefined,
+): Promise<Report<Name>> {
+  for (let heardMs = performance.now(); ;) {
+    const said = await tryToAsk(node.address, `GET /debug/${job}`);
+    // The job continues while its node is too busy to answer.
+    if (said.kind === 'unanswered' && performance.now() < heardMs + patienceMs) {
+      await sleep(pollMs);
+      continue;
+    }
+    heardMs = performance.now();
+    const told = toldBy(node, said);
+    if (told.number !== begun.number) throw new CommandFailure(`${node.name} has restarted meanwhile`);
+    if (told.state === 'failed') throw new CommandFailure(`${node.name}: ${told.error}`);
+    if (told.state !== 'running') return reports[job].parse(told);
+    // Some jobs report only when they finish.
+    const report = reports[job].safeParse(told);
+    if (report.success) onProgress(report.data);
+    await sleep(pollMs);
+  }
+}
+
+/** Throws one `CommandFailure` with the failures of all nodes, if any node failed. */
+export function failIfAny(results: readonly PromiseSettledResult<unknown>[]): void {
+  const reasons = results.flatMap((result) =>
+    result.status === 'fulfilled' ? [] : [errorMessageOf(result.reason)],
+  );
+  if (reasons.length > 0) throw new CommandFailure(reasons.join('\n'));
+}

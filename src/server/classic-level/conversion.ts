@@ -1,0 +1,204 @@
+/**
+ * compat(0.1.0): merges the data of a `classic-level` database into the log. That release offered this LevelDB database as an
+ * alternative to the log.
+ *
+ * If `engine` was changed, a directory has both, and neither knows of the other. A version purged below one stability floor may
+ * survive only in the other store, so the lower floor of each partition counts. Each store also has the records that the other
+ * lacks since the change, so a record is missing only if both stores have lost it, or bytes are corrupt.
+ *
+ * The database is deleted once everything is durable elsewhere. An interrupted conversion begins again with
+ * the first row: merging twice changes nothing.
+ *
+ *   row     u8 kind · u8 length of the space's name · name · u64 token · key
+ *   kinds   2 stability floors · 3 why data may be missing, as one word · "d" digest of a record · "r" record
+ *           rows of kinds 2 and 3 have a key of one byte, the kind
+ */
+
+import { compareBytes } from '../../core/bytes.ts';
+import { isNodeId } from '../../core/config.ts';
+import { StoreError } from '../../core/errors.ts';
+import { storageLimits } from '../../storage/storage-limits.ts';
+import { decodeRecord, verifyRecord, type StoredRecord } from '../../core/record/record.ts';
+import {
+  floorFileName,
+  loadFloors,
+  publishFloors,
+  StabilityFloors,
+} from '../../storage/floors/stability-floors.ts';
+import { openLogStore, type LogStore, type LogStoreOptions } from '../../storage/log-store.ts';
+import { logDirectory } from '../../storage/log/segment-name.ts';
+import { beginGeneration } from '../../storage/node-files/node-state.ts';
+import { doubtCauses, Quarantine, quarantineDirectory } from '../../storage/recovery/quarantine.ts';
+import type { DoubtCause } from '../../storage/store.ts';
+import { currentFileName, levelRows, type Row } from './leveldb-rows.ts';
+
+/** The folder of the database in the data directory. */
+export const classicLevelFolder = 'classic-level';
+
+const [floorsKind, doubtKind, digestKind, recordKind] = [0x02, 0x03, 0x64, 0x72];
+const tokenBytes = 8;
+
+/** Converts the database of a data directory, if there is one. Throws `LOG_CORRUPT` and disk errors. */
+export async function convertClassicLevel(options: LogStoreOptions): Promise<void> {
+  const { disk } = options;
+  const names = (await disk.list(classicLevelFolder)).map(({ name }) => name);
+  if (names.includes(currentFileName)) {
+    if (await new Conversion(options).run()) return;
+    // Without this file the other files are no longer a database.
+    await disk.remove(`${classicLevelFolder}/${currentFileName}`);
+    await disk.syncDirectory(classicLevelFolder);
+  }
+  for (const name of names) await disk.remove(`${classicLevelFolder}/${name}`);
+}
+
+class Conversion {
+  readonly #options: LogStoreOptions;
+  #isDamaged = false;
+
+  constructor(options: LogStoreOptions) {
+    this.#options = options;
+  }
+
+  /** Returns whether the database was set aside because some of it was unreadable. */
+  async run(): Promise<boolean> {
+    const { disk, observer, random, clock, partitions } = this.#options;
+    observer.log('info', 'conversion.started', 'converting the classic-level data to the log');
+    const { floors, doubt } = await this.#readSettings();
+    await this.#joinFloors(floors);
+    // Everything is fsynced at the end. The limits are off, because the data was already stored once.
+    const store = await openLogStore({
+      ...this.#options,
+      durability: { mode: 'never' },
+      valueBytesMax: storageLimits.valueBytesCeiling,
+      hintBytesMax: Number.POSITIVE_INFINITY,
+      hintBytesPerTargetMax: Number.POSITIVE_INFINITY,
+    });
+    let records: number;
+    try {
+      for (let partition = 0; partition < partitions; partition++) store.setVouched(partition, false);
+      records = await this.#mergeRecords(store);
+      await store.sync();
+      await this.#joinDoubt(store, doubt);
+    } finally {
+      await store.close();
+    }
+    // Peers remember positions in a longer log of this node, so start a new log generation.
+    await beginGeneration(disk, random);
+    observer.log('info', 'conversion.finished', `${records} records of classic-level are in the log now`, {
+      records,
+    });
+    if (!this.#isDamaged) return false;
+    const aside = `${quarantineDirectory}/${classicLevelFolder}-${clock.wallNow()}`;
+    await disk.makeDirectory(quarantineDirectory);
+    await disk.rename(classicLevelFolder, aside);
+    await disk.syncDirectory(quarantineDirectory);
+    await disk.syncDirectory('');
+    observer.log('error', 'conversion.damage', `the unreadable classic-level data is kept in ${aside}`);
+    return true;
+  }
+
+  /** Reads the floors, and the reason for missing data. Their rows come first. */
+  async #readSettings(): Promise<{
+    readonly floors: StabilityFloors;
+    readonly doubt: false | DoubtCause;
+  }> {
+    const { checksum, partitions } = this.#options;
+    const floors = new StabilityFloors({ partitions });
+    // A node writes this row at its first start; a store without it counts as fresh.
+    let doubt: false | DoubtCause = 'fresh';
+    for await (const { key, value } of this.#rows()) {
+      if (key[0] === floorsKind) {
+        const reason = floors.decode(value, checksum);
+        if (reason !== undefined) this.#noteDamage(`the stability floors: ${reason}`);
+      } else if (key[0] === doubtKind) {
+        const word = new TextDecoder().decode(value);
+        doubt = word === 'whole' ? false : (doubtCauses.find((cause) => cause === word) ?? 'damaged');
+      } else if (key[0] === digestKind) break;
+    }
+    return { floors, doubt };
+  }
+
+  /** Writes the floors for the log. Repeating it after a crash has the same result. */
+  async #joinFloors(floors: StabilityFloors): Promise<void> {
+    const { disk, partitions } = this.#options;
+    const isLogThere = (await disk.list(logDirectory)).length > 0;
+    const isKnown = isLogThere || (await disk.list('')).some(({ name }) => name === floorFileName);
+    const quarantine = new Quarantine(this.#options);
+    const own = isKnown ? await loadFloors({ ...this.#options, quarantine }) : floors;
+    const raises = Array.from({ length: partitions }, (_, partition) => ({
+      partition,
+      floorMs: Math.min(floors.floorOf(partition), own.floorOf(partition)),
+    }));
+    await publishFloors({ ...this.#options, floors: new StabilityFloors({ partitions }), raises });
+  }
+
+  async #joinDoubt(store: LogStore, theirs: false | DoubtCause): Promise<void> {
+    const ours = store.status().doubt;
+    const isDamaged = this.#isDamaged || ours === 'damaged' || theirs === 'damaged';
+    const cause = isDamaged ? 'damaged' : ours && theirs;
+    if (cause === false) await store.vouchAgain();
+    else await store.stopVouching(cause);
+  }
+
+  /** Returns the number of records, hints included. */
+  async #mergeRecords(store: LogStore): Promise<number> {
+    let digests = 0;
+    let records = 0;
+    let merges: (() => Promise<unknown>)[] = [];
+    let bytes = 0;
+    const mergeAll = async (): Promise<void> => {
+      await Promise.all(merges.map((merge) => merge()));
+      merges = [];
+      bytes = 0;
+    };
+    for await (const row of this.#rows()) {
+      if (row.key[0] === digestKind) digests++;
+      if (row.key[0] !== recordKind) continue;
+      records++;
+      const record = this.#recordOf(row);
+      if (record === undefined) continue;
+      const space = new TextDecoder().decode(row.key.subarray(2, 2 + (row.key[1] ?? 0)));
+      merges.push(() => mergeInto(store, space, record));
+      bytes += record.length;
+      if (bytes >= storageLimits.conversionBatchBytes) await mergeAll();
+    }
+    await mergeAll();
+    if (records < digests) this.#noteDamage(`${digests - records} records are missing`);
+    return records;
+  }
+
+  /** Undefined if the row is corrupt. */
+  #recordOf({ key: row, value }: Row): StoredRecord | undefined {
+    const key = row.subarray(2 + (row[1] ?? 0) + tokenBytes);
+    try {
+      const record = decodeRecord(value);
+      if (compareBytes(record.key, key) === 0 && verifyRecord(record, this.#options.checksum)) return record;
+    } catch (error) {
+      if (!(error instanceof StoreError)) throw error;
+    }
+    this.#noteDamage(`the record of ${JSON.stringify(new TextDecoder().decode(key))} fails its checksum`);
+    return undefined;
+  }
+
+  #rows(): AsyncGenerator<Row> {
+    return levelRows(this.#options.disk, classicLevelFolder, ({ file, offset, reason }) =>
+      this.#noteDamage(`${file}, offset ${offset}: ${reason}`),
+    );
+  }
+
+  #noteDamage(what: string): void {
+    this.#isDamaged = true;
+    this.#options.observer.log('error', 'conversion.damage', `${what}; the other replicas hold the data`);
+  }
+}
+
+/** A record that the floor refuses also removes the older version that it supersedes. */
+async function mergeInto(store: LogStore, space: string, record: StoredRecord): Promise<void> {
+  try {
+    if (isNodeId(space)) await store.putHint(space, record);
+    else await store.merge(record);
+  } catch (error) {
+    if (!(error instanceof StoreError) || error.code !== 'STALE_VERSION') throw error;
+    if (!isNodeId(space)) await store.removeRecord(record);
+  }
+}

@@ -1,0 +1,129 @@
+/**
+ * compat(0.1.0): reads LevelDB's table files: sorted entries in blocks, each compressed separately (`doc/table_format.md` of
+ * LevelDB 1.20, `format_description.txt` of Snappy).
+ *
+ *   table     data blocks · … · index block · footer: two block handles, zeros, u64 magic number
+ *   handle    varint offset · varint length
+ *   block     data · u8 0 as it is, 1 Snappy · u32 masked CRC-32C of all before
+ *   data      entries · u32 start of every 16th entry, or so · u32 number of these
+ *   entry     varint key bytes shared with the last · varint rest of key · varint value bytes · rest · value
+ *   key       user key · u64 sequence << 8 | 1 a value, 0 a removal       (little-endian)
+ */
+
+import type { DiskFile } from '../../ports/disk.ts';
+import { crc32c, LittleCursor, readLittle32, readMasked, type OnDamage } from './leveldb-log.ts';
+
+/** A version of a key: a value, or the removal of the key. */
+export interface LevelEntry {
+  readonly key: Uint8Array;
+  /** Counts the changes of the database; the entry with the greater sequence is newer. */
+  readonly sequence: number;
+  /** Undefined if the key was removed. */
+  readonly value: Uint8Array | undefined;
+}
+
+const footerBytes = 48;
+const blockTrailerBytes = 5;
+const sequenceBytes = 8;
+
+/** The entries of a table in order, a block at a time. Corrupt blocks are left out. */
+export async function* tableBlocks(
+  file: DiskFile,
+  onDamage: OnDamage,
+): AsyncGenerator<readonly LevelEntry[]> {
+  const size = await file.size();
+  const footer = new Uint8Array(footerBytes);
+  await file.read(footer, Math.max(0, size - footerBytes));
+  const isTable = readLittle32(footer, 40) === 0x8b80fb57 && readLittle32(footer, 44) === 0xdb477524;
+  if (!isTable) return onDamage({ file: file.path, offset: 0, reason: 'the table footer is missing' });
+  const handles = new LittleCursor(footer);
+  readHandle(handles);
+  const index = await readBlock(file, readHandle(handles), onDamage);
+  for (const [, value] of index) {
+    const entries = await readBlock(file, readHandle(new LittleCursor(value)), onDamage);
+    yield entries.map(([key, stored]) => levelEntry(key, stored));
+  }
+}
+
+/** Splits the key under which LevelDB stores an entry. */
+export function levelEntry(internalKey: Uint8Array, value: Uint8Array): LevelEntry {
+  const keyBytes = internalKey.length - sequenceBytes;
+  const low = readLittle32(internalKey, keyBytes);
+  const sequence = readLittle32(internalKey, keyBytes + 4) * 2 ** 24 + (low >>> 8);
+  return {
+    key: internalKey.subarray(0, keyBytes),
+    sequence,
+    value: (low & 0xff) === 0 ? undefined : value,
+  };
+}
+
+/**
+ * Key and value as stored in a block. In the index block every value is a handle, whatever kind its key has.
+ */
+type StoredEntry = readonly [key: Uint8Array, value: Uint8Array];
+
+interface BlockHandle {
+  readonly offset: number;
+  readonly length: number;
+}
+
+function readHandle(cursor: LittleCursor): BlockHandle {
+  return { offset: cursor.varint(), length: cursor.varint() };
+}
+
+async function readBlock(
+  file: DiskFile,
+  { offset, length }: BlockHandle,
+  onDamage: OnDamage,
+): Promise<readonly StoredEntry[]> {
+  const stored = new Uint8Array(length + blockTrailerBytes);
+  const read = await file.read(stored, offset);
+  if (read < stored.length || readMasked(stored, length + 1) !== crc32c(stored, 0, length + 1)) {
+    onDamage({ file: file.path, offset, reason: 'a block fails its checksum' });
+    return [];
+  }
+  const data = stored.subarray(0, length);
+  return blockEntries(stored[length] === 1 ? unpacked(data) : data);
+}
+
+function blockEntries(block: Uint8Array): StoredEntry[] {
+  const restarts = readLittle32(block, block.length - 4);
+  const end = block.length - 4 * (restarts + 1);
+  const cursor = new LittleCursor(block);
+  const entries: StoredEntry[] = [];
+  let before = new Uint8Array(0);
+  while (cursor.at < end) {
+    const shared = cursor.varint();
+    const restBytes = cursor.varint();
+    const valueBytes = cursor.varint();
+    const key = new Uint8Array(shared + restBytes);
+    key.set(before.subarray(0, shared));
+    key.set(cursor.take(restBytes), shared);
+    entries.push([key, cursor.take(valueBytes)]);
+    before = key;
+  }
+  return entries;
+}
+
+/** Unpacks Snappy: literal runs of bytes, and copies of earlier ones. */
+function unpacked(packed: Uint8Array): Uint8Array {
+  const cursor = new LittleCursor(packed);
+  const bytes = new Uint8Array(cursor.varint());
+  let to = 0;
+  while (!cursor.isAtEnd) {
+    const tag = cursor.little(1);
+    const kind = tag & 3;
+    if (kind === 0) {
+      const short = tag >>> 2;
+      const length = 1 + (short < 60 ? short : cursor.little(short - 59));
+      bytes.set(cursor.take(length), to);
+      to += length;
+      continue;
+    }
+    const length = kind === 1 ? ((tag >>> 2) & 7) + 4 : (tag >>> 2) + 1;
+    const back = kind === 1 ? (tag >>> 5) * 256 + cursor.little(1) : cursor.little(kind === 2 ? 2 : 4);
+    // The copy may overlap its own output.
+    for (const end = to + length; to < end; to++) bytes[to] = bytes[to - back] ?? 0;
+  }
+  return bytes;
+}

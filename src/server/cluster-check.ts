@@ -1,0 +1,82 @@
+/**
+ * Checks whether a node that starts still fits its cluster.
+ *
+ * - The node may have been removed while it was down, and its disk would serve values that were replaced or
+ *   deleted since. So it asks the other members, and starts if none answers: they may all be about to start.
+ *   It also starts if most members still count it in: members that removed it without a majority are another
+ *   cluster. Answers with another cluster id don't count.
+ * - Once members have changed, the number of copies stays as it is. A node with another `n` would take other nodes
+ *   for the owners.
+ */
+
+import { StoreError } from '../core/errors.ts';
+import { canDecide, foundingRecord, type ClusterRecord } from '../core/ring/cluster-record.ts';
+import type { Disk } from '../ports/disk.ts';
+import { FormerMember } from '../replica/node-process.ts';
+import { ClusterFile, clusterIdIn } from '../storage/node-files/cluster-file.ts';
+import { nodeStatePath } from '../storage/node-files/node-state.ts';
+import { pageOf } from '../program/api-client/typed-request.ts';
+import type { AnswerTo } from '../program/api-client/routes.ts';
+import { memberOfNode, nodesOfRecord } from '../config/record-nodes.ts';
+import { joinedFileName } from './joined-node.ts';
+import type { ServeSettings } from './serve-settings.ts';
+
+type Ring = AnswerTo<'GET /debug/ring'>;
+
+/** Throws `CONFIG_INVALID`. The data directory must be locked. */
+export async function checkCluster(disk: Disk, settings: ServeSettings): Promise<void> {
+  const { config, nodes, joined } = settings;
+  const file = await ClusterFile.open(disk);
+  // A node that was told of its removal refuses the start on its own.
+  if (file.state?.gone !== undefined) return;
+  if (file.state?.record !== undefined) refuseOtherCopies(file.state.record, settings);
+  const { partitions, quorum } = config;
+  const record =
+    file.state?.record ??
+    joined ??
+    foundingRecord(nodes.map(memberOfNode), { partitions, replicas: quorum.n });
+  const others = nodesOfRecord(record.members, settings).filter(({ id }) => id !== config.id);
+  const rings = await Promise.all(
+    others.map(({ address }) => pageOf(address, 'GET /debug/ring').catch(() => undefined)),
+  );
+  const isUsed = (await disk.list('')).some(({ name }) => name === nodeStatePath);
+  const clusterId = clusterIdIn(file.state) ?? joined?.id ?? (isUsed ? null : idOfMajority(rings));
+  const ofCluster = rings.map((ring) =>
+    ring?.founding === record.founding && ring.cluster_id === clusterId ? ring : undefined,
+  );
+  const isMemberIn = (ring: Ring | undefined): boolean => ring?.partitions_per_node[config.id] !== undefined;
+  const later = ofCluster.find(
+    (ring) =>
+      ring !== undefined &&
+      ring.epoch > record.version &&
+      !isMemberIn(ring) &&
+      !ring.removed.includes(config.id),
+  );
+  const isWith = new Set([
+    config.id,
+    ...others.flatMap(({ id }, at) => (isMemberIn(ofCluster[at]) ? [id] : [])),
+  ]);
+  if (later === undefined || canDecide(record, (id) => isWith.has(id))) return;
+  const reason = `${config.id} is no member of the cluster any more: it was removed while it was down`;
+  // A new disk may join under this id.
+  if (isUsed) await file.update((state) => ({ ...state, gone: reason }));
+  throw new FormerMember(reason);
+}
+
+/** The cluster id that a majority of the other members report, for an empty disk that has no cluster id. */
+function idOfMajority(rings: readonly (Ring | undefined)[]): string | null {
+  const ids = rings.map((ring) => ring?.cluster_id ?? null);
+  return ids.find((id) => ids.filter((other) => other === id).length > ids.length / 2) ?? null;
+}
+
+function refuseOtherCopies({ owners }: ClusterRecord, { config, nodesFile }: ServeSettings): void {
+  const copies = Math.max(...owners.map(({ length }) => length));
+  const { n } = config.quorum;
+  // With fewer than n owners, each owner has a copy.
+  if (copies === Math.min(n, new Set(owners.flat()).size)) return;
+  throw new StoreError(
+    'CONFIG_INVALID',
+    `n is ${n} in ${nodesFile ?? joinedFileName}, but this cluster keeps ${copies} copies of each key: ` +
+      'n cannot change once a member has joined or left',
+  );
+}

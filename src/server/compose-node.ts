@@ -1,0 +1,140 @@
+/**
+ * Composes a node from the real disk, clock, store, network and frontends. Its life cycle is the one that the
+ * simulator runs too (`replica/node-process.ts`).
+ */
+
+import { StoreError } from '../core/errors.ts';
+import { FileDisk } from '../platform/disk/file-disk.ts';
+import { isTracingWanted, openTracing } from '../platform/open-telemetry.ts';
+import { StoreCopies } from '../platform/disk/store-copies.ts';
+import { SystemClock } from '../platform/system-clock.ts';
+import { SystemRandom } from '../platform/system-random.ts';
+import { zlibChecksum } from '../platform/zlib-checksum.ts';
+import type { Observer } from '../ports/observer.ts';
+import type { DynamoNode } from '../replica/node.ts';
+import { NodeProcess } from '../replica/node-process.ts';
+import { StoreCaches } from '../storage/caches/store-caches.ts';
+import { convertClassicLevel } from './classic-level/conversion.ts';
+import { openLogStore } from '../storage/log-store.ts';
+import { segmentBytesOn } from '../storage/log/segment.ts';
+import { refuseNewerFormats } from '../storage/recovery/format-check.ts';
+import { boundAddressOf, type Address } from '../program/address.ts';
+import { packageVersion } from '../program/version.ts';
+import { processBefore, removePidFile, writePidFile } from './pid-file.ts';
+import { refuseTaken } from './bind-error.ts';
+import { NodePorts } from './node-ports.ts';
+import { checkCluster } from './cluster-check.ts';
+import type { ServeSettings } from './serve-settings.ts';
+import { ServiceLog } from './service-log.ts';
+import { placeOfNode } from '../config/record-nodes.ts';
+
+export interface RunningNode {
+  /** The serving node. Throws `NOT_READY` while its next incarnation starts. */
+  readonly node: DynamoNode;
+  /** The address for clients, with the chosen port. */
+  readonly address: Address;
+  /** Stops accepting requests, finishes those in flight, closes the store with a checkpoint and releases the lock. */
+  stop(): Promise<void>;
+  /** Finishes the requests in flight; the process must exit afterwards. */
+  answerLast(): Promise<void>;
+  /** Reads certificates and users again. */
+  reload(): void;
+}
+
+export interface ComposeOptions {
+  readonly observer: Observer;
+  /** Called when the node must exit: an fsync failed, its lock is gone, or another process has its id. */
+  readonly onFatal: (reason: string) => void;
+  /** Called when the node has left its cluster, and must exit; `onFatal` by default. */
+  readonly onGone?: (reason: string) => void;
+}
+
+/** Starts a node. Throws `CONFIG_INVALID`, `DIRECTORY_LOCKED`, `LOG_CORRUPT` and disk errors. */
+export async function composeNode(settings: ServeSettings, options: ComposeOptions): Promise<RunningNode> {
+  const { config, dataDirectory, durability } = settings;
+  const { observer, onFatal, onGone = onFatal } = options;
+  const clock = new SystemClock();
+  const random = new SystemRandom();
+  const checksum = zlibChecksum;
+  const tracing = isTracingWanted(process.env)
+    ? await openTracing({ id: config.id, version: packageVersion() }, observer)
+    : undefined;
+  const copies = new StoreCopies(dataDirectory);
+  const disk = new FileDisk({ root: dataDirectory, onLockLost: onFatal });
+  const caches = new StoreCaches({ disk, clock, observer });
+  const ports = new NodePorts({ settings, clock, random, observer, tracing, copies, caches });
+  const { partitions, valueBytesMax } = config;
+  const storeOptions = {
+    disk,
+    clock,
+    random,
+    observer,
+    checksum,
+    partitions,
+    durability,
+    valueBytesMax,
+    onFailed: onFatal,
+    caches,
+  };
+  const running = await NodeProcess.start({
+    config,
+    disk,
+    clock,
+    random,
+    observer,
+    checksum,
+    onFatal,
+    onGone,
+    tracing,
+    program: packageVersion(),
+    joined: settings.joined,
+    claimDisk: async (opened) => {
+      opened.add(await disk.lock());
+      await refuseNewerFormats(disk);
+      await checkCluster(disk, settings);
+      // Other workers may already listen on the shared address, so it is not checked.
+      for (const address of [settings.listen, settings.peerListen]) {
+        if (address !== undefined) await refuseTaken(address);
+      }
+      await copies.removeAll();
+      await tellOfCrash(dataDirectory, observer);
+      await writePidFile(dataDirectory, boundAddressOf(settings.listen, settings.node.address));
+      opened.add(() => removePidFile(dataDirectory));
+    },
+    convertData: () => convertClassicLevel(storeOptions),
+    openStore: async () =>
+      await caches.open(
+        openLogStore({ ...storeOptions, segmentBytesMax: segmentBytesOn(await disk.sizeBytes()) }),
+      ),
+    portsFor: (life) => ports.of(life),
+    placeOf: (id) => {
+      const node = settings.nodes.find((each) => each.id === id);
+      return node && placeOfNode(node);
+    },
+  });
+  const serviceLog = new ServiceLog({ node: () => running.node, clock, observer });
+  return {
+    get node() {
+      if (running.node === undefined) throw new StoreError('NOT_READY', 'the node is restarting');
+      return running.node;
+    },
+    address: ports.address,
+    stop: async () => {
+      await serviceLog.stop();
+      await running.stop();
+      await tracing?.stop();
+    },
+    answerLast: () => ports.answerLast(),
+    reload: () => ports.reload(),
+  };
+}
+
+/** Logs that the previous process exited without a clean stop, which only its successor can detect. */
+async function tellOfCrash(dataDirectory: string, observer: Observer): Promise<void> {
+  const before = await processBefore(dataDirectory);
+  if (before === undefined) return;
+  const message =
+    `process ${before.pid}, started at ${new Date(before.startedAtMs).toISOString()}, exited without a clean stop: ` +
+    'it was killed, it crashed, or its machine went down. Check the preceding log lines and the system log';
+  observer.log('warn', 'node.crashed', message);
+}

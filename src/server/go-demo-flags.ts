@@ -1,0 +1,53 @@
+/**
+ * Translates command lines of the Go demo: `--id=n1 --config=nodes.json` without a command, with one dash or
+ * two, and underscores between words. A flag without a meaning here is refused with the name of its
+ * successor, because its setting would silently have no effect.
+ */
+
+import { UsageFailure } from '../program/command-failure.ts';
+
+/** Flags with the same meaning here. */
+const kept: ReadonlyMap<string, string> = new Map([
+  ['id', '--id'],
+  ['config', '--config'],
+  ['listen', '--listen'],
+  ['data_dir', '--data-dir'],
+]);
+
+/** Flags without a meaning here, each with its successor. */
+export const successors: ReadonlyMap<string, string> = new Map([
+  ['hintwal', "hints are stored in the node's own log, under --data-dir"],
+  ['kvwal', 'the log is the data, under --data-dir'],
+  ['kvsnap', 'index checkpoints are stored beside the log, under --data-dir'],
+  [
+    'snap_interval',
+    'checkpoints are written as the log grows, without stopping writes, and when the node stops',
+  ],
+  ['ae', '--no-anti-entropy, or "antiEntropy": false in the nodes file, switches anti-entropy off'],
+  ['ae_interval', 'timing.antiEntropyMs in the nodes file'],
+  ['ae_max', 'anti-entropy fetches differences in batches, as fast as the load of clients allows'],
+]);
+
+/** Returns the command line for `serve`; throws `UsageFailure` for a flag without a meaning here. */
+export function translateGoFlags(commandLine: readonly string[]): string[] {
+  const [first = ''] = commandLine;
+  if (first !== 'serve' && goFlag(first) === undefined) return [...commandLine];
+  const translated = commandLine.map(translateOne);
+  return first === 'serve' ? translated : ['serve', ...translated];
+}
+
+function translateOne(argument: string): string {
+  const flag = goFlag(argument);
+  if (flag === undefined) return argument;
+  const successor = successors.get(flag.name);
+  if (successor !== undefined) throw new UsageFailure(`--${flag.name} is gone: ${successor}.`);
+  return `${kept.get(flag.name) ?? ''}${flag.rest}`;
+}
+
+/** Finds the Go flag in `--name`, `-name` or `--name=value`; undefined for other arguments. */
+function goFlag(argument: string): { readonly name: string; readonly rest: string } | undefined {
+  const match = /^--?([a-z_]+)(=.*)?$/s.exec(argument);
+  const name = match?.[1] ?? '';
+  if (!kept.has(name) && !successors.has(name)) return undefined;
+  return { name, rest: match?.[2] ?? '' };
+}

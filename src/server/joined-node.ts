@@ -1,0 +1,163 @@
+/**
+ * A node that joins a running cluster: it asks a member for the cluster record and the settings that all nodes
+ * share, and keeps both in its data directory. So it needs no nodes file, and starts again while that member is
+ * down.
+ *
+ *   <data-dir>/joined.json    {"settings":{"clusterName":"shop","n":3,…},"needs_nodes_file":false,"record":{…}}
+ *
+ * `settings` has the fields of a nodes file, without `nodes`, and may be edited like one. The member's answer leaves out the users
+ * and the certificates for clients: `needsNodesFile` says that this node must not start without the file that has them. The record
+ * dates from the first start; the node keeps later records in `cluster.json`.
+ */
+
+import { access } from 'node:fs/promises';
+import { join } from 'node:path';
+
+import { StoreError } from '../core/errors.ts';
+import { latestLevel } from '../core/ring/cluster-level.ts';
+import type { ClusterRecord } from '../core/ring/cluster-record.ts';
+import { parseRecord, recordText } from '../core/ring/cluster-record-text.ts';
+import { clusterIdHeader, spokenLevelHeader } from '../frontends/http/joining-members.ts';
+import { FileDisk } from '../platform/disk/file-disk.ts';
+import { ClusterFile, clusterFilePath, clusterIdIn } from '../storage/node-files/cluster-file.ts';
+import { nodeStatePath } from '../storage/node-files/node-state.ts';
+import { publishFile } from '../storage/node-files/publish-file.ts';
+import { storageLimits } from '../storage/storage-limits.ts';
+import { CommandFailure } from '../program/command-failure.ts';
+import { tryToAsk } from '../program/api-client/typed-request.ts';
+import { routes, type AnswerTo } from '../program/api-client/routes.ts';
+import { formatAddress, type Address } from '../program/address.ts';
+import type { PeerTlsSettings } from '../config/cluster-settings.ts';
+import type { ClusterNode } from '../config/cluster-node.ts';
+import { memberOfNode } from '../config/record-nodes.ts';
+import { parseJson, readJsonText } from '../program/json-file.ts';
+import { reasonOf } from '../program/system-error.ts';
+
+export const joinedFileName = 'joined.json';
+
+export interface JoinedNode {
+  /** Fields of a nodes file, without `nodes`. */
+  readonly settings: Readonly<Record<string, unknown>>;
+  readonly record: ClusterRecord;
+  readonly needsNodesFile: boolean;
+  /** The path of the file that keeps the settings and the record. */
+  readonly path: string;
+}
+
+/**
+ * Reads the settings and the record that a node got when it joined; undefined for one that has not joined. Throws
+ * `CONFIG_INVALID`.
+ */
+export async function readJoined(dataDirectory: string): Promise<JoinedNode | undefined> {
+  const names = await namesInFolder(dataDirectory);
+  if (!names.includes(joinedFileName)) return undefined;
+  const path = join(dataDirectory, joinedFileName);
+  const hint =
+    'It was written when this node joined its cluster. Restore it, or join with an empty data directory.';
+  const text = await readJsonText(path, hint, storageLimits.clusterFileBytesMax);
+  const content = routes['POST /cluster/members'].safeParse(parseJson(text, path));
+  if (!content.success) throw new StoreError('CONFIG_INVALID', `${path} is corrupt. ${hint}`);
+  return joinedIn(content.data, path);
+}
+
+/**
+ * The record on the disk of a node that neither a nodes file nor a `joined.json` describes, such as a node
+ * from a backup. Its shared settings have to come from a nodes file.
+ */
+export async function joinedOnDisk(dataDirectory: string, id: string): Promise<JoinedNode | undefined> {
+  const { state } = await ClusterFile.open(new FileDisk({ root: dataDirectory }));
+  const record = state?.record;
+  const known = [...(record?.members ?? []), ...(record?.removed ?? [])];
+  if (record === undefined || !known.some((member) => member.id === id)) return undefined;
+  return { settings: {}, record, needsNodesFile: true, path: join(dataDirectory, clusterFilePath) };
+}
+
+/** Whether some node has served this folder. */
+export async function hasData(dataDirectory: string): Promise<boolean> {
+  return (await namesInFolder(dataDirectory)).includes(nodeStatePath);
+}
+
+/** Asks a member to admit a node, given by its workers, and keeps the member's answer. */
+export async function joinCluster(
+  workers: readonly ClusterNode[],
+  options: {
+    readonly through: Address;
+    /** Undefined for the cluster's usual zone. */
+    readonly zone: string | undefined;
+    readonly dataDirectory: string;
+    /** Undefined without TLS between peers. */
+    readonly certificate: PeerTlsSettings | undefined;
+    readonly hasNodesFile: boolean;
+  },
+): Promise<JoinedNode> {
+  const { through, zone, dataDirectory, certificate, hasNodesFile } = options;
+  await refuseMissing(certificate);
+  const members = workers.map((worker) => {
+    const { disk: _, ...member } = memberOfNode(worker);
+    return { ...member, zone };
+  });
+  const name = workers[0]?.id ?? '';
+  const clusterId = await clusterIdOfFolder(dataDirectory);
+  const said = await tryToAsk(through, 'POST /cluster/members', {
+    headers: { [spokenLevelHeader]: String(latestLevel), ...(clusterId && { [clusterIdHeader]: clusterId }) },
+    body: { members, has_certificate: certificate !== undefined, has_nodes_file: hasNodesFile },
+  });
+  if (said.kind !== 'told') {
+    const member = formatAddress(through);
+    throw new CommandFailure(
+      said.kind === 'refused'
+        ? `${name} can't join through ${member}: ${said.message}`
+        : `${member}, through which ${name} should join, does not answer: ${said.message}`,
+    );
+  }
+  const joined = joinedIn(said.answer, join(dataDirectory, joinedFileName));
+  await keepJoined(dataDirectory, joined);
+  return joined;
+}
+
+/** The id of the cluster that a data directory has served or joined; undefined for a new directory. */
+async function clusterIdOfFolder(dataDirectory: string): Promise<string | undefined> {
+  const { state } = await ClusterFile.open(new FileDisk({ root: dataDirectory }));
+  return clusterIdIn(state) ?? (await readJoined(dataDirectory))?.record.id;
+}
+
+/** The other members would refuse a new member without its certificate. */
+async function refuseMissing(certificate: PeerTlsSettings | undefined): Promise<void> {
+  for (const path of certificate === undefined ? [] : [certificate.ca, certificate.cert, certificate.key]) {
+    await access(path).catch((cause: unknown) => {
+      throw new StoreError(
+        'CONFIG_INVALID',
+        `${path} must be there before the node joins: ${reasonOf(cause)}`,
+        {
+          cause,
+        },
+      );
+    });
+  }
+}
+
+function joinedIn(answer: AnswerTo<'POST /cluster/members'>, path: string): JoinedNode {
+  const { settings, record, needs_nodes_file: needsNodesFile } = answer;
+  return { settings, record: parseRecord(JSON.stringify(record)), needsNodesFile, path };
+}
+
+/** Keeps the settings and the record from which a node starts until its disk has a record of its own. */
+export async function keepJoined(
+  dataDirectory: string,
+  { settings, record, needsNodesFile }: Omit<JoinedNode, 'path'>,
+): Promise<void> {
+  const fields = [
+    `"settings":${JSON.stringify(settings, undefined, 2)}`,
+    `"needs_nodes_file":${needsNodesFile}`,
+    `"record":${recordText(record)}`,
+  ];
+  const text = `{${fields.join(',\n')}}\n`;
+  const disk = new FileDisk({ root: dataDirectory });
+  await disk.makeDirectory('');
+  await publishFile(disk, joinedFileName, (file) => file.write([Buffer.from(text)], 0));
+}
+
+/** The names in a folder; empty if there is none. */
+export async function namesInFolder(folder: string): Promise<readonly string[]> {
+  return (await new FileDisk({ root: folder }).list('')).map(({ name }) => name);
+}

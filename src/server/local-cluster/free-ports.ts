@@ -1,0 +1,62 @@
+/**
+ * Finds free ports of the loopback.
+ *
+ * Random ports lie below the range that operating systems use for outgoing connections (32768 and up on
+ * Linux), so that a killed node finds its port still free at its next start.
+ */
+
+import { randomInt } from 'node:crypto';
+
+import { bindErrorOf } from '../bind-error.ts';
+
+const portMin = 12_000;
+const portMax = 32_000;
+const attemptsMax = 200;
+
+/** Finds `count` different random ports that can be bound now. */
+export async function freePorts(count: number): Promise<readonly number[]> {
+  const ports = new Set<number>();
+  for (let attempt = 0; attempt < attemptsMax && ports.size < count; attempt++) {
+    const port = randomInt(portMin, portMax);
+    if (!ports.has(port) && (await canBind(port))) ports.add(port);
+  }
+  if (ports.size < count) throw new Error(`found only ${ports.size} of ${count} free ports`);
+  return [...ports];
+}
+
+/** Finds the first port from `min` to `max` that can be bound now; undefined when all are taken. */
+export async function firstFreePort(min: number, max: number): Promise<number | undefined> {
+  for (let port = min; port <= max; port++) {
+    if (await canBind(port)) return port;
+  }
+  return undefined;
+}
+
+/** Finds the lowest `count` ports from `min` on that can be bound now. */
+export async function freePortsFrom(min: number, count: number): Promise<readonly number[]> {
+  const ports: number[] = [];
+  for (let port = min; ports.length < count; port++) {
+    const free = await firstFreePort(port, portMax);
+    if (free === undefined)
+      throw new Error(`found only ${ports.length} of ${count} free ports from ${min} on`);
+    ports.push((port = free));
+  }
+  return ports;
+}
+
+/**
+ * Finds `count` consecutive ports that can be bound now and returns the first; undefined when it finds none.
+ */
+export async function firstOfFreePorts(count: number): Promise<number | undefined> {
+  for (let attempt = 0; attempt < attemptsMax; attempt++) {
+    const first = randomInt(portMin, portMax - count);
+    const ports = Array.from({ length: count }, (_, index) => first + index);
+    const free = await Promise.all(ports.map(canBind));
+    if (!free.includes(false)) return first;
+  }
+  return undefined;
+}
+
+async function canBind(port: number): Promise<boolean> {
+  return (await bindErrorOf({ host: '127.0.0.1', port })) === undefined;
+}

@@ -1,0 +1,70 @@
+/** Adds new nodes on this machine to its running cluster, each at the next free port. */
+
+import { isNodeId, type NodeId } from '../../core/config.ts';
+import { CommandFailure, UsageFailure } from '../../program/command-failure.ts';
+import { hasData, joinCluster } from '../joined-node.ts';
+import { clientAddressOf, peerTlsFor, startedNodes, workersOfNode } from '../../config/cluster-settings.ts';
+import type { ClusterNode } from '../../config/cluster-node.ts';
+import { firstFreePort } from './free-ports.ts';
+import { dataDirectoryOf, type LocalCluster } from './local-cluster.ts';
+import { healthOf } from '../../program/api-client/health-check.ts';
+
+const portMax = 65_535;
+
+export interface JoiningOptions {
+  readonly zone?: string;
+  readonly weight?: number;
+}
+
+/** Throws `CommandFailure` or `UsageFailure` with the reason. Resolves before the new node runs. */
+export async function joinHere(cluster: LocalCluster, id: string, options: JoiningOptions): Promise<void> {
+  if (!isNodeId(id)) throw new UsageFailure(`${JSON.stringify(id)} is not a valid node id.`);
+  const workers = await newNode(cluster, id, options);
+  const [first] = workers;
+  if (first === undefined) return;
+  const dataDirectory = dataDirectoryOf(cluster, first);
+  if (await hasData(dataDirectory)) {
+    throw new CommandFailure(
+      `${dataDirectory} has the data of a former ${id}, which is no longer needed: move it away, then try again.`,
+    );
+  }
+  const zone = options.zone ?? (first.zone === '' ? undefined : first.zone);
+  const certificate = peerTlsFor(first, cluster.settings.peerTls, {});
+  await joinCluster(workers, {
+    through: await someMember(cluster),
+    zone,
+    dataDirectory,
+    certificate,
+    hasNodesFile: true,
+  });
+}
+
+/** A node that the nodes file describes already, or one at the next free port. */
+async function newNode(
+  { file, settings }: LocalCluster,
+  id: NodeId,
+  { weight = 1 }: JoiningOptions,
+): Promise<readonly ClusterNode[]> {
+  const listed = file.nodes.find((node) => node.id === id);
+  if (listed !== undefined) return workersOfNode(file, listed);
+  const taken = [...file.nodes, ...settings.nodes].flatMap((node) => [
+    node.address.port,
+    clientAddressOf(node).port,
+    node.peerAddress?.port ?? 0,
+  ]);
+  const port = await firstFreePort(Math.max(...taken) + 1, portMax);
+  if (port === undefined) throw new CommandFailure(`No port above ${Math.max(...taken)} is free for ${id}.`);
+  return [
+    { id, address: { host: '127.0.0.1', port }, peerAddress: undefined, zone: '', weight, worker: undefined },
+  ];
+}
+
+async function someMember({ settings }: LocalCluster): Promise<ClusterNode['address']> {
+  const nodes = startedNodes(settings);
+  const answers = await Promise.all(nodes.map(({ address }) => healthOf(address)));
+  const member = nodes.find((_, index) => answers[index]?.kind !== 'silent');
+  if (member !== undefined) return member.address;
+  throw new CommandFailure(
+    'No node answers: a node joins a running cluster, so start the other nodes first.',
+  );
+}

@@ -1,0 +1,140 @@
+/**
+ * Starts one node of the local cluster as a background process, and waits until it answers.
+ *
+ * The process is detached: it outlives the command and its terminal. A failed start reports its reason and
+ * the end of the node's log. A slow node may continue to start.
+ */
+
+import { spawn, type ChildProcess } from 'node:child_process';
+import { closeSync, openSync } from 'node:fs';
+
+import { formatAddress } from '../../program/address.ts';
+import { healthOf } from '../../program/api-client/health-check.ts';
+import { bindErrorOf } from '../bind-error.ts';
+import { nameOf, workersOfNode } from '../../config/cluster-settings.ts';
+import type { ClusterNode } from '../../config/cluster-node.ts';
+import { childEnvironment } from '../../program/compile-cache.ts';
+import { dataDirectoryOf, mainProcessOf, type LocalCluster } from './local-cluster.ts';
+import { lastLines, logPathOf, sizeOf } from './node-log.ts';
+import { heapFlags, mainPath } from '../../program/program-process.ts';
+import { waitUntil } from '../../program/wait-until.ts';
+
+/** Log lines to show when a node did not start. */
+const shownLogLines = 15;
+
+export interface Launch {
+  readonly node: ClusterNode;
+  readonly pid: number;
+  /** Resolves once the node answers, has exited, or `boundMs` have passed. */
+  waitForAnswer(boundMs: number): Promise<LaunchOutcome>;
+}
+
+type LaunchOutcome = { readonly ok: true } | { readonly ok: false; readonly message: string };
+
+/**
+ * The reason why a node or one of its workers cannot bind an address now; undefined when all can. It must include the
+ * system's error code: `startCluster` retries on `EADDRINUSE`.
+ */
+export async function portProblem(cluster: LocalCluster, node: ClusterNode): Promise<string | undefined> {
+  const own = workersOfNode(cluster.settings, node).flatMap((worker) => [worker.address, worker.peerAddress]);
+  for (const address of [node.worker?.sharedAddress, ...own]) {
+    if (address === undefined) continue;
+    const code = await bindErrorOf(address);
+    const text = formatAddress(address);
+    if (code === undefined) continue;
+    const problem =
+      code === 'EADDRINUSE'
+        ? `is in use by another program: stop it, or give ${node.id} another address (${code})`
+        : `cannot be bound on this machine (${code}): all nodes of a local cluster run here`;
+    return `${text}, the address of ${node.id}, ${problem}`;
+  }
+  return undefined;
+}
+
+/** Whether the node and all of its workers answer. */
+async function allAnswer(cluster: LocalCluster, node: ClusterNode): Promise<boolean> {
+  const answers = await Promise.all(
+    workersOfNode(cluster.settings, node).map(({ address }) => healthOf(address)),
+  );
+  return answers.every(({ kind }) => kind !== 'silent');
+}
+
+/** Starts the process of a node that does not run; `logStart` is the result of `prepareLog`. */
+export function launchNode(cluster: LocalCluster, node: ClusterNode, logStart: number): Launch {
+  const dataDirectory = dataDirectoryOf(cluster, node);
+  const child = spawnNode(cluster, node, dataDirectory);
+  const logPath = logPathOf(dataDirectory);
+
+  async function failure(outcome: string): Promise<LaunchOutcome> {
+    const lines = await lastLines(logPath, {
+      count: shownLogLines,
+      since: logStart,
+      until: await sizeOf(logPath),
+    });
+    const said = lines.length === 0 ? ['(it wrote nothing)'] : lines;
+    return {
+      ok: false,
+      message: [
+        `${nameOf(node)} ${outcome}. Its log, ${logPath}, ends:`,
+        ...said.map((line) => `  ${line}`),
+      ].join('\n'),
+    };
+  }
+
+  return {
+    node,
+    pid: child.pid ?? 0,
+    async waitForAnswer(boundMs) {
+      let answered = false;
+      await waitUntil(
+        async () => {
+          if (hasEnded(child)) return true;
+          // An answer may come from another process on this port, so the pid must match too.
+          answered =
+            (await mainProcessOf(cluster, node))?.pid === child.pid && (await allAnswer(cluster, node));
+          return answered;
+        },
+        { boundMs },
+      );
+      if (answered) return { ok: true };
+      if (hasEnded(child)) return failure(`did not start (${endOf(child)})`);
+      const seconds = Math.round(boundMs / 1000);
+      return failure(`has not answered within ${seconds} s and is still starting (pid ${child.pid ?? 0})`);
+    },
+  };
+}
+
+function spawnNode(cluster: LocalCluster, node: ClusterNode, dataDirectory: string): ChildProcess {
+  const log = openSync(logPathOf(dataDirectory), 'a');
+  try {
+    const child = spawn(
+      process.execPath,
+      [
+        ...heapFlags,
+        mainPath(),
+        'serve',
+        '--id',
+        node.id,
+        '--config',
+        cluster.configPath,
+        '--data-dir',
+        dataDirectory,
+      ],
+      { detached: true, windowsHide: true, stdio: ['ignore', log, log], env: childEnvironment() },
+    );
+    child.on('error', () => undefined);
+    child.unref();
+    return child;
+  } finally {
+    closeSync(log);
+  }
+}
+
+function hasEnded(child: ChildProcess): boolean {
+  return child.pid === undefined || child.exitCode !== null || child.signalCode !== null;
+}
+
+function endOf(child: ChildProcess): string {
+  if (child.signalCode !== null) return `killed by ${child.signalCode}`;
+  return child.exitCode === null ? 'the process could not be spawned' : `exit code ${child.exitCode}`;
+}

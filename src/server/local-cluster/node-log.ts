@@ -1,0 +1,84 @@
+/**
+ * `node.log`: the standard output and error of a background node.
+ *
+ * The file grows over restarts. A node that starts with a log past its limit first renames it to
+ * `node.log.1`, so there are never more than two.
+ */
+
+import { mkdir, open, rename, stat } from 'node:fs/promises';
+import { join } from 'node:path';
+
+import { programLimits } from '../../program/program-limits.ts';
+import { errnoOf } from '../../platform/disk/disk-error.ts';
+
+/** Longest part of a log to read at once: thousands of lines. */
+const tailBytesMax = 256 * 1024;
+
+export function logPathOf(dataDirectory: string): string {
+  return join(dataDirectory, 'node.log');
+}
+
+/**
+ * Prepares the log for a new start and resolves to the offset of its first line. Throws when the log cannot
+ * be written.
+ */
+export async function prepareLog(dataDirectory: string): Promise<number> {
+  await mkdir(dataDirectory, { recursive: true });
+  const path = logPathOf(dataDirectory);
+  await (await open(path, 'a')).close();
+  const size = await sizeOf(path);
+  if (size <= programLimits.nodeLogBytesMax) return size;
+  await rename(path, `${path}.1`);
+  return 0;
+}
+
+/** The last lines of a log between two offsets; empty without a log. */
+export async function lastLines(
+  path: string,
+  range: { readonly count: number; readonly since: number; readonly until: number },
+): Promise<readonly string[]> {
+  const { count, since, until } = range;
+  const start = Math.max(since, until - tailBytesMax);
+  const lines = (await readRange(path, start, until)).split('\n');
+  // Reading may begin in the middle of the first line, and the text after the last line break is empty.
+  if (start > since) lines.shift();
+  if (lines.at(-1) === '') lines.pop();
+  return count === 0 ? [] : lines.slice(-count);
+}
+
+/** The complete lines after `offset`, and the offset for the next call. */
+export async function newLines(
+  path: string,
+  offset: number,
+): Promise<{ readonly lines: readonly string[]; readonly offset: number }> {
+  const size = await sizeOf(path);
+  // The file has shrunk, so the log was rotated.
+  const start = size < offset ? 0 : offset;
+  const text = await readRange(path, start, Math.min(size, start + tailBytesMax));
+  const complete = text.slice(0, text.lastIndexOf('\n') + 1);
+  if (complete === '') return { lines: [], offset: start };
+  return { lines: complete.slice(0, -1).split('\n'), offset: start + Buffer.byteLength(complete) };
+}
+
+/** Length of a log in bytes; 0 when there is none. */
+export async function sizeOf(path: string): Promise<number> {
+  try {
+    return (await stat(path)).size;
+  } catch (error) {
+    // A node that has never started has no log.
+    if (errnoOf(error) === 'ENOENT') return 0;
+    throw error;
+  }
+}
+
+async function readRange(path: string, start: number, end: number): Promise<string> {
+  if (end <= start) return '';
+  const file = await open(path, 'r');
+  try {
+    const bytes = Buffer.alloc(end - start);
+    const { bytesRead } = await file.read(bytes, 0, bytes.length, start);
+    return bytes.toString('utf8', 0, bytesRead);
+  } finally {
+    await file.close();
+  }
+}

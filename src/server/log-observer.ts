@@ -1,0 +1,96 @@
+/**
+ * Writes the log of a node to its standard error: text for people, or one JSON object a line for programs.
+ *
+ *   2026-11-22T10:53:00.123Z warn  log.quarantined  skipped 4096 bytes of …  file=… offset=…
+ *   {"time":"2026-11-22T10:53:00.123Z","level":"warn","event":"log.quarantined","message":"…","file":"…"}
+ *
+ * A line is lost if the disk is full, or if the reader has exited or stalls. The next line that can be written reports the number
+ * of lost lines.
+ */
+
+import type { Writable } from 'node:stream';
+
+import { programLimits } from '../program/program-limits.ts';
+import type { LogFields, LogLevel, Observer } from '../ports/observer.ts';
+
+export type LogFormat = 'text' | 'json';
+export const logFormats: readonly LogFormat[] = ['text', 'json'];
+/** Rising severity. */
+export const logLevels: readonly LogLevel[] = ['debug', 'info', 'warn', 'error'];
+
+/** Writes a line, or calls `onLost`, at once or later. Never throws. */
+export type WriteLine = (line: string, onLost: () => void) => void;
+
+export interface LogObserverOptions {
+  readonly format: LogFormat;
+  readonly level: LogLevel;
+  readonly write: WriteLine;
+  readonly nowMs: () => number;
+  /** Fields of every line. */
+  readonly fields?: LogFields;
+}
+
+/** Creates an observer that writes lines. The node itself keeps the counters. */
+export function createLogObserver(options: LogObserverOptions): Observer {
+  const least = logLevels.indexOf(options.level);
+  const format = options.format === 'json' ? formatJson : formatText;
+  let lostLines = 0;
+
+  /** If the write fails, `lines` is added to the count of lost lines. */
+  function write(line: Omit<Line, 'time'>, lines: number): void {
+    const time = new Date(options.nowMs()).toISOString();
+    const fields = { ...options.fields, ...line.fields };
+    options.write(`${format({ ...line, time, fields })}\n`, () => void (lostLines += lines));
+  }
+  return {
+    log(level, event, message, fields = {}) {
+      if (logLevels.indexOf(level) < least) return;
+      if (lostLines > 0) {
+        const missing = lostLines;
+        lostLines = 0;
+        const message = `${missing} lines before this one could not be written`;
+        write({ level: 'warn', event: 'log.lines_lost', message, fields: {} }, missing);
+      }
+      write({ level, event, message, fields }, 1);
+    },
+    count() {},
+  };
+}
+
+/** Writes lines to a stream; the caller handles its errors. Unread lines are kept up to a limit. */
+export function lineWriter(stream: Writable): WriteLine {
+  return (line, onLost) => {
+    if (stream.writableLength > programLimits.unreadLogBytesMax) return onLost();
+    stream.write(line, (error) => {
+      if (error) onLost();
+    });
+  };
+}
+
+interface Line {
+  readonly time: string;
+  readonly level: LogLevel;
+  readonly event: string;
+  readonly message: string;
+  readonly fields: LogFields;
+}
+
+function formatJson({ time, level, event, message, fields }: Line): string {
+  return JSON.stringify({ ...fields, time, level, event, message });
+}
+
+function formatText({ time, level, event, message, fields }: Line): string {
+  const shown = Object.entries(fields)
+    .filter(([, value]) => value !== undefined)
+    .map(([name, value]) => `  ${name}=${typeof value === 'string' ? quoted(value) : String(value)}`);
+  return `${time} ${level.padEnd(5)} ${event}  ${oneLine(message)}${shown.join('')}`;
+}
+
+function quoted(value: string): string {
+  return /^[^\s"=]+$/.test(value) ? value : JSON.stringify(value);
+}
+
+/** Escapes control characters: a message may quote untrusted input, which must not add lines or move the cursor. */
+function oneLine(text: string): string {
+  return text.replaceAll(/[\p{Cc}]/gu, (character) => JSON.stringify(character).slice(1, -1));
+}

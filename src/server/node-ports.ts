@@ -1,0 +1,414 @@
+/**
+ * The connections of a node to the outside: its peers, its frontends, and the ports on which both listen.
+ *
+ * Each incarnation of the node opens new connections and listeners, on the same addresses as the previous incarnation.
+ */
+
+import { join } from 'node:path';
+
+import type { NodeId } from '../core/config.ts';
+import { limits } from '../core/limits.ts';
+import { programLimits } from '../program/program-limits.ts';
+import { foundingVersion, type ClusterRecord } from '../core/ring/cluster-record.ts';
+import { Access } from '../frontends/access/access.ts';
+import { Users } from '../frontends/access/users.ts';
+import { figuresSchema, type OtherMembers } from '../frontends/http/cluster-routes.ts';
+import { createHttpFrontend } from '../frontends/http/http-server.ts';
+import type { ProcessFigures } from '../frontends/http/metric-table.ts';
+import { isLoopbackName } from '../frontends/http/page-guard.ts';
+import type { PeerTlsStatus } from '../frontends/http/status-routes.ts';
+import type { JoinTerms } from '../frontends/http/members-routes.ts';
+import { requestMemoryOf } from '../frontends/recent/request-memory.ts';
+import { prepareScripts } from '../frontends/redis/command-table.ts';
+import { createRedisFrontend, type RedisFrontendConfig } from '../frontends/redis/redis-server.ts';
+import { certificateRefusals, plainRefusals } from '../frontends/tls-wanted.ts';
+import { containerGateway } from '../platform/network/container-gateway.ts';
+import {
+  canReusePort,
+  httpProtocol,
+  SharedPort,
+  type PortProtocol,
+} from '../platform/network/port-sharing.ts';
+import type { StoreCaches } from '../storage/caches/store-caches.ts';
+import { storageLimits } from '../storage/storage-limits.ts';
+import { describeSiblings } from '../platform/network/siblings-setting.ts';
+import { peerAddressOf } from '../platform/network/peer-channel.ts';
+import { TcpTransport } from '../platform/network/tcp-transport.ts';
+import { ClientTls } from '../platform/tls/client-tls.ts';
+import { TlsCredentials, type TlsCredentialsOptions } from '../platform/tls/tls-credentials.ts';
+import type { StoreCopies } from '../platform/disk/store-copies.ts';
+import { PeerTls } from '../platform/tls/peer-tls.ts';
+import { ProcessMeter } from '../platform/process-meter.ts';
+import type { Clock } from '../ports/clock.ts';
+import type { Observer } from '../ports/observer.ts';
+import type { Random } from '../ports/random.ts';
+import type { Tracing } from '../ports/tracing.ts';
+import { serveCaches } from '../replica/caches/serve-caches.ts';
+import type { DynamoNode } from '../replica/node.ts';
+import type { ClosingOrder, LifePorts, Machine } from '../replica/node-process.ts';
+import { Counters } from '../replica/operator/counters.ts';
+import { logDirectory } from '../storage/log/segment-name.ts';
+import { snapshotDirectory } from '../storage/recovery/checkpoint-file.ts';
+import { requestNode } from '../program/api-client/node-client.ts';
+import { startOf } from './start-command.ts';
+import { formatAddress, urlOf, type Address } from '../program/address.ts';
+import { packageVersion } from '../program/version.ts';
+import { clientAddressOf, startedNodes, workersOfNode } from '../config/cluster-settings.ts';
+import type { ClusterNode } from '../config/cluster-node.ts';
+import { nodesNow } from '../config/record-nodes.ts';
+import type { ServeSettings } from './serve-settings.ts';
+import { peerNames } from './peer-names.ts';
+import { UsersWatch } from './users-watch.ts';
+
+/** Timeout for fetching a debug page from another member; a slower member is left out. */
+const pageTimeoutMs = 5_000;
+
+interface NodePortsOptions {
+  readonly settings: ServeSettings;
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly observer: Observer;
+  readonly tracing: Tracing | undefined;
+  readonly copies: StoreCopies;
+  readonly caches: StoreCaches;
+}
+
+type ReadCredentials = (options: TlsCredentialsOptions) => TlsCredentials;
+
+export class NodePorts {
+  readonly #options: NodePortsOptions;
+  readonly #peerTls: PeerTls | undefined;
+  readonly #clientTls: ClientTls | undefined;
+  readonly #credentials: TlsCredentials[] = [];
+  #usersWatch: UsersWatch | undefined;
+  /** Counters of the parts outside the node. */
+  readonly #counters: Counters;
+  readonly #access: Access;
+  /** The address for clients. It has the bound port as soon as the first incarnation listens. */
+  #listen: Address;
+  #answerLast: () => Promise<unknown> = () => Promise.resolve();
+  /** Undefined before the first incarnation. */
+  #record: () => ClusterRecord | undefined = () => undefined;
+  /** The present members; before the first incarnation, the nodes of the nodes file. */
+  #nodes: () => readonly ClusterNode[];
+
+  /** Reads the certificate for peers, if there is one. Throws `CONFIG_INVALID`. */
+  constructor(options: NodePortsOptions) {
+    const { settings, clock, observer } = options;
+    this.#options = options;
+    this.#nodes = () => settings.nodes;
+    const read: ReadCredentials = (files) => {
+      const credentials = new TlsCredentials(files);
+      this.#credentials.push(credentials);
+      return credentials;
+    };
+    this.#peerTls = openPeerTls(options, () => this.#record(), read);
+    this.#listen = settings.listen;
+    this.#counters = new Counters(observer);
+    this.#clientTls = openClientTls({ settings, clock, observer: this.#counters }, read);
+    const { users } = settings;
+    this.#access = new Access({
+      users: users === undefined ? undefined : new Users(users.entries),
+      observer: this.#counters,
+    });
+  }
+
+  get address(): Address {
+    return this.#listen;
+  }
+
+  /** Finishes the requests in flight; the process must exit afterwards. */
+  async answerLast(): Promise<void> {
+    await this.#answerLast();
+  }
+
+  /** Reads certificates and users again; invalid files are logged, and change nothing. */
+  reload(): void {
+    for (const credentials of this.#credentials) credentials.reload();
+    void this.#usersWatch?.reload();
+  }
+
+  /** Creates the ports of one incarnation. */
+  of({ self, admission, record, peers }: Parameters<Machine['portsFor']>[0]): LifePorts {
+    const { settings, clock, random } = this.#options;
+    const { config } = settings;
+    this.#follow(() => record);
+    const transport = new TcpTransport({
+      self,
+      admission,
+      clusterName: config.clusterName,
+      peers: peers.map(peerAddressOf),
+      record,
+      epoch: foundingVersion,
+      fingerprint: record.founding,
+      siblings: describeSiblings(config.siblings),
+      ...(this.#peerTls === undefined ? {} : { tls: this.#peerTls }),
+      frameBytesMax: config.valueBytesMax + limits.frameOverheadBytes,
+      // Values may be older than the present `valueBytesMax`, and a cluster record may be larger than a small limit.
+      laterFrameBytesMax: storageLimits.valueBytesCeiling + limits.frameOverheadBytes,
+      silentMsMax: programLimits.peerSilenceFactor * config.timing.peerDownAfterMs,
+      clock,
+      random,
+      observer: this.#counters,
+    });
+    return {
+      transport,
+      openToClients: (node, opened) => this.#openToClients({ node, transport, opened }),
+    };
+  }
+
+  #follow(record: () => ClusterRecord): void {
+    this.#record = record;
+    this.#nodes = nodesNow(record, this.#options.settings);
+  }
+
+  async #openToClients(life: {
+    readonly node: DynamoNode;
+    readonly transport: TcpTransport;
+    readonly opened: ClosingOrder;
+  }): Promise<void> {
+    const { node, transport, opened } = life;
+    const { settings, clock, observer } = this.#options;
+    const [counters, access] = [this.#counters, this.#access];
+    const { config, peerListen, sharedListen, dataDirectory } = settings;
+    this.#follow(() => node.members.record);
+    const nodes = this.#nodes;
+    const meter = new ProcessMeter({ clock, directory: dataDirectory });
+    opened.add(() => Promise.resolve(meter.stop()));
+    this.#watchUsers(opened);
+    await serveCaches({ node, caches: this.#options.caches, config, clock, observer: counters }, opened);
+    const openPorts: SharedPort[] = [];
+    const version = packageVersion();
+    const memory = requestMemoryOf(node);
+    const redis = createRedisFrontend({
+      node,
+      observer,
+      random: this.#options.random,
+      config: {
+        valueBytesMax: config.valueBytesMax,
+        version,
+        access,
+        memory,
+        mayFlush: settings.redisFlush,
+        transactions: settings.redisTransactions,
+        machineHost: containerGateway(),
+        tracing: this.#options.tracing,
+        get members() {
+          return redisMembers(nodes());
+        },
+      },
+    });
+    opened.add(() => redis.stop());
+    const frontend = createHttpFrontend({
+      node,
+      observer,
+      config: {
+        valueBytesMax: config.valueBytesMax,
+        paths: pathsOf(settings),
+        peerTls: peerTlsStatus(this.#peerTls, transport),
+        clientTls: this.#clientTls,
+        partsCounters: () => counters.readAll(),
+        allowedOrigins: settings.allowedOrigins,
+        processFigures: () => figuresOf({ meter, copies: this.#options.copies }, version, openPorts),
+        loopbackNames: loopbackNamesOf(settings),
+        access,
+        others: otherMembers(nodes, dataDirectory),
+        tracing: this.#options.tracing,
+        copies: this.#options.copies,
+        joinTerms: joinTermsOf(settings),
+        memory,
+        redis: redis.byHttp,
+      },
+    });
+    opened.add(() => frontend.stop());
+    this.#answerLast = () => Promise.all([frontend.stop(), redis.stop()]);
+
+    const listenOn = async (
+      address: Address,
+      protocolsOf: (port: () => SharedPort) => readonly PortProtocol[],
+      reusePort = false,
+    ): Promise<number> => {
+      const protocols = protocolsOf(() => port);
+      const port: SharedPort = new SharedPort({
+        ...address,
+        protocols,
+        reusePort,
+        clock,
+        observer: counters,
+      });
+      const chosen = await port.listen();
+      openPorts.push(port);
+      opened.add(() => Promise.resolve(port.close()));
+      return chosen;
+    };
+    const served: readonly PortProtocol[] = [
+      {
+        claims: (_, firstBytes) => redis.claims(firstBytes),
+        accept: withLua(redis.accept),
+        closeIdle: redis.closeIdle,
+      },
+      httpProtocol(frontend.server, frontend),
+    ];
+    // With a separate address for peers, the operator may want to keep peers off the address for clients.
+    const peers = peerListen === undefined ? transport.protocols : [];
+    const port = await listenOn(this.#listen, (port) => this.#forClients(served, port, peers));
+    this.#listen = { ...this.#listen, port };
+    if (peerListen !== undefined) await listenOn(peerListen, () => transport.protocols);
+    if (sharedListen !== undefined && sharesPort(settings, observer)) {
+      await listenOn(
+        sharedListen,
+        (port) => this.#forClients(served, port, []),
+        canReusePort(process.platform, process.versions.node),
+      );
+    }
+  }
+
+  /** The protocols of a client port: TLS, plaintext or both, and the peer protocols if `peers` share the port. */
+  #forClients(
+    served: readonly PortProtocol[],
+    port: () => SharedPort,
+    peers: readonly PortProtocol[],
+  ): readonly PortProtocol[] {
+    if (this.#clientTls === undefined) return [...peers, ...served];
+    const encrypted: PortProtocol = {
+      ...this.#clientTls.protocolFor(
+        (socket) => port().decide(socket, served),
+        (socket, reason) => port().decide(socket, certificateRefusals(reason)),
+      ),
+      closeIdle: () => served.some(({ closeIdle }) => closeIdle?.()),
+    };
+    const isRequired = this.#options.settings.tls?.mode === 'required';
+    return [encrypted, ...peers, ...(isRequired ? plainRefusals : served)];
+  }
+
+  #watchUsers(opened: ClosingOrder): void {
+    const { clock, observer, settings } = this.#options;
+    const { nodesFile } = settings;
+    if (nodesFile === undefined) return;
+    const watch = new UsersWatch({ nodesFile, access: this.#access, clock, observer });
+    this.#usersWatch = watch;
+    opened.add(() => watch.stop());
+  }
+}
+
+async function figuresOf(
+  { meter, copies }: { readonly meter: ProcessMeter; readonly copies: StoreCopies },
+  version: string,
+  ports: readonly SharedPort[],
+): Promise<ProcessFigures> {
+  const connections = ports.reduce((sum, port) => sum + port.connections, 0);
+  return { ...(await meter.read()), version, connections, lastBackupWallMs: await copies.lastBackupWallMs() };
+}
+
+/** Some systems cannot share a port. There the first worker gets it, and each other worker only has its own port. */
+function sharesPort({ node, listen }: ServeSettings, observer: Observer): boolean {
+  if (canReusePort(process.platform, process.versions.node) || node.worker?.number === 1) return true;
+  const only = `clients reach this worker at ${formatAddress(listen)} only`;
+  observer.log(
+    'warn',
+    'worker.port-not-shared',
+    `this system or Node ${process.versions.node} can't share a port among processes: ${only}`,
+  );
+  return false;
+}
+
+/** The settings for a node that joins through this one, and the files that it must have. */
+function joinTermsOf({ shared, peerTls, users, tls }: ServeSettings): JoinTerms {
+  return {
+    settings: shared,
+    needsCertificate: peerTls?.mode === 'required',
+    // Without its users and certificates a new node would be open to all clients.
+    needsNodesFile: users !== undefined || tls !== undefined,
+  };
+}
+
+/** The nodes as Redis clients reach them. */
+function redisMembers(nodes: readonly ClusterNode[]): RedisFrontendConfig['members'] {
+  return startedNodes({ nodes }).map((member) => ({
+    ids: workersOfNode({ nodes }, member).map(({ id }) => id),
+    ...clientAddressOf(member),
+  }));
+}
+
+/** The pages of the other members, over HTTP at their addresses for clients. */
+function otherMembers(nodes: () => readonly ClusterNode[], dataDirectory: string): OtherMembers {
+  const addressOf = (id: NodeId): Address | undefined => nodes().find((node) => node.id === id)?.address;
+  const pageOf: OtherMembers['pageOf'] = async (id, path, authorization = '') => {
+    const address = addressOf(id);
+    if (address === undefined) return undefined;
+    const headers = { accept: 'application/json', authorization };
+    const reply = await requestNode(address, { method: 'GET', path, headers, timeoutMs: pageTimeoutMs });
+    if (reply.kind !== 'answered' || reply.status !== 200) return undefined;
+    return JSON.parse(String(reply.body)) as unknown;
+  };
+  return {
+    urlOf: (id) => {
+      const address = addressOf(id);
+      return address === undefined ? undefined : urlOf(address);
+    },
+    startOf: (id) => startOf(id, { nodes: nodes(), dataDirectory }),
+    pageOf,
+    figuresOf: async (id, authorization) =>
+      figuresSchema.safeParse(await pageOf(id, '/debug/figures', authorization)).data,
+  };
+}
+
+/** The configured hosts of a node that only its own machine can reach; undefined for any other node. */
+function loopbackNamesOf({ listen, sharedListen, node }: ServeSettings): readonly string[] | undefined {
+  if (![listen, sharedListen ?? listen].every(({ host }) => isLoopbackName(host))) return undefined;
+  return [node.address.host, clientAddressOf(node).host];
+}
+
+/** The paths of the data, for operators. Hints are stored in the log too. */
+function pathsOf({ dataDirectory }: ServeSettings): {
+  readonly log: string;
+  readonly snapshot: string;
+  readonly hints: string;
+} {
+  const log = join(dataDirectory, logDirectory);
+  return { log, snapshot: join(dataDirectory, snapshotDirectory), hints: log };
+}
+
+/** Reads the node's certificate for peers; undefined if they speak without TLS. Throws `CONFIG_INVALID`. */
+function openPeerTls(
+  { settings, clock, observer }: NodePortsOptions,
+  record: () => ClusterRecord | undefined,
+  read: ReadCredentials,
+): PeerTls | undefined {
+  const { peerTls, node } = settings;
+  if (peerTls === undefined) return undefined;
+  const names = (id: NodeId): readonly string[] => peerNames(record(), settings)(id);
+  const credentials = read({ files: peerTls, names: names(node.id), clock, observer });
+  return new PeerTls({ self: node.id, mode: peerTls.mode, credentials, names, clock });
+}
+
+/** Reads the certificate for clients; undefined if they speak without TLS. Throws `CONFIG_INVALID`. */
+function openClientTls(
+  { settings: { tls, node }, clock, observer }: Pick<NodePortsOptions, 'settings' | 'clock' | 'observer'>,
+  read: ReadCredentials,
+): ClientTls | undefined {
+  if (tls === undefined) return undefined;
+  const { host: clientHost } = clientAddressOf(node);
+  const credentials = read({ files: tls, names: undefined, clientHost, clock, observer });
+  return new ClientTls({ credentials, asksForCertificates: tls.clientCertificates, clock, observer });
+}
+
+/** The state of TLS for operators; undefined without TLS. */
+function peerTlsStatus(tls: PeerTls | undefined, transport: TcpTransport): (() => PeerTlsStatus) | undefined {
+  if (tls === undefined) return undefined;
+  const isEncrypted = (peer: NodeId): boolean => transport.isEncrypted(peer);
+  return () => ({ mode: tls.mode, certificateExpiresMs: tls.certificateExpiresMs, isEncrypted });
+}
+
+/**
+ * Loads Lua with the first client, since many nodes never have a client that could send a script. Later would
+ * be too late: a lock that lasts for a second may be lost while the first script waits for Lua.
+ */
+function withLua(accept: PortProtocol['accept']): PortProtocol['accept'] {
+  let isLoaded = false;
+  return (socket) => {
+    if (!isLoaded) prepareScripts();
+    isLoaded = true;
+    accept(socket);
+  };
+}

@@ -1,0 +1,24 @@
+/** The names that a peer's certificate may have to authenticate that peer. */
+
+import type { NodeId } from '../core/config.ts';
+import type { ClusterRecord } from '../core/ring/cluster-record.ts';
+import { certificateNames, type NamedNode } from '../platform/tls/peer-certificate.ts';
+import type { ClusterNode } from '../config/cluster-node.ts';
+import { nodesOfRecord, type FileNodes } from '../config/record-nodes.ts';
+
+/**
+ * Former members count too: a removed member may come back to hand over its records, and a node of the nodes file may have to be
+ * told of its removal. Without a record the file defines the members.
+ */
+export function peerNames(
+  record: Pick<ClusterRecord, 'members' | 'removed'> | undefined,
+  file: FileNodes,
+): (id: NodeId) => readonly string[] {
+  const members = record === undefined ? file.nodes : nodesOfRecord(record.members, file);
+  const former = [...nodesOfRecord(record?.removed ?? [], file), ...file.nodes];
+  return certificateNames(members.map(named), former.map(named));
+}
+
+function named({ id, address, peerAddress, worker }: ClusterNode): NamedNode {
+  return { id, host: (peerAddress ?? address).host, machine: worker?.node ?? id };
+}

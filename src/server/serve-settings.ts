@@ -1,0 +1,426 @@
+/**
+ * Combines the command line of `serve` and the nodes file into the settings of one process.
+ *
+ * For settings of this one node, such as `--listen` and `--durability`, the command line wins. Without `--id`
+ * and `--config` the node is a cluster of one.
+ */
+
+import { join } from 'node:path';
+
+import { isNodeId, type Durability, type NodeConfig, type NodeId } from '../core/config.ts';
+import type { ClusterRecord } from '../core/ring/cluster-record.ts';
+import { programLimits } from '../program/program-limits.ts';
+import { isLoopbackName } from '../frontends/http/page-guard.ts';
+import { firstAnswering } from '../program/api-client/node-choice.ts';
+import { formatAddress, localAddressOf, parseAddress, type Address } from '../program/address.ts';
+import {
+  clientAddressOf,
+  connectingWith,
+  engineRemarks,
+  nodeConfigOf,
+  nodeOf,
+  ofNode,
+  peerTlsFor,
+  startedNodes,
+  workersOfNode,
+  type ClusterSettings,
+  type Engine,
+} from '../config/cluster-settings.ts';
+import type { ClusterNode, WorkerPlace } from '../config/cluster-node.ts';
+import { UsageFailure } from '../program/command-failure.ts';
+import type { LogFormat } from './log-observer.ts';
+import type { LogLevel } from '../ports/observer.ts';
+import { defaultConfigPath, defaultDataRoot, nodesFilePath } from '../config/nodes-file-choice.ts';
+import { parseSharedSettings, readNodesFile, singleNodeSettings } from '../config/nodes-file.ts';
+import { nodesOfRecord, noFile } from '../config/record-nodes.ts';
+import { hasData, joinCluster, joinedOnDisk, readJoined, type JoinedNode } from './joined-node.ts';
+import { workerDirectory } from './worker-folders.ts';
+import { membersOf, workerProblems } from '../config/worker-members.ts';
+
+export interface ServeOptions {
+  readonly id?: string;
+  readonly config?: string;
+  readonly listen?: Address;
+  readonly peerListen?: Address;
+  readonly dataDir?: string;
+  readonly durability?: Durability;
+  readonly engine?: Engine;
+  /** False switches anti-entropy off on this node, even if the nodes file allows it. */
+  readonly antiEntropy?: boolean;
+  /** The number of processes of the node. */
+  readonly workers?: WorkerCount;
+  /** The number of this worker, given by the process that starts the workers. */
+  readonly worker?: number;
+  readonly peerCa?: string;
+  readonly peerCert?: string;
+  readonly peerKey?: string;
+  /** A member through which a new node joins the cluster. */
+  readonly join?: Address;
+  /**
+   * The address at which other members reach a node that joins; by default the address at which it listens.
+   */
+  readonly addr?: Address;
+  readonly zone?: string;
+  readonly weight?: number;
+  readonly logFormat: LogFormat;
+  readonly logLevel: LogLevel;
+}
+
+/** The settings of one node, with its own files in `tls` and `peerTls`. */
+export interface ServeSettings extends Omit<ClusterSettings, 'path' | 'config'> {
+  readonly config: NodeConfig;
+  readonly node: ClusterNode;
+  /** The nodes that the nodes file lists, if there is one. */
+  readonly listed: readonly ClusterNode[] | undefined;
+  /** The cluster record with which this node joined; undefined for founding members. */
+  readonly joined: ClusterRecord | undefined;
+  readonly listen: Address;
+  /** A separate address for peers; undefined if they use `listen` too. */
+  readonly peerListen: Address | undefined;
+  /** The address that all workers of the node share for clients; undefined without workers. */
+  readonly sharedListen: Address | undefined;
+  /** The number of processes of the node. */
+  readonly workers: number;
+  readonly dataDirectory: string;
+  /** The nodes file, whose users may change; undefined for a node without one. */
+  readonly nodesFile: string | undefined;
+  /** True for a single node without a nodes file. */
+  readonly standalone: boolean;
+}
+
+export type WorkerCount = number | 'auto';
+
+/** Finds addresses for a standalone node if the command line has none. */
+export interface FreeAddresses {
+  /** The address for clients. */
+  listen(): Promise<Address>;
+  /** The first of `workers` free ports in a row. */
+  peerListen(workers: number): Promise<Address>;
+  /** The number of workers for `auto`. */
+  readonly cores: number;
+}
+
+const standaloneId = 'n1';
+/** Separate from the folders of `up`, whose n1 belongs to another cluster. */
+const standaloneDataRoot = join(defaultDataRoot, 'standalone');
+
+/**
+ * Returns the settings of this process or, for a node with workers, of its first worker. Throws
+ * `CONFIG_INVALID` or `UsageFailure`.
+ */
+export async function serveSettings(options: ServeOptions, free: FreeAddresses): Promise<ServeSettings> {
+  const asked = options.workers === 'auto' ? Math.min(free.cores, programLimits.workersMax) : options.workers;
+  if (options.id === undefined && options.config === undefined && options.join === undefined) {
+    return standalone(options, asked ?? 1, free);
+  }
+  const file =
+    options.config === undefined ? undefined : await readNodesFile(nodesFilePath(options.config), options.id);
+  const joined = await joinedNode(options, asked ?? 1, file);
+  const settings =
+    joined === undefined
+      ? (file ?? (await readNodesFile(nodesFilePath(defaultConfigPath), options.id)))
+      : await settingsOfJoined(joined, checkedId(options.id ?? ''), file);
+  const id = options.id ?? onlyId(settings);
+  const node = nodeOf(settings, id);
+  refuseWorkerAlone(node, options);
+  const workers = workersOfNode(settings, node).length;
+  if (asked !== undefined && asked !== workers) {
+    const given = options.workers === 'auto' ? `auto is ${asked} here` : asked;
+    if (joined !== undefined)
+      throw new UsageFailure(`--workers ${given}, and ${id} has joined with ${workers}.`);
+    throw new UsageFailure(
+      `--workers ${given}, and ${settings.path ?? defaultConfigPath} gives ${id} ${workers}: the other nodes must know the number of workers, ` +
+        `so write "workers": ${asked} at ${id} in the file of every node.`,
+    );
+  }
+  const own = merged(settings, options, workerOf(settings, node, options.worker));
+  const members =
+    joined === undefined ? settings.nodes : nodesOfRecord(joined.record.members, file ?? noFile);
+  return {
+    ...own,
+    warnings: [...own.warnings, ...loopbackRemarks(own.node, members)],
+    joined: joined?.record,
+    listed: (joined === undefined ? settings : file)?.nodes,
+    nodesFile: (joined === undefined ? settings : file)?.path,
+  };
+}
+
+/** The settings of a node that has joined, or joins now; undefined for a node of the nodes file. */
+async function joinedNode(
+  options: ServeOptions,
+  workers: number,
+  file: ClusterSettings | undefined,
+): Promise<JoinedNode | undefined> {
+  const { id, join: through, dataDir } = options;
+  if (id === undefined) {
+    if (through === undefined) return undefined;
+    throw new UsageFailure('--join needs --id, the name of the new node.');
+  }
+  const dataDirectory = dataDir ?? join(defaultDataRoot, id);
+  const listed = file?.nodes.find((node) => node.id === id);
+  // A node that once joined keeps `--join`. After a restore it must start without it, since no member may be up.
+  const isRestored = through !== undefined && !(await hasData(dataDirectory));
+  const isElsewhere = file !== undefined && (listed === undefined || isRestored);
+  const known =
+    (await readJoined(dataDirectory)) ?? (isElsewhere ? await joinedOnDisk(dataDirectory, id) : undefined);
+  const hasMoved =
+    known !== undefined && hasOtherAddress(known, id, listed ? placeOf(listed) : placeIn(options));
+  if (through === undefined || (!hasMoved && (known !== undefined || (await hasData(dataDirectory))))) {
+    return known;
+  }
+  const joining =
+    listed === undefined
+      ? joiningNodes(options, checkedId(id), workers)
+      : workersOfNode(file ?? { nodes: [] }, listed);
+  const zone = options.zone ?? (listed?.zone === '' ? undefined : listed?.zone);
+  const certificate = peerTlsFor({ id: checkedId(id), worker: undefined }, file?.peerTls, options);
+  return await joinCluster(joining, {
+    through: await memberToAsk(through, id, file),
+    zone,
+    dataDirectory,
+    certificate,
+    hasNodesFile: file !== undefined,
+  });
+}
+
+/** The address after `--join` with the TLS settings of the nodes file; if it is silent, another node of that file. */
+async function memberToAsk(given: Address, id: string, file: ClusterSettings | undefined): Promise<Address> {
+  if (file === undefined) return given;
+  const { tls } = file;
+  const isEncrypted = tls !== undefined && (tls.mode === 'required' || given.tls !== undefined);
+  const through = isEncrypted
+    ? { ...given, tls: connectingWith(tls, { id: checkedId(id), worker: undefined }) }
+    : given;
+  if ((await firstAnswering([through])).kind === 'found') return through;
+  const others = startedNodes(file).filter((node) => node.id !== id);
+  const probed = await firstAnswering(others.map(clientAddressOf));
+  return probed.kind === 'found' ? probed.address : through;
+}
+
+/** The addresses at which others reach a node; undefined where no option or file gives one. */
+interface Place {
+  readonly address: Address | undefined;
+  /** Undefined if peers use `address` too. */
+  readonly peerAddr: Address | undefined;
+}
+
+function placeOf(node: ClusterNode): Place {
+  const { address, peerAddress, worker } = node;
+  return { address: clientAddressOf(node), peerAddr: worker === undefined ? peerAddress : address };
+}
+
+/**
+ * The addresses in the options. An address such as `0.0.0.0` is left out, since other nodes can't connect to
+ * it.
+ */
+function placeIn({ addr, listen, peerListen }: ServeOptions): Place {
+  const isReachable = (given: Address): boolean => parseAddress(formatAddress(given)).ok;
+  const given = addr ?? listen;
+  const address = given && isReachable(given) ? given : undefined;
+  const isTold = peerListen === undefined || isReachable(peerListen);
+  return { address, peerAddr: isTold ? peerListen : address && { ...address, port: peerListen.port } };
+}
+
+/** Whether the other members still look for a node at its former address. */
+function hasOtherAddress({ record }: JoinedNode, id: string, { address, peerAddr }: Place): boolean {
+  const isOther = (now: Address | undefined, before: string): boolean =>
+    now !== undefined && formatAddress(now) !== before;
+  return record.members.some(
+    (member) => member.id === id && (isOther(address, member.clients) || isOther(peerAddr, member.address)),
+  );
+}
+
+/** The members of a new node that is in no nodes file: one for each worker. */
+function joiningNodes(options: ServeOptions, id: NodeId, workers: number): readonly ClusterNode[] {
+  const { listen, zone, weight } = options;
+  const { address, peerAddr } = placeIn(options);
+  if (address === undefined) {
+    throw new UsageFailure(
+      listen === undefined
+        ? `--join needs --listen, the address of ${id}.`
+        : `Other nodes can't connect to ${formatAddress(listen)}: give the address by which they reach ${id} with --addr.`,
+    );
+  }
+  const entry = { id, addr: address, peerAddr, zone, weight, workers };
+  const [problem] = workerProblems(entry);
+  if (problem !== undefined) throw new UsageFailure(`--peer-listen: ${problem}.`);
+  return membersOf([entry]);
+}
+
+/** The settings of a node that has joined. Shared settings come from its nodes file, if it has one. */
+async function settingsOfJoined(
+  { settings, record, path, needsNodesFile }: JoinedNode,
+  id: NodeId,
+  file: ClusterSettings | undefined,
+): Promise<ClusterSettings> {
+  const own = nodesOfRecord(
+    record.members.filter((member) => (member.node ?? member.id) === id),
+    file ?? noFile,
+  );
+  if (file === undefined && needsNodesFile) {
+    throw new UsageFailure(
+      `${id} needs the nodes file of the cluster, which has the users or the client TLS settings: give it with --config.`,
+    );
+  }
+  if (file === undefined) return await parseSharedSettings(settings, { nodes: own, path });
+  return { ...file, nodes: [...file.nodes.filter((node) => !own.includes(node)), ...own] };
+}
+
+async function standalone(
+  options: ServeOptions,
+  workers: number,
+  free: FreeAddresses,
+): Promise<ServeSettings> {
+  if (options.peerListen !== undefined && workers === 1) {
+    throw new UsageFailure('--peer-listen needs --workers or a nodes file: a node alone has no peers.');
+  }
+  const listen = options.listen ?? (await free.listen());
+  const peerListen = options.peerListen ?? (workers > 1 ? await free.peerListen(workers) : undefined);
+  const entry = {
+    id: checkedId(standaloneId),
+    addr: listen,
+    workers,
+    ...(workers > 1 && { peerAddr: peerListen && localAddressOf(peerListen) }),
+  };
+  const [problem] = workerProblems(entry);
+  if (problem !== undefined) throw new UsageFailure(`--peer-listen: ${problem}.`);
+  const settings = singleNodeSettings(entry);
+  const dataDir = options.dataDir ?? join(standaloneDataRoot, standaloneId);
+  const given = { ...options, listen, dataDir, ...(peerListen && { peerListen }) };
+  return merged(settings, given, workerOf(settings, nodeOf(settings, standaloneId), options.worker));
+}
+
+/** Finds a worker of the node by its number. Without workers, 1 is the node itself. */
+function workerOf(settings: ClusterSettings, node: ClusterNode, number = 1): ClusterNode {
+  const workers = workersOfNode(settings, node);
+  const worker = workers[number - 1];
+  if (worker !== undefined) return worker;
+  throw new UsageFailure(`--worker ${number}: ${node.id} has only ${workers.length}.`);
+}
+
+function refuseWorkerAlone(node: ClusterNode, options: ServeOptions): void {
+  const { worker } = node;
+  if (worker === undefined || worker.number === 1) return;
+  throw new UsageFailure(
+    `${options.id ?? node.id} is a worker of ${worker.node}, which starts all of its workers: ` +
+      `serve --id ${worker.node}`,
+  );
+}
+
+function merged(settings: ClusterSettings, options: ServeOptions, node: ClusterNode): ServeSettings {
+  const { worker } = node;
+  if (options.peerListen !== undefined && node.peerAddress === undefined && worker === undefined) {
+    throw new UsageFailure(
+      `--peer-listen needs a "peerAddr" of ${node.id} in the nodes file, for its peers to connect to.`,
+    );
+  }
+  const listening = worker === undefined ? listenAlone(options, node) : listenAsWorker(options, node, worker);
+  const root = options.dataDir ?? join(defaultDataRoot, worker?.node ?? node.id);
+  const { path, ...common } = settings;
+  return {
+    ...common,
+    config: {
+      ...nodeConfigOf(settings, node.id),
+      ...(options.antiEntropy === false && { antiEntropy: false }),
+    },
+    node,
+    listed: undefined,
+    joined: undefined,
+    ...listening,
+    workers: workersOfNode(settings, node).length,
+    dataDirectory: workerDirectory(root, worker?.number ?? 1),
+    durability: options.durability ?? settings.durability,
+    peerTls: peerTlsFor(node, settings.peerTls, options),
+    tls: settings.tls && ofNode(settings.tls, node),
+    nodesFile: path,
+    warnings: [
+      ...settings.warnings,
+      ...engineRemarks(options.engine).map((remark) => `--engine: ${remark}`),
+      ...openDoorRemarks(listening, settings),
+    ],
+    standalone: path === undefined,
+  };
+}
+
+/** Warns if other machines can reach the node without authentication, or impersonate a peer. */
+function openDoorRemarks(
+  { listen, peerListen, sharedListen }: Listening,
+  { users, peerTls, nodes }: ClusterSettings,
+): string[] {
+  const outside = (addresses: readonly (Address | undefined)[]): string | undefined => {
+    const open = addresses.find((address) => address !== undefined && !isLoopbackName(address.host));
+    return open && formatAddress(open);
+  };
+  const forClients = outside([sharedListen ?? listen, listen]);
+  if (users === undefined) {
+    if (forClients === undefined) return [];
+    return [
+      `there are no users, so everybody who reaches ${forClients} may read, change and delete everything: ` +
+        'add some with mini-dynamo user add',
+    ];
+  }
+  const forPeers = outside([peerListen ?? listen]);
+  if (forPeers === undefined || peerTls !== undefined || nodes.length === 1) return [];
+  return [
+    `there are users but no peerTls, so whoever reaches ${forPeers} can still impersonate a node: see docs/operations/security.md#tls`,
+  ];
+}
+
+/** Says that nodes on other machines can't reach this one. */
+function loopbackRemarks(node: ClusterNode, members: readonly ClusterNode[]): string[] {
+  const placeOf = ({ peerAddress, address }: ClusterNode): Address => peerAddress ?? address;
+  const elsewhere = members.find((member) => !isLoopbackName(placeOf(member).host));
+  if (elsewhere === undefined || !isLoopbackName(placeOf(node).host)) return [];
+  return [
+    `${node.id} advertises the loopback address ${formatAddress(placeOf(node))}, but ` +
+      `${elsewhere.id} is at ${formatAddress(placeOf(elsewhere))}: give ${node.id} an address that all nodes can reach`,
+  ];
+}
+
+type Listening = Pick<ServeSettings, 'listen' | 'peerListen' | 'sharedListen'>;
+
+function listenAlone(options: ServeOptions, node: ClusterNode): Listening {
+  return {
+    listen: options.listen ?? node.address,
+    peerListen: options.peerListen ?? node.peerAddress,
+    sharedListen: undefined,
+  };
+}
+
+function listenAsWorker(
+  { listen, peerListen }: ServeOptions,
+  node: ClusterNode,
+  worker: WorkerPlace,
+): Listening {
+  if (listen?.port === 0) {
+    throw new UsageFailure(
+      '--listen needs a port for several workers: with port 0 each would choose a different port.',
+    );
+  }
+  if (peerListen?.port === 0) {
+    throw new UsageFailure('--peer-listen needs a port for several workers: their peers must know it.');
+  }
+  return {
+    listen:
+      peerListen === undefined
+        ? node.address
+        : { host: peerListen.host, port: peerListen.port + worker.number - 1 },
+    peerListen: undefined,
+    sharedListen: listen ?? worker.sharedAddress,
+  };
+}
+
+function onlyId(settings: ClusterSettings): string {
+  const nodes = startedNodes(settings);
+  const [only, ...others] = nodes;
+  if (only !== undefined && others.length === 0) return only.id;
+  const ids = nodes.map((node) => node.id).join(', ');
+  throw new UsageFailure(
+    `${settings.path ?? 'The nodes file'} has several nodes: say which one this is with --id (${ids}).`,
+  );
+}
+
+function checkedId(id: string): ClusterNode['id'] {
+  if (!isNodeId(id)) throw new UsageFailure(`${JSON.stringify(id)} is not a valid node id.`);
+  return id;
+}

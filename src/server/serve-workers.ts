@@ -1,0 +1,146 @@
+/**
+ * `serve` for a node with workers: this process starts them, keeps them running and stops them. It serves no
+ * requests itself.
+ *
+ * SIGINT and SIGTERM stop all workers cleanly within a timeout; a second signal kills them. If this process is killed, its
+ * channels to the workers close, and they exit too.
+ */
+
+import { StoreError } from '../core/errors.ts';
+import { openPromise } from '../core/open-promise.ts';
+import { SystemClock } from '../platform/system-clock.ts';
+import type { Observer } from '../ports/observer.ts';
+import { boundAddressOf, formatAddress, localAddressOf, type Address } from '../program/address.ts';
+import { clientAddressOf } from '../config/cluster-settings.ts';
+import { refuseTaken } from './bind-error.ts';
+import { CommandFailure, exitCodes, UsageFailure } from '../program/command-failure.ts';
+import { foreignDataProblem } from './foreign-data.ts';
+import { removePidFile, runningProcess, workersPidFileName, writePidFile } from './pid-file.ts';
+import type { Hangup } from './hangup.ts';
+import type { ServeSettings } from './serve-settings.ts';
+import {
+  checkWorkerFolders,
+  makeWorkerFolders,
+  workerDirectory,
+  type WorkerFolders,
+} from './worker-folders.ts';
+import { launchWorker } from './worker-channel.ts';
+import { describeEnd, WorkerSupervisor, type WorkerEnd } from './worker-supervisor.ts';
+
+/** Longer than a worker's own timeout of 15 s, shorter than the 20 s of `down`. */
+const stopBoundMs = 17_000;
+
+/**
+ * Runs the workers of a node and resolves to the exit code once all have stopped. `settings` belong to the
+ * first worker. If the workers cannot start, throws `CONFIG_INVALID`, `DIRECTORY_LOCKED`, `CommandFailure` or
+ * `UsageFailure`.
+ */
+export async function serveWorkers(
+  settings: ServeSettings,
+  { observer, hangup }: { readonly observer: Observer; readonly hangup: Hangup },
+  announce: (sharedAddress: Address) => void,
+): Promise<number> {
+  const { dataDirectory, workers, sharedListen } = settings;
+  if (sharedListen === undefined)
+    throw new StoreError('INTERNAL', 'a node with workers must have a shared address');
+  const folders: WorkerFolders = { dataDirectory, workers, hasCopies: settings.config.quorum.n > 1 };
+  await checkWorkerFolders(folders);
+  await refuseSecond(dataDirectory);
+  // The workers of another node could share this port too, and clients would reach either node at random.
+  await refuseTaken(sharedListen);
+  await refuseWorkers(settings);
+  await makeWorkerFolders(folders);
+  const address = boundAddressOf(sharedListen, clientAddressOf(settings.node));
+  await writePidFile(dataDirectory, address, workersPidFileName);
+
+  const supervisor = new WorkerSupervisor({
+    workers,
+    launch: (worker, events) =>
+      launchWorker([...commandLineOf(settings), '--worker', String(worker)], events, {
+        log: hangup.logDescriptor,
+      }),
+    clock: new SystemClock(),
+    observer,
+  });
+  hangup.onReload(() => supervisor.reload());
+  const asked = stopWhenAsked(supervisor, observer);
+  const started = await supervisor.start();
+  if (started.kind === 'serving') {
+    observer.log('info', 'workers.started', `${workers} workers serve ${formatAddress(sharedListen)}`, {
+      pids: supervisor.pids.join(','),
+    });
+    announce(localAddressOf(sharedListen));
+    await Promise.race([asked, supervisor.ended]);
+  }
+  const ends = await supervisor.stop();
+  await removePidFile(dataDirectory, workersPidFileName);
+  if (started.kind === 'failed') {
+    const end = describeEnd(started.end);
+    const message = `Worker ${started.worker} ${end} before it served, so none is kept running.`;
+    throw started.end.code === exitCodes.usage ? new UsageFailure(message) : new CommandFailure(message);
+  }
+  if (started.kind === 'stopped' && ends.some(({ code }) => code === exitCodes.workerGone)) {
+    throw new UsageFailure(
+      `${settings.config.id} is no member of the cluster any more, so it does not start.`,
+    );
+  }
+  return exitCodeOfEnds(ends, observer);
+}
+
+/** Resolves at the first signal, which starts a clean stop with a timeout. A second signal kills the workers. */
+function stopWhenAsked(supervisor: WorkerSupervisor, observer: Observer): Promise<void> {
+  const asked = openPromise<void>();
+  for (const signal of ['SIGINT', 'SIGTERM'] as const) {
+    process.once(signal, () => {
+      observer.log('info', 'workers.stopping', `${signal}: stopping all workers`);
+      for (const again of ['SIGINT', 'SIGTERM'] as const) process.on(again, () => supervisor.kill());
+      const bound = setTimeout(() => {
+        observer.log('error', 'workers.stop_too_slow', `not stopped within ${stopBoundMs} ms; killing them`);
+        supervisor.kill();
+      }, stopBoundMs);
+      bound.unref();
+      void supervisor.stop();
+      asked.resolve();
+    });
+  }
+  return asked.promise;
+}
+
+function exitCodeOfEnds(ends: readonly WorkerEnd[], observer: Observer): number {
+  const isClean = ends.every(({ code }) => code === exitCodes.ok || code === exitCodes.workerGone);
+  if (isClean) observer.log('info', 'workers.stopped', 'all workers stopped cleanly');
+  return isClean ? exitCodes.ok : exitCodes.failed;
+}
+
+/**
+ * The command line of this process, with the values that it chose itself, which must be the same for all
+ * workers.
+ */
+function commandLineOf(settings: ServeSettings): readonly string[] {
+  const { sharedListen, listen, workers, standalone } = settings;
+  const given = [...process.argv.slice(2), '--workers', String(workers)];
+  if (!standalone || sharedListen === undefined) return given;
+  return [...given, '--listen', formatAddress(sharedListen), '--peer-listen', formatAddress(listen)];
+}
+
+async function refuseSecond(dataDirectory: string): Promise<void> {
+  const running = await runningProcess(dataDirectory, workersPidFileName);
+  if (running === undefined) return;
+  throw new StoreError(
+    'DIRECTORY_LOCKED',
+    `process ${running.pid} runs the workers of ${dataDirectory} already`,
+  );
+}
+
+/**
+ * Checks the address and the data of every worker before the first one starts. Otherwise a single failure could leave the other
+ * workers with new, empty data.
+ */
+async function refuseWorkers({ config, node, nodes, dataDirectory, listen }: ServeSettings): Promise<void> {
+  for (const { id, worker } of nodes.filter((other) => other.worker?.node === node.worker?.node)) {
+    const number = worker?.number ?? 1;
+    await refuseTaken({ host: listen.host, port: listen.port + number - 1 });
+    const problem = await foreignDataProblem(workerDirectory(dataDirectory, number), { ...config, id });
+    if (problem !== undefined) throw new StoreError('CONFIG_INVALID', problem);
+  }
+}

@@ -1,0 +1,88 @@
+import assert from 'node:assert/strict';
+import { test, type TestContext } from 'node:test';
+import { RecordingObserver } from '../../test/support/platform/transport-contract-members.ts';
+import { ManualClock } from '../../test/support/sim/manual-clock.ts';
+import type { Readiness } from '../replica/operator/readiness.ts';
+import { ServiceLog } from './service-log.ts';
+
+const ready: Readiness = { ready: true, read: true, write: true, message: 'all nodes are up' };
+const alone: Readiness = { ready: false, read: false, write: false, message: 'down: n2, n3' };
+
+/** A node under the control of a test, and the log of it: `after` lets seconds pass, and gives the lines since. */
+class Stage {
+  readiness = ready;
+  counters: Record<string, number> = {};
+  readonly #clock = new ManualClock();
+  readonly #observer = new RecordingObserver();
+  readonly #log: ServiceLog;
+
+  constructor(context: TestContext, readiness = ready) {
+    this.readiness = readiness;
+    const node = { readiness: () => this.readiness, counters: () => this.counters };
+    this.#log = new ServiceLog({ node: () => node, clock: this.#clock, observer: this.#observer });
+    context.after(() => this.#log.stop());
+  }
+
+  after(seconds: number): string[] {
+    const before = this.#observer.lines.length;
+    for (let second = 0; second < seconds; second++) {
+      this.#clock.sleepThrough(1_000);
+      this.#log.look();
+    }
+    return this.#observer.lines
+      .slice(before)
+      .map(({ level, event, message }) => `${level} ${event} ${message}`);
+  }
+}
+
+test('the log records when quorums were lost and regained, and why', (context) => {
+  const stage = new Stage(context);
+  assert.deepEqual(stage.after(20), ['info node.ready read and write quorums are available']);
+  stage.readiness = { ...alone, read: true };
+  assert.deepEqual(stage.after(1), [
+    'warn node.not-ready writes may fail for lack of a quorum: down: n2, n3',
+  ]);
+  assert.deepEqual(stage.after(60), []);
+  stage.readiness = ready;
+  assert.deepEqual(stage.after(10), []);
+  const again = 'read and write quorums have been available again for 10s, after an outage of 1m 1s';
+  assert.deepEqual(stage.after(100), [`info node.ready ${again}`]);
+});
+
+test('flapping readiness logs only two lines', (context) => {
+  const stage = new Stage(context);
+  stage.after(1);
+  const lines = Array.from({ length: 100 }, (_, second) => {
+    stage.readiness = second % 2 === 0 ? alone : ready;
+    return stage.after(1);
+  });
+  assert.equal(lines.flat().length, 1);
+  assert.equal(stage.after(20).length, 1);
+});
+
+test('a node may take a moment to find its peers, but not for ever', (context) => {
+  const stage = new Stage(context, alone);
+  assert.deepEqual(stage.after(9), []);
+  assert.deepEqual(stage.after(5), [
+    'warn node.not-ready reads and writes may fail for lack of a quorum: down: n2, n3',
+  ]);
+});
+
+test('failed requests are logged immediately, then once a minute, and so is the recovery', (context) => {
+  const stage = new Stage(context);
+  stage.after(30);
+  stage.counters = { 'gets.unavailable': 2, 'puts.acknowledged': 9 };
+  assert.deepEqual(stage.after(1), ['warn requests.failing 2 requests have failed']);
+  const lines: string[] = [];
+  for (let second = 1; second <= 120; second++) {
+    stage.counters = { 'gets.unavailable': 2 + second, 'admission.refused.late': second * 1_000 };
+    lines.push(...stage.after(1));
+  }
+  assert.deepEqual(lines, [
+    'warn requests.failing 60060 requests have failed in the last 1m 0s',
+    'warn requests.failing 60060 requests have failed in the last 1m 0s',
+  ]);
+  assert.deepEqual(stage.after(300), ['info requests.answered no request has failed for 1m 0s']);
+  stage.counters = { 'puts.unknown': 1 };
+  assert.deepEqual(stage.after(1), ['warn requests.failing 1 request has failed']);
+});

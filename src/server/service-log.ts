@@ -1,0 +1,138 @@
+/**
+ * Logs when client-visible problems start and stop: lost read or write quorums, and failing requests.
+ *
+ * The log checks once a second. It reports a problem immediately, and the recovery only after a quiet period, so the log stays
+ * short for a node that flaps, or fails ten thousand requests a second.
+ */
+
+import { formatDuration } from '../core/duration-text.ts';
+import type { Clock } from '../ports/clock.ts';
+import type { LogFields, Observer } from '../ports/observer.ts';
+import type { NodeApi } from '../replica/node-api.ts';
+import { BackgroundTask } from '../replica/background-task.ts';
+import { programLimits } from '../program/program-limits.ts';
+
+export interface ServiceLogOptions {
+  /** The node that serves; undefined while its next incarnation starts. */
+  readonly node: () => Pick<NodeApi, 'readiness' | 'counters'> | undefined;
+  readonly clock: Clock;
+  readonly observer: Observer;
+}
+
+/** The counters of failed requests, by the name of their field in the log. */
+const failures = {
+  reads: ['gets.unavailable'],
+  writes: ['puts.unknown'],
+  changes: ['changes.unavailable'],
+  overload: ['admission.refused.late', 'admission.refused.full'],
+} as const;
+
+export class ServiceLog {
+  readonly #options: ServiceLogOptions;
+  readonly #task: BackgroundTask;
+  readonly #startedMs: number;
+  /** The state of the node in the latest line; undefined before the first one. */
+  #isReady: boolean | undefined;
+  /** The times at which the node last became ready, and last ceased to be ready. */
+  #readySinceMs: number | undefined;
+  #notReadySinceMs: number;
+  /** The failures that have been logged, by kind. */
+  readonly #told = new Map<string, number>();
+  /** The time of the latest line about failed requests; undefined while no request fails. */
+  #failingToldMs: number | undefined;
+
+  constructor(options: ServiceLogOptions) {
+    this.#options = options;
+    this.#startedMs = this.#notReadySinceMs = options.clock.monotonicNow();
+    const pauseMs = programLimits.serviceCheckMs;
+    this.#task = new BackgroundTask({
+      ...options,
+      name: 'service-log',
+      firstAfterMs: pauseMs,
+      pauseAfterErrorMs: pauseMs,
+      step: () => {
+        this.look();
+        return Promise.resolve(pauseMs);
+      },
+    });
+    this.#task.start();
+  }
+
+  stop(): Promise<void> {
+    return this.#task.stop();
+  }
+
+  look(): void {
+    const { node, clock } = this.#options;
+    const serving = node();
+    if (serving === undefined) return;
+    const nowMs = clock.monotonicNow();
+    const readiness = serving.readiness();
+    this.#lookAtReadiness(readiness, nowMs);
+    this.#lookAtFailures(serving.counters(), readiness.message, nowMs);
+  }
+
+  #lookAtReadiness(readiness: ReturnType<NodeApi['readiness']>, nowMs: number): void {
+    const { ready, read, write, message } = readiness;
+    if (!ready) {
+      this.#readySinceMs = undefined;
+      // Members that start together need a moment to find each other.
+      const isStarting =
+        this.#isReady === undefined && nowMs - this.#startedMs < programLimits.serviceSteadyMs;
+      if (this.#isReady === false || isStarting) return;
+      this.#isReady = false;
+      this.#notReadySinceMs = nowMs;
+      const what = read ? 'writes' : write ? 'reads' : 'reads and writes';
+      this.#log('warn', 'node.not-ready', `${what} may fail for lack of a quorum: ${message}`);
+      return;
+    }
+    this.#readySinceMs ??= nowMs;
+    if (this.#isReady === true) return;
+    const steadyMs = nowMs - this.#readySinceMs;
+    if (this.#isReady === false && steadyMs < programLimits.serviceSteadyMs) return;
+    const missed = formatDuration(this.#readySinceMs - this.#notReadySinceMs);
+    const again = `read and write quorums have been available again for ${formatDuration(steadyMs)}, after an outage of ${missed}`;
+    const isFirst = this.#isReady === undefined;
+    this.#isReady = true;
+    this.#log('info', 'node.ready', isFirst ? 'read and write quorums are available' : again);
+  }
+
+  #lookAtFailures(counters: ReturnType<NodeApi['counters']>, state: string, nowMs: number): void {
+    const sinceLineMs = nowMs - (this.#failingToldMs ?? -Infinity);
+    if (sinceLineMs < programLimits.failureLineMs) return;
+    const fresh = this.#failuresToTell(counters);
+    const total = Object.values(fresh).reduce((sum, count) => sum + count, 0);
+    if (total > 0) {
+      const span = this.#failingToldMs === undefined ? '' : ` in the last ${formatDuration(sinceLineMs)}`;
+      this.#failingToldMs = nowMs;
+      const fields = { ...fresh, state };
+      this.#log(
+        'warn',
+        'requests.failing',
+        `${total} ${total === 1 ? 'request has' : 'requests have'} failed${span}`,
+        fields,
+      );
+    } else if (this.#failingToldMs !== undefined) {
+      this.#failingToldMs = undefined;
+      this.#log('info', 'requests.answered', `no request has failed for ${formatDuration(sinceLineMs)}`);
+    }
+  }
+
+  /** The failures since the last call, by kind. */
+  #failuresToTell(counters: ReturnType<NodeApi['counters']>): Readonly<Record<string, number>> {
+    const fresh: Record<string, number> = {};
+    for (const [kind, names] of Object.entries(failures)) {
+      const count = names.reduce((sum, name) => sum + (counters[name] ?? 0), 0);
+      const told = this.#told.get(kind) ?? 0;
+      this.#told.set(kind, count);
+      // The counters start at zero in a new incarnation.
+      const more = count < told ? count : count - told;
+      if (more > 0) fresh[kind] = more;
+    }
+    return fresh;
+  }
+
+  #log(level: 'info' | 'warn', event: string, message: string, fields?: LogFields): void {
+    this.#options.observer.log(level, event, message, fields);
+  }
+}

@@ -1,0 +1,231 @@
+/**
+ * `mini-dynamo/node`: a node embedded in an application.
+ *
+ *   import { startNode } from 'mini-dynamo/node';
+ *
+ *   const node = await startNode({ join: ['app-1:9001', 'app-2:9001', 'app-3:9001'], data: './data' });
+ *   const db = node.client();
+ *
+ * The node is `serve` in a process of its own, so the node and the application do not block each other. The node exits with the
+ * application, and is restarted if it exits earlier.
+ *
+ * All instances have the same `join`, which is their nodes file: the first is n1, the second n2 and so on. They form one cluster
+ * together, whichever starts first, since all of them derive the same record from the list. An instance that is not in the list
+ * joins them as a new member.
+ */
+
+import { lookup } from 'node:dns/promises';
+import { hostname, networkInterfaces } from 'node:os';
+import { join as joinPath, resolve } from 'node:path';
+
+import { connect, type Client, type ConnectOptions } from '../client/client.ts';
+import { StoreError } from '../core/errors.ts';
+import { FileDisk } from '../platform/disk/file-disk.ts';
+import { SystemClock } from '../platform/system-clock.ts';
+import { loadNodeState } from '../storage/node-files/node-state.ts';
+import { publishFile } from '../storage/node-files/publish-file.ts';
+import {
+  formatAddress,
+  localAddressOf,
+  parseAddress,
+  parseListenAddress,
+  urlOf,
+} from '../program/address.ts';
+import type { Address, ParsedAddress } from '../program/address.ts';
+import { loginVariable } from '../program/api-client/login.ts';
+import { firstAnswering } from '../program/api-client/node-choice.ts';
+import { quorumFor, type ClusterSettings } from '../config/cluster-settings.ts';
+import { parseNodesFile, readNodesFile } from '../config/nodes-file.ts';
+import { runningProcess } from './pid-file.ts';
+import { waitUntil } from '../program/wait-until.ts';
+import { createLogObserver, lineWriter } from './log-observer.ts';
+import { launchWorker } from './worker-channel.ts';
+import { describeEnd, WorkerSupervisor } from './worker-supervisor.ts';
+
+export interface NodeOptions {
+  /** The addresses of the first instances, `host:port`, in the same order everywhere. The list must never change. */
+  readonly join: readonly string[];
+  /** The folder for the data of this instance. */
+  readonly data: string;
+  /** The address at which others reach this instance; by default this machine's address in `join`. */
+  readonly addr?: string;
+  /** The address to bind, such as `0.0.0.0:9001`; `addr` by default. */
+  readonly listen?: string;
+  /** Further fields of `nodes.json`, such as `{ siblings: ['cart/'] }`, the same everywhere. */
+  readonly settings?: Readonly<Record<string, unknown>>;
+  /** Gets each line of the node's log, which goes to standard error by default. */
+  readonly log?: (line: string) => void;
+}
+
+/** The application's own node. */
+export interface ApplicationNode extends AsyncDisposable {
+  /** Its address for HTTP: `/ready` there says whether reads and writes succeed. */
+  readonly url: string;
+  /** A client that asks this node first, and the others if it doesn't answer. */
+  client(options?: ConnectOptions): Client;
+  /** Finishes the requests in flight, closes the store and stops the node's process. */
+  stop(): Promise<void>;
+}
+
+const nodesFileName = 'nodes.json';
+/** Longest wait for the node of the application's previous run to exit. A node takes at most 15 s to stop. */
+const formerWaitMs = 17_000;
+const stopBoundMs = 17_000;
+
+/**
+ * Starts the node of this instance. Resolves once it answers; it is ready as soon as enough other nodes are
+ * up. Rejects with a `StoreError` that has the node's own reason.
+ */
+export async function startNode(options: NodeOptions): Promise<ApplicationNode> {
+  const { log } = options;
+  const founders = options.join.map((text, index) => checked(`join[${index}]`, text, parseAddress(text)));
+  const own =
+    options.addr === undefined
+      ? await ownAmong(founders)
+      : checked('addr', options.addr, parseAddress(options.addr));
+  const listen =
+    options.listen === undefined
+      ? own
+      : checked('listen', options.listen, parseListenAddress(options.listen));
+  const dataDirectory = resolve(options.data);
+  // If the application was killed, its node exits a moment later.
+  await waitUntil(async () => (await runningProcess(dataDirectory)) === undefined, { boundMs: formerWaitMs });
+  const settings = await writeNodesFile(dataDirectory, founders, options.settings ?? {});
+  const commandLine = [
+    ...['serve', '--worker', '1', '--data-dir', dataDirectory, '--listen', formatAddress(listen)],
+    ...['--config', joinPath(dataDirectory, nodesFileName)],
+    ...(await placeInCluster(dataDirectory, founders, own)),
+  ];
+
+  const login = process.env[loginVariable];
+  const supervisor = new WorkerSupervisor({
+    workers: 1,
+    launch: (_, events) =>
+      launchWorker(commandLine, events, {
+        env: login === undefined ? {} : { [loginVariable]: login },
+        detached: true,
+        onLine: log,
+      }),
+    clock: new SystemClock(),
+    observer: createLogObserver({
+      format: 'text',
+      level: 'info',
+      nowMs: Date.now,
+      write: log === undefined ? lineWriter(process.stderr) : (line) => log(line.trimEnd()),
+    }),
+  });
+  const started = await supervisor.start();
+  if (started.kind !== 'serving') {
+    const [end] = started.kind === 'failed' ? [started.end] : await supervisor.ended;
+    const reason = end?.reason ?? `the node ${end === undefined ? 'did not start' : describeEnd(end)}`;
+    throw new StoreError('NOT_READY', reason);
+  }
+
+  const tls = settings.nodes[0]?.address.tls;
+  const withTls = (address: Address): Address => (tls === undefined ? address : { ...address, tls });
+  const url = urlOf(withTls(localAddressOf(listen)));
+  const others = founders.filter((founder) => !isSame(founder, own)).map((other) => urlOf(withTls(other)));
+  const stop = async (): Promise<void> => {
+    const bound = setTimeout(() => supervisor.kill(), stopBoundMs);
+    await supervisor.stop();
+    clearTimeout(bound);
+  };
+  return {
+    url,
+    client: (clientOptions) => connect([url, ...others], clientOptions),
+    stop,
+    [Symbol.asyncDispose]: stop,
+  };
+}
+
+/** The options by which `serve` finds out who this node is: one of the founders, or a member that joins them. */
+async function placeInCluster(
+  dataDirectory: string,
+  founders: readonly Address[],
+  own: Address,
+): Promise<readonly string[]> {
+  const place = founders.findIndex((founder) => isSame(founder, own));
+  if (place >= 0) return ['--id', idOfFounder(place)];
+  const state = await loadNodeState(new FileDisk({ root: dataDirectory }));
+  const former = founders.findIndex((_, index) => idOfFounder(index) === state?.nodeId);
+  if (former >= 0) {
+    throw invalid(
+      `${dataDirectory} has the data of ${idOfFounder(former)}, the instance at join[${former}], and this one is at ` +
+        `${formatAddress(own)}: put that address in its place, for all instances`,
+    );
+  }
+  const probed = await firstAnswering(founders);
+  const through = probed.kind === 'found' ? probed.address : (founders[0] ?? own);
+  const id =
+    state?.nodeId ??
+    formatAddress(own)
+      .replaceAll(/[^A-Za-z0-9]+/g, '-')
+      .replace(/^-/, '')
+      .slice(-64);
+  return ['--id', id, '--addr', formatAddress(own), '--join', formatAddress(through)];
+}
+
+/**
+ * Writes the nodes file of the founders. Throws `CONFIG_INVALID` if it is invalid, or if the number of founders has changed.
+ */
+async function writeNodesFile(
+  dataDirectory: string,
+  founders: readonly Address[],
+  settings: Readonly<Record<string, unknown>>,
+): Promise<ClusterSettings> {
+  const path = joinPath(dataDirectory, nodesFileName);
+  const disk = new FileDisk({ root: dataDirectory });
+  if ((await loadNodeState(disk)) !== undefined) {
+    const { nodes } = await readNodesFile(path);
+    if (nodes.length !== founders.length) {
+      throw invalid(
+        `join has ${founders.length} addresses, and this cluster was founded by ${nodes.length}: leave the list as it ` +
+          'was. An instance that is not in the list joins automatically',
+      );
+    }
+  }
+  const nodes = founders.map((founder, index) => ({ id: idOfFounder(index), addr: formatAddress(founder) }));
+  const text = JSON.stringify({ nodes, ...quorumFor(nodes.length), ...settings }, undefined, 2);
+  const checkedSettings = parseNodesFile(text, path);
+  await disk.makeDirectory('');
+  await publishFile(disk, nodesFileName, (file) => file.write([Buffer.from(`${text}\n`)], 0));
+  return checkedSettings;
+}
+
+function idOfFounder(index: number): string {
+  return `n${index + 1}`;
+}
+
+/** The founder on this machine. Throws `CONFIG_INVALID` unless there is exactly one. */
+async function ownAmong(founders: readonly Address[]): Promise<Address> {
+  const here = new Set(
+    Object.values(networkInterfaces()).flatMap((list) => (list ?? []).map((each) => each.address)),
+  );
+  const isHere = async ({ host }: Address): Promise<boolean> => {
+    // The name of a pod may fail to resolve until the pod is ready.
+    if (host.split('.')[0] === hostname().toLowerCase()) return true;
+    const found = await lookup(host, { all: true }).catch(() => []);
+    return found.some(({ address }) => here.has(address));
+  };
+  const areHere = await Promise.all(founders.map(isHere));
+  const [own, ...more] = founders.filter((_, index) => areHere[index]);
+  if (own !== undefined && more.length === 0) return own;
+  throw invalid(
+    `${own === undefined ? 'no address' : 'more than one address'} in join belongs to this machine: set addr to the address at which ` +
+      'other nodes reach this instance',
+  );
+}
+
+function isSame(one: Address, other: Address): boolean {
+  const hostOf = ({ host }: Address): string => (host === 'localhost' ? '127.0.0.1' : host);
+  return one.port === other.port && hostOf(one) === hostOf(other);
+}
+
+function checked(name: string, text: string, parsed: ParsedAddress): Address {
+  if (parsed.ok) return parsed.address;
+  throw invalid(`${name} is ${JSON.stringify(text)}, but must be ${parsed.allowed}`);
+}
+
+function invalid(message: string): StoreError {
+  return new StoreError('CONFIG_INVALID', message);
+}

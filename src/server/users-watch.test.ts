@@ -1,0 +1,90 @@
+import assert from 'node:assert/strict';
+import { mkdtemp, open, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { test, type TestContext } from 'node:test';
+import { withoutLinux } from '../../test/support/skips.ts';
+import { Access } from '../frontends/access/access.ts';
+import { tokenHashOf } from '../frontends/access/password-hash.ts';
+import { silentObserver, type Observer } from '../ports/observer.ts';
+import { UsersWatch } from './users-watch.ts';
+
+const nodes = { nodes: [{ id: 'n1', addr: '127.0.0.1:9001' }], n: 1, r: 1, w: 1 };
+const alice = { token: tokenHashOf('a'), write: ['cart/'] };
+const bob = { token: tokenHashOf('b'), admin: true };
+
+function watchOf(
+  context: TestContext,
+  nodesFile: string,
+): { readonly watch: UsersWatch; readonly access: Access; readonly logged: readonly string[] } {
+  const logged: string[] = [];
+  const observer: Observer = {
+    ...silentObserver,
+    log: (level, event, message) => void logged.push(`${level} ${event} ${message}`),
+  };
+  const access = new Access({ observer });
+  // The clock is frozen, so the tests call `look` themselves.
+  const clock = {
+    wallNow: () => 0,
+    monotonicNow: () => 0,
+    startTimer: () => () => undefined,
+    nextTurn: () => undefined,
+  };
+  const watch = new UsersWatch({ nodesFile, access, clock, observer });
+  context.after(() => watch.stop());
+  return { watch, access, logged };
+}
+
+test('changed users apply at the next check, and an invalid file keeps the previous users', async (context) => {
+  const folder = await mkdtemp(join(tmpdir(), 'mini-dynamo-users-'));
+  context.after(() => rm(folder, { recursive: true }));
+  const { watch, access, logged } = watchOf(context, join(folder, 'nodes.json'));
+  const after = async (text: unknown, file = 'nodes.json'): Promise<readonly string[] | undefined> => {
+    await writeFile(join(folder, file), typeof text === 'string' ? text : JSON.stringify(text));
+    await watch.look();
+    return access.users?.entries.map(({ name }) => name);
+  };
+
+  assert.equal(await after(nodes), undefined);
+  assert.deepEqual(await after({ ...nodes, users: { alice } }), ['alice']);
+  assert.deepEqual(await after('{"nodes": ['), ['alice']);
+  assert.deepEqual(await after({ ...nodes, users: { alice, bob: { ...bob, admin: 'yes' } } }), ['alice']);
+  assert.deepEqual(await after(nodes), ['alice']);
+  assert.deepEqual(await after({ ...nodes, users: 'users.json' }), ['alice']);
+  assert.deepEqual(await after({ bob }, 'users.json'), ['bob']);
+  assert.deepEqual(await after({ alice, bob }, 'users.json'), ['alice', 'bob']);
+  await watch.look();
+  assert.deepEqual(
+    logged.map((line) => line.replaceAll(folder, '').replace(/; Add a user.*/, '')),
+    [
+      'info users.reloaded the users are alice from now on',
+      'error users.not-reloaded the users stay as they were: /nodes.json is not JSON: Unexpected end of JSON input',
+      'error users.not-reloaded the users stay as they were: /nodes.json: users.bob.admin is "yes", but must be true or false: whether the user may do everything',
+      'error users.not-reloaded the users stay as they were: /nodes.json no longer has users; a restart would turn authentication off',
+      'error users.not-reloaded the users stay as they were: /users.json cannot be read: it does not exist (ENOENT)',
+      'info users.reloaded the users are bob from now on',
+      'info users.reloaded the users are alice, bob from now on',
+    ],
+  );
+});
+
+test(
+  'a file that was replaced outside the container is logged once',
+  { skip: withoutLinux },
+  async (context) => {
+    const folder = await mkdtemp(join(tmpdir(), 'mini-dynamo-users-'));
+    context.after(() => rm(folder, { recursive: true }));
+    const path = join(folder, 'nodes.json');
+    await writeFile(path, JSON.stringify({ ...nodes, users: { alice } }));
+    const mounted = await open(path);
+    context.after(() => mounted.close());
+    const { watch, logged } = watchOf(context, `/proc/self/fd/${mounted.fd}`);
+    await watch.look();
+    assert.equal(logged.length, 1, logged.join('\n'));
+    await rm(path);
+    await watch.look();
+    await watch.look();
+    assert.equal(logged.length, 2, logged.join('\n'));
+    assert.match(logged[1] ?? '', /^error users\.not-reloaded .*was replaced outside this container/);
+  },
+);

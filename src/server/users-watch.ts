@@ -1,0 +1,101 @@
+/**
+ * Reloads the users when their file changes while a node runs.
+ *
+ * The node checks the files every few seconds. It keeps the last good users if a file is broken or gone, or if a nodes file has
+ * lost its users. So a mistake can't open the store to all clients; only a restart can.
+ */
+
+import { errorMessageOf } from '../core/errors.ts';
+import type { Access } from '../frontends/access/access.ts';
+import { Users } from '../frontends/access/users.ts';
+import { isReplacedOutside, stampOf } from '../platform/file-stamp.ts';
+import type { Clock } from '../ports/clock.ts';
+import type { Observer } from '../ports/observer.ts';
+import type { UsersSettings } from '../config/cluster-settings.ts';
+import { readNodesFile } from '../config/nodes-file.ts';
+import { BackgroundTask } from '../replica/background-task.ts';
+import { programLimits } from '../program/program-limits.ts';
+
+export interface UsersWatchOptions {
+  readonly nodesFile: string;
+  readonly access: Access;
+  readonly clock: Clock;
+  readonly observer: Observer;
+}
+
+export class UsersWatch {
+  readonly #options: UsersWatchOptions;
+  readonly #task: BackgroundTask;
+  /** The file that has the users, if it is known. */
+  #path: string;
+  /** Identifies the versions of the files that were read; empty if they have to be read again. */
+  #stamp = '';
+  /** Why the files were not used; empty if they were. */
+  #problem = '';
+
+  constructor(options: UsersWatchOptions) {
+    this.#options = options;
+    this.#path = options.nodesFile;
+    const pauseMs = programLimits.usersCheckMs;
+    this.#task = new BackgroundTask({
+      ...options,
+      name: 'users-watch',
+      firstAfterMs: pauseMs,
+      pauseAfterErrorMs: pauseMs,
+      step: () => this.look().then(() => pauseMs),
+    });
+    this.#task.start();
+  }
+
+  stop(): Promise<void> {
+    return this.#task.stop();
+  }
+
+  /** Reads the users now, changed or not, and reports a problem again. Never rejects. */
+  async reload(): Promise<void> {
+    this.#stamp = '';
+    this.#problem = '';
+    await this.look();
+  }
+
+  /** Reads the users if a file has changed. Never rejects. */
+  async look(): Promise<void> {
+    const { nodesFile } = this.#options;
+    const stamp = stampOf([nodesFile, this.#path]);
+    if (stamp === this.#stamp) {
+      const replaced = [nodesFile, this.#path].find(isReplacedOutside);
+      if (replaced === undefined) return;
+      return this.#complain(
+        `${replaced} was replaced outside this container, which still sees the old file: ` +
+          'restart the container, and mount the folder instead of the file',
+      );
+    }
+    try {
+      this.#take((await readNodesFile(nodesFile)).users);
+      this.#stamp = stamp;
+      this.#problem = '';
+    } catch (error) {
+      this.#stamp = '';
+      this.#complain(errorMessageOf(error).replaceAll('\n', '; '));
+    }
+  }
+
+  #take(users: UsersSettings | undefined): void {
+    const { nodesFile, access, observer } = this.#options;
+    if (users === undefined) {
+      if (access.users === undefined) return;
+      throw new Error(`${nodesFile} no longer has users; a restart would turn authentication off`);
+    }
+    this.#path = users.path;
+    if (JSON.stringify(users.entries) === JSON.stringify(access.users?.entries)) return;
+    access.users = new Users(users.entries);
+    const names = users.entries.map(({ name }) => name).join(', ');
+    observer.log('info', 'users.reloaded', `the users are ${names} from now on`);
+  }
+
+  #complain(problem: string): void {
+    if (problem === this.#problem) return;
+    this.#problem = problem;
+    this.#options.observer.log('error', 'users.not-reloaded', `the users stay as they were: ${problem}`);
+  }
+}

@@ -1,0 +1,78 @@
+/**
+ * The data folders of a node's workers. The first uses the node's data directory, like a node without
+ * workers; each further one has a folder inside it.
+ *
+ *   <data-dir>/               the first worker's
+ *   <data-dir>/worker-2/      the second's
+ *   <data-dir>/workers.pid    names the process that started them (`pid-file.ts`)
+ *
+ * The folders therefore show the previous number of workers. The records of a removed worker would never be read, so the node
+ * refuses to start instead of losing them silently.
+ */
+
+import { mkdir } from 'node:fs/promises';
+import { join } from 'node:path';
+
+import { StoreError } from '../core/errors.ts';
+import { nodeStatePath } from '../storage/node-files/node-state.ts';
+import { hasData, namesInFolder } from './joined-node.ts';
+
+export function workerDirectory(dataDirectory: string, worker: number): string {
+  return worker === 1 ? dataDirectory : join(dataDirectory, `worker-${worker}`);
+}
+
+export interface WorkerFolders {
+  readonly dataDirectory: string;
+  readonly workers: number;
+  /**
+   * Whether each key has copies on several members. Without copies, a new worker would answer "not found" for
+   * its keys until they have moved to it.
+   */
+  readonly hasCopies: boolean;
+}
+
+/** Throws `CONFIG_INVALID` if this number of workers would leave records behind, or miss some for a while. */
+export async function checkWorkerFolders(folders: WorkerFolders): Promise<void> {
+  const { dataDirectory, workers, hasCopies } = folders;
+  const names = await namesInFolder(dataDirectory);
+  const further = names.flatMap((name) => {
+    const match = /^worker-([1-9][0-9]{0,8})$/.exec(name);
+    return match === null ? [] : [Number(match[1])];
+  });
+  for (const worker of further.sort((left, right) => left - right)) {
+    if (worker > workers && (await hasData(workerDirectory(dataDirectory, worker)))) {
+      throw leftBehind(folders, worker);
+    }
+  }
+  if (hasCopies || !names.includes(nodeStatePath)) return;
+  const before = further.length + 1;
+  if (before >= workers) return;
+  throw new StoreError(
+    'CONFIG_INVALID',
+    `${dataDirectory} was made with ${counted(before)}, not ${workers}; where each key has one copy ` +
+      '(n is 1) the number must stay, since keys would be missing until they have moved. ' +
+      'Start with that number, or with another --data-dir.',
+  );
+}
+
+/** Creates the folders of all workers. Runs before the first worker starts, because the folders record the number of workers. */
+export async function makeWorkerFolders(folders: WorkerFolders): Promise<void> {
+  for (let worker = 1; worker <= folders.workers; worker++) {
+    await mkdir(workerDirectory(folders.dataDirectory, worker), { recursive: true });
+  }
+}
+
+function leftBehind({ dataDirectory, workers, hasCopies }: WorkerFolders, worker: number): StoreError {
+  const remedy = hasCopies
+    ? 'Start with the earlier number; docs/operations/deployment.md explains how to remove a worker.'
+    : 'Start with the earlier number, or with another --data-dir.';
+  return new StoreError(
+    'CONFIG_INVALID',
+    `${workerDirectory(dataDirectory, worker)} holds the records of worker ${worker}, ` +
+      `and with ${counted(workers)} they would never be read. ${remedy}`,
+  );
+}
+
+function counted(workers: number): string {
+  return workers === 1 ? 'one worker' : `${workers} workers`;
+}

@@ -1,0 +1,128 @@
+/**
+ * A helper process of a test cluster. It kills the nodes after the test run, and simulates network partitions between them.
+ *
+ * A killed test run cannot clean up, so this process does: its channel to the run closes in every case. Nodes reach each other
+ * through TCP proxies in this process, one for each direction, so that a partition needs no special rights on the machine. A cut
+ * link stays silent, as in a real partition; restoring it closes its connections.
+ */
+
+import { rm } from 'node:fs/promises';
+import { createServer, connect, type AddressInfo, type Socket } from 'node:net';
+import { setTimeout as sleep } from 'node:timers/promises';
+
+import { killNode } from '../server/local-cluster/stop-process.ts';
+import { openLocalCluster, processesOf } from '../server/local-cluster/local-cluster.ts';
+
+/** A one-way link: `from` connects to `to`. */
+export interface Link {
+  readonly from: string;
+  readonly to: string;
+  /** The port on which `to` listens for peers. */
+  readonly port: number;
+}
+
+export type ToKeeper =
+  | { readonly kind: 'connect'; readonly links: readonly Link[] }
+  /** Cuts every link between the two sides and restores all others. */
+  | { readonly kind: 'partition'; readonly left: readonly string[]; readonly right: readonly string[] }
+  /** Names the nodes to kill and the files to remove after the test run. */
+  | {
+      readonly kind: 'keep';
+      readonly folder: string | undefined;
+      readonly dataDir: string;
+      readonly configs: readonly string[];
+    };
+
+/** The ports of the links, in their order; empty for all other messages. */
+export type FromKeeper = readonly number[];
+
+/** A node that has already read its nodes file writes its pid file within this time. */
+const secondLookMs = 500;
+
+class LinkProxy {
+  readonly #link: Link;
+  readonly #sockets = new Set<Socket>();
+  #isCut = false;
+
+  constructor(link: Link) {
+    this.#link = link;
+  }
+
+  async listen(): Promise<number> {
+    const server = createServer((from) => this.#join(from));
+    await new Promise<void>((resolve, reject) => {
+      server.once('error', reject).listen({ host: '127.0.0.1', port: 0 }, resolve);
+    });
+    return (server.address() as AddressInfo).port;
+  }
+
+  partition(left: readonly string[], right: readonly string[]): void {
+    const { from, to } = this.#link;
+    const isCut = (left.includes(from) && right.includes(to)) || (left.includes(to) && right.includes(from));
+    if (isCut === this.#isCut) return;
+    this.#isCut = isCut;
+    for (const socket of this.#sockets) {
+      if (isCut) socket.unpipe().pause();
+      else socket.destroy();
+    }
+  }
+
+  #join(from: Socket): void {
+    const to = connect({ host: '127.0.0.1', port: this.#link.port });
+    for (const [one, other] of [
+      [from, to],
+      [to, from],
+    ] as const) {
+      this.#sockets.add(one);
+      one.setNoDelay(true);
+      one.on('error', () => undefined);
+      one.once('close', () => {
+        this.#sockets.delete(one);
+        other.destroy();
+      });
+      if (!this.#isCut) one.pipe(other);
+    }
+  }
+}
+
+const links: LinkProxy[] = [];
+let kept: Extract<ToKeeper, { readonly kind: 'keep' }> | undefined;
+
+async function obey(message: ToKeeper): Promise<FromKeeper> {
+  switch (message.kind) {
+    case 'connect':
+      for (const link of message.links) links.push(new LinkProxy(link));
+      return await Promise.all(links.map((link) => link.listen()));
+    case 'partition':
+      for (const link of links) link.partition(message.left, message.right);
+      return [];
+    case 'keep':
+      kept = message;
+      return [];
+  }
+}
+
+async function cleanUp(): Promise<void> {
+  if (kept === undefined) return;
+  const { folder, dataDir, configs } = kept;
+  const clusters = await Promise.all(configs.map((config) => openLocalCluster({ config, dataDir })));
+  // A node that is about to start exits if its nodes file is missing.
+  await Promise.all(configs.map((config) => rm(config)));
+  for (let look = 0; look < 2; look++) {
+    if (look > 0) await sleep(secondLookMs);
+    const found = clusters.flatMap((cluster) =>
+      cluster.settings.nodes.map((node) => processesOf(cluster, node)),
+    );
+    await killNode((await Promise.all(found)).flat());
+  }
+  if (folder !== undefined) await rm(folder, { recursive: true, force: true });
+}
+
+process.on('message', (message: ToKeeper) => {
+  void obey(message).then((ports) => process.send?.(ports));
+});
+process.once('disconnect', () => {
+  void cleanUp().finally(() => process.exit());
+});
+// A terminal also signals this process, which must outlive the test run.
+for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.on(signal, () => undefined);

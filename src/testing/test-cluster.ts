@@ -1,0 +1,306 @@
+/**
+ * `mini-dynamo/testing`: a real cluster for an application's tests.
+ *
+ *   import { startCluster } from 'mini-dynamo/testing';
+ *
+ *   await using cluster = await startCluster();
+ *   const db = cluster.client();
+ *   await cluster.kill('n3');
+ *   await db.put('a', '1');
+ *   await cluster.start('n3');
+ *   await cluster.untilLevel();
+ *
+ * The nodes are processes on free ports of the loopback, with their data in a temporary folder. Closing the cluster removes
+ * everything, and so does the exit of the test run, even if it is killed (`keeper.ts`). Test files may run their clusters at the
+ * same time.
+ */
+
+import { isError } from '../core/errors.ts';
+import { fork, type ChildProcess } from 'node:child_process';
+import { once } from 'node:events';
+import { mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { extname, join } from 'node:path';
+
+import {
+  bringUp,
+  waitUntilConnected,
+  waitUntilGrouped,
+  waitUntilReady,
+} from '../server/local-cluster/bring-up.ts';
+import { nodeOf, quorumFor } from '../config/cluster-settings.ts';
+import type { ClusterNode } from '../config/cluster-node.ts';
+import { killNode, stopNode } from '../server/local-cluster/stop-process.ts';
+import { freePorts, freePortsFrom } from '../server/local-cluster/free-ports.ts';
+import { openLocalCluster, processesOf, type LocalCluster } from '../server/local-cluster/local-cluster.ts';
+import { waitUntil } from '../program/wait-until.ts';
+import { KeyClient } from '../program/api-client/key-client.ts';
+import { connect, type Client, type ConnectOptions } from '../client/client.ts';
+import type { FromKeeper, Link, ToKeeper } from './keeper.ts';
+
+export interface TestClusterOptions {
+  /** Number of nodes, named `n1`, `n2`, …; 3 by default. */
+  readonly nodes?: number;
+  /** Further fields of `nodes.json`, such as `{ w: 3 }`. */
+  readonly settings?: Readonly<Record<string, unknown>>;
+}
+
+/** Options of a test cluster, including the options for the command `dev`. */
+export interface CreateOptions {
+  readonly count: number;
+  readonly settings: Readonly<Record<string, unknown>>;
+  /** A folder for the data; closing the cluster keeps it. */
+  readonly keepIn?: string | undefined;
+  /** The nodes take the first free ports from here on for their clients. */
+  readonly firstPort?: number;
+}
+
+export const nodesMax = 9;
+const waitMs = 60_000;
+/** Another program may take a free port before the node does, so a start is tried again with other ports. */
+const attemptsMax = 5;
+
+/**
+ * Starts a cluster; resolves once its nodes are ready and see each other. If a node does not start, rejects
+ * with the end of its log.
+ */
+export async function startCluster(options: TestClusterOptions = {}): Promise<TestCluster> {
+  const { nodes = 3 } = options;
+  if (!Number.isInteger(nodes) || nodes < 1 || nodes > nodesMax) {
+    throw new RangeError(`nodes is ${nodes}, but must be a whole number from 1 to ${nodesMax}`);
+  }
+  for (let attempt = 1; ; attempt++) {
+    const cluster = await TestCluster.create({ count: nodes, settings: options.settings ?? {} });
+    try {
+      await cluster.start(...cluster.nodes);
+      return cluster;
+    } catch (error) {
+      await cluster.close();
+      // The node is another process, so the system's error code arrives only as part of its log.
+      const isTaken = isError(error) && error.message.includes('EADDRINUSE');
+      if (!isTaken || attempt === attemptsMax) throw error;
+    }
+  }
+}
+
+export class TestCluster implements AsyncDisposable {
+  /** Holds the data and logs of the nodes. */
+  readonly folder: string;
+  readonly #keeper: Keeper;
+  /** Each node has its own nodes file, which routes its peer connections through the proxies of the keeper. */
+  readonly #local: ReadonlyMap<string, LocalCluster>;
+  readonly #remove: () => Promise<void>;
+
+  private constructor(
+    folder: string,
+    keeper: Keeper,
+    local: ReadonlyMap<string, LocalCluster>,
+    remove: () => Promise<void>,
+  ) {
+    this.folder = folder;
+    this.#keeper = keeper;
+    this.#local = local;
+    this.#remove = remove;
+  }
+
+  /** Writes the nodes files but starts no node. Throws `CONFIG_INVALID` for invalid settings. */
+  static async create(options: CreateOptions): Promise<TestCluster> {
+    const { keepIn } = options;
+    const folder = keepIn ?? (await mkdtemp(join(tmpdir(), 'mini-dynamo-test-')));
+    const keeper = new Keeper();
+    const remove = async (): Promise<void> => {
+      if (keepIn === undefined) await rm(folder, { recursive: true, force: true });
+      await keeper.end();
+    };
+    try {
+      return new TestCluster(folder, keeper, await writeConfigs({ ...options, folder, keeper }), remove);
+    } catch (error) {
+      await remove();
+      throw error;
+    }
+  }
+
+  /** The names of all nodes. */
+  get nodes(): readonly string[] {
+    return [...this.#local.keys()];
+  }
+
+  /** The address of a node for HTTP. */
+  url(node: string): string {
+    return `http://127.0.0.1:${this.#nodeNamed(node).address.port}`;
+  }
+
+  /** The address of a node for Redis clients. */
+  redisUrl(node: string): string {
+    return `redis://127.0.0.1:${this.#nodeNamed(node).address.port}`;
+  }
+
+  /** A client of one node, or of all nodes. */
+  client(node?: string, options: ConnectOptions = {}): Client {
+    return connect(node === undefined ? this.nodes.map((name) => this.url(name)) : this.url(node), options);
+  }
+
+  /** Starts nodes; resolves once they are ready and all running nodes see each other. */
+  async start(...names: readonly string[]): Promise<void> {
+    await Promise.all(names.map((name) => bringUp(this.#localOf(name), [this.#nodeNamed(name)], waitMs)));
+    const running = await this.#running();
+    await waitUntilReady(
+      names.map((name) => this.#nodeNamed(name)),
+      waitMs,
+    );
+    const amiss = await waitUntilConnected(running, waitMs);
+    if (amiss.length > 0) throw new Error(amiss.join('\n'));
+    const [first] = names;
+    if (first !== undefined) await waitUntilGrouped(this.#localOf(first).settings, this.#nodeNamed(first));
+  }
+
+  /** Kills nodes with SIGKILL, to simulate a crash. */
+  async kill(...names: readonly string[]): Promise<void> {
+    await killNode((await Promise.all(names.map((name) => this.#processesOf(name)))).flat());
+  }
+
+  /** Stops nodes cleanly, as a deployment does. */
+  async stop(...names: readonly string[]): Promise<void> {
+    await Promise.all(names.map(async (name) => await stopNode(await this.#processesOf(name), waitMs)));
+  }
+
+  /**
+   * Cuts all links between two groups of nodes; `right` is all other nodes by default. Clients still reach
+   * all nodes.
+   */
+  async partition(left: readonly string[], right?: readonly string[]): Promise<void> {
+    for (const name of [...left, ...(right ?? [])]) this.#nodeNamed(name);
+    const others = this.nodes.filter((name) => !left.includes(name));
+    await this.#keeper.ask({ kind: 'partition', left, right: right ?? others });
+  }
+
+  /** Removes all network partitions; resolves once the running nodes see each other. */
+  async heal(): Promise<void> {
+    await this.#keeper.ask({ kind: 'partition', left: [], right: [] });
+    await waitUntilConnected(await this.#running(), waitMs);
+  }
+
+  /**
+   * Waits until the running nodes see each other and keep no hints: each then has the writes that it missed.
+   */
+  async untilLevel(): Promise<void> {
+    const running = await this.#running();
+    const amiss = await waitUntilConnected(running, waitMs);
+    const isLevel = await waitUntil(
+      async () => {
+        const hints = await Promise.all(running.map((node) => new KeyClient(node.address).hintCount()));
+        return hints.every((count) => count === 0);
+      },
+      { boundMs: waitMs },
+    );
+    if (amiss.length > 0 || !isLevel) {
+      throw new Error(`the nodes did not get in sync: ${amiss.join('; ') || 'hints are still pending'}`);
+    }
+  }
+
+  /** Kills all nodes and removes their data, except in a `keepIn` folder. */
+  async close(): Promise<void> {
+    await this.kill(...this.nodes);
+    await this.#remove();
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
+  }
+
+  #localOf(name: string): LocalCluster {
+    const local = this.#local.get(name);
+    if (local === undefined)
+      throw new RangeError(`there is no node ${name}; there are ${this.nodes.join(', ')}`);
+    return local;
+  }
+
+  #nodeNamed(name: string): ClusterNode {
+    return nodeOf(this.#localOf(name).settings, name);
+  }
+
+  async #processesOf(name: string): ReturnType<typeof processesOf> {
+    return await processesOf(this.#localOf(name), this.#nodeNamed(name));
+  }
+
+  async #running(): Promise<readonly ClusterNode[]> {
+    const processes = await Promise.all(this.nodes.map((name) => this.#processesOf(name)));
+    return this.nodes
+      .filter((_, index) => processes[index]?.length !== 0)
+      .map((name) => this.#nodeNamed(name));
+  }
+}
+
+/** Writes a nodes file for each node, which routes its peer connections through the proxies of the keeper. */
+async function writeConfigs(
+  options: CreateOptions & { readonly folder: string; readonly keeper: Keeper },
+): Promise<ReadonlyMap<string, LocalCluster>> {
+  const { folder, keeper, count, settings, keepIn, firstPort } = options;
+  const ports = await freePorts(2 * count);
+  const clientPorts = firstPort === undefined ? ports : await freePortsFrom(firstPort, count);
+  const nodes = Array.from({ length: count }, (_, index) => ({
+    id: `n${index + 1}`,
+    port: clientPorts[index] ?? 0,
+    peerPort: ports[count + index] ?? 0,
+  }));
+  const links: readonly Link[] = nodes.flatMap((from) =>
+    nodes.filter((to) => to !== from).map((to) => ({ from: from.id, to: to.id, port: to.peerPort })),
+  );
+  const linkPorts = await keeper.ask({ kind: 'connect', links });
+  const configs = nodes.map(({ id }) => join(folder, `nodes-${id}.json`));
+  const dataDir = join(folder, 'data');
+  const local = new Map<string, LocalCluster>();
+  for (const [index, self] of nodes.entries()) {
+    const peerPortOf = (to: (typeof nodes)[number]): number =>
+      to === self
+        ? self.peerPort
+        : (linkPorts[links.findIndex((link) => link.from === self.id && link.to === to.id)] ?? 0);
+    const file = {
+      nodes: nodes.map((node) => ({
+        id: node.id,
+        addr: `127.0.0.1:${node.port}`,
+        peerAddr: `127.0.0.1:${peerPortOf(node)}`,
+      })),
+      ...quorumFor(count),
+      ...settings,
+    };
+    const config = configs[index] ?? '';
+    await writeFile(config, JSON.stringify(file, undefined, 2));
+    local.set(self.id, await openLocalCluster({ config, dataDir }));
+  }
+  await keeper.ask({ kind: 'keep', folder: keepIn === undefined ? folder : undefined, dataDir, configs });
+  return local;
+}
+
+/** The process of the keeper, which answers one message at a time. */
+class Keeper {
+  readonly #child: ChildProcess;
+  #answered: Promise<unknown> = Promise.resolve();
+
+  constructor() {
+    const file = join(import.meta.dirname, `keeper${extname(import.meta.filename)}`);
+    this.#child = fork(file, { detached: true, execArgv: [], stdio: 'ignore' });
+    // The keeper must not keep the test run alive.
+    this.#child.unref();
+    this.#child.channel?.unref();
+  }
+
+  async ask(message: ToKeeper): Promise<FromKeeper> {
+    const before = this.#answered;
+    const answer = (async () => {
+      await before;
+      this.#child.channel?.ref();
+      this.#child.send(message);
+      const [ports] = (await once(this.#child, 'message')) as [FromKeeper];
+      this.#child.channel?.unref();
+      return ports;
+    })();
+    this.#answered = answer;
+    return await answer;
+  }
+
+  async end(): Promise<void> {
+    await this.#answered;
+    this.#child.kill('SIGKILL');
+  }
+}

@@ -1,0 +1,127 @@
+/**
+ * A cluster of real processes in a temporary folder and on random ports, for `demo` and the end-to-end tests.
+ * It never touches `./data` or the cluster of `./nodes.json`.
+ *
+ * All nodes share one nodes file, so every command works on this cluster. `test-cluster.ts` gives each node
+ * its own file instead, to cut links between nodes.
+ */
+
+import { mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+
+import type { NodeId } from '../core/config.ts';
+import { bringUp, defaultStartWaitMs, waitUntilConnected } from '../server/local-cluster/bring-up.ts';
+import { nodeOf, startedNodes } from '../config/cluster-settings.ts';
+import type { ClusterNode } from '../config/cluster-node.ts';
+import { CommandFailure } from '../program/command-failure.ts';
+import { killNode, stopNode, type EndOutcome } from '../server/local-cluster/stop-process.ts';
+import { freePorts } from '../server/local-cluster/free-ports.ts';
+import { KeyClient } from '../program/api-client/key-client.ts';
+import {
+  dataDirectoryOf,
+  openLocalCluster,
+  processesOf,
+  type LocalCluster,
+} from '../server/local-cluster/local-cluster.ts';
+
+const stopWaitMs = 20_000;
+
+export interface ThrowawayOptions {
+  readonly nodes: number;
+  /** Further fields of the nodes file. */
+  readonly settings?: Readonly<Record<string, unknown>>;
+  /** A folder for the data instead of a temporary one, such as a small file system. */
+  readonly dataRoot?: string;
+}
+
+export class ThrowawayCluster {
+  #local: LocalCluster;
+  /** Holds the nodes file and, by default, the data. */
+  readonly folder: string;
+
+  protected constructor(local: LocalCluster, folder: string) {
+    this.#local = local;
+    this.folder = folder;
+  }
+
+  /** Writes the nodes file but starts no node. The nodes are n1, n2, … */
+  static async create(options: ThrowawayOptions): Promise<ThrowawayCluster> {
+    const folder = await mkdtemp(join(tmpdir(), 'mini-dynamo-'));
+    const ports = await freePorts(options.nodes);
+    const config = join(folder, 'nodes.json');
+    const file = {
+      nodes: ports.map((port, index) => ({ id: `n${index + 1}`, addr: `127.0.0.1:${port}` })),
+      vnodes: 64,
+      n: 3,
+      r: 2,
+      w: 2,
+      ...options.settings,
+    };
+    await writeFile(config, `${JSON.stringify(file, undefined, 2)}\n`);
+    const local = await openLocalCluster({ config, dataDir: options.dataRoot ?? join(folder, 'data') });
+    return new ThrowawayCluster(local, folder);
+  }
+
+  get local(): LocalCluster {
+    return this.#local;
+  }
+
+  /** Reads the members again: some may have joined or left. */
+  async lookAgain(): Promise<void> {
+    const { configPath, dataRoot } = this.#local;
+    this.#local = await openLocalCluster({ config: configPath, dataDir: dataRoot });
+  }
+
+  get nodes(): readonly ClusterNode[] {
+    return this.local.settings.nodes;
+  }
+
+  get ids(): readonly NodeId[] {
+    return this.nodes.map((node) => node.id);
+  }
+
+  node(id: string): ClusterNode {
+    return nodeOf(this.local.settings, id);
+  }
+
+  client(id: string): KeyClient {
+    return new KeyClient(this.node(id).address);
+  }
+
+  dataDirectory(id: string): string {
+    return dataDirectoryOf(this.local, this.node(id));
+  }
+
+  /** Starts all nodes, or these, and waits until they answer. */
+  async start(...ids: readonly string[]): Promise<void> {
+    const nodes = ids.length === 0 ? startedNodes(this.local.settings) : ids.map((id) => this.node(id));
+    await bringUp(this.local, nodes, defaultStartWaitMs);
+  }
+
+  /** Waits until every node counts every other as up; throws when one never does. */
+  async connected(): Promise<void> {
+    const amiss = await waitUntilConnected(this.nodes, defaultStartWaitMs);
+    if (amiss.length > 0) throw new CommandFailure(amiss.join('\n'));
+  }
+
+  /** Sends SIGKILL to these nodes at the same time. */
+  async kill(...ids: readonly string[]): Promise<void> {
+    const running = await Promise.all(ids.map((id) => processesOf(this.local, this.node(id))));
+    await killNode(running.flat());
+  }
+
+  /** Sends SIGTERM, then SIGKILL if the node does not exit. */
+  async stop(id: string): Promise<EndOutcome> {
+    return stopNode(await processesOf(this.local, this.node(id)), stopWaitMs);
+  }
+
+  /** Kills all nodes and removes every trace. */
+  async remove(): Promise<void> {
+    await this.kill(...this.ids);
+    await this.lookAgain();
+    await this.kill(...this.ids);
+    await rm(this.local.dataRoot, { recursive: true, force: true });
+    await rm(this.folder, { recursive: true, force: true });
+  }
+}

@@ -1,0 +1,167 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+
+import { backupOf, startStoredNode, temporaryFolder } from '../../../test/support/frontends/stored-node.ts';
+import { startHarness } from '../../../test/support/frontends/test-harness.ts';
+import { treeRun } from '../../../test/support/pages/tree-run.ts';
+import { recordOf, type RecordSketch } from '../../../test/support/storage/store-contract-records.ts';
+import type { NodeId } from '../../core/config.ts';
+import { crc32 } from '../../core/crc32.ts';
+import { pageLimits } from '../../core/pages/page-tree.ts';
+import { seenOne } from '../../core/siblings/seen.ts';
+import { dotOf, recordOf as siblingRecord } from '../../core/siblings/sibling-record.ts';
+import { GroupTree } from '../../replica/groups/group-tree.ts';
+import type { KeyChange } from '../../replica/requests/change-request.ts';
+import { LongTask } from '../long-task.ts';
+import { mergeBackup } from './merge-backup.ts';
+import { PatientClient } from '../retrying-client.ts';
+import { noneWritten } from '../version-writer.ts';
+
+test('keys that the cluster refuses are named, and all others written', async (t) => {
+  const folder = await temporaryFolder(t);
+  const source = await startStoredNode(t, { id: 'n1', folder });
+  const farMs = Date.UTC(9999, 11, 31);
+  await source.store.merge(recordOf({ key: 'licence', value: 'x', expiresAtMs: farMs }));
+  for (let index = 0; index < 30; index++) {
+    await source.store.merge(recordOf({ key: `${index}`, value: index % 3 === 0 ? 'too long' : 'x' }));
+  }
+  const { backup, manifest } = await backupOf(folder, [source]);
+
+  const { port, node: target } = await startHarness(t, { valueBytesMax: 5 });
+  using client = new PatientClient({ host: '127.0.0.1', port });
+  assert.equal(manifest.isComplete, false);
+  const options = { folder: backup, manifest, client, task: new LongTask(), from: 0, overwrites: false };
+  const { counts, refused, next } = await mergeBackup(options);
+  assert.deepEqual([counts.written, refused.count, next], [21, 10, undefined]);
+  assert.match(refused.lines[0] ?? '', /^"\d+": .*5 bytes/);
+  assert.equal(target.records.get('licence')?.version.expiresAtMs, farMs);
+});
+
+test('the newest version of each key on any node is written, hints included, and an interrupted merge resumes', async (t) => {
+  const folder = await temporaryFolder(t);
+  const nodes = [
+    await startStoredNode(t, { id: 'n1', folder }),
+    await startStoredNode(t, { id: 'n2', folder }),
+  ];
+  const [one, two] = nodes.map(({ store }) => store);
+  assert.ok(one !== undefined && two !== undefined);
+  const put = async (store: typeof one, sketch: RecordSketch): Promise<unknown> =>
+    store.merge(recordOf(sketch));
+  await put(one, { key: 'a', value: 'old', wallMs: 1_000 });
+  await put(two, { key: 'a', value: 'new', wallMs: 2_000, contentType: 'text/x' });
+  await put(one, { key: 'gone', value: 'old', wallMs: 1_000 });
+  await put(two, { key: 'gone', tombstone: true, wallMs: 2_000 });
+  await put(one, { key: 'past', value: 'x', expiresAtMs: 5 });
+  for (const [store, value] of [
+    [one, 'milk'],
+    [two, 'bread'],
+  ] as const) {
+    const dot = { wallMs: 1_000, counter: 0, actor: `${value}.test` };
+    const sibling = { dot, contentType: '', expiresAtMs: 0, value: Buffer.from(value) };
+    const state = { siblings: [sibling], seen: seenOne(dot) };
+    await store.merge(siblingRecord(Buffer.from('cart/1'), state, dotOf(state, undefined), crc32));
+  }
+  await two.putHint('n3' as NodeId, recordOf({ key: 'hinted', value: 'x' }));
+  const many = Array.from({ length: 2_500 }, (_, index) =>
+    recordOf({ key: `key ${index}`, value: `${index}` }),
+  );
+  await Promise.all(many.map((record) => one.merge(record)));
+  const { backup, manifest } = await backupOf(folder, nodes);
+
+  const {
+    port,
+    node: target,
+    request,
+  } = await startHarness(t, {
+    siblings: [{ prefix: 'cart/', redis: 'refuse' }],
+  });
+  using client = new PatientClient({ host: '127.0.0.1', port });
+  const merge = (task: LongTask, from: number): ReturnType<typeof mergeBackup> =>
+    mergeBackup({ folder: backup, manifest, client, task, from, overwrites: false });
+  const task = new LongTask();
+  // Interrupts the task like Ctrl+C, once the first keys are written.
+  task.progress = () => void (task.isInterrupted ||= target.records.size > 0);
+  const first = await merge(task, 0);
+  assert.ok(first.next !== undefined && first.next > 0 && target.records.size < 2_500);
+  const second = await merge(new LongTask(), first.next);
+  assert.equal(second.next, undefined);
+  assert.equal(
+    first.counts.written + second.counts.written,
+    target.records.size,
+    'the delete of nothing aside',
+  );
+
+  const valueOf = (key: string): string | undefined => {
+    const version = target.records.get(key)?.version;
+    return version && Buffer.from(version.value).toString();
+  };
+  assert.equal(valueOf('a'), 'new');
+  assert.equal(target.records.get('a')?.version.contentType, 'text/x');
+  assert.equal(valueOf('hinted'), 'x');
+  assert.match(String((await request('GET', '/kv/cart/1')).body), /"value":"bread".*"value":"milk"/);
+  assert.equal(target.records.has('gone'), false);
+  assert.equal(target.records.has('past'), false);
+  for (let index = 0; index < 2_500; index++) assert.equal(valueOf(`key ${index}`), `${index}`);
+});
+
+test('a key with one sibling is restored into a cluster without siblings, also over an existing value', async (t) => {
+  const folder = await temporaryFolder(t);
+  const source = await startStoredNode(t, { id: 'n1', folder });
+  const dot = { wallMs: 1_000, counter: 0, actor: 'n1.test' };
+  const sibling = { dot, contentType: 'text/x', expiresAtMs: 0, value: Buffer.from('milk') };
+  const state = { siblings: [sibling], seen: seenOne(dot) };
+  await source.store.merge(siblingRecord(Buffer.from('cart/1'), state, dotOf(state, undefined), crc32));
+  const { backup, manifest } = await backupOf(folder, [source]);
+  for (const overwrites of [false, true]) {
+    const { port, node } = await startHarness(t);
+    using client = new PatientClient({ host: '127.0.0.1', port });
+    const options = { folder: backup, manifest, client, task: new LongTask(), from: 0, overwrites };
+    const { counts, refused } = await mergeBackup(options);
+    assert.deepEqual([counts.written, refused.lines], [1, []]);
+    const { value = '', contentType } = node.records.get('cart/1')?.version ?? {};
+    assert.deepEqual([Buffer.from(value).toString(), contentType], ['milk', 'text/x']);
+  }
+});
+
+test('the keys of a key group are written one by one, and keys that migrated into it are kept', async (t) => {
+  const folder = await temporaryFolder(t);
+  const source = await startStoredNode(t, { id: 'n1', folder });
+  const group = Buffer.from('{shop}');
+  const dot = { wallMs: 1_000, counter: 0, actor: 'n1.test' };
+  const put = (key: string, value: string): KeyChange => ({
+    key: Buffer.from(key),
+    change: { kind: 'put', value: Buffer.from(value), contentType: 'text/x' },
+  });
+  const names = Array.from({ length: 300 }, (_, index) => `{shop}${index}`);
+  const change = GroupTree.of(undefined, group, pageLimits).changed(
+    names.map((name) => put(name, `value of ${name}`)),
+    { dot, nowMs: 0 },
+  );
+  assert.ok(change.kind === 'put-trees');
+  await source.store.mergeRun(treeRun(group, dot, change), 'write');
+  await source.store.merge(recordOf({ key: '{shop}7', tombstone: true, wallMs: 2_000 }));
+  const { backup, manifest } = await backupOf(folder, [source]);
+
+  const { port, node: target } = await startHarness(t);
+  using client = new PatientClient({ host: '127.0.0.1', port });
+  const record = { ...manifest.record, settings: { groups: ['{}'] } };
+  const grouped = { ...manifest, record };
+  const options = {
+    folder: backup,
+    manifest: grouped,
+    client,
+    task: new LongTask(),
+    from: 0,
+    overwrites: false,
+  };
+  const { counts, refused } = await mergeBackup(options);
+  assert.deepEqual([counts, refused.lines], [{ ...noneWritten, written: names.length }, []]);
+  for (const name of names) {
+    const { version } = target.records.get(name) ?? {};
+    assert.deepEqual(
+      [version && Buffer.from(version.value).toString(), version?.contentType],
+      [`value of ${name}`, 'text/x'],
+    );
+  }
+  assert.equal(target.records.has('{shop}'), false);
+});

@@ -1,0 +1,135 @@
+/** Brings the records of a backup into a running cluster, whatever its members and partitions are. */
+
+import { join } from 'node:path';
+
+import { StoreError } from '../../core/errors.ts';
+import { GroupKeys } from '../../core/groups/group-keys.ts';
+import { formatDot } from '../../core/record/dot.ts';
+import { keyBytes } from '../../core/record/key-bytes.ts';
+import type { StoredRecord } from '../../core/record/record.ts';
+import { siblingsType } from '../../core/siblings/sibling-bytes.ts';
+import { SiblingKeys } from '../../core/siblings/sibling-keys.ts';
+import type { KeyContent } from '../../replica/groups/group-contents.ts';
+import { CommandFailure } from '../../program/command-failure.ts';
+import { checkFiles, type BackupManifest } from './backup-manifest.ts';
+import { BackupRecords } from './backup-records.ts';
+import type { LongTask } from '../long-task.ts';
+import { forEachAtOnce, KeyRefused, type PatientClient } from '../retrying-client.ts';
+import { RefusedKeys } from '../refused-keys.ts';
+import {
+  checkRefusals,
+  noneWritten,
+  sumOf,
+  writeParts,
+  writeVersion,
+  type Written,
+} from '../version-writer.ts';
+
+const batchRecords = 1_000;
+const batchBytes = 4 * 1024 * 1024;
+
+export interface MergeOptions {
+  readonly folder: string;
+  readonly manifest: BackupManifest;
+  readonly client: PatientClient;
+  readonly task: LongTask;
+  /** The partition of the backup to begin with. */
+  readonly from: number;
+  /** Whether values of the backup overwrite newer values in the cluster. */
+  readonly overwrites: boolean;
+}
+
+export interface MergeResult {
+  readonly counts: Readonly<Record<Written, number>>;
+  /** Keys that the cluster does not take. */
+  readonly refused: RefusedKeys;
+  /** The partition to resume from; undefined at the end. */
+  readonly next: number | undefined;
+  /** Why it stopped early, if not by Ctrl+C. */
+  readonly failure?: CommandFailure;
+}
+
+/** Throws `CommandFailure` for a corrupt backup before anything is written. */
+export async function mergeBackup(options: MergeOptions): Promise<MergeResult> {
+  const { folder, manifest, client, task, from, overwrites } = options;
+  await checkFiles(folder, manifest.nodes, task);
+  const folders = manifest.nodes.map(({ id }) => join(folder, id));
+  const partitions = manifest.record.owners.length;
+  await using records = await BackupRecords.open(folders, partitions);
+  const counts: Record<Written, number> = { ...noneWritten };
+  const refused = new RefusedKeys();
+  const { groups = [], siblings = [] } = manifest.record.settings ?? {};
+  const groupKeys = new GroupKeys(new SiblingKeys(siblings), groups);
+  const write = async (content: KeyContent): Promise<void> => {
+    const { key, version: held } = content;
+    const { dot, tombstone, contentType, expiresAtMs, value } = held;
+    // With `overwrites` a delete would only remove values that came later.
+    if (tombstone && overwrites) return;
+    const version = overwrites ? undefined : formatDot(dot);
+    try {
+      // A delete of siblings has a value: its causal context.
+      const isDelete = tombstone && contentType !== siblingsType;
+      // Migrating a key into its key group left a tombstone at its former location, which must not delete the key.
+      if (isDelete && groupKeys.groupOf(keyBytes(key)) !== undefined) return;
+      const parts = isDelete ? undefined : records.partsOf(content);
+      const written =
+        parts === undefined
+          ? await writeVersion(client, {
+              key,
+              version,
+              ...(isDelete ? { value: undefined } : { value, contentType, expiresAtMs }),
+            })
+          : await writeParts(client, { key, version, expiresAtMs }, parts);
+      counts[written]++;
+    } catch (error) {
+      if (!(error instanceof KeyRefused) && !(error instanceof StoreError)) throw error;
+      refused.add(key, error.message);
+    }
+  };
+  const writeRecord = async (record: StoredRecord): Promise<void> => {
+    try {
+      for await (const content of records.keysIn(record)) await write(content);
+    } catch (error) {
+      if (!(error instanceof StoreError)) throw error;
+      refused.add(record.key, error.message);
+    }
+  };
+  // Everything before this partition is written.
+  let next = from;
+  try {
+    for await (const batch of batchesOf(records, from)) {
+      await forEachAtOnce(batch.records, writeRecord);
+      next = batch.next;
+      checkRefusals('keys cannot be written', refused.count, sumOf(counts));
+      task.progress(
+        next / partitions,
+        () => `${counts.written} written, ${counts.newer} newer in the cluster`,
+      );
+      if (task.isInterrupted && next < partitions) return { counts, refused, next };
+    }
+    return { counts, refused, next: undefined };
+  } catch (error) {
+    if (!(error instanceof CommandFailure)) throw error;
+    return { counts, refused, next, failure: error };
+  }
+}
+
+/** Records of several partitions, or of a part of one, so that enough are written at once. */
+async function* batchesOf(
+  records: BackupRecords,
+  from: number,
+): AsyncGenerator<{ readonly records: readonly StoredRecord[]; readonly next: number }> {
+  let batch: StoredRecord[] = [];
+  let bytes = 0;
+  for (let partition = from; partition < records.partitions; partition++) {
+    for await (const page of records.pagesOf(partition)) {
+      batch.push(...page);
+      bytes += page.reduce((sum, record) => sum + record.length, 0);
+      if (batch.length < batchRecords && bytes < batchBytes) continue;
+      yield { records: batch, next: partition };
+      batch = [];
+      bytes = 0;
+    }
+  }
+  yield { records: batch, next: records.partitions };
+}

@@ -1,0 +1,164 @@
+/**
+ * Puts the stores of a backup into the data directories of stopped nodes.
+ *
+ * All files are copied and checked first, and then moved into place, so a corrupt backup or a full disk changes nothing. The files
+ * are copied, not linked: the node will append to some of them. `node-state.json` is in no backup, so each node continues as a new
+ * actor.
+ */
+
+import { chmod, chown, copyFile, constants, mkdir, open, readdir, rename, rm, stat } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
+
+import { foundingVersion, placementOfRecord, type ClusterRecord } from '../../core/ring/cluster-record.ts';
+import { errnoOf } from '../../platform/disk/disk-error.ts';
+import { FileDisk } from '../../platform/disk/file-disk.ts';
+import { syncFolder } from '../../platform/disk/sync-folder.ts';
+import type { ReleaseLock } from '../../ports/disk.ts';
+import { vouchedAtStart } from '../../replica/vouching.ts';
+import { ClusterFile, keeping } from '../../storage/node-files/cluster-file.ts';
+import { CommandFailure } from '../../program/command-failure.ts';
+import { checkFiles, type BackupManifest, type NodeBackup } from './backup-manifest.ts';
+import type { LongTask } from '../long-task.ts';
+
+export interface FolderToFill {
+  readonly node: NodeBackup;
+  readonly dataDirectory: string;
+  /** True for a member that is not in the backup: it is rebuilt from the other nodes. */
+  readonly startsEmpty: boolean;
+}
+
+export interface RestoreOptions {
+  readonly folder: string;
+  readonly manifest: BackupManifest;
+  readonly targets: readonly FolderToFill[];
+  /** Moves existing data aside instead of refusing. */
+  readonly replaces: boolean;
+  /** True if the members that are not among `targets` are restored from this backup too, on their own machines. */
+  readonly isWholeCluster?: boolean;
+  readonly task: LongTask;
+}
+
+/** The folder of the new files until all are there. */
+const incomingName = 'restore-under-way';
+const setAsidePrefix = 'replaced-';
+/** Names in a data directory that belong to no store: files of processes, other workers, and former data. */
+const notOfStore =
+  /^(?:node\.(?:log|pid)|workers\.pid|worker-|lock-|replaced-|restore-under-way$|lost\+found$)/;
+
+/** Gives files that root restores to the user whose data directory it is, such as that of a service. */
+async function giveToOwnerOf(dataDirectory: string, folder: string): Promise<void> {
+  if (process.getuid?.() !== 0) return;
+  const { uid, gid } = await stat(dataDirectory);
+  for (const name of ['', ...(await readdir(folder, { recursive: true }))]) {
+    await chown(join(folder, name), uid, gid);
+  }
+}
+
+/** Resolves to the folders with the former data. Throws `CommandFailure` or `DIRECTORY_LOCKED`; nothing is changed then. */
+export async function restoreFolders(options: RestoreOptions): Promise<readonly string[]> {
+  const { targets, replaces } = options;
+  const releases: ReleaseLock[] = [];
+  try {
+    for (const { dataDirectory } of targets) {
+      releases.push(await new FileDisk({ root: dataDirectory }).lock());
+      if (!replaces && (await storeNames(dataDirectory)).length > 0) {
+        throw new CommandFailure(
+          `${dataDirectory} has data. Add --replace to move it into a subfolder, or start the cluster and use --merge.`,
+        );
+      }
+    }
+    for (const target of targets) await copyIn(options, target);
+    const setAside: string[] = [];
+    for (const { dataDirectory } of targets) setAside.push(...(await moveIn(dataDirectory)));
+    return setAside;
+  } finally {
+    for (const { dataDirectory } of targets.slice(0, releases.length)) {
+      await rm(join(dataDirectory, incomingName), { recursive: true, force: true });
+    }
+    for (const release of releases) await release();
+  }
+}
+
+async function storeNames(dataDirectory: string): Promise<readonly string[]> {
+  return (await readdir(dataDirectory)).filter((name) => !notOfStore.test(name));
+}
+
+async function copyIn(
+  { folder, manifest, targets, isWholeCluster = false, task }: RestoreOptions,
+  target: FolderToFill,
+): Promise<void> {
+  const { node, dataDirectory } = target;
+  const incoming = join(dataDirectory, incomingName);
+  await rm(incoming, { recursive: true, force: true });
+  await mkdir(incoming, { recursive: true });
+  for (const { path } of node.files) {
+    if (task.isInterrupted) throw new CommandFailure('Interrupted; nothing was restored.');
+    const to = join(incoming, path);
+    await mkdir(dirname(to), { recursive: true });
+    try {
+      await copyFile(join(folder, node.id, path), to, constants.COPYFILE_FICLONE);
+      // A backup may be kept read-only, and the node appends to its files.
+      await chmod(to, 0o600);
+    } catch (error) {
+      // The check below names the missing files.
+      if (errnoOf(error) !== 'ENOENT') throw error;
+      continue;
+    }
+    await using file = await open(to, 'r+');
+    await file.sync();
+  }
+  // The copies are checked, so corruption during the copy is noticed too.
+  await checkFiles(folder, [node], task, incoming);
+  const areAll = isWholeCluster || targets.length === manifest.record.members.length;
+  const record = areAll ? agreedRecordOf(manifest) : undefined;
+  await writeClusterFile(incoming, target, { record, replicas: manifest.replicas });
+  await giveToOwnerOf(dataDirectory, incoming);
+  for (const name of new Set([...node.files.map(({ path }) => dirname(path)), '.'])) {
+    await syncFolder(join(incoming, name));
+  }
+}
+
+/**
+ * Members that are restored together need their cluster record, while a single member learns it from the others. A member that
+ * starts empty among them must not pass for a new node, whose "not found" counts toward read quorums.
+ */
+async function writeClusterFile(
+  incoming: string,
+  { node, startsEmpty }: FolderToFill,
+  { record, replicas }: { readonly record: ClusterRecord | undefined; readonly replicas: number },
+): Promise<void> {
+  if (record === undefined && !startsEmpty) return;
+  const isWhole = record !== undefined && !startsEmpty;
+  const vouched = isWhole
+    ? vouchedAtStart(undefined, placementOfRecord(record, replicas), node.id)
+    : new Set<number>();
+  const file = await ClusterFile.open(new FileDisk({ root: incoming }));
+  await file.update(() => ({ ...(record && keeping(record)), vouched }));
+}
+
+/** The cluster record for the restored members; undefined if the cluster still had its founding record. */
+function agreedRecordOf({ record }: BackupManifest): ClusterRecord | undefined {
+  if (record.version === foundingVersion) return undefined;
+  // The cluster of the backup may still run, so the restored members choose a new cluster id.
+  const { id: _, ...anonymous } = record;
+  // Clear the disk ids, so that each member may vote with its new disk.
+  return { ...anonymous, members: record.members.map((member) => ({ ...member, disk: '' })) };
+}
+
+/** The log goes first: without the other files, a store is rebuilt from it. */
+async function moveIn(dataDirectory: string): Promise<readonly string[]> {
+  const former = await storeNames(dataDirectory);
+  const aside = join(dataDirectory, `${setAsidePrefix}${new Date().toISOString().replaceAll(':', '')}`);
+  if (former.length > 0) {
+    await mkdir(aside);
+    await giveToOwnerOf(dataDirectory, aside);
+  }
+  for (const name of former) await rename(join(dataDirectory, name), join(aside, name));
+  const incoming = join(dataDirectory, incomingName);
+  const names = (await readdir(incoming)).toSorted(
+    (left, right) => Number(right === 'log') - Number(left === 'log'),
+  );
+  for (const name of names) await rename(join(incoming, name), join(dataDirectory, name));
+  await syncFolder(dataDirectory);
+  return former.length > 0 ? [aside] : [];
+}

@@ -1,0 +1,287 @@
+import assert from 'node:assert/strict';
+import fs from 'node:fs';
+import { chmod, chown, mkdir, readdir, stat, writeFile } from 'node:fs/promises';
+import { syncBuiltinESMExports } from 'node:module';
+import { join } from 'node:path';
+import { test } from 'node:test';
+
+import { unsupported } from '../../../test/support/skips.ts';
+import { backupOf, startStoredNode, temporaryFolder } from '../../../test/support/frontends/stored-node.ts';
+import { recordOf } from '../../../test/support/storage/store-contract-records.ts';
+import { copiesFolder, filesIn, StoreCopies } from '../../platform/disk/store-copies.ts';
+import type { NodeId } from '../../core/config.ts';
+import { StoreError } from '../../core/errors.ts';
+import type { ClusterRecord } from '../../core/ring/cluster-record.ts';
+import { FileDisk } from '../../platform/disk/file-disk.ts';
+import { ClusterFile } from '../../storage/node-files/cluster-file.ts';
+import { freePorts } from '../../server/local-cluster/free-ports.ts';
+import { checkFiles, lackOf, readManifest } from './backup-manifest.ts';
+import { BackupRecords } from './backup-records.ts';
+import { LongTask } from '../long-task.ts';
+import { restoreFolders } from './restore-folders.ts';
+import { takeBackup } from './take-backup.ts';
+
+test('files are linked from a node on this machine, and fetched from one elsewhere', async (t) => {
+  const folder = await temporaryFolder(t);
+  const here = await startStoredNode(t, { id: 'n1', folder });
+  const elsewhere = await startStoredNode(t, { id: 'n2', folder, isRemote: true });
+  for (const { store } of [here, elsewhere]) {
+    // Larger than one reply, so that it is fetched in several pieces.
+    const values = Array.from({ length: 5 }, (_, index) => ({ key: `${index}`, value: 'x'.repeat(1 << 20) }));
+    for (const sketch of values) await store.merge(recordOf(sketch));
+  }
+  const linked: number[] = [];
+  const backup = join(folder, 'backup');
+  const nodes = [here, elsewhere];
+  const taken = await takeBackup({
+    folder: backup,
+    nodes,
+    writeQuorum: 2,
+    onNode: (_, count) => linked.push(count),
+  });
+  assert.deepEqual(taken.missing, ['n3']);
+  const files = taken.nodes[0]?.files ?? [];
+  assert.deepEqual(new Set(linked), new Set([0, files.length]));
+  for (const { dataDirectory } of nodes)
+    assert.deepEqual(await readdir(join(dataDirectory, copiesFolder)), []);
+  await using records = await BackupRecords.open([join(backup, 'n2')], 16);
+  let found = 0;
+  for (let partition = 0; partition < 16; partition++) {
+    for await (const page of records.pagesOf(partition)) found += page.length;
+  }
+  assert.equal(found, 5);
+  for (const { store } of nodes) await store.close();
+});
+
+test('a backup with a node that fails leaves nothing, and names the node', async (t) => {
+  const folder = await temporaryFolder(t);
+  const node = await startStoredNode(t, { id: 'n1', folder });
+  const [port = 0] = await freePorts(1);
+  const down = { name: 'n2', address: { host: '127.0.0.1', port } };
+  const backup = join(folder, 'backup');
+  await assert.rejects(
+    takeBackup({ folder: backup, nodes: [node, down], writeQuorum: 2, onNode: () => undefined }),
+    {
+      message: /^n2 does not answer: /,
+    },
+  );
+  assert.deepEqual(await readdir(backup), []);
+  await node.store.close();
+});
+
+test('the backup fails if partitions move while the nodes are copied', async (t) => {
+  const folder = await temporaryFolder(t);
+  const early = await startStoredNode(t, { id: 'n1', folder });
+  const late = await startStoredNode(t, { id: 'n2', folder, members: ['n1', 'n2', 'n4'] });
+  const backup = join(folder, 'backup');
+  const taken = takeBackup({ folder: backup, nodes: [early, late], writeQuorum: 2, onNode: () => undefined });
+  await assert.rejects(taken, /Partitions moved while the nodes were copied, so some keys could be missing/);
+  assert.deepEqual(await readdir(backup), []);
+  for (const { store } of [early, late]) await store.close();
+});
+
+test('of two backups that start at the same time in one folder, one completes and the other is refused', async (t) => {
+  const folder = await temporaryFolder(t);
+  const nodes = [
+    await startStoredNode(t, { id: 'n1', folder }),
+    await startStoredNode(t, { id: 'n2', folder }),
+  ];
+  const backup = join(folder, 'backup');
+  const results = await Promise.allSettled(
+    nodes.map((node) =>
+      takeBackup({ folder: backup, nodes: [node], writeQuorum: 1, onNode: () => undefined }),
+    ),
+  );
+  const refused = results.flatMap((result) => (result.status === 'rejected' ? [String(result.reason)] : []));
+  assert.equal(refused.length, 1);
+  assert.match(refused[0] ?? '', /is not empty\. Name a new folder/);
+  const manifest = await readManifest(backup);
+  await checkFiles(backup, manifest.nodes, new LongTask());
+  assert.deepEqual(
+    (await readdir(backup)).toSorted(),
+    ['backup.json', ...manifest.nodes.map(({ id }) => id)].toSorted(),
+  );
+  for (const { store } of nodes) await store.close();
+});
+
+test('where two addresses lead to one node its files stay as they are', async (t) => {
+  const nodeNamed = async (
+    name: string,
+  ): Promise<Awaited<ReturnType<typeof startStoredNode>> & { readonly name: string }> => {
+    const node = await startStoredNode(t, { id: 'n1', folder: await temporaryFolder(t) });
+    await node.store.merge(recordOf({ key: name, value: 'x'.repeat(5_000) }));
+    return { ...node, name };
+  };
+  const nodes = [await nodeNamed('here'), await nodeNamed('there')];
+  const lengths = async (): Promise<readonly number[]> => {
+    const files = await Promise.all(nodes.map(({ dataDirectory }) => filesIn(join(dataDirectory, 'log'))));
+    return files.flat().map(({ bytes }) => bytes);
+  };
+  const before = await lengths();
+  const backup = join(await temporaryFolder(t), 'backup');
+  const taken = takeBackup({ folder: backup, nodes, writeQuorum: 1, onNode: () => undefined });
+  await assert.rejects(
+    taken,
+    /^CommandFailure: (here|there): its address leads to n1, and so does the address of another node$/,
+  );
+  const after = await lengths();
+  assert.ok(
+    before.every((bytes, index) => bytes <= (after[index] ?? 0)),
+    `${before.join()} → ${after.join()}`,
+  );
+  for (const { store } of nodes) await store.close();
+});
+
+test('a copy that the node removes while checksums are made is in the backup', async (t) => {
+  const folder = await temporaryFolder(t);
+  const node = await startStoredNode(t, { id: 'n1', folder });
+  for (const key of ['a', 'b', 'c']) await node.store.merge(recordOf({ key, value: 'x'.repeat(5_000) }));
+  const read = fs.createReadStream;
+  t.mock.method(fs, 'createReadStream', (...call: Parameters<typeof read>) => {
+    fs.rmSync(join(node.dataDirectory, copiesFolder), { recursive: true, force: true });
+    return read(...call);
+  });
+  syncBuiltinESMExports();
+  t.after(syncBuiltinESMExports);
+  const { backup, manifest } = await backupOf(folder, [node]);
+  assert.ok((manifest.nodes[0]?.files.length ?? 0) > 2);
+  await checkFiles(backup, manifest.nodes, new LongTask());
+});
+
+test('members that are restored together keep their cluster record, and can vote with their new disks', async (t) => {
+  const folder = await temporaryFolder(t);
+  const nodes = [await startStoredNode(t, { id: 'n1', folder })];
+  await nodes[0]?.store.merge(recordOf({ key: 'a', value: 'x' }));
+  const { backup, manifest } = await backupOf(folder, nodes);
+  const founded = manifest.record;
+  const [member] = founded.members;
+  const [node] = manifest.nodes;
+  assert.ok(member !== undefined && node !== undefined);
+  const record = {
+    ...founded,
+    version: 7,
+    followsFile: false,
+    members: [{ ...member, disk: 'former' }],
+    owners: founded.owners.map(() => [member.id]),
+  };
+  const restored = async (
+    name: string,
+    members: ClusterRecord['members'],
+    isWholeCluster = false,
+  ): Promise<ClusterFile> => {
+    const dataDirectory = join(folder, name);
+    await restoreFolders({
+      folder: backup,
+      manifest: { ...manifest, record: { ...record, members } },
+      targets: [{ node, dataDirectory, startsEmpty: false }],
+      replaces: false,
+      isWholeCluster,
+      task: new LongTask(),
+    });
+    return await ClusterFile.open(new FileDisk({ root: dataDirectory }));
+  };
+  const { state } = await restored('all', record.members);
+  assert.deepEqual(state?.record, { ...record, members: [{ ...member, disk: '' }] });
+  assert.equal(state.vouched.size, founded.owners.length);
+  assert.equal(state.vote, undefined);
+  // A member that is restored alone learns the cluster record from the other members.
+  assert.equal((await restored('one', founded.members)).state, undefined);
+  // Unless all are restored, each on its machine.
+  assert.equal((await restored('each', founded.members, true)).state?.record?.version, 7);
+});
+
+test('a member that is not in a backup starts empty and does not vouch; read-only backup files become writable', async (t) => {
+  const folder = await temporaryFolder(t);
+  const node = await startStoredNode(t, { id: 'n1', folder });
+  await node.store.merge(recordOf({ key: 'a', value: 'x' }));
+  const { backup, manifest } = await backupOf(folder, [node], 3);
+  assert.equal(manifest.isComplete, true);
+  assert.match(lackOf(manifest) ?? '', /^The backup has n1, without n2, n3\. /);
+  const [copy] = manifest.nodes;
+  assert.ok(copy !== undefined);
+  for (const { path } of copy.files) await chmod(join(backup, 'n1', path), 0o444);
+  const directoryOf = (id: string): string => join(folder, `new-${id}`);
+  await mkdir(directoryOf('n2'));
+  await writeFile(join(directoryOf('n2'), 'node-state.json'), 'with the mistake');
+  const targets = [
+    { node: copy, dataDirectory: directoryOf('n1'), startsEmpty: false },
+    ...['n2', 'n3'].map((id) => {
+      const missing = { id: id as NodeId, files: [] };
+      return { node: missing, dataDirectory: directoryOf(id), startsEmpty: true };
+    }),
+  ];
+  await restoreFolders({ folder: backup, manifest, targets, replaces: true, task: new LongTask() });
+  for (const { path } of copy.files) {
+    assert.equal((await stat(join(directoryOf('n1'), path))).mode & 0o777, 0o600);
+  }
+  const { state } = await ClusterFile.open(new FileDisk({ root: directoryOf('n2') }));
+  assert.deepEqual(state, { vouched: new Set() });
+  assert.equal((await ClusterFile.open(new FileDisk({ root: directoryOf('n1') }))).state, undefined);
+});
+
+test('a piece of a file that a busy node refuses is fetched again', async (t) => {
+  const { read } = StoreCopies.prototype;
+  let asked = 0;
+  t.mock.method(
+    StoreCopies.prototype,
+    'read',
+    async function (this: StoreCopies, ...piece: Parameters<typeof read>) {
+      if (asked++ === 0) throw new StoreError('OVERLOADED', 'busy');
+      return await read.apply(this, piece);
+    },
+  );
+  const folder = await temporaryFolder(t);
+  const node = await startStoredNode(t, { id: 'n1', folder, isRemote: true });
+  await node.store.merge(recordOf({ key: 'a', value: 'x' }));
+  const { backup, manifest } = await backupOf(folder, [node]);
+  await checkFiles(backup, manifest.nodes, new LongTask());
+  assert.ok(asked > 1);
+});
+
+test(
+  'what root restores belongs to the owner of the data directory',
+  { skip: process.getuid?.() !== 0 && unsupported('only root gives files away') },
+  async (t) => {
+    const folder = await temporaryFolder(t);
+    const source = await startStoredNode(t, { id: 'n1', folder });
+    await source.store.merge(recordOf({ key: 'a', value: 'x' }));
+    const { backup, manifest } = await backupOf(folder, [source]);
+    const [node] = manifest.nodes;
+    assert.ok(node !== undefined);
+    const dataDirectory = join(folder, 'service');
+    await mkdir(dataDirectory);
+    await writeFile(join(dataDirectory, 'node-state.json'), 'former');
+    for (const path of [dataDirectory, join(dataDirectory, 'node-state.json')]) await chown(path, 12, 34);
+    const targets = [{ node, dataDirectory, startsEmpty: false }];
+    await restoreFolders({ folder: backup, manifest, targets, replaces: true, task: new LongTask() });
+    const names = await readdir(dataDirectory, { recursive: true });
+    assert.ok(names.length > node.files.length);
+    for (const name of names) {
+      const { uid, gid } = await stat(join(dataDirectory, name));
+      assert.deepEqual([uid, gid], [12, 34], name);
+    }
+  },
+);
+
+test('a corrupt backup changes no data directory, and a directory that has data is refused', async (t) => {
+  const folder = await temporaryFolder(t);
+  const node = await startStoredNode(t, { id: 'n1', folder });
+  await node.store.merge(recordOf({ key: 'a', value: 'x' }));
+  const { backup, manifest } = await backupOf(folder, [node]);
+  const [copy] = manifest.nodes;
+  assert.ok(copy !== undefined);
+  const dataDirectory = join(folder, 'restored');
+  const restore = (replaces: boolean): Promise<readonly string[]> => {
+    const targets = [{ node: copy, dataDirectory, startsEmpty: false }];
+    return restoreFolders({ folder: backup, manifest, targets, replaces, task: new LongTask() });
+  };
+  await mkdir(dataDirectory);
+  await writeFile(join(dataDirectory, 'node-state.json'), 'former');
+  await assert.rejects(restore(false), /has data\. Add --replace/);
+  assert.deepEqual(await readdir(dataDirectory), ['node-state.json']);
+
+  const log = join(backup, 'n1', copy.files.find(({ path }) => path.startsWith('log/'))?.path ?? '');
+  await writeFile(log, Buffer.alloc((await stat(log)).size));
+  await assert.rejects(restore(true), /does not match its checksum/);
+  assert.deepEqual(await readdir(dataDirectory), ['node-state.json']);
+});

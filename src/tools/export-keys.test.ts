@@ -1,0 +1,58 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+
+import { startHarness } from '../../test/support/frontends/test-harness.ts';
+import { exportKeys } from './export-keys.ts';
+import { lineOf } from './json-line.ts';
+import { LongTask } from './long-task.ts';
+import { PatientClient } from './retrying-client.ts';
+
+test('an unreadable key is reported and the export continues, but a node that is not ready aborts it', async (t) => {
+  const { port, node, request } = await startHarness(t);
+  for (const key of ['a', 'rotten', 'z']) await request('PUT', `/kv/${key}`, { body: 'x' });
+  node.read = async ({ key }) => {
+    const replicas = { answered: 1, required: 2 };
+    const record = node.records.get(Buffer.from(key).toString());
+    if (Buffer.from(key).toString() === 'rotten' || record === undefined) {
+      return { kind: 'unavailable', code: 'RECORD_CORRUPT', message: 'damaged', ...replicas };
+    }
+    return await Promise.resolve({ kind: 'found', version: record.version, record, ...replicas });
+  };
+  using client = new PatientClient({ host: '127.0.0.1', port }, 10);
+  const lines: string[] = [];
+  const refused: string[] = [];
+  const exportAll = (): ReturnType<typeof exportKeys> =>
+    exportKeys({
+      client,
+      task: new LongTask(),
+      prefix: '',
+      from: undefined,
+      onRefused: (key, reason) => void refused.push(`${Buffer.from(key).toString()}: ${reason}`),
+      write: async (part) => void lines.push(await Promise.resolve(lineOf(part))),
+    });
+  const { keys, next, wereMoving } = await exportAll();
+  assert.deepEqual([keys, next, lines.length, wereMoving], [2, undefined, 2, false]);
+  assert.match(refused.join(), /^rotten: .*damaged/);
+
+  node.readyNow = { ready: false, read: false, write: false, message: 'no peers' };
+  assert.match((await exportAll()).failure?.message ?? '', /damaged/);
+});
+
+test('an export during a migration into key groups warns that keys may be missing', async (t) => {
+  const { port, node, request } = await startHarness(t);
+  await request('PUT', '/kv/a', { body: 'x' });
+  const settings = { siblings: [], groups: ['{}'], wholeGroups: [] };
+  Object.defineProperty(node.members, 'settings', { get: () => settings });
+  using client = new PatientClient({ host: '127.0.0.1', port }, 10);
+  const write = (): Promise<void> => Promise.resolve();
+  const onRefused = (): void => undefined;
+  const { keys, wereMoving } = await exportKeys({
+    client,
+    task: new LongTask(),
+    prefix: '',
+    from: undefined,
+    onRefused,
+    write,
+  });
+  assert.deepEqual([keys, wereMoving], [1, true]);
+});

@@ -1,0 +1,106 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+
+import fc from 'fast-check';
+
+import { Hash } from '../frontends/values/collections/hash.ts';
+import { List } from '../frontends/values/collections/list.ts';
+import { MemberSet } from '../frontends/values/collections/member-set.ts';
+import { SortedSet } from '../frontends/values/collections/sorted-set.ts';
+import { streams } from '../../test/support/values/random-streams.ts';
+import type { Collection } from '../frontends/values/collection-codec.ts';
+import { encodeValue } from '../frontends/values/key-value.ts';
+import { keyOfLine, lineOf } from './json-line.ts';
+
+const bytes = (text: string): Uint8Array => Buffer.from(text);
+
+test('each kind of value has its fields', () => {
+  const table: readonly (readonly [Parameters<typeof lineOf>[0], string])[] = [
+    [{ key: bytes('a'), value: bytes('é"\n') }, '{"key":"a","value":"é\\"\\n"}'],
+    [{ key: Buffer.from([255]), value: Buffer.from([254]) }, '{"key_base64":"/w==","value_base64":"/g=="}'],
+    // Six times as long as text.
+    [{ key: bytes('a'), value: Buffer.alloc(3) }, '{"key":"a","value_base64":"AAAA"}'],
+    [
+      { key: bytes('a'), value: bytes('1'), contentType: 'text/x', expiresAtMs: 5, version: '1-0-n1.x' },
+      '{"key":"a","value":"1","content_type":"text/x","expires_at_ms":5,"version":"1-0-n1.x"}',
+    ],
+    [
+      { key: bytes('a'), ...encodeValue(new SortedSet(new Map([['b', Infinity]]))) },
+      '{"key":"a","sorted_set":[["b","inf"]]}',
+    ],
+  ];
+  for (const [key, line] of table) assert.equal(lineOf(key), `${line}\n`);
+});
+
+const name = fc.oneof(
+  fc.string({ unit: fc.integer({ min: 0, max: 255 }).map((code) => String.fromCharCode(code)) }),
+  fc.constantFrom('__proto__', 'base64:', '1', '\xc3\xa9'),
+);
+const some = { minLength: 1, maxLength: 6 };
+const collections: fc.Arbitrary<Collection> = fc.oneof(
+  fc.array(fc.tuple(name, name), some).map((all) => new Hash(new Map(all))),
+  fc.array(name, some).map((all) => MemberSet.of(all)),
+  fc
+    .array(
+      fc.tuple(
+        name,
+        fc.double({ noNaN: true }).map((score) => score + 0),
+      ),
+      some,
+    )
+    .map((all) => new SortedSet(new Map(all))),
+  fc.array(name, some).map((items) => new List(items)),
+  streams.map((stream) => stream),
+);
+
+test('whatever is exported is imported as the same value of the same type', () => {
+  const values = fc.oneof(
+    fc
+      .tuple(fc.uint8Array(), fc.constantFrom('', 'text/plain'))
+      .map(([value, contentType]) => ({ value, contentType })),
+    fc.string({ unit: 'binary' }).map((text) => ({ value: bytes(text), contentType: '' })),
+    collections.map(encodeValue),
+  );
+  fc.assert(
+    fc.property(fc.uint8Array({ minLength: 1 }), values, (key, { value, contentType }) => {
+      const read = keyOfLine(Buffer.from(lineOf({ key, value, contentType }).trimEnd()));
+      assert.deepEqual(Buffer.from(read.key), Buffer.from(key));
+      assert.deepEqual(Buffer.from(read.value ?? []), Buffer.from(value));
+      assert.equal(read.contentType, contentType);
+    }),
+    { seed: 3, numRuns: 150 },
+  );
+});
+
+test('an invalid line is refused with the reason', () => {
+  const table: readonly (readonly [string, RegExp])[] = [
+    ['key,value', /^it is not JSON$/],
+    ['["a"]', /^it is an array: give each entry a line of its own/],
+    ['{"value":"x"}', /^missing key$/],
+    ['{"key":"a"}', /^it needs one of value, value_base64, hash/],
+    ['{"key":"a","value":"x","list":["x"]}', /^it needs one of/],
+    ['{"key":"a","value":{"b":1}}', /^value must be text; JSON goes into it as text, too$/],
+    ['{"key":"a","value":"x","ttl":5}', /^the field "ttl" is unknown; allowed are key, /],
+    ['{"key":"a","Key":"b","value":"x"}', /^key is given twice$/],
+    ['{"key":"a","value_base64":"?"}', /^value_base64 is not base64/],
+    ['{"key":"a","value":"\\ud800"}', /^value holds half a surrogate pair/],
+    ['{"key":"a","value":"x","version":"7"}', /^version is not a valid version$/],
+    ['{"key":"a","value":"x","version":"1-0-a, 2-0-a"}', /^version is not a valid version$/],
+    [
+      '{"key":"a","value":"x","content_type":"text/plain; name=\u20ac"}',
+      /^content_type must be printable ASCII$/,
+    ],
+    ['{"key":"a","value":"x","content_type":"text/plain\\n"}', /^content_type must be printable ASCII$/],
+    ['{"key":"a","value":"x","expires_at_ms":"soon"}', /^expires_at_ms must be/],
+    ['{"key":"a","hash":{}}', /^hash is empty, or not in the JSON form of the HTTP API$/],
+    ['{"key":"a","sorted_set":[["b","much"]]}', /^sorted_set is empty, or not/],
+    ['{"key":"a","stream":{"entries":[["1",["a"]]]}}', /^stream is empty, or not/],
+  ];
+  for (const [line, message] of table) assert.throws(() => keyOfLine(Buffer.from(line)), { message }, line);
+  assert.throws(() => keyOfLine(Buffer.from('{"key":"ä"}', 'latin1')), { message: /^it is not in UTF-8/ });
+  const expiring = (text: string): unknown =>
+    keyOfLine(bytes(`{"key":"a","value":"x","expires_at_ms":${text}}`)).expiresAtMs;
+  assert.deepEqual([expiring('"5"'), expiring('9e15'), expiring('null')], [5, 2 ** 48 - 1, 0]);
+  assert.equal(keyOfLine(bytes('{"key":"a","value":"x","version":"1-0-n1.x\\n"}')).version, '1-0-n1.x');
+  assert.deepEqual(Buffer.from(keyOfLine(Buffer.from('{"KEY":"a","Value":"x"}')).key).toString(), 'a');
+});

@@ -1,0 +1,254 @@
+/**
+ * A key as one line of JSON, in exports:
+ *
+ *   {"key":"cart/1","value":"…","content_type":"text/plain","expires_at_ms":1797728459726,"version":"1797…-0-n1.epg154"}
+ *
+ * A key or value that is not text is in `key_base64` or `value_base64`. Collections of Redis clients are `hash`, `set`,
+ * `sorted_set`, `list` or `stream`, in the JSON that HTTP shows, and become the same type again. A large collection has several
+ * lines: `first` says how many of its elements came before.
+ *
+ * A hash whose fields expire has `field_expires_at_ms`. If all of its fields expire, `last_field_expires_at_ms` says when the last
+ * field expires.
+ */
+
+import { StoreError } from '../core/errors.ts';
+import { wallMsMax } from '../core/hybrid-logical-clock.ts';
+import { formatDot } from '../core/record/dot.ts';
+import { dotsOfEntityTags } from '../frontends/http/entity-tag.ts';
+import { decodeBase64, keyFieldsOf, keyOfFields } from '../frontends/values/json-key.ts';
+import {
+  collectionOf,
+  decodeCollection,
+  encodeCollection,
+  type Collection,
+  type CollectionKind,
+} from '../frontends/values/collection-codec.ts';
+import type { Element } from '../frontends/values/collections/collection.ts';
+import type { Hash } from '../frontends/values/collections/hash.ts';
+import { endingWithFields } from '../frontends/values/field-expiry.ts';
+import { expiriesJsonOf, jsonOf } from '../frontends/values/json-value.ts';
+import { binaryOf, streamOfJson } from './stream-json.ts';
+import type { KeyVersion } from './version-writer.ts';
+
+const utf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
+const quoteOrEscape = /\\.|"/gs;
+const colon = /\s*:/y;
+const kinds = { hash: 'hash', set: 'set', sorted_set: 'zset', list: 'list', stream: 'stream' } as const;
+const fieldNames = [
+  ...['key', 'key_base64', 'value', 'value_base64', ...Object.keys(kinds)],
+  ...['content_type', 'expires_at_ms', 'field_expires_at_ms', 'last_field_expires_at_ms', 'version', 'first'],
+];
+
+export function lineOf(key: KeyVersion & { readonly value: Uint8Array }): string {
+  const { value, contentType = '', expiresAtMs = 0, version, first = 0 } = key;
+  const collection = decodeCollection({ value, contentType });
+  const hash = collection?.kind === 'hash' ? collection : undefined;
+  const keyMs = hash?.keyExpiryMs(expiresAtMs) ?? expiresAtMs;
+  const fields = [
+    JSON.stringify(keyFieldsOf(key.key)).slice(1, -1),
+    collection === undefined ? valueField(value) : collectionField(collection),
+    ...(collection !== undefined || contentType === '' ? [] : [field('content_type', contentType)]),
+    ...(keyMs === 0 ? [] : [field('expires_at_ms', keyMs)]),
+    ...(hash?.hasExpiries === true ? [`"field_expires_at_ms":${expiriesJsonOf(hash)}`] : []),
+    ...(keyMs === expiresAtMs ? [] : [field('last_field_expires_at_ms', expiresAtMs)]),
+    ...(version === undefined ? [] : [field('version', version)]),
+    ...(first === 0 ? [] : [field('first', first)]),
+  ];
+  return `{${fields.join(',')}}\n`;
+}
+
+/** Parses a line. Throws a `StoreError`, such as `BAD_REQUEST`, that says what is wrong with the line. */
+export function keyOfLine(line: Uint8Array): KeyVersion {
+  const fields = fieldsOf(line);
+  const text = (name: string): string | undefined => {
+    const value = fields.get(name);
+    if (value === undefined || typeof value === 'string') return value;
+    throw invalid(`${name} must be text${name === 'value' ? '; JSON goes into it as text, too' : ''}`);
+  };
+  const [keyText, keyBase64] = [text('key'), text('key_base64')];
+  const key = keyOfFields({
+    ...(keyText === undefined ? {} : { key: keyText }),
+    ...(keyBase64 === undefined ? {} : { key_base64: keyBase64 }),
+  });
+  const versionText = text('version');
+  const [dot, ...others] = dotsOfEntityTags(versionText ?? '') ?? [];
+  if (versionText !== undefined && (dot === undefined || others.length > 0))
+    throw invalid('version is not a valid version');
+  const version = dot && formatDot(dot);
+  const first = fields.get('first') ?? 0;
+  if (typeof first !== 'number' || !Number.isSafeInteger(first) || first < 0)
+    throw invalid('first must be the number of preceding elements');
+  const content = {
+    ...contentOf(fields, text),
+    expiresAtMs: expiryOf(fields.get('expires_at_ms'), 'expires_at_ms'),
+  };
+  const lastMs = expiryOf(fields.get('last_field_expires_at_ms'), 'last_field_expires_at_ms');
+  return { key, ...(lastMs === 0 ? content : endingWithFields(content, lastMs)), version, first };
+}
+
+/**
+ * Parses an expiry time, also from a string, because spreadsheets and databases quote large numbers. Redis allows later times than
+ * this store can hold; they are clamped to `wallMsMax`.
+ */
+function expiryOf(value: unknown, name: string): number {
+  const number = typeof value === 'string' && /^\d+$/.test(value) ? Number(value) : (value ?? 0);
+  if (typeof number === 'number' && Number.isInteger(number) && number >= 0)
+    return Math.min(number, wallMsMax);
+  throw invalid(`${name} must be milliseconds since 1970`);
+}
+
+function contentOf(
+  fields: ReadonlyMap<string, unknown>,
+  text: (name: string) => string | undefined,
+): { readonly value: Uint8Array; readonly contentType: string } {
+  const given = ['value', 'value_base64', ...Object.keys(kinds)].filter((name) => fields.has(name));
+  const [name] = given;
+  if (name === undefined || given.length > 1) {
+    throw invalid(`it needs one of value, value_base64, ${Object.keys(kinds).join(', ')}`);
+  }
+  const expiries = fields.get('field_expires_at_ms') ?? undefined;
+  if (expiries !== undefined && name !== 'hash') throw invalid('field_expires_at_ms is for a hash');
+  const contentType = text('content_type') ?? '';
+  // The content type must fit into an HTTP header.
+  if (!/^[ -~]*$/.test(contentType)) throw invalid('content_type must be printable ASCII');
+  if (name === 'value_base64') return { value: decodeBase64(text(name) ?? '', name), contentType };
+  if (name === 'value') {
+    const value = text(name) ?? '';
+    if (value.isWellFormed()) return { value: Buffer.from(value), contentType };
+    throw invalid('value holds half a surrogate pair; use value_base64');
+  }
+  const collection = collectionIn(kinds[name as keyof typeof kinds], fields.get(name));
+  if (collection === undefined) throw invalid(`${name} is empty, or not in the JSON form of the HTTP API`);
+  if (collection.kind === 'hash' && expiries !== undefined) setExpiries(collection, expiries);
+  // The cluster checks the length itself.
+  return encodeCollection(collection, Infinity);
+}
+
+function setExpiries(hash: Hash, json: unknown): void {
+  if (typeof json !== 'object' || json === null || Array.isArray(json))
+    throw invalid('field_expires_at_ms must be an object');
+  for (const [shown, atMs] of Object.entries(json)) {
+    const name = binaryOf(shown);
+    if (name === undefined || !hash.has(name))
+      throw invalid(`field_expires_at_ms names ${JSON.stringify(shown.slice(0, 64))}, which the hash lacks`);
+    hash.expireAt(name, expiryOf(atMs, 'each value of field_expires_at_ms'));
+  }
+}
+
+/** Field names may come in any case, as some programs write them. */
+function fieldsOf(line: Uint8Array): ReadonlyMap<string, unknown> {
+  let text: string;
+  let value: unknown;
+  try {
+    text = utf8.decode(line);
+    value = JSON.parse(text);
+  } catch (cause) {
+    // Any error other than a `SyntaxError` comes from the UTF-8 decoder.
+    const isText = cause instanceof SyntaxError;
+    throw new StoreError(
+      'BAD_REQUEST',
+      isText ? 'it is not JSON' : 'it is not in UTF-8: save the file as UTF-8',
+      {
+        cause,
+      },
+    );
+  }
+  if (Array.isArray(value)) {
+    throw invalid('it is an array: give each entry a line of its own, as jq -c ".[]" does');
+  }
+  if (typeof value !== 'object' || value === null) throw invalid('it is not a JSON object');
+  const fields = new Map<string, unknown>();
+  for (const [name, content] of Object.entries(value)) {
+    const known = name.toLowerCase();
+    if (!fieldNames.includes(known)) {
+      throw invalid(
+        `the field ${JSON.stringify(name.slice(0, 64))} is unknown; allowed are ${fieldNames.join(', ')}`,
+      );
+    }
+    if (fields.has(known)) throw invalid(`${known} is given twice`);
+    const isHash =
+      known === 'hash' && typeof content === 'object' && content !== null && !Array.isArray(content);
+    fields.set(known, isHash ? hashInOrder(text) : content);
+  }
+  return fields;
+}
+
+/**
+ * The fields of a hash in their written order. `JSON.parse` moves names that look like numbers to the front, so every name is
+ * prefixed with `~` before parsing.
+ */
+function hashInOrder(json: string): ReadonlyMap<string, unknown> {
+  let marked = '';
+  let copied = 0;
+  let textStart: number | undefined;
+  for (const { 0: found, index } of json.matchAll(quoteOrEscape)) {
+    if (found !== '"') continue;
+    colon.lastIndex = index + 1;
+    if (textStart !== undefined && colon.test(json)) {
+      marked += `${json.slice(copied, textStart)}~`;
+      copied = textStart;
+    }
+    textStart = textStart === undefined ? index + 1 : undefined;
+  }
+  const line = JSON.parse(marked + json.slice(copied)) as object;
+  const [, hash] = Object.entries(line).find(([name]) => name.toLowerCase() === '~hash') ?? [];
+  return new Map(Object.entries(hash as object).map(([name, value]) => [name.slice(1), value]));
+}
+
+function field(name: string, value: string | number): string {
+  return `${JSON.stringify(name)}:${JSON.stringify(value)}`;
+}
+
+/** Text with many control characters is shorter in base64, which also limits the length of a line. */
+function valueField(value: Uint8Array): string {
+  try {
+    const json = JSON.stringify(utf8.decode(value));
+    if (Buffer.byteLength(json) <= 2 * value.length + 2) return `"value":${json}`;
+  } catch {
+    // The value is not UTF-8.
+  }
+  return field('value_base64', Buffer.from(value).toString('base64'));
+}
+
+function collectionField(collection: Collection): string {
+  const name = collection.kind === 'zset' ? 'sorted_set' : collection.kind;
+  return `${JSON.stringify(name)}:${jsonOf(collection)}`;
+}
+
+/** The inverse of `jsonOf`, with a hash as `hashInOrder` gives it; undefined for anything else. */
+function collectionIn(kind: CollectionKind, json: unknown): Collection | undefined {
+  if (kind === 'stream') return streamOfJson(json);
+  if (!(kind === 'hash' ? json instanceof Map : Array.isArray(json))) return undefined;
+  const elements = Array.from(json as Iterable<unknown>, elementsIn[kind]);
+  const sound = elements.filter((element) => element !== undefined);
+  if (sound.length === 0 || sound.length < elements.length) return undefined;
+  const collection = collectionOf(kind, sound);
+  return kind === 'hash' && collection.size < elements.length ? undefined : collection;
+}
+
+/** The elements of collections in JSON. */
+const elementsIn: Readonly<
+  Record<Exclude<CollectionKind, 'stream'>, (json: unknown) => Element | undefined>
+> = {
+  hash: (json) => {
+    const [name, value] = (json as readonly unknown[]).map(binaryOf);
+    return name === undefined || value === undefined ? undefined : [name, value];
+  },
+  zset: (json) => {
+    const [member, score] = Array.isArray(json) && json.length === 2 ? (json as readonly unknown[]) : [];
+    const name = binaryOf(member);
+    const number = score === 'inf' ? Infinity : score === '-inf' ? -Infinity : score;
+    return name === undefined || typeof number !== 'number' ? undefined : [name, number];
+  },
+  set: itemIn,
+  list: itemIn,
+};
+
+function itemIn(json: unknown): Element | undefined {
+  const item = binaryOf(json);
+  return item === undefined ? undefined : [item];
+}
+
+function invalid(message: string): StoreError {
+  return new StoreError('BAD_REQUEST', message);
+}

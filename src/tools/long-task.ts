@@ -1,0 +1,89 @@
+/** A long-running task that shows its progress. Ctrl+C stops it at a point from which it can be resumed. */
+
+import { CommandFailure } from '../program/command-failure.ts';
+import { remarkInPassing } from '../program/terminal.ts';
+import { printedCommand } from '../program/printed-command.ts';
+
+const showEveryMs = 2_000;
+const showInTerminalEveryMs = 200;
+const barCells = 20;
+
+export class LongTask {
+  /** Set by Ctrl+C. The task then finishes the work in flight. */
+  isInterrupted = false;
+  #shownAtMs = performance.now();
+  #shown = '';
+  /** The share of the work at some time, from which the time left follows. */
+  #begun = { share: 0, atMs: performance.now() };
+
+  /** Prints a progress line at a limited rate. `share` is the part that is done, from 0 to 1. */
+  progress(share: number, text: () => string): void {
+    // Another part of the task has begun.
+    if (share < this.#begun.share) this.#begun = { share, atMs: performance.now() };
+    this.show(() => {
+      const perShare = (performance.now() - this.#begun.atMs) / (share - this.#begun.share);
+      return `${barOf(share)}${Math.floor(100 * share)} %${timeText((1 - share) * perShare)}: ${text()}`;
+    });
+  }
+
+  /** Prints a progress line at a limited rate, unless it is unchanged. */
+  show(text: () => string): void {
+    const everyMs = process.stderr.isTTY ? showInTerminalEveryMs : showEveryMs;
+    if (performance.now() - this.#shownAtMs < everyMs) return;
+    this.#shownAtMs = performance.now();
+    const line = text();
+    if (line !== this.#shown) remarkInPassing(line);
+    this.#shown = line;
+  }
+}
+
+function barOf(share: number): string {
+  if (!process.stderr.isTTY) return '';
+  const done = Math.floor(barCells * share);
+  return `${'█'.repeat(done)}${'░'.repeat(barCells - done)} `;
+}
+
+/** The estimated time left; empty if too little is done for an estimate. */
+function timeText(leftMs: number): string {
+  if (!Number.isFinite(leftMs) || leftMs <= 0) return '';
+  const seconds = Math.ceil(leftMs / 1000);
+  return seconds < 100 ? `, ${seconds} s left` : `, ${Math.ceil(seconds / 60)} min left`;
+}
+
+/** Options left out of the resume command: `--from` gets a new value, and `--user` may hold a password. */
+const notRepeated = /^--(?:from|user)(?:=|$)/;
+
+/** The current command line, changed to resume at `place`. */
+export function commandFrom(place: string, words: readonly string[] = process.argv.slice(2)): string {
+  const kept = words.filter((word, at) => {
+    const before = words[at - 1] ?? '';
+    return !notRepeated.test(word) && !(notRepeated.test(before) && !before.includes('='));
+  });
+  return `Resume with: ${printedCommand(...kept, '--from', place)}`;
+}
+
+/** Throws `CommandFailure` for a task that has not finished, with the command that resumes it. */
+export function failUnlessDone({
+  next,
+  failure,
+}: {
+  readonly next?: string | number | undefined;
+  readonly failure?: Error | undefined;
+}): void {
+  if (next === undefined) return;
+  throw new CommandFailure(`${failure?.message ?? 'Interrupted.'}\n${commandFrom(String(next))}`);
+}
+
+/** Runs a task that Ctrl+C interrupts; a second Ctrl+C terminates this process immediately. */
+export async function runLongTask<Result>(run: (task: LongTask) => Promise<Result>): Promise<Result> {
+  const task = new LongTask();
+  const onSignal = (): void => {
+    task.isInterrupted = true;
+  };
+  process.once('SIGINT', onSignal).once('SIGTERM', onSignal);
+  try {
+    return await run(task);
+  } finally {
+    process.off('SIGINT', onSignal).off('SIGTERM', onSignal);
+  }
+}

@@ -1,0 +1,69 @@
+/**
+ * The folder `appendonlydir` of Redis 7 and later, and of Valkey. Its manifest has a line for each file, with pairs of a
+ * name and a value in any order:
+ *
+ *   file appendonly.aof.2.base.rdb seq 2 type b
+ *
+ * The base (`b`) and the increments (`i`) after it are one append-only file together. History (`h`) is about to be deleted. As in
+ * Redis, comments and unknown pairs are ignored, and any other line that can't be read is an error.
+ */
+
+import { readdir, readFile } from 'node:fs/promises';
+import { join } from 'node:path';
+
+import { splitInlineArguments } from '../../frontends/redis/protocol/inline-arguments.ts';
+import { UsageFailure } from '../../program/command-failure.ts';
+
+interface ManifestLine {
+  readonly file: string;
+  readonly sequence: number;
+  readonly type: string;
+}
+
+/** The paths of its files in their order. Throws `UsageFailure` for any other folder. */
+export async function appendOnlyFiles(folder: string): Promise<readonly string[]> {
+  const names = await readdir(folder);
+  // A server writes the next manifest under a name for temporary files.
+  const [manifest, ...others] = names.filter((name) => /^(?!temp-).*\.manifest$/.test(name));
+  if (manifest === undefined) throw new UsageFailure(`${folder} is a folder.`);
+  if (others.length > 0) throw new UsageFailure(`${folder} has the manifests of several servers.`);
+  const path = join(folder, manifest);
+  const files = filesOfManifest(await readFile(path, 'utf8'), path);
+  const missing = files.find((name) => !names.includes(name));
+  if (missing !== undefined) throw new UsageFailure(`${folder} lacks ${missing}, which its manifest names.`);
+  return files.map((name) => join(folder, name));
+}
+
+/** The names of the files to read, in their order. Throws `UsageFailure`, which names `path`, for a corrupt manifest. */
+export function filesOfManifest(text: string, path: string): readonly string[] {
+  // Trimming removes a byte-order mark and carriage returns too.
+  const lines = text.split('\n').flatMap((written, index) => {
+    const line = written.trim();
+    if (line === '' || line.startsWith('#')) return [];
+    const parsed = parseLine(line);
+    if (parsed !== undefined) return [parsed];
+    throw new UsageFailure(
+      `Line ${index + 1} of ${path} is cut off or corrupt: it needs "file", "seq", and "type" with b, i or h.`,
+    );
+  });
+  const [bases = [], increments = []] = ['b', 'i'].map((wanted) =>
+    lines.filter(({ type }) => type === wanted),
+  );
+  if (bases.length > 1) throw new UsageFailure(`${path} names several base files.`);
+  if (increments.some(({ sequence }, at) => sequence <= (increments[at - 1]?.sequence ?? 0)))
+    throw new UsageFailure(`${path} names its increments out of order, or one of them twice.`);
+  if (bases.length + increments.length === 0) throw new UsageFailure(`${path} names no file to read.`);
+  return [...bases, ...increments].map(({ file }) => file);
+}
+
+function parseLine(line: string): ManifestLine | undefined {
+  const words = splitInlineArguments(Buffer.from(line))?.map(String) ?? [];
+  const pairs = new Map<string, string | undefined>();
+  for (let at = 0; at < words.length; at += 2) pairs.set(words[at]?.toLowerCase() ?? '', words[at + 1]);
+  const [file, sequence = '', type = ''] = ['file', 'seq', 'type'].map((name) => pairs.get(name));
+  // A name that comes twice shows two lines without a break between them.
+  const isSound = pairs.size * 2 === words.length && /^\d+$/.test(sequence) && /^[bih]$/i.test(type);
+  return isSound && file !== undefined
+    ? { file, sequence: Number(sequence), type: type.toLowerCase() }
+    : undefined;
+}

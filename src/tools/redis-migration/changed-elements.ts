@@ -1,0 +1,152 @@
+/**
+ * Copies single elements of large hashes, sets and sorted sets. A command names the elements that it changes, and these are copied
+ * with their current values. So an element may be copied twice, and values in between may be missed.
+ *
+ * The key itself must have been copied before. Commands that name no elements, such as `DEL`, `ZPOPMIN` or `EXPIRE`, have the
+ * whole key copied again, and so has every change of a list or a stream.
+ */
+
+import type { DatabaseClients } from './database-clients.ts';
+import { KeyRefused } from '../retrying-client.ts';
+import { fieldWords, groupedByExpiry } from './field-words.ts';
+import { RedisError, type RedisReply, type Word } from './resp.ts';
+import type { CommandSender } from './sent-commands.ts';
+import type { RedisKey } from './store-keys.ts';
+
+type Kind = 'hash' | 'set' | 'zset';
+
+export interface ChangedElements {
+  readonly kind: Kind;
+  /** The names of the elements, by their bytes. */
+  readonly names: ReadonlyMap<string, Buffer>;
+}
+
+/** Past this many changed elements the whole key is copied. */
+const elementsMax = 10_000;
+const elementsAtOnce = 500;
+/** Replies of `HPEXPIRETIME`. */
+const [noExpiry, noField] = [-1, -2];
+
+/** The positions of elements among the arguments of a command: the first position, and the stride. */
+const places: ReadonlyMap<string, readonly [kind: Kind, first: number, step: number]> = new Map([
+  ['hset', ['hash', 2, 2]],
+  ['hmset', ['hash', 2, 2]],
+  ['hsetnx', ['hash', 2, 2]],
+  ['hincrby', ['hash', 2, 2]],
+  ['hincrbyfloat', ['hash', 2, 2]],
+  ['hdel', ['hash', 2, 1]],
+  ['sadd', ['set', 2, 1]],
+  ['srem', ['set', 2, 1]],
+  ['zadd', ['zset', 3, 2]],
+  ['zincrby', ['zset', 3, 2]],
+  ['zrem', ['zset', 2, 1]],
+]);
+
+const fieldCommands = /^h(?:p?expire(?:at)?|persist|setex|getex|getdel)$/;
+
+const commands = {
+  hash: { read: 'HMGET', put: 'HSET', remove: 'HDEL' },
+  set: { read: 'SMISMEMBER', put: 'SADD', remove: 'SREM' },
+  zset: { read: 'ZMSCORE', put: 'ZADD', remove: 'ZREM' },
+} as const;
+
+/** The elements that a command changes; undefined if it may change others too. */
+export function elementsIn(words: readonly Buffer[]): ChangedElements | undefined {
+  const name = String(words[0]).toLowerCase();
+  if (fieldCommands.test(name)) return fieldsIn(words, name === 'hsetex' ? 2 : 1);
+  const place = places.get(name);
+  if (place === undefined) return undefined;
+  const [kind, first, step] = place;
+  const isOption = (word: Buffer): boolean =>
+    name === 'zadd' && /^(?:nx|xx|gt|lt|ch|incr)$/i.test(String(word));
+  const options = words.slice(2).findIndex((word) => !isOption(word));
+  const names = words.slice(first + Math.max(0, options)).filter((_, index) => index % step === 0);
+  return changed(kind, names);
+}
+
+/** The fields after `FIELDS <count>` in a command; each field takes `step` arguments. */
+function fieldsIn(words: readonly Buffer[], step: number): ChangedElements | undefined {
+  const at = words.findIndex((word, index) => index > 1 && /^fields$/i.test(String(word)));
+  const listed = words.slice(at + 2, at + 2 + step * Number(words[at + 1]));
+  return at < 0
+    ? undefined
+    : changed(
+        'hash',
+        listed.filter((_, index) => index % step === 0),
+      );
+}
+
+function changed(kind: Kind, names: readonly Buffer[]): ChangedElements {
+  return { kind, names: new Map(names.map((each) => [each.toString('latin1'), each])) };
+}
+
+/** Joins the changes of two commands; undefined if the whole key has to be copied. */
+export function joinedElements(
+  one: ChangedElements | undefined,
+  other: ChangedElements | undefined,
+): ChangedElements | undefined {
+  if (one === undefined || other === undefined || one.kind !== other.kind) return undefined;
+  const names = new Map([...one.names, ...other.names]);
+  return names.size > elementsMax ? undefined : { kind: one.kind, names };
+}
+
+export interface ElementCopying {
+  readonly server: DatabaseClients;
+  readonly sender: CommandSender;
+  /** Whether elements that the server lacks may be removed here. */
+  readonly mayRemove: () => Promise<boolean>;
+}
+
+/** False if the whole key has to be copied: it may be no such collection any more, or the cluster refuses the elements. */
+export async function copyElements(
+  { server, sender, mayRemove }: ElementCopying,
+  { database, key }: RedisKey,
+  { kind, names }: ChangedElements,
+): Promise<boolean> {
+  const { read, put, remove } = commands[kind];
+  const client = await server.in(database);
+  const all = [...names.values()];
+  for (let start = 0; start < all.length; start += elementsAtOnce) {
+    const asked = all.slice(start, start + elementsAtOnce);
+    // A server without expiring fields does not know the second command.
+    const [found, times] = await Promise.all([
+      client.call(read, key, ...asked),
+      kind === 'hash' ? client.call('HPEXPIRETIME', key, ...fieldWords(asked)) : undefined,
+    ]);
+    if (!Array.isArray(found) || (times instanceof RedisError && !times.message.startsWith('ERR unknown')))
+      return false;
+    const values = found as readonly RedisReply[];
+    const expiryAt = (index: number): number => (Array.isArray(times) ? Number(times[index]) : noExpiry);
+    const isThere = (index: number): boolean =>
+      values[index] !== null && values[index] !== 0 && expiryAt(index) !== noField;
+    const here = groupedByExpiry(
+      asked.flatMap((name, index) =>
+        isThere(index) ? [[wordsOf(kind, name, values[index]), expiryAt(index)] as const] : [],
+      ),
+    );
+    const puts = Array.from(here, ([atMs, elements]): readonly Word[] =>
+      atMs === noExpiry
+        ? [put, key, ...elements.flat()]
+        : ['HSETEX', key, 'PXAT', String(atMs), 'FIELDS', String(elements.length), ...elements.flat()],
+    );
+    const gone = asked.filter((_, index) => !isThere(index));
+    try {
+      const outcomes = await Promise.allSettled(puts.map((words) => sender.repeatable(database, ...words)));
+      // No write may be in flight when the whole key is copied.
+      for (const outcome of outcomes) if (outcome.status === 'rejected') throw outcome.reason;
+      if (gone.length > 0 && (await mayRemove())) await sender.repeatable(database, remove, key, ...gone);
+    } catch (error) {
+      // The key has another type by now, or its elements are so large that they have to come in parts.
+      if (error instanceof KeyRefused) return false;
+      throw error;
+    }
+  }
+  return true;
+}
+
+/** The arguments for one element in `HSET`, `SADD` or `ZADD`. */
+function wordsOf(kind: Kind, name: Buffer, value: RedisReply | undefined): readonly Word[] {
+  if (kind === 'set') return [name];
+  const word = Buffer.isBuffer(value) ? value : String(value);
+  return kind === 'hash' ? [name, word] : [word, name];
+}

@@ -1,0 +1,133 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+
+import { storedLibrariesKey } from '../../frontends/redis/functions/stored-libraries.ts';
+import { Hash } from '../../frontends/values/collections/hash.ts';
+import { List } from '../../frontends/values/collections/list.ts';
+import { MemberSet } from '../../frontends/values/collections/member-set.ts';
+import { SortedSet } from '../../frontends/values/collections/sorted-set.ts';
+import { multibulk, startRedisHarness } from '../../../test/support/redis/test-harness.ts';
+import { StoreError } from '../../core/errors.ts';
+import { siblingsType } from '../../core/siblings/sibling-bytes.ts';
+import { decodeCollection, type Collection } from '../../frontends/values/collection-codec.ts';
+import { partsOf } from '../../frontends/values/collection-parts.ts';
+import { jsonOf } from '../../frontends/values/json-value.ts';
+import { streamOfContent } from '../../frontends/values/streams/stream-content.ts';
+import { idOf } from '../../frontends/values/streams/stream-id.ts';
+import { importKeys } from '../import-keys.ts';
+import { LongTask } from '../long-task.ts';
+import { PatientClient } from '../retrying-client.ts';
+import { CommandWriter } from './commands-of-key.ts';
+import { HeldExpiries } from './held-expiries.ts';
+import { entriesOfRedis } from './redis-file.ts';
+import { CommandSender } from './sent-commands.ts';
+
+const id = (ms: number): bigint => idOf(BigInt(ms), 1n);
+const stream = streamOfContent({
+  entries: [1, 2, 3].map((ms) => ({ id: id(ms), fields: ['f', `\xff${ms}`] })),
+  lastId: id(7),
+  maxDeletedId: id(6),
+  entriesAdded: 9,
+  groups: [
+    {
+      name: 'g',
+      lastId: id(2),
+      entriesRead: 2,
+      consumers: [{ name: 'ada', seenMs: 5 }],
+      pending: [{ id: id(2), consumer: 'ada', deliveredMs: 1_700_000_000_000, deliveries: 3 }],
+    },
+  ],
+});
+const empty = streamOfContent({ entries: [], lastId: 0n, maxDeletedId: 0n, entriesAdded: 0, groups: [] });
+assert.ok(stream !== undefined && empty !== undefined);
+
+const collections: Readonly<Record<string, Collection>> = {
+  h: new Hash(
+    new Map([
+      ['a b', '\r\n\x00'],
+      ['c', ''],
+    ]),
+  ),
+  s: MemberSet.of(['1', 'x']),
+  z: new SortedSet(
+    new Map([
+      ['a', -Infinity],
+      ['b', 0.1],
+      ['c', 1e300],
+      ['d', Infinity],
+    ]),
+  ),
+  l: new List(Array.from({ length: 6_000 }, (_, index) => `${index}`)),
+  x: stream,
+  '@db3/none': empty,
+};
+
+test('all types come back from the commands that make them, in their databases and with their expiries', async (t) => {
+  const harness = await startRedisHarness(t);
+  harness.node.treesFromBytes = 1_000_000;
+  await harness.ask('SET', 'l', 'what was there');
+  const writer = new CommandWriter();
+  const expiresAtMs = harness.node.wallMs + 1_000_000;
+  const write = (
+    key: string,
+    stored: { value: Uint8Array; contentType: string },
+    first = 0,
+    isLast = true,
+  ): Buffer => writer.commandsOf({ key: Buffer.from(key), ...stored, expiresAtMs, first, isLast });
+  const commands = [write('@db0/scripts', { value: Buffer.from('x'), contentType: '' })];
+  assert.equal(commands[0]?.length, 0);
+  for (const [key, collection] of Object.entries(collections)) {
+    const parts = [...partsOf(collection)];
+    for (const [index, { start, ...part }] of parts.entries())
+      commands.push(write(key, part, start, index === parts.length - 1));
+  }
+  commands.push(write('string', { value: Buffer.from([0, 255, 10]), contentType: '' }));
+
+  const address = { host: '127.0.0.1', port: harness.port };
+  using client = new PatientClient(address);
+  using sender = new CommandSender({ address });
+  const chunks = async function* (): AsyncGenerator<Buffer> {
+    yield await Promise.resolve(Buffer.concat(commands));
+  };
+  const { counts } = await importKeys({
+    client,
+    task: new LongTask(),
+    from: 1,
+    overwrites: false,
+    entries: entriesOfRedis(chunks(), { sender, expiries: new HeldExpiries() }),
+    share: () => 0,
+    onFault: (name, reason) => assert.fail(`${name}: ${reason}`),
+  });
+  assert.ok(counts.written > 0);
+  for (const [key, collection] of Object.entries(collections)) {
+    const version = harness.node.records.get(key)?.version;
+    assert.ok(version !== undefined, key);
+    const found = decodeCollection(version);
+    assert.ok(found !== undefined, key);
+    const unseen = (json: string): string => json.replace(/\["ada",\d+\]/, '');
+    assert.equal(unseen(jsonOf(found)), unseen(jsonOf(collection)));
+    assert.equal(version.expiresAtMs, expiresAtMs);
+  }
+  assert.deepEqual([...(harness.node.records.get('string')?.version.value ?? [])], [0, 255, 10]);
+});
+
+test('function libraries become the commands that load them', async (t) => {
+  const harness = await startRedisHarness(t);
+  const code = "#!lua name=limits\nredis.register_function('one', function() return 1 end)";
+  await harness.ask('FUNCTION', 'LOAD', code);
+  const held = harness.node.records.get('@db0/functions')?.version;
+  assert.ok(held !== undefined);
+  const { value, contentType } = held;
+  const commands = new CommandWriter().commandsOf({
+    key: storedLibrariesKey,
+    value,
+    contentType,
+    isLast: true,
+  });
+  assert.deepEqual(commands, multibulk('FUNCTION', 'LOAD', 'REPLACE', code));
+});
+
+test('a key with siblings is refused, because a Redis key has one value', () => {
+  const part = { key: Buffer.from('a'), value: Buffer.from('x'), contentType: siblingsType, isLast: true };
+  assert.throws(() => new CommandWriter().commandsOf(part), StoreError);
+});

@@ -1,0 +1,146 @@
+/**
+ * Converts keys to the Redis commands that create them, for `redis-cli --pipe`. All types are written as in Redis' own append-only
+ * file. Streams need Redis 7, and expiring hash fields need Redis 7.4 or Valkey 9.
+ */
+
+import { equalBytes } from '../../core/bytes.ts';
+import { StoreError } from '../../core/errors.ts';
+import { siblingsType } from '../../core/siblings/sibling-bytes.ts';
+import { databases, nameIn } from '../../frontends/redis/database.ts';
+import { codesOfLibraries, storedLibrariesKey } from '../../frontends/redis/functions/stored-libraries.ts';
+import { decodeCollection, type Collection } from '../../frontends/values/collection-codec.ts';
+import {
+  contentOfStream,
+  type GroupContent,
+  type StreamContent,
+} from '../../frontends/values/streams/stream-content.ts';
+import { leastId, textOfId } from '../../frontends/values/streams/stream-id.ts';
+import type { BinaryText } from '../../frontends/values/text-codec.ts';
+import type { ExportedPart } from '../export-keys.ts';
+import { fieldWords, groupedByExpiry } from './field-words.ts';
+import { bytesOfCommand, type Word } from './resp.ts';
+
+/** Entries of a collection in one command. */
+const entriesAtOnce = 500;
+
+export class CommandWriter {
+  /** The database of the last key that was written. */
+  #database: number | undefined;
+  /** The groups and counters of large streams whose last part is still to come. */
+  readonly #streams = new Map<string, StreamContent>();
+
+  /** Empty for keys that no database shows, except for the function libraries. Throws `StoreError` for a key that Redis can't hold. */
+  commandsOf(part: ExportedPart): Buffer {
+    const { key: stored, value, contentType = '', expiresAtMs = 0, first = 0, isLast } = part;
+    if (equalBytes(stored, storedLibrariesKey)) return librariesIn(part);
+    const database = databases.find((each) => nameIn(each, stored) !== undefined);
+    const key = database && nameIn(database, stored);
+    if (database === undefined || key === undefined) return Buffer.alloc(0);
+    if (contentType === siblingsType) {
+      throw new StoreError(
+        'BAD_REQUEST',
+        'it has several values, and a key of Redis has one: merge them first',
+      );
+    }
+    const collection = decodeCollection({ value, contentType });
+    const commands: (readonly Word[])[] = [];
+    if (database.index !== this.#database) commands.push(['SELECT', String(database.index)]);
+    if (collection === undefined) commands.push(['SET', key, value]);
+    else {
+      if (first === 0) commands.push(['DEL', key]);
+      if (collection.kind === 'stream') {
+        const content = contentOfStream(collection);
+        const name = Buffer.from(key).toString('latin1');
+        const start = first === 0 ? content : (this.#streams.get(name) ?? content);
+        if (isLast) this.#streams.delete(name);
+        else this.#streams.set(name, { ...start, entries: [] });
+        for (const { id, fields } of content.entries)
+          commands.push(['XADD', key, textOfId(id), ...fields.map(wordOf)]);
+        if (isLast) commands.push(...endOfStream(key, start, first + content.entries.length === 0));
+      } else commands.push(...elementsOf(key, collection));
+    }
+    const keyMs = collection?.kind === 'hash' ? collection.keyExpiryMs(expiresAtMs) : expiresAtMs;
+    if (keyMs !== 0 && isLast) commands.push(['PEXPIREAT', key, String(keyMs)]);
+    this.#database = database.index;
+    return Buffer.concat(commands.map(bytesOfCommand));
+  }
+}
+
+function librariesIn({ value, contentType = '' }: ExportedPart): Buffer {
+  const codes = codesOfLibraries(decodeCollection({ value, contentType }));
+  return Buffer.concat(codes.map((code) => bytesOfCommand(['FUNCTION', 'LOAD', 'REPLACE', code])));
+}
+
+function elementsOf(
+  key: Uint8Array,
+  collection: Exclude<Collection, { readonly kind: 'stream' }>,
+): readonly Word[][] {
+  const { command, entries } = entriesOf(collection);
+  const commands: Word[][] = [];
+  for (let start = 0; start < entries.length; start += entriesAtOnce)
+    commands.push([command, key, ...entries.slice(start, start + entriesAtOnce).flat()]);
+  for (const [atMs, names] of groupedByExpiry(collection.kind === 'hash' ? collection.expiries : []))
+    commands.push(['HPEXPIREAT', key, String(atMs), ...fieldWords(names.map(wordOf))]);
+  return commands;
+}
+
+function entriesOf(collection: Exclude<Collection, { readonly kind: 'stream' }>): {
+  readonly command: string;
+  readonly entries: readonly (readonly Word[])[];
+} {
+  switch (collection.kind) {
+    case 'hash':
+      return { command: 'HSET', entries: Array.from(collection, (entry) => entry.map(wordOf)) };
+    case 'set':
+      return { command: 'SADD', entries: Array.from(collection.keys(), (member) => [wordOf(member)]) };
+    case 'list':
+      return { command: 'RPUSH', entries: Array.from(collection, (item) => [wordOf(item)]) };
+    case 'zset': {
+      const scoreOf = (score: number): string => String(score).replace('Infinity', 'inf');
+      return {
+        command: 'ZADD',
+        entries: Array.from(collection, ([member, score]) => [scoreOf(score), wordOf(member)]),
+      };
+    }
+  }
+}
+
+/** The counters and consumer groups of a stream, which refer to its entries. */
+function endOfStream(
+  key: Uint8Array,
+  content: StreamContent,
+  isEmpty: boolean,
+): readonly (readonly Word[])[] {
+  const { lastId, maxDeletedId, entriesAdded, groups } = content;
+  // An empty stream is created by adding a consumer group and destroying it again.
+  const made: Word[][] = [
+    ['XGROUP', 'CREATE', key, 'none', '0', 'MKSTREAM'],
+    ['XGROUP', 'DESTROY', key, 'none'],
+  ];
+  const marks = ['ENTRIESADDED', String(entriesAdded), 'MAXDELETEDID', textOfId(maxDeletedId)];
+  return [
+    ...(isEmpty ? made : []),
+    ...(lastId === leastId ? [] : [['XSETID', key, textOfId(lastId), ...marks]]),
+    ...groups.flatMap((group) => commandsOfGroup(key, group)),
+  ];
+}
+
+function commandsOfGroup(
+  key: Uint8Array,
+  { name, lastId, entriesRead, consumers, pending }: GroupContent,
+): readonly (readonly Word[])[] {
+  const group = wordOf(name);
+  const read = entriesRead === undefined ? [] : ['ENTRIESREAD', String(entriesRead)];
+  return [
+    ['XGROUP', 'CREATE', key, group, textOfId(lastId), ...read],
+    ...consumers.map((consumer) => ['XGROUP', 'CREATECONSUMER', key, group, wordOf(consumer.name)]),
+    ...pending.map(({ id, consumer, deliveredMs, deliveries }) => [
+      ...['XCLAIM', key, group, wordOf(consumer), '0', textOfId(id), 'TIME', String(deliveredMs)],
+      ...['RETRYCOUNT', String(deliveries), 'FORCE', 'JUSTID'],
+    ]),
+  ];
+}
+
+function wordOf(text: BinaryText): Buffer {
+  return Buffer.from(text, 'latin1');
+}

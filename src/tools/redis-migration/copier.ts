@@ -1,0 +1,219 @@
+/**
+ * Copies the keys that have changed on a Redis server, with their current values, many at once. A slow key, such as a large list,
+ * does not delay the others.
+ */
+
+import { setTimeout as sleep } from 'node:timers/promises';
+
+import { CommandFailure } from '../../program/command-failure.ts';
+import { remark } from '../../program/terminal.ts';
+import { KeyRefused, KeyUnavailable } from '../retrying-client.ts';
+import { copyElements } from './changed-elements.ts';
+import type { DatabaseClients } from './database-clients.ts';
+import { LossUnconfirmed, type ExtraKeys } from './extra-keys.ts';
+import { copyKey, type KeySource } from './key-source.ts';
+import { keysInServer } from './names.ts';
+import type { NodeClients } from './node-clients.ts';
+import { PendingKeys, type PendingKey, type StreamPlace } from './pending-keys.ts';
+import { ConnectionLost, KeyElsewhere } from './redis-client.ts';
+import { RedisError } from './resp.ts';
+import { libraries, shownNameOf, type RedisKey } from './store-keys.ts';
+
+const pauseMs = 20;
+const retryMs = 300;
+const keysAtOnce = 128;
+/** Collections of at least this size are copied whole once, and then by their elements. */
+const longBytes = 64 * 1024;
+
+export interface CopierOptions {
+  readonly server: DatabaseClients;
+  readonly source: KeySource;
+  readonly node: NodeClients;
+  readonly extra: ExtraKeys;
+  /** Libraries that the server lacks are deleted. */
+  readonly deletes: boolean;
+  /** Resolves once all changes were read that the server had made before the call. */
+  readonly caughtUp: () => Promise<void>;
+  readonly onTrouble: (error: Error) => void;
+}
+
+/** A database that needs a full scan: any of its keys may have changed, or the cluster may have extra keys. */
+interface Unsure {
+  readonly isChanged: boolean;
+  readonly since: StreamPlace;
+  readonly sinceMs: number;
+}
+
+export class Copier {
+  readonly pending = new PendingKeys();
+  /** Why the cluster lacks a key, or has it in an older version, by its name. */
+  readonly refused = new Map<string, string>();
+  copied = 0;
+  /** While paused, no copy begins. */
+  isPaused = true;
+  readonly #options: CopierOptions;
+  readonly #unsure = new Map<number, Unsure>();
+  /** The names of large collections that are in the cluster. */
+  #long = new Set<string>();
+  #copying = 0;
+  /** The error that currently blocks new copies. */
+  failure: unknown;
+  #isStopped = false;
+
+  constructor(options: CopierOptions) {
+    this.#options = options;
+  }
+
+  /** The oldest change that is not copied yet. */
+  get oldest(): Pick<Unsure, 'since' | 'sinceMs'> | undefined {
+    return [this.pending.oldest, ...this.#unsure.values()]
+      .filter((each) => each !== undefined)
+      .toSorted((one, other) => one.since.offset - other.since.offset)[0];
+  }
+
+  /** Marks databases for a full scan: any key may have changed, or the cluster may have extra keys. */
+  doubt(indexes: Iterable<number>, { isChanged, since }: Omit<Unsure, 'sinceMs'>): void {
+    for (const index of indexes) {
+      const held = this.#unsure.get(index);
+      const first = held ?? { since, sinceMs: performance.now() };
+      this.#unsure.set(index, { ...first, isChanged: isChanged || held?.isChanged === true });
+    }
+    if (isChanged) this.#long = new Set();
+  }
+
+  /** Copies until `stop`. Rejects with an error that a retry can't fix. */
+  async run(): Promise<void> {
+    while (!this.#isStopped) {
+      if (this.#copying === 0) {
+        if (this.failure !== undefined) {
+          await this.recover(this.failure);
+          this.failure = undefined;
+        } else if (!this.isPaused && this.#unsure.size > 0)
+          await this.#sweep().catch((error: unknown) => void (this.failure = error));
+      }
+      while (this.#copying < keysAtOnce) {
+        const next = this.#next();
+        if (next === undefined) break;
+        void this.#copyFrom(next);
+      }
+      await sleep(pauseMs);
+    }
+    await this.pause();
+  }
+
+  /** Stops starting copies, and waits for the copies in flight. */
+  async pause(): Promise<void> {
+    this.isPaused = true;
+    while (this.#copying > 0) await sleep(pauseMs);
+  }
+
+  /** Forgets the keys that are left to copy. */
+  clear(): void {
+    this.pending.clear();
+    this.#unsure.clear();
+    this.#long = new Set();
+  }
+
+  isPending(key: RedisKey): boolean {
+    return this.pending.has(key) || this.#unsure.has(key.database);
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+  }
+
+  refuse(name: string, reason: string): void {
+    if (this.refused.get(name) !== reason) remark(`${shownNameOf(name)}: ${reason}`);
+    this.refused.set(name, reason);
+  }
+
+  #next(): PendingKey | undefined {
+    const isWaiting = this.isPaused || this.#isStopped || this.failure !== undefined || this.#unsure.size > 0;
+    return isWaiting ? undefined : this.pending.take(performance.now());
+  }
+
+  /** Copies pending keys one at a time, until none is ready. */
+  async #copyFrom(first: PendingKey): Promise<void> {
+    this.#copying++;
+    for (let next: PendingKey | undefined = first; next !== undefined; next = this.#next()) {
+      const startedMs = performance.now();
+      try {
+        await this.#copy(next);
+        const nowMs = performance.now();
+        this.pending.done(next, { nowMs, tookMs: nowMs - startedMs });
+      } catch (error) {
+        this.pending.putBack(next);
+        this.failure ??= error;
+      }
+    }
+    this.#copying--;
+  }
+
+  async #copy(pending: PendingKey): Promise<void> {
+    const { name, key } = pending;
+    try {
+      if (key === libraries) await this.#copyLibraries();
+      else {
+        await this.#copyKey(pending, key);
+        this.copied++;
+      }
+      this.refused.delete(name);
+    } catch (error) {
+      // The follower of the server that has the key copies it.
+      if (error instanceof KeyElsewhere) return;
+      // A second attempt may work a moment later.
+      if (error instanceof KeyUnavailable) throw new CommandFailure(error.message, { cause: error });
+      if (!(error instanceof KeyRefused)) throw error;
+      this.refuse(name, error.message);
+    }
+  }
+
+  async #copyKey(pending: PendingKey, key: RedisKey): Promise<void> {
+    const { server, source, node } = this.#options;
+    const { name, elements } = pending;
+    const mayRemove = (): Promise<boolean> => this.#mayRemove(key.database);
+    // `#long` is replaced when a database is flushed. Keep the old set, so that this key is not added to the new set.
+    const long = this.#long;
+    if (elements !== undefined && long.has(name)) {
+      const { sender } = node;
+      if (await copyElements({ server, sender, mayRemove }, key, elements)) return;
+    }
+    long.delete(name);
+    if ((await copyKey({ source, node, mayRemove }, key)) >= longBytes) long.add(name);
+  }
+
+  /** Whether a key that the server lacks may be deleted here. Keys of a database that may have been emptied are judged together. */
+  async #mayRemove(database: number): Promise<boolean> {
+    await this.#options.caughtUp();
+    return !this.#unsure.has(database);
+  }
+
+  async #copyLibraries(): Promise<void> {
+    const { server, node, deletes } = this.#options;
+    const dump = await (await server.in(0)).call('FUNCTION', 'DUMP');
+    if (!Buffer.isBuffer(dump)) throw new KeyRefused(dump instanceof RedisError ? dump.message : 'no dump');
+    await node.sender.repeatable(0, 'FUNCTION', 'RESTORE', dump, deletes ? 'FLUSH' : 'REPLACE');
+  }
+
+  /** Queues the keys that may have changed in the databases marked as unsure. */
+  async #sweep(): Promise<void> {
+    const { server, source, extra } = this.#options;
+    const unsure = new Map(this.#unsure);
+    const since = this.oldest?.since ?? { offset: 0, database: 0 };
+    for (const database of (await source.sizes()).keys())
+      if (unsure.get(database)?.isChanged === true)
+        for await (const keys of keysInServer(server, database))
+          for (const key of keys) this.pending.add(key, since);
+    for (const key of await extra.find(new Set(unsure.keys()))) this.pending.add(key, since);
+    for (const [database, each] of unsure)
+      if (this.#unsure.get(database) === each) this.#unsure.delete(database);
+  }
+
+  /** Waits, and moves to another node if the node has failed. Rethrows errors that a retry can't fix. */
+  async recover(error: unknown): Promise<void> {
+    if (!(error instanceof CommandFailure) || error instanceof LossUnconfirmed) throw error;
+    this.#options.onTrouble(error);
+    await sleep(retryMs);
+    if (!(error instanceof ConnectionLost)) await this.#options.node.move();
+  }
+}

@@ -1,0 +1,87 @@
+/** Connections to a server, one for each of its databases, opened on demand and reopened when lost. */
+
+import { formatAddress } from '../../program/address.ts';
+import { UsageFailure } from '../../program/command-failure.ts';
+import { ConnectionLost, RedisClient, type RedisServer } from './redis-client.ts';
+import { stateIn } from './server-state.ts';
+
+/** The server has fewer databases. */
+export class NoSuchDatabase extends Error {}
+
+export class DatabaseClients implements Disposable {
+  readonly #server: RedisServer;
+  readonly #clients = new Map<number, Promise<RedisClient>>();
+  /** The `run_id` that the server must have; undefined to accept any. */
+  run: string | undefined;
+
+  constructor(server: RedisServer) {
+    this.#server = server;
+  }
+
+  /**
+   * Accepts only this run of the server from now on. A server that was restarted, or replaced, may have lost its
+   * keys.
+   */
+  keepTo(run: string): void {
+    if (run === this.run) return;
+    this[Symbol.dispose]();
+    this.run = run;
+  }
+
+  /** Rejects with `ConnectionLost` if there can be no connection, or with `NoSuchDatabase`. */
+  async in(database: number): Promise<RedisClient> {
+    const held = this.#clients.get(database);
+    // A connection closes after a minute without use.
+    if (held !== undefined && (await held).isLost && this.#clients.get(database) === held)
+      this.#clients.delete(database);
+    const client = this.#clients.get(database) ?? this.#open(database);
+    this.#clients.set(database, client);
+    try {
+      return await client;
+    } catch (error) {
+      if (this.#clients.get(database) === client) this.#clients.delete(database);
+      throw error;
+    }
+  }
+
+  /** The server's clock minus the local clock. */
+  async aheadMs(): Promise<number> {
+    const client = await this.in(0);
+    const askedAtMs = Date.now();
+    const time = await client.ask('TIME');
+    const [seconds = 0, microseconds = 0] = Array.isArray(time) ? time.map(Number) : [];
+    return Math.round(1000 * seconds + microseconds / 1000 - (askedAtMs + Date.now()) / 2);
+  }
+
+  [Symbol.dispose](): void {
+    for (const client of this.#clients.values())
+      client.then(
+        (open) => open[Symbol.dispose](),
+        () => undefined,
+      );
+    this.#clients.clear();
+  }
+
+  async #open(database: number): Promise<RedisClient> {
+    const run = this.run;
+    const client = await RedisClient.connect(this.#server);
+    try {
+      if (run !== undefined && stateIn(String(await client.ask('INFO', 'server'))).run !== run)
+        throw new ConnectionLost(`${formatAddress(this.#server.address)} has restarted.`);
+      if (database !== 0) await select(client, database);
+      return client;
+    } catch (error) {
+      client[Symbol.dispose]();
+      throw error;
+    }
+  }
+}
+
+async function select(client: RedisClient, database: number): Promise<void> {
+  try {
+    await client.ask('SELECT', String(database));
+  } catch (error) {
+    const isMissing = error instanceof UsageFailure && /out of range|in cluster mode/.test(error.message);
+    throw isMissing ? new NoSuchDatabase(error.message) : error;
+  }
+}

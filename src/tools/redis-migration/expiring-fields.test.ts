@@ -1,0 +1,115 @@
+/** Hashes whose fields expire, over HTTP and on their way through snapshots and exports. */
+
+import assert from 'node:assert/strict';
+import { test, type TestContext } from 'node:test';
+
+import { startHarness } from '../../../test/support/frontends/test-harness.ts';
+import { valueOfReply } from '../../../test/support/redis/command-keys.ts';
+import { startRedisHarness } from '../../../test/support/redis/test-harness.ts';
+import type { MemoryNode } from '../../../test/support/frontends/memory-node.ts';
+import { dumpOf } from '../../frontends/redis/keys/dumped-value.ts';
+import { Hash } from '../../frontends/values/collections/hash.ts';
+import { exportKeys, type ExportedPart } from '../export-keys.ts';
+import { entriesOfLines, importKeys } from '../import-keys.ts';
+import { lineOf } from '../json-line.ts';
+import { LongTask } from '../long-task.ts';
+import { PatientClient } from '../retrying-client.ts';
+import { writtenLines } from '../written-lines.ts';
+import { CommandWriter } from './commands-of-key.ts';
+import { HeldExpiries } from './held-expiries.ts';
+import { entriesOfRedis, isOfRedis } from './redis-file.ts';
+import { CommandSender } from './sent-commands.ts';
+
+interface Store {
+  readonly node: MemoryNode;
+  readonly ask: (request: string) => Promise<unknown>;
+  readonly json: (key: string) => Promise<unknown>;
+  /** Returns the faults. */
+  readonly load: (file: Buffer) => Promise<readonly string[]>;
+  readonly save: (format: (part: ExportedPart) => string | Buffer) => Promise<Buffer>;
+}
+
+async function start(t: TestContext): Promise<Store> {
+  const redis = await startRedisHarness(t);
+  const { node } = redis;
+  node.treesFromBytes = 8_192;
+  const { port } = await startHarness(t, { node });
+  const address = { host: '127.0.0.1', port };
+  const task = new LongTask();
+  const load: Store['load'] = async (file) => {
+    using client = new PatientClient(address);
+    using sender = new CommandSender({ address: { ...address, port: redis.port } });
+    const chunks = (async function* (): AsyncGenerator<Buffer> {
+      yield await Promise.resolve(file);
+    })();
+    const entries = isOfRedis(file.subarray(0, 9))
+      ? entriesOfRedis(chunks, { sender, expiries: new HeldExpiries() })
+      : entriesOfLines(writtenLines(chunks, Infinity));
+    const faults: string[] = [];
+    const onFault = (_: string, reason: string): void => void faults.push(reason);
+    await importKeys({ client, task, from: 1, overwrites: true, entries, share: () => 0, onFault });
+    return faults;
+  };
+  const save: Store['save'] = async (format) => {
+    using client = new PatientClient(address);
+    const parts: Buffer[] = [];
+    const write = (part: ExportedPart): Promise<void> =>
+      Promise.resolve(void parts.push(Buffer.from(format(part))));
+    await exportKeys({
+      client,
+      task,
+      prefix: '',
+      from: undefined,
+      onRefused: (_, reason) => assert.fail(reason),
+      write,
+    });
+    return Buffer.concat(parts);
+  };
+  return {
+    node,
+    ask: async (request) => valueOfReply(await redis.ask(...request.split(' '))),
+    json: async (key) => await (await fetch(`http://127.0.0.1:${port}/kv/${key}`)).json(),
+    load,
+    save,
+  };
+}
+
+const [early, late, keyMs] = [4_102_444_800_000, 4_102_444_801_000, 4_102_444_802_000];
+
+/** A snapshot with the hash `k`, which has a TTL. Its field `f1` expires late, and all others early. */
+function snapshotWith(size: number): Buffer {
+  const hash = new Hash().append(
+    Array.from({ length: size }, (_, at) => [`f${at}`, 'v', at === 1 ? late : early]),
+  );
+  const dump = dumpOf(hash);
+  const expiry = Buffer.alloc(9, 0xfc);
+  expiry.writeBigUInt64LE(BigInt(keyMs), 1);
+  const entry = [expiry, dump.subarray(0, 1), Buffer.from('\x01k'), dump.subarray(1, -10)];
+  return Buffer.concat([Buffer.from('REDIS0012'), ...entry, Buffer.of(0xff), Buffer.alloc(8)]);
+}
+
+for (const size of [3, 5_100]) {
+  test(`a hash of ${size} fields keeps all expiries through a snapshot and both kinds of export`, async (t) => {
+    const [first, byLines, byCommands] = [await start(t), await start(t), await start(t)];
+    assert.deepEqual(await first.load(snapshotWith(size)), []);
+    assert.deepEqual(await byLines.load(await first.save(lineOf)), []);
+    const writer = new CommandWriter();
+    assert.deepEqual(await byCommands.load(await first.save((part) => writer.commandsOf(part))), []);
+    for (const { node, ask, json } of [first, byLines, byCommands]) {
+      assert.equal(await ask('HLEN k'), size);
+      assert.deepEqual(await ask('HPEXPIRETIME k FIELDS 2 f0 f1'), [early, late]);
+      assert.equal(await ask('PEXPIRETIME k'), keyMs);
+      node.wallMs = early;
+      assert.deepEqual(await json('k'), { f1: 'v' });
+      node.wallMs = late;
+      assert.deepEqual(await ask('KEYS *'), []);
+    }
+  });
+}
+
+test('below compatibility level 5 the import of such a hash is refused', async (t) => {
+  const { node, load, ask } = await start(t);
+  node.storesFieldExpiries = false;
+  assert.match((await load(snapshotWith(3))).join(), /need compatibility level 5/);
+  assert.equal(await ask('EXISTS k'), 0);
+});

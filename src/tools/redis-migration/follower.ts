@@ -1,0 +1,543 @@
+/**
+ * Replicates a Redis server into a cluster: first the snapshot, then the current value of every key that changes.
+ *
+ * The replication stream only says which keys to copy, so a hot key is copied once for many changes. When the stream, a node or
+ * this program fails, keys that may have been missed are copied again. The replication position is saved in the cluster, always
+ * after the keys that changed before it.
+ *
+ * The cluster may have the last copy. A server that came back without its data, or with old data, changes nothing in the cluster
+ * until the user confirms.
+ */
+
+import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
+
+import { databaseCount } from '../../frontends/redis/database.ts';
+import { formatAddress } from '../../program/address.ts';
+import { CommandFailure } from '../../program/command-failure.ts';
+import { formatBytes, remark } from '../../program/terminal.ts';
+import { importKeys, type ImportEntry } from '../import-keys.ts';
+import type { LongTask } from '../long-task.ts';
+import { KeyRefused } from '../retrying-client.ts';
+import { ChangedKeys } from './changed-keys.ts';
+import { Copier } from './copier.ts';
+import { DatabaseClients } from './database-clients.ts';
+import { ExtraKeys, LossUnconfirmed } from './extra-keys.ts';
+import { KeySource } from './key-source.ts';
+import { keysInServer } from './names.ts';
+import { NodeClients, type NodeOptions } from './node-clients.ts';
+import { PulledBytes } from './pulled-bytes.ts';
+import { ReceivedSnapshot } from './received-snapshot.ts';
+import { ConnectionLost, ServerBusy, type RedisServer } from './redis-client.ts';
+import { entryOfImport } from './redis-file.ts';
+import { Replication } from './replication.ts';
+import { SavedPlace, type FollowedPlace } from './saved-place.ts';
+import { keyCountOf, stateIn, type ServerState } from './server-state.ts';
+import { SettledChanges } from './settled-changes.ts';
+import { snapshotEntries } from './snapshot.ts';
+import { keyOfName, libraries, nameOfKey, shownKeyOf, shownNameOf, type RedisKey } from './store-keys.ts';
+
+const pauseMs = 20;
+const retryMsMin = 300;
+/** Maximum backoff. Every attempt makes a server that failed to take its snapshot try again. */
+const retryMsMax = 10_000;
+const saveEveryMs = 1_000;
+/** A server that answers is asked every second, so that a silent server is never shown as `0.0 s behind`. */
+const silentMsMin = 3_000;
+/** With more refused keys everything is copied again after a restart. */
+const refusedMax = 1_000;
+/** A server that comes back with less than this fraction of its keys has lost them. */
+const keptShareMin = 0.5;
+const allDatabases = Array.from({ length: databaseCount }, (_, index) => index);
+
+export interface FollowOptions extends NodeOptions {
+  readonly server: RedisServer;
+  readonly task: LongTask;
+  /** The folder of the snapshot until it is loaded into the cluster. */
+  readonly folder: string;
+  /** Keys that the server lacks are deleted. */
+  readonly deletes: boolean;
+  /** Continues even if the server has lost more than changes can explain. */
+  readonly acceptsLoss?: boolean;
+}
+
+export interface FollowResult {
+  readonly copied: number;
+  /** Keys that the cluster lacks, or has in an older version, with the reason. */
+  readonly refused: ReadonlyMap<string, string>;
+  /** Keys that only the cluster has, in the databases that were searched. */
+  readonly extra: number;
+  /** Copied keys that have disappeared from the cluster since, out of a sample. */
+  readonly lost: readonly string[];
+  /** Whether all changes of the server have arrived. */
+  readonly isWhole: boolean;
+  /** The time for which the server has been silent. */
+  readonly silentMs: number;
+}
+
+/** Runs until the task is interrupted. Throws `CommandFailure` where the server can't be followed. */
+export async function follow(options: FollowOptions): Promise<FollowResult> {
+  using server = new DatabaseClients(options.server);
+  using node = await NodeClients.open(options);
+  return await new Follower(options, { server, node }).run();
+}
+
+/** The offsets of the server's clock and the cluster's clock from the local clock. */
+interface Clocks {
+  readonly serverAheadMs: number;
+  readonly clusterAheadMs: number;
+}
+
+/** An expiry of the server's snapshot by the clock of the cluster: 0 for never, and undefined if it has passed. */
+export function expiryInCluster(expiresAtMs: number, clocks: Clocks, nowMs: number): number | undefined {
+  if (expiresAtMs === 0) return 0;
+  const hereMs = expiresAtMs - clocks.serverAheadMs;
+  return hereMs <= nowMs ? undefined : hereMs + clocks.clusterAheadMs;
+}
+
+interface Clients {
+  readonly server: DatabaseClients;
+  readonly node: NodeClients;
+}
+
+class Follower {
+  readonly #options: FollowOptions;
+  readonly #clients: Clients;
+  /** The name of the server in messages. */
+  readonly #name: string;
+  readonly #source: KeySource;
+  readonly #saved: SavedPlace;
+  readonly #extra: ExtraKeys;
+  readonly #copier: Copier;
+  readonly #over = new AbortController();
+  /** The position up to which changes were read. */
+  #place: FollowedPlace = { id: '', offset: 0, database: 0 };
+  /** The position to resume from, until the cluster has everything before `#place`. */
+  #former: FollowedPlace | undefined;
+  /** Keys that the cluster lacked when the saved position was read. */
+  #missing: readonly RedisKey[] | undefined;
+  #settled = new SettledChanges();
+  /** The cluster has the snapshot, or all changes before a saved position. */
+  #isLoaded = false;
+  /** The present reader of changes. */
+  #replication: Replication | undefined;
+  #reading: Promise<void> = Promise.resolve();
+  #loading: Promise<void> = Promise.resolve();
+  #catchingUp: Promise<void> | undefined;
+  #saving: Promise<void> = Promise.resolve();
+  #canSave = true;
+  #wasReached = false;
+  /** The last time at which the follower had read all changes of the server. */
+  #heardAtMs = 0;
+  /** The number of keys that the server had at that time. */
+  #serverKeys = 0;
+  #trouble = '';
+
+  constructor(options: FollowOptions, clients: Clients) {
+    const { deletes, acceptsLoss = false } = options;
+    const { server, node } = clients;
+    this.#options = options;
+    this.#clients = clients;
+    this.#name = formatAddress(options.server.address);
+    this.#source = new KeySource(server, () => Date.now() + node.clockAheadMs);
+    this.#saved = new SavedPlace(node, options.server.address);
+    const common = { source: this.#source, node, deletes };
+    this.#extra = new ExtraKeys({ ...common, name: this.#name, acceptsLoss });
+    this.#copier = new Copier({
+      ...{ ...common, server, extra: this.#extra },
+      caughtUp: () => this.#caughtUp(),
+      onTrouble: (error) => this.#tellTrouble(error),
+    });
+  }
+
+  async run(): Promise<FollowResult> {
+    const copier = this.#copier;
+    const copying = copier.run();
+    const working = Promise.race([copying, this.#keepPlace(), this.#listenAgain()]);
+    working.catch(() => undefined);
+    try {
+      await Promise.race([working, this.#untilInterrupted()]);
+      const isWhole = (await Promise.race([working, this.#finish()])) === true;
+      const silentMs = this.#silentMs;
+      const lost = isWhole && silentMs === 0 ? await Promise.race([working, this.#lostKeys()]) : [];
+      this.#over.abort();
+      copier.stop();
+      await Promise.all([copying, this.#saving, this.#loading.catch(() => undefined)]);
+      if (this.#isLoaded) await this.#savePlace(true);
+      const refused = new Map([...copier.refused].map(([name, reason]) => [shownNameOf(name), reason]));
+      return {
+        copied: copier.copied,
+        refused,
+        extra: this.#extra.count,
+        lost: (lost ?? []).map(shownKeyOf),
+        isWhole,
+        silentMs,
+      };
+    } finally {
+      this.#over.abort();
+      copier.stop();
+    }
+  }
+
+  async #untilInterrupted(): Promise<void> {
+    while (!this.#options.task.isInterrupted && !this.#over.signal.aborted) {
+      this.#show();
+      await sleep(pauseMs);
+    }
+  }
+
+  /** Copies the changes that the server has reported so far. False if something is missing. */
+  async #finish(): Promise<boolean> {
+    if (!this.#isLoaded) return false;
+    if (this.#silentMs === 0)
+      await Promise.race([this.#hear(), sleep(silentMsMin, undefined, { ref: false })]);
+    const end = this.#place.offset;
+    const copier = this.#copier;
+    while ((copier.oldest?.since.offset ?? end) < end) {
+      if (copier.failure instanceof ConnectionLost) return false;
+      await sleep(pauseMs);
+    }
+    return true;
+  }
+
+  /** Finds out by a sample whether the cluster was emptied meanwhile. No change of the server would reveal that. */
+  async #lostKeys(): Promise<readonly RedisKey[]> {
+    const copier = this.#copier;
+    const lostOf = async (keys: readonly RedisKey[]): Promise<readonly RedisKey[]> => {
+      await this.#caughtUp();
+      const copied = keys.filter((key) => !copier.isPending(key) && !copier.refused.has(nameOfKey(key)));
+      const { missing } = await this.#saved.changesOf(copied);
+      const gone = new Set(await this.#source.missing(missing));
+      return missing.filter((key) => !gone.has(key));
+    };
+    try {
+      // Checks twice: a key that is being created and deleted may look lost once.
+      return await lostOf(await lostOf(await this.#someKeys()));
+    } catch (error) {
+      // A server that was stopped after its last change can't be asked.
+      if (error instanceof ConnectionLost) return [];
+      throw error;
+    }
+  }
+
+  /** Follows the server, also after it was lost. */
+  async #listenAgain(): Promise<void> {
+    for (
+      let retryMs = retryMsMin;
+      ;
+      retryMs = this.#isLoaded ? retryMsMin : Math.min(2 * retryMs, retryMsMax)
+    ) {
+      try {
+        await this.#listen();
+      } catch (error) {
+        if (this.#over.signal.aborted) return await new Promise(() => undefined);
+        // If the server was never reached, the address is probably wrong, so do not retry.
+        const mayPass = error instanceof ServerBusy || (error instanceof ConnectionLost && this.#wasReached);
+        if (!mayPass) throw error;
+        this.#tellTrouble(error);
+        await sleep(retryMs);
+      }
+    }
+  }
+
+  /** Reads changes until the connection is lost. */
+  async #listen(): Promise<void> {
+    if (this.#missing === undefined) await this.#readPlace();
+    const place = this.#isLoaded ? this.#place : this.#former;
+    using replication = await Replication.open(this.#options.server, place, this.#over.signal);
+    this.#wasReached = true;
+    if (place !== undefined && replication.isContinued) {
+      this.#clients.server.keepTo(replication.state.run);
+      this.#beginReading(replication, place.database);
+      if (!this.#isLoaded && !(await this.#goOn(place))) return;
+    } else {
+      this.#loading = this.#beginAnew(replication);
+      await this.#loading;
+    }
+    await this.#reading;
+  }
+
+  /** Reads the position that a previous run saved. It is valid only if no other client has written the same keys. */
+  async #readPlace(): Promise<void> {
+    const place = await this.#saved.read();
+    const sample = place === undefined ? [] : await this.#someKeys();
+    const { missing, written } = await this.#saved.changesOf(sample, place);
+    const [first] = written;
+    if (first !== undefined && this.#options.acceptsLoss !== true) {
+      throw new LossUnconfirmed(
+        `Other clients have written to the cluster since it followed ${this.#name}, such as ${shownKeyOf(first)}. All keys would be copied again, overwriting those writes.`,
+      );
+    }
+    if (first === undefined) this.#former = place;
+    this.#settled = new SettledChanges(place?.settled);
+    this.#serverKeys = place?.keys ?? 0;
+    this.#missing = missing;
+  }
+
+  /** A sample of keys from each database of the server; all of them where there are few. */
+  async #someKeys(): Promise<readonly RedisKey[]> {
+    const found: RedisKey[] = [];
+    for (const database of (await this.#source.sizes()).keys())
+      for await (const keys of keysInServer(this.#clients.server, database)) {
+        found.push(...keys);
+        if (keys.length > 0) break;
+      }
+    return found;
+  }
+
+  /** Resumes from a saved position. False if the cluster has lost keys that were copied up to there. */
+  async #goOn({ refused = [], hasExtra = false }: FollowedPlace): Promise<boolean> {
+    const copier = this.#copier;
+    await this.#caughtUp();
+    // The other missing keys are about to be copied, or were refused.
+    const lost = (this.#missing ?? []).filter(
+      (key) => !copier.isPending(key) && !refused.includes(nameOfKey(key)),
+    );
+    if ((await this.#source.missing(lost)).length < lost.length) {
+      remark('The cluster no longer has all copied keys: starting a full sync.');
+      this.#former = undefined;
+      return false;
+    }
+    remark('Resuming from the saved position.');
+    for (const name of refused) copier.pending.add(keyOfName(name), this.#place);
+    if (hasExtra) copier.doubt(allDatabases, { isChanged: false, since: this.#place });
+    this.#beginCopying();
+    return true;
+  }
+
+  /** Loads the snapshot of the server, while the changes after it are read. */
+  async #beginAnew(replication: Replication): Promise<void> {
+    const copier = this.#copier;
+    await copier.pause();
+    if (this.#isLoaded) this.#former = this.#copiedPlace;
+    const former = this.#former;
+    if (former !== undefined) {
+      remark('The server no longer has all changes since the saved position: starting a full sync.');
+      await this.#checkHistory(former, replication.state);
+      await this.#checkKeyCount(former, replication.state);
+    }
+    this.#isLoaded = false;
+    this.#clients.server.keepTo(replication.state.run);
+    await using snapshot = await ReceivedSnapshot.receive(replication, this.#options);
+    copier.clear();
+    const start = { ...replication.place, database: 0 };
+    this.#beginReading(replication, start.database);
+    const unreadBytes = former?.id === start.id ? start.offset - former.offset : 0;
+    const extra = await this.#extra.find(new Set(allDatabases), {
+      unreadBytes,
+      isFirst: former === undefined,
+    });
+    // From here on, the saved position no longer describes the cluster.
+    this.#former = undefined;
+    await this.#saved.delete();
+    this.#settled = new SettledChanges();
+    this.#serverKeys = keyCountOf(replication.state.keys);
+    for (const key of extra) copier.pending.add(key, start);
+    await this.#load(snapshot);
+    if (this.#options.task.isInterrupted) return;
+    remark(`The snapshot is in the cluster, with ${copier.copied} keys. Now following changes.`);
+    this.#beginCopying();
+  }
+
+  /** A server that was rolled back has old values for keys that are newer here. */
+  async #checkHistory(
+    former: FollowedPlace,
+    { run, histories, hasSnapshotOnly }: ServerState,
+  ): Promise<void> {
+    const { id, wasSetBack = this.#isLoaded && run !== this.#clients.server.run } = former;
+    // A snapshot without this replication id predates the replication stream.
+    const reached = histories.get(id) ?? (wasSetBack && hasSnapshotOnly ? 0 : Infinity);
+    const settled = this.#settled.offsetAt(performance.now());
+    if (settled <= reached || this.#options.acceptsLoss === true) return;
+    // Save this, so that the next run detects it too.
+    await this.#saved.write({ ...former, settled, wasSetBack: true });
+    throw new LossUnconfirmed(
+      `${this.#name} was rolled back, perhaps to an old snapshot: it lacks the last ${formatBytes(settled - reached)} of changes, which the cluster has.`,
+    );
+  }
+
+  /**
+   * A server that came back empty starts its counters and lists from scratch, and they would overwrite the last copies. With
+   * `deletes`, the search for extra keys detects that. Without it the cluster may have any number of its own keys, so the server's
+   * key count is checked.
+   */
+  async #checkKeyCount(former: FollowedPlace, { keys, histories }: ServerState): Promise<void> {
+    const { deletes, acceptsLoss = false } = this.#options;
+    const [had, has] = [this.#serverKeys, keyCountOf(keys)];
+    if (deletes || acceptsLoss || histories.has(former.id) || has >= had * keptShareMin) return;
+    // Save this, so that the next run detects it too.
+    await this.#saved.write({ ...former, keys: had });
+    throw new LossUnconfirmed(`${this.#name} has come back with ${has} keys, and had ${had}.`);
+  }
+
+  async #load(snapshot: ReceivedSnapshot): Promise<void> {
+    const { task } = this.#options;
+    const { server, node } = this.#clients;
+    const clocks = { serverAheadMs: await server.aheadMs(), clusterAheadMs: node.clockAheadMs };
+    for (let from: number | undefined = 1; from !== undefined && !task.isInterrupted;) {
+      const { counts, next, failure } = await importKeys({
+        client: node.client,
+        task,
+        from,
+        skips: true,
+        overwrites: false,
+        entries: this.#entriesOf(new PulledBytes(snapshot.chunks()), clocks),
+        share: () => snapshot.share,
+        onFault: (name, reason) => this.#copier.refuse(name, reason),
+      });
+      this.#copier.copied += counts.written;
+      from = next;
+      if (failure !== undefined) await this.#copier.recover(failure);
+    }
+  }
+
+  /** An entry that has expired meanwhile becomes a fresh copy of its key, which deletes an older value here. */
+  async *#entriesOf(bytes: PulledBytes, clocks: Clocks): AsyncGenerator<ImportEntry> {
+    const { pending } = this.#copier;
+    let number = 0;
+    try {
+      for await (const entry of snapshotEntries(bytes)) {
+        number++;
+        if ('code' in entry) {
+          pending.add(libraries, this.#place);
+          continue;
+        }
+        const expiresAtMs = expiryInCluster(entry.expiresAtMs, clocks, Date.now());
+        if (expiresAtMs === undefined) pending.add(entry, this.#place);
+        else {
+          const timed = { ...entry, expiresAtMs };
+          yield { ...entryOfImport(timed, number, this.#clients.node.sender), name: () => nameOfKey(entry) };
+        }
+      }
+    } catch (error) {
+      if (!(error instanceof CommandFailure)) throw error;
+      remark(`${error.message} So the server is asked for each key.`);
+      this.#copier.doubt(allDatabases, { isChanged: true, since: this.#place });
+    }
+  }
+
+  #beginCopying(): void {
+    this.#missing = [];
+    [this.#isLoaded, this.#copier.isPaused, this.#heardAtMs] = [true, false, performance.now()];
+  }
+
+  #beginReading(replication: Replication, database: number): void {
+    this.#replication = replication;
+    this.#place = { ...replication.place, database };
+    this.#reading = this.#read(replication).finally(() => {
+      if (this.#replication === replication) this.#replication = undefined;
+    });
+    // Callers that await it get the error.
+    this.#reading.catch(() => undefined);
+  }
+
+  async #read(replication: Replication): Promise<void> {
+    const copier = this.#copier;
+    const changes = await ChangedKeys.of(this.#clients.server, this.#place.database);
+    for (;;) {
+      const { words, place } = await replication.next();
+      const changed = await changes.by(words);
+      // A newer connection has replaced this one.
+      if (this.#replication !== replication) return;
+      const since = this.#place;
+      if (changed === 'libraries') copier.pending.add(libraries, since);
+      else if ('databases' in changed) copier.doubt(changed.databases, { isChanged: true, since });
+      else for (const key of changed.keys) copier.pending.add(key, since, changed.elements);
+      this.#place = { ...place, database: changes.database };
+      if (changed === 'libraries' || 'databases' in changed || changed.keys.length > 0)
+        this.#settled.note(place.offset, performance.now());
+    }
+  }
+
+  /** Resolves once all changes are read that the server had made before the call. */
+  #caughtUp(): Promise<void> {
+    return (this.#catchingUp ??= this.#catchUp());
+  }
+
+  async #catchUp(): Promise<void> {
+    // Calls that come before the query is sent share its reply.
+    await nextTurn();
+    this.#catchingUp = undefined;
+    const client = await this.#clients.server.in(0);
+    const { offset } = stateIn(String(await client.ask('INFO', 'replication')));
+    while (this.#place.offset < offset) {
+      if (this.#replication === undefined)
+        throw new ConnectionLost(`${this.#name} has closed the connection.`);
+      await sleep(1);
+    }
+  }
+
+  async #hear(): Promise<void> {
+    const atMs = performance.now();
+    try {
+      await this.#caughtUp();
+      this.#heardAtMs = atMs;
+      this.#serverKeys = keyCountOf(await this.#source.sizes());
+    } catch (error) {
+      if (!(error instanceof CommandFailure)) throw error;
+    }
+  }
+
+  get #silentMs(): number {
+    const silentMs = performance.now() - this.#heardAtMs;
+    return silentMs < silentMsMin ? 0 : silentMs;
+  }
+
+  /** The position up to which the cluster has everything. */
+  get #copiedPlace(): FollowedPlace {
+    const { id, offset, database } = this.#place;
+    return { id, offset, database, ...this.#copier.oldest?.since };
+  }
+
+  async #keepPlace(): Promise<void> {
+    for (;;) {
+      await sleep(saveEveryMs, undefined, { ref: false });
+      if (this.#over.signal.aborted) return await new Promise(() => undefined);
+      if (!this.#isLoaded) continue;
+      this.#saving = this.#savePlace(false);
+      await this.#saving;
+      await this.#hear();
+    }
+  }
+
+  async #savePlace(isEnd: boolean): Promise<void> {
+    if (!this.#canSave) return;
+    const refused = [...this.#copier.refused.keys()];
+    const settled = this.#settled.offsetAt(performance.now());
+    const place = {
+      ...this.#copiedPlace,
+      settled,
+      keys: this.#serverKeys,
+      refused,
+      hasExtra: this.#extra.count > 0,
+      isEnd,
+    };
+    try {
+      if (refused.length > refusedMax) throw new KeyRefused(`${refused.length} keys were refused`);
+      await this.#saved.write(place);
+    } catch (error) {
+      if (error instanceof KeyRefused) {
+        remark(
+          `The replication position can't be saved, so a restart will need a full sync: ${error.message}`,
+        );
+        this.#canSave = false;
+      }
+    }
+  }
+
+  /** Reports an error once, however often it repeats. */
+  #tellTrouble({ message }: Error): void {
+    if (message !== this.#trouble) remark(`${message} Trying again.`);
+    this.#trouble = message;
+  }
+
+  #show(): void {
+    if (!this.#isLoaded) return;
+    this.#options.task.show(() => {
+      const { oldest, copied } = this.#copier;
+      const waitingMs = oldest === undefined ? 0 : performance.now() - oldest.sinceMs;
+      const silentMs = this.#silentMs;
+      const reason = silentMs > waitingMs ? ', waiting for the server' : '';
+      return `${(Math.max(waitingMs, silentMs) / 1000).toFixed(1)} s behind${reason}, ${copied} keys copied`;
+    });
+  }
+}

@@ -1,0 +1,162 @@
+/**
+ * Keeps keys from expiring while the commands of a file are carried out, as Redis does while it loads one. The file has expiry
+ * times that have long passed, but later commands still depend on the key: they extend a session, or increment a counter.
+ *
+ * A held expiry is moved far into the future, and back after the last command. So the store carries it through `RENAME`, `PERSIST`
+ * and all else, and an import that resumes after an interruption still knows it. The expiries of hash fields are all held, however
+ * far away they are, so that `GT` and `LT` compare like with like.
+ */
+
+import { optionOf } from '../../frontends/redis/command-words.ts';
+import { forEachAtOnce } from '../retrying-client.ts';
+import { fieldWords, groupedByExpiry } from './field-words.ts';
+import type { RedisReply, Word } from './resp.ts';
+import { isStorable, nameOfKey, type RedisKey } from './store-keys.ts';
+
+/** A thousand years: no program means such an expiry. */
+const movedByMs = 1_000 * 365 * 24 * 3_600_000;
+/** Later expiries outlast most imports, and cost no further commands. */
+const heldWithinMs = 3_600_000;
+
+const fieldsAtOnce = 1_000;
+
+type Send = (database: number, ...words: readonly Word[]) => Promise<RedisReply>;
+
+export class HeldExpiries {
+  /** Keys that may have a held expiry, by their names. */
+  readonly #keys = new Map<string, RedisKey>();
+  /** Keys that may have fields with a held expiry. */
+  readonly #hashes = new Map<string, RedisKey>();
+  #hasCommands = false;
+
+  get isEmpty(): boolean {
+    return this.#keys.size + this.#hashes.size === 0;
+  }
+
+  /** The expiry for a key of a snapshot. It is held only if an earlier pass over the file found commands. */
+  ofSnapshot(key: RedisKey, expiresAtMs: number): number {
+    return this.#hasCommands ? this.#held(key, expiresAtMs) : expiresAtMs;
+  }
+
+  /** The same for a field of a hash. */
+  ofSnapshotField(key: RedisKey, expiresAtMs: number): number {
+    return this.#hasCommands ? this.#heldField(key, expiresAtMs) : expiresAtMs;
+  }
+
+  /** The arguments to send for a command. */
+  ofCommand(words: readonly Buffer[], database: number): readonly Buffer[] {
+    this.#hasCommands = true;
+    const [, key] = words;
+    if (key === undefined) return words;
+    const source = { database, key };
+    const target = targetOf(words, source);
+    for (const noted of [this.#keys, this.#hashes])
+      if (target !== undefined && noted.has(nameOfKey(source))) note(noted, target);
+    const instant = instantIn(words);
+    if (instant === undefined) return words;
+    const givenMs = Number(words[instant.at]) * instant.unitMs;
+    const heldMs =
+      instant.isOfFields === true ? this.#heldField(source, givenMs) : this.#held(source, givenMs);
+    return heldMs === givenMs ? words : words.with(instant.at, Buffer.from(String(heldMs / instant.unitMs)));
+  }
+
+  /** Gives all keys their true expiries, which deletes the expired keys. It may run twice. */
+  async release(send: Send): Promise<void> {
+    await forEachAtOnce([...this.#hashes.values()], (key) => releaseFields(send, key));
+    await forEachAtOnce([...this.#keys.values()], async ({ database, key }) => {
+      const trueMs = Number(await send(database, 'PEXPIRETIME', key)) - movedByMs;
+      if (isMovable(trueMs)) await send(database, 'PEXPIREAT', key, String(trueMs));
+    });
+  }
+
+  /** Once one expiry of a key is held, all of its later expiries are held too, so that `GT` and `LT` compare like with like. */
+  #held(key: RedisKey, expiresAtMs: number): number {
+    if (!isMovable(expiresAtMs)) return expiresAtMs;
+    if (expiresAtMs < Date.now() + heldWithinMs) note(this.#keys, key);
+    return this.#keys.has(nameOfKey(key)) ? expiresAtMs + movedByMs : expiresAtMs;
+  }
+
+  #heldField(key: RedisKey, expiresAtMs: number): number {
+    if (!isMovable(expiresAtMs)) return expiresAtMs;
+    note(this.#hashes, key);
+    return expiresAtMs + movedByMs;
+  }
+}
+
+function note(noted: Map<string, RedisKey>, { database, key }: RedisKey): void {
+  if (noted.has(nameOfKey({ database, key }))) return;
+  // Copy the name, so that it does not keep its whole chunk of the file in memory.
+  const own = { database, key: Buffer.from(key) };
+  if (isStorable(own)) noted.set(nameOfKey(own), own);
+}
+
+async function releaseFields(send: Send, { database, key }: RedisKey): Promise<void> {
+  // A later command may have replaced the hash.
+  if (String(await send(database, 'TYPE', key)) !== 'hash') return;
+  let cursor = '0';
+  do {
+    const page = await send(database, 'HSCAN', key, cursor, 'COUNT', String(fieldsAtOnce), 'NOVALUES');
+    const [next, names] = page as readonly [Buffer, readonly Buffer[]];
+    cursor = String(next);
+    if (names.length === 0) continue;
+    const heldMs = (await send(database, 'HPEXPIRETIME', key, ...fieldWords(names))) as readonly number[];
+    const byTime = groupedByExpiry(names.map((name, at) => [name, Number(heldMs[at]) - movedByMs]));
+    // Sent together, the commands share a batch.
+    await Promise.all(
+      [...byTime]
+        .filter(([trueMs]) => isMovable(trueMs))
+        .map(([trueMs, fields]) => send(database, 'HPEXPIREAT', key, String(trueMs), ...fieldWords(fields))),
+    );
+  } while (cursor !== '0');
+}
+
+function isMovable(expiresAtMs: number): boolean {
+  return Number.isInteger(expiresAtMs) && expiresAtMs > 0 && expiresAtMs < movedByMs;
+}
+
+/** The argument of a command that is an absolute expiry time. Servers write no durations into their files. */
+function instantIn(
+  words: readonly Buffer[],
+): { readonly at: number; readonly unitMs: number; readonly isOfFields?: boolean } | undefined {
+  const name = optionOf(words[0]);
+  if (name === 'hexpireat' || name === 'hpexpireat')
+    return { at: 2, unitMs: name === 'hexpireat' ? 1_000 : 1, isOfFields: true };
+  if (name === 'hsetex' || name === 'hgetex') return fieldInstantIn(words, name === 'hsetex' ? 2 : 1);
+  if (name === 'expireat') return { at: 2, unitMs: 1_000 };
+  if (name === 'pexpireat') return { at: 2, unitMs: 1 };
+  if (name === 'restore')
+    return words.slice(4).some((word) => optionOf(word) === 'absttl') ? { at: 2, unitMs: 1 } : undefined;
+  if (name !== 'set') return undefined;
+  const option = words.findIndex((word, index) => index > 2 && /^[ep]xat$/.test(optionOf(word)));
+  return option < 0 ? undefined : { at: option + 1, unitMs: optionOf(words[option]) === 'exat' ? 1_000 : 1 };
+}
+
+/** The expiry time of `HSETEX` or `HGETEX`. Its option may follow the fields, of which each has `step` words. */
+function fieldInstantIn(words: readonly Buffer[], step: number): ReturnType<typeof instantIn> {
+  for (let at = 2; at < words.length; at++) {
+    const option = optionOf(words[at]);
+    if (/^[ep]xat$/.test(option))
+      return { at: at + 1, unitMs: option === 'exat' ? 1_000 : 1, isOfFields: true };
+    if (option === 'fields') at += 1 + step * Math.max(0, Number(words[at + 1]));
+  }
+  return undefined;
+}
+
+/** The key to which a command hands the expiry of its first key. */
+function targetOf(words: readonly Buffer[], source: RedisKey): RedisKey | undefined {
+  const [name, , second] = words;
+  if (second === undefined) return undefined;
+  switch (optionOf(name)) {
+    case 'rename':
+    case 'renamenx':
+      return { ...source, key: second };
+    case 'move':
+      return { ...source, database: Number(second) };
+    case 'copy': {
+      const option = words.findIndex((word, index) => index > 2 && optionOf(word) === 'db');
+      return { database: option < 0 ? source.database : Number(words[option + 1]), key: second };
+    }
+    default:
+      return undefined;
+  }
+}

@@ -1,0 +1,120 @@
+/**
+ * Copies keys as they are now on a Redis server. A key may be copied any number of times, as after a restart or a lost
+ * answer.
+ */
+
+import { StoreError } from '../../core/errors.ts';
+import { valueOfDump } from '../../frontends/redis/keys/dumped-value.ts';
+import { CommandError } from '../../frontends/redis/reply.ts';
+import { encodeCollection } from '../../frontends/values/collection-codec.ts';
+import { endingWithFields } from '../../frontends/values/field-expiry.ts';
+import { storageLimits } from '../../storage/storage-limits.ts';
+import { KeyRefused, type PatientClient } from '../retrying-client.ts';
+import { writeVersion, type KeyVersion } from '../version-writer.ts';
+import { NoSuchDatabase, type DatabaseClients } from './database-clients.ts';
+import { KeyElsewhere } from './redis-client.ts';
+import type { RedisReply } from './resp.ts';
+import type { CommandSender } from './sent-commands.ts';
+import { stateIn } from './server-state.ts';
+import { storeKeyOf, type RedisKey } from './store-keys.ts';
+
+/** The answer of `PTTL` for a missing key. */
+const hasGone = -2;
+
+export class KeySource {
+  readonly #server: DatabaseClients;
+  readonly #wallNow: () => number;
+
+  /** `wallNow` is the clock from which absolute expiry times are computed. */
+  constructor(server: DatabaseClients, wallNow: () => number = Date.now) {
+    [this.#server, this.#wallNow] = [server, wallNow];
+  }
+
+  /** The number of keys in each database that has any. */
+  async sizes(): Promise<ReadonlyMap<number, number>> {
+    return stateIn(String(await (await this.#server.in(0)).ask('INFO', 'keyspace'))).keys;
+  }
+
+  /** The keys that the server lacks. Keys that belong to another server of a Redis Cluster are left out. */
+  async missing(keys: readonly RedisKey[]): Promise<readonly RedisKey[]> {
+    const areMissing = await Promise.all(keys.map((key) => this.#isMissing(key)));
+    return keys.filter((_, index) => areMissing[index]);
+  }
+
+  async #isMissing({ database, key }: RedisKey): Promise<boolean> {
+    try {
+      return (await (await this.#server.in(database)).ask('EXISTS', key)) === 0;
+    } catch (error) {
+      if (error instanceof KeyElsewhere) return false;
+      if (error instanceof NoSuchDatabase) return true;
+      throw error;
+    }
+  }
+
+  /**
+   * A key with its value, or without one if the server lacks it. Throws `KeyElsewhere`, or `StoreError` for a value
+   * that this store can't have.
+   */
+  async read({ database, key }: RedisKey): Promise<KeyVersion> {
+    const stored = storeKeyOf({ database, key });
+    const client = await this.#server.in(database).catch((error: unknown) => {
+      if (error instanceof NoSuchDatabase) return undefined;
+      throw error;
+    });
+    if (client === undefined) return { key: stored, value: undefined };
+    // The remaining time does not depend on the clock of the server, and every version reports it.
+    const [dump, left] = await Promise.all([client.ask('DUMP', key), client.ask('PTTL', key)]);
+    if (dump === null || left === hasGone) return { key: stored, value: undefined };
+    const expiresAtMs = Number(left) < 0 ? 0 : this.#wallNow() + Number(left);
+    return { key: stored, ...storedIn(dump), expiresAtMs };
+  }
+}
+
+export interface KeyCopying {
+  readonly source: KeySource;
+  readonly node: { readonly client: PatientClient; readonly sender: CommandSender };
+  /** Whether a key that the server lacks may be deleted here. */
+  readonly mayRemove: () => Promise<boolean>;
+}
+
+/** Returns the bytes of a collection, and 0 for anything else. Throws `KeyRefused` for a key that the cluster can't have. */
+export async function copyKey({ source, node, mayRemove }: KeyCopying, from: RedisKey): Promise<number> {
+  const { client, sender } = node;
+  const version = await refusing(() => source.read(from));
+  const { key, value, contentType = '', expiresAtMs = 0 } = version;
+  if (value === undefined && !(await mayRemove())) return 0;
+  if (value !== undefined && contentType === '') {
+    await sender.set(from, value, expiresAtMs);
+    return 0;
+  }
+  const written = await writeVersion(client, {
+    ...version,
+    ...(value && endingWithFields({ value, contentType, expiresAtMs })),
+  });
+  if (written === 'expired') await writeVersion(client, { key, value: undefined });
+  return written === 'expired' ? 0 : (value?.length ?? 0);
+}
+
+async function refusing<Result>(work: () => Promise<Result>): Promise<Result> {
+  try {
+    return await work();
+  } catch (error) {
+    if (error instanceof StoreError) throw new KeyRefused(error.message, { cause: error });
+    throw error;
+  }
+}
+
+function storedIn(dump: RedisReply): { readonly value: Uint8Array; readonly contentType: string } {
+  try {
+    const value = valueOfDump(
+      Buffer.isBuffer(dump) ? dump : Buffer.alloc(0),
+      storageLimits.valueBytesCeiling,
+    );
+    if (value.kind === 'string') return { value: value.bytes, contentType: '' };
+    return encodeCollection(value, Infinity);
+  } catch (error) {
+    if (error instanceof CommandError)
+      throw new StoreError('BAD_REQUEST', error.message.replace(/^\w+ /, ''));
+    throw error;
+  }
+}

@@ -1,0 +1,43 @@
+/** Scans the key names of a Redis server or of a cluster, in batches. */
+
+import { databases, nameIn } from '../../frontends/redis/database.ts';
+import { firstCursor, namesFrom, type NamesPage } from '../export-keys.ts';
+import type { DatabaseClients } from './database-clients.ts';
+import type { NodeClients } from './node-clients.ts';
+import type { RedisReply } from './resp.ts';
+import type { RedisKey } from './store-keys.ts';
+
+const namesAtOnce = '1000';
+
+export async function* keysInServer(
+  server: DatabaseClients,
+  database: number,
+): AsyncGenerator<readonly RedisKey[]> {
+  let cursor = '0';
+  do {
+    const client = await server.in(database);
+    const reply = await client.ask('SCAN', cursor, 'COUNT', namesAtOnce);
+    const [next, names] = Array.isArray(reply) ? (reply as readonly RedisReply[]) : [];
+    const found = Array.isArray(names) ? (names as readonly RedisReply[]) : [];
+    yield found.filter((name) => Buffer.isBuffer(name)).map((key) => ({ database, key }));
+    cursor = String(next ?? 0);
+  } while (cursor !== '0');
+}
+
+/** The keys of all databases in one search, since each search goes through the whole cluster. */
+export async function* keysInCluster(node: NodeClients): AsyncGenerator<readonly RedisKey[]> {
+  for (let cursor: string | null = firstCursor; cursor !== null;) {
+    const from: string = cursor;
+    const { names, next }: NamesPage = await node.ask(({ client }) => namesFrom(client, from));
+    yield names.flatMap(redisKeysOf);
+    cursor = next;
+  }
+}
+
+/** The names of a stored key in Redis databases; empty if no database shows the key. */
+function redisKeysOf(stored: Uint8Array): readonly RedisKey[] {
+  return databases.flatMap((database) => {
+    const key = nameIn(database, stored);
+    return key === undefined ? [] : [{ database: database.index, key }];
+  });
+}

@@ -1,0 +1,98 @@
+/** The HTTP and Redis clients for one node of a cluster, with failover to another node when it stops responding. */
+
+import { setTimeout as sleep } from 'node:timers/promises';
+
+import { CommandFailure } from '../../program/command-failure.ts';
+import { KeyRefused, PatientClient } from '../retrying-client.ts';
+import { DatabaseClients } from './database-clients.ts';
+import { ServerBusy, type RedisServer } from './redis-client.ts';
+import { CommandSender } from './sent-commands.ts';
+
+/** How long to retry at one node before failing over. */
+const patienceMsDefault = 5_000;
+const retryMs = 300;
+/** A cluster without any node that answers is given up after half a minute. */
+const triesMax = 100;
+
+export interface NodeOptions {
+  /** Finds a node that answers; called again when that node stops responding. */
+  readonly findNode: () => Promise<RedisServer>;
+  /** How long to retry at one node. */
+  readonly patienceMs?: number;
+}
+
+export class NodeClients implements Disposable {
+  readonly #options: NodeOptions;
+  client: PatientClient;
+  sender: CommandSender;
+  databases: DatabaseClients;
+  /** The node's clock minus the local clock. */
+  clockAheadMs = 0;
+  #moving: Promise<void> | undefined;
+
+  private constructor(options: NodeOptions, node: RedisServer) {
+    this.#options = options;
+    [this.client, this.sender, this.databases] = this.#clientsOf(node);
+  }
+
+  /** Rejects if the node doesn't answer: the address may be wrong. */
+  static async open(options: NodeOptions): Promise<NodeClients> {
+    const clients = new NodeClients(options, await options.findNode());
+    try {
+      await clients.databases.in(0);
+      // If the node needs a login, this request fails with advice on how to log in.
+      await clients.client.send({ method: 'GET', path: '/keys?limit=1' });
+      clients.clockAheadMs = await clients.databases.aheadMs();
+      return clients;
+    } catch (error) {
+      clients[Symbol.dispose]();
+      throw error;
+    }
+  }
+
+  /** Fails over to another node if one responds. Requests in flight at the former node fail. */
+  async move(): Promise<void> {
+    await (this.#moving ??= this.#move().finally(() => (this.#moving = undefined)));
+  }
+
+  /** Repeats `work`, also at other nodes, until it gets an answer. It must be safe to repeat. */
+  async ask<Result>(work: (node: this) => Promise<Result>): Promise<Result> {
+    for (let tries = 1; ; tries++) {
+      const { client } = this;
+      try {
+        return await work(this);
+      } catch (error) {
+        const mayPass = error instanceof CommandFailure && !(error instanceof KeyRefused);
+        if (!mayPass || tries === triesMax) throw error;
+        await sleep(retryMs);
+        // A concurrent request may have failed over already.
+        if (!(error instanceof ServerBusy) && this.client === client) await this.move();
+      }
+    }
+  }
+
+  async #move(): Promise<void> {
+    let node: RedisServer;
+    try {
+      node = await this.#options.findNode();
+    } catch (error) {
+      if (error instanceof CommandFailure) return;
+      throw error;
+    }
+    this[Symbol.dispose]();
+    [this.client, this.sender, this.databases] = this.#clientsOf(node);
+  }
+
+  [Symbol.dispose](): void {
+    for (const each of [this.client, this.sender, this.databases]) each[Symbol.dispose]();
+  }
+
+  #clientsOf(node: RedisServer): [PatientClient, CommandSender, DatabaseClients] {
+    const { patienceMs = patienceMsDefault } = this.#options;
+    return [
+      new PatientClient(node.address, patienceMs),
+      new CommandSender(node, patienceMs),
+      new DatabaseClients(node),
+    ];
+  }
+}

@@ -1,0 +1,98 @@
+/**
+ * Skips parts of an RDB snapshot without holding them in memory. A layout string describes the bytes to skip:
+ *
+ *   s   a string          n   a length          1, 4, 8   so many bytes
+ *   f   a score that is written as text         v   values of a module, up to their end
+ *   a   an element of an array: its index, its kind and its value
+ *   *   a length, and so many times what follows
+ */
+
+import { isStreamType } from '../../frontends/redis/keys/dumped-stream.ts';
+import { lengthIn, stringBytesIn } from '../../frontends/redis/keys/dumped-words.ts';
+import type { PulledBytes } from './pulled-bytes.ts';
+
+/** The layouts of values, by the codes of their types. */
+const layouts: ReadonlyMap<number, string> = new Map([
+  [0, 's'],
+  [1, '*s'],
+  [2, '*s'],
+  [3, '*sf'],
+  [4, '*ss'],
+  [5, '*s8'],
+  [7, 'nv'],
+  ...[9, 10, 11, 12, 13, 16, 17, 20].map((type) => [type, 's'] as const),
+  [14, '*s'],
+  [18, '*ns'],
+  // Hashes with fields that expire: of Valkey 9, and two of Redis since 7.4.
+  [22, '*ss8'],
+  [24, '8*nss'],
+  [25, '8s'],
+]);
+
+type Pass = (bytes: PulledBytes) => Promise<void>;
+
+const passers: Readonly<Record<string, Pass>> = {
+  s: async (bytes) => bytes.pass(await bytes.read(stringBytesIn)),
+  n: async (bytes) => void (await bytes.read(lengthIn)),
+  f: async (bytes) => {
+    const length = await bytes.read((reader) => reader.byte());
+    // The three highest lengths stand for NaN and the infinities.
+    if (length < 0xfd) await bytes.pass(length);
+  },
+  v: async (bytes) => {
+    for (let kind = await bytes.read(lengthIn); kind !== 0; kind = await bytes.read(lengthIn)) {
+      const layout = ['', 'n', 'n', '4', '8', 's'][kind];
+      if (layout === undefined) throw new RangeError('data of a module of an unknown kind');
+      await pass(bytes, layout);
+    }
+  },
+  a: async (bytes) => {
+    await pass(bytes, 'n');
+    const layout = ['s', '8', '8', 's'][await bytes.read(lengthIn)];
+    if (layout === undefined) throw new RangeError('an element of an array of an unknown kind');
+    await pass(bytes, layout);
+  },
+};
+
+const arrayType = 28;
+
+/** Skips a value. Throws `RangeError` for a type that isn't known. */
+export async function passValue(bytes: PulledBytes, type: number): Promise<void> {
+  if (type === arrayType) {
+    const count = await bytes.read(lengthIn);
+    const hasNextIndex = (await bytes.read(lengthIn)) === 1;
+    await pass(bytes, hasNextIndex ? 'n' : '');
+    for (let left = count; left > 0; left--) await pass(bytes, 'a');
+    return;
+  }
+  await pass(bytes, layoutOf(type));
+}
+
+/** Skips the next piece of a length-prefixed collection. */
+export async function passPiece(bytes: PulledBytes, type: number): Promise<void> {
+  await pass(bytes, layoutOf(type).replace(/^.*\*/, ''));
+}
+
+/** Whether the end of a value of this type can be found. */
+export function isKnownType(type: number): boolean {
+  return layouts.has(type) || type === arrayType || isStreamType(type);
+}
+
+function layoutOf(type: number): string {
+  const layout = isStreamType(type) ? '*ss' : layouts.get(type);
+  if (layout === undefined) throw new RangeError(`a value of the unknown type ${type}`);
+  return layout;
+}
+
+/** Skips the bytes that a layout describes. */
+export async function pass(bytes: PulledBytes, layout: string): Promise<void> {
+  for (let index = 0; index < layout.length; index++) {
+    const part = layout.charAt(index);
+    if (part === '*') {
+      for (let left = await bytes.read(lengthIn); left > 0; left--)
+        await pass(bytes, layout.slice(index + 1));
+      return;
+    }
+    await (passers[part]?.(bytes) ?? bytes.pass(Number(part)));
+  }
+}

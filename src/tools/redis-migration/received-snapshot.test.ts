@@ -1,0 +1,20 @@
+import assert from 'node:assert/strict';
+import { readdir } from 'node:fs/promises';
+import { buffer } from 'node:stream/consumers';
+import { test } from 'node:test';
+
+import { temporaryFolder } from '../../../test/support/frontends/stored-node.ts';
+import { FollowedServer } from '../../../test/support/redis/followed-server.ts';
+import { LongTask } from '../long-task.ts';
+import { ReceivedSnapshot } from './received-snapshot.ts';
+import { Replication } from './replication.ts';
+
+test('the snapshot file is unlinked, so a killed follower leaves no values there', async (t) => {
+  const [server, folder] = [await FollowedServer.start(t), await temporaryFolder(t)];
+  await server.change('SET', 'a', 'secret');
+  const address = { host: '127.0.0.1', port: server.port };
+  using replication = await Replication.open({ address }, undefined, new AbortController().signal);
+  await using snapshot = await ReceivedSnapshot.receive(replication, { folder, task: new LongTask() });
+  assert.deepEqual(await readdir(folder), []);
+  assert.ok((await buffer(snapshot.chunks())).includes('secret'));
+});

@@ -1,0 +1,73 @@
+/**
+ * Spools the RDB snapshot of a server to a temporary file, because the server does not wait for the cluster to load it. The file
+ * holds all values, so it is unlinked as soon as it is open: however this process exits, the system removes it.
+ */
+
+import { randomUUID } from 'node:crypto';
+import { open, rm, type FileHandle } from 'node:fs/promises';
+import { join } from 'node:path';
+
+import { formatBytes } from '../../program/terminal.ts';
+import type { LongTask } from '../long-task.ts';
+import type { Replication } from './replication.ts';
+
+const readBytes = 256 * 1024;
+
+export class ReceivedSnapshot implements AsyncDisposable {
+  readonly #file: FileHandle;
+  readonly #path: string;
+  #bytes = 0;
+  #read = 0;
+
+  private constructor(file: FileHandle, path: string) {
+    [this.#file, this.#path] = [file, path];
+  }
+
+  static async receive(
+    replication: Replication,
+    { folder, task }: { readonly folder: string; readonly task: LongTask },
+  ): Promise<ReceivedSnapshot> {
+    const path = join(folder, `mini-dynamo-follow-${randomUUID()}.rdb`);
+    const snapshot = new ReceivedSnapshot(await open(path, 'wx+', 0o600), path);
+    try {
+      // On systems where an open file keeps its name, it is removed at the end.
+      await rm(path).catch(() => undefined);
+      await snapshot.#receive(replication, task);
+      return snapshot;
+    } catch (error) {
+      await snapshot[Symbol.asyncDispose]();
+      throw error;
+    }
+  }
+
+  /** The fraction that was read, from 0 to 1. */
+  get share(): number {
+    return this.#bytes === 0 ? 1 : this.#read / this.#bytes;
+  }
+
+  /** The whole snapshot, from its first byte. */
+  async *chunks(): AsyncGenerator<Buffer> {
+    this.#read = 0;
+    while (this.#read < this.#bytes) {
+      const { buffer, bytesRead } = await this.#file.read(Buffer.alloc(readBytes), 0, readBytes, this.#read);
+      if (bytesRead === 0) return;
+      this.#read += bytesRead;
+      yield buffer.subarray(0, bytesRead);
+    }
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.#file.close();
+    await rm(this.#path, { force: true });
+  }
+
+  async #receive(replication: Replication, task: LongTask): Promise<void> {
+    const { bytes, chunks } = await replication.snapshot();
+    for await (const chunk of chunks) {
+      await this.#file.appendFile(chunk);
+      this.#bytes += chunk.length;
+      const share = bytes === undefined ? 0 : this.#bytes / bytes;
+      task.progress(share, () => `${formatBytes(this.#bytes)} received`);
+    }
+  }
+}

@@ -1,0 +1,164 @@
+/** A connection to a server that speaks the Redis protocol. Commands are pipelined, and replies arrive in order. */
+
+import type { Socket } from 'node:net';
+import { addAbortSignal } from 'node:stream';
+
+import { errorMessageOf } from '../../core/errors.ts';
+import { formatAddress, type Address } from '../../program/address.ts';
+import { encryptionOf } from '../../program/api-client/node-client.ts';
+import { CommandFailure, UsageFailure } from '../../program/command-failure.ts';
+import { PulledBytes } from './pulled-bytes.ts';
+import { bytesOfCommand, RedisError, replyIn, type RedisReply, type Word } from './resp.ts';
+
+interface Login {
+  /** Servers before Redis 6 have no users, and take a password alone. */
+  readonly name?: string | undefined;
+  readonly password: string;
+}
+
+export interface RedisServer {
+  readonly address: Address;
+  readonly login?: Login | undefined;
+}
+
+/** A server that sends nothing for this long counts as dead. A followed server sends something every ten seconds. */
+const silenceMsMax = 60_000;
+
+/** The connection failed or was lost. Commands without an answer may have been carried out. */
+export class ConnectionLost extends CommandFailure {}
+
+/** The server can't answer now, and may do so a moment later. */
+export class ServerBusy extends ConnectionLost {}
+
+/** Another server of a Redis Cluster has the key. */
+export class KeyElsewhere extends CommandFailure {}
+
+export class RedisClient implements Disposable {
+  /** The raw bytes of a connection that sends without being asked. No command may wait for an answer then. */
+  readonly bytes: PulledBytes;
+  readonly #socket: Socket;
+  readonly #name: string;
+  readonly #waiting: { resolve: (reply: RedisReply) => void; reject: (error: unknown) => void }[] = [];
+  #isReading = false;
+
+  private constructor(socket: Socket, name: string) {
+    this.#socket = socket;
+    this.#name = name;
+    // An idle connection is closed.
+    socket.setNoDelay(true).setTimeout(silenceMsMax, () => socket.destroy());
+    // The reader of the bytes gets the error.
+    socket.on('error', () => undefined);
+    this.bytes = new PulledBytes(this.#chunks(), { isLive: true });
+  }
+
+  /** Throws `ConnectionLost`, or `UsageFailure` if the login is refused. */
+  static async connect({ address, login }: RedisServer): Promise<RedisClient> {
+    const name = formatAddress(address);
+    const client = new RedisClient(await socketTo(address, name), name);
+    if (login === undefined) return client;
+    const { name: user, password } = login;
+    try {
+      await client.ask('AUTH', ...(user === undefined || user === '' ? [] : [user]), password);
+      return client;
+    } catch (error) {
+      client[Symbol.dispose]();
+      throw error;
+    }
+  }
+
+  /** The signal closes the connection. */
+  endWith(signal: AbortSignal): void {
+    addAbortSignal(signal, this.#socket);
+  }
+
+  get isLost(): boolean {
+    return this.#socket.destroyed;
+  }
+
+  /** Sends a command without waiting for an answer. */
+  send(...words: readonly Word[]): void {
+    this.#socket.write(bytesOfCommand(words));
+  }
+
+  /** Errors of the server are replies. Throws `ConnectionLost`. */
+  async call(...words: readonly Word[]): Promise<RedisReply> {
+    this.send(...words);
+    const reply = new Promise<RedisReply>((resolve, reject) => this.#waiting.push({ resolve, reject }));
+    if (!this.#isReading) void this.#readReplies();
+    return await reply;
+  }
+
+  /** Like `call`, but throws for an error: `ServerBusy` for a temporary one, `KeyElsewhere`, or `UsageFailure`. */
+  async ask(...words: readonly Word[]): Promise<Exclude<RedisReply, RedisError>> {
+    const reply = await this.call(...words);
+    if (!(reply instanceof RedisError)) return reply;
+    const isPassing = /^(?:LOADING|MASTERDOWN|CLUSTERDOWN|BUSY|NOT_READY|NOQUORUM)\b/.test(reply.message);
+    const text = `${this.#name} refuses ${String(words[0])}: ${reply.message}`;
+    if (/^(?:MOVED|ASK)\b/.test(reply.message)) throw new KeyElsewhere(text);
+    throw isPassing ? new ServerBusy(text) : new UsageFailure(text);
+  }
+
+  [Symbol.dispose](): void {
+    this.#socket.destroy();
+  }
+
+  async #readReplies(): Promise<void> {
+    this.#isReading = true;
+    try {
+      for (let next = this.#waiting[0]; next !== undefined; next = this.#waiting[0]) {
+        const reply = await this.bytes.read(replyIn);
+        this.#waiting.shift();
+        next.resolve(reply);
+      }
+    } catch (error) {
+      this.#socket.destroy();
+      const isForeign = error instanceof RangeError;
+      const reason = isForeign
+        ? new CommandFailure(`${this.#name} does not speak the protocol of Redis.`)
+        : error;
+      for (const { reject } of this.#waiting.splice(0)) reject(reason);
+    } finally {
+      this.#isReading = false;
+    }
+  }
+
+  async *#chunks(): AsyncGenerator<Buffer> {
+    const socket = this.#socket;
+    const chunks: AsyncIterator<Buffer> = socket[Symbol.asyncIterator]();
+    try {
+      for (;;) {
+        // The socket's own timer is reset by every write, such as the acknowledgements of a replica.
+        const timer = setTimeout(
+          () => socket.destroy(new Error('timed out waiting for data.')),
+          silenceMsMax,
+        );
+        const next = await chunks.next().finally(() => clearTimeout(timer));
+        if (next.done === true) break;
+        yield next.value;
+      }
+    } catch (error) {
+      throw new ConnectionLost(`${this.#name}: ${errorMessageOf(error)}`, { cause: error });
+    }
+    throw new ConnectionLost(`${this.#name} has closed the connection.`);
+  }
+}
+
+function socketTo(address: Address, name: string): Promise<Socket> {
+  const { host, port, tls } = address;
+  return new Promise((resolve, reject) => {
+    // An `import` would load too much, see `node-client.ts`.
+    const { connect, isIP } = process.getBuiltinModule('node:net');
+    // SNI takes host names only, not IP addresses (RFC 6066, §3).
+    const named = isIP(host) === 0 ? { servername: host } : {};
+    const socket =
+      tls === undefined
+        ? connect({ host, port })
+        : process.getBuiltinModule('node:tls').connect({ host, port, ...named, ...encryptionOf(address) });
+    const fail = (error: Error): void =>
+      reject(new ConnectionLost(`${name} cannot be reached: ${error.message}`, { cause: error }));
+    socket.once('error', fail).once(tls === undefined ? 'connect' : 'secureConnect', () => {
+      socket.off('error', fail);
+      resolve(socket);
+    });
+  });
+}

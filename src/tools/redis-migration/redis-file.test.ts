@@ -1,0 +1,261 @@
+import assert from 'node:assert/strict';
+import { test, type TestContext } from 'node:test';
+
+import { multibulk, startRedisHarness, type RedisHarness } from '../../../test/support/redis/test-harness.ts';
+import { crc64Of } from '../../frontends/redis/keys/crc64.ts';
+import { lengthBytes } from '../../frontends/redis/keys/dumped-words.ts';
+import { importKeys, type ImportResult } from '../import-keys.ts';
+import { LongTask } from '../long-task.ts';
+import { PatientClient } from '../retrying-client.ts';
+import { HeldExpiries } from './held-expiries.ts';
+import { entriesOfRedis } from './redis-file.ts';
+import { CommandSender } from './sent-commands.ts';
+
+const faults: string[] = [];
+
+async function imported({ port }: RedisHarness, bytes: Buffer, from = 1): Promise<ImportResult> {
+  const address = { host: '127.0.0.1', port };
+  using client = new PatientClient(address);
+  using sender = new CommandSender({ address });
+  const chunks = async function* (): AsyncGenerator<Buffer> {
+    yield await Promise.resolve(bytes);
+  };
+  faults.length = 0;
+  return await importKeys({
+    client,
+    task: new LongTask(),
+    from,
+    overwrites: false,
+    areForeign: true,
+    entries: entriesOfRedis(chunks(), { sender, expiries: new HeldExpiries() }),
+    share: () => 0,
+    onFault: (name, reason) => void faults.push(`${name}: ${reason}`),
+  });
+}
+
+const file = (...commands: string[]): Buffer =>
+  Buffer.concat(
+    commands.map((line) =>
+      line.startsWith('#') ? Buffer.from(`${line}\r\n`) : multibulk(...line.split(' ')),
+    ),
+  );
+
+async function start(t: TestContext): Promise<RedisHarness> {
+  return await startRedisHarness(t);
+}
+
+test('commands run in order and in their databases, after a snapshot or alone', async (t) => {
+  const harness = await start(t);
+  const empty = Buffer.concat([Buffer.from('REDIS0010'), Buffer.of(0xff)]);
+  const commands = file(
+    '#TS:1700000000',
+    'SELECT 0',
+    'SET n 5',
+    ...Array.from({ length: 50 }, () => 'INCR n'),
+    'MULTI',
+    'RPUSH l a b',
+    'RPUSH l c',
+    'EXEC',
+    'SELECT 2',
+    'SET n 7',
+  );
+  const { counts } = await imported(harness, Buffer.concat([empty, crc64Of(empty), commands]));
+  assert.deepEqual([counts.written, faults], [54, []]);
+  assert.equal(await harness.ask('GET', 'n'), '$2\r\n55\r\n');
+  assert.equal(await harness.ask('LRANGE', 'l', '0', '-1'), '*3\r\n$1\r\na\r\n$1\r\nb\r\n$1\r\nc\r\n');
+  assert.equal(Buffer.from(harness.node.records.get('@db2/n')?.version.value ?? '').toString(), '7');
+});
+
+test('the function libraries of a snapshot are loaded, and an invalid library is reported', async (t) => {
+  const harness = await start(t);
+  const codes = [
+    "#!lua name=limits\nredis.register_function('one', function() return 1 end)",
+    '#!lua name=old\nredis.none()',
+  ];
+  const body = Buffer.concat([
+    Buffer.from('REDIS0010'),
+    ...codes.flatMap((code) => [Buffer.of(0xf5), lengthBytes(code.length), Buffer.from(code)]),
+    Buffer.of(0xff),
+  ]);
+  const { counts } = await imported(harness, Buffer.concat([body, crc64Of(body)]));
+  assert.deepEqual([counts.written, counts.refused], [1, 1]);
+  assert.match(faults.join(), /^Function library #!lua name=old: ERR /);
+  assert.equal(await harness.ask('FCALL', 'one', '0'), ':1\r\n');
+});
+
+test('commands that the store does not take are named with their key, and the others follow', async (t) => {
+  const harness = await start(t);
+  const commands = file('SET a x', 'LPUSH a 1', 'SELECT 99', 'SET b 1', 'SELECT 0', 'NOSUCH c', 'SET d 1');
+  const { counts } = await imported(harness, commands);
+  assert.deepEqual([counts.written, counts.refused], [2, 3]);
+  const [database, unknown, type] = faults.toSorted();
+  assert.match(database ?? '', /^LPUSH "a": WRONGTYPE/);
+  assert.match(unknown ?? '', /^NOSUCH "c": ERR unknown command/);
+  assert.match(type ?? '', /^SET "b" of database 99: there are 16 databases/);
+  assert.deepEqual([...harness.node.records.keys()], ['a', 'd']);
+});
+
+test('an import resumes after the commands that have run', async (t) => {
+  const harness = await start(t);
+  const commands = file('INCR n', 'INCR n', 'INCR n');
+  await imported(harness, commands, 3);
+  assert.equal(await harness.ask('GET', 'n'), '$1\r\n1\r\n');
+});
+
+test('the complete commands of a truncated file run, but nothing of an incomplete transaction', async (t) => {
+  const harness = await start(t);
+  const commands = file('SET a 1', 'MULTI', 'SET b 2', 'SET c 3', 'EXEC');
+  const lastBytes = file('EXEC').length;
+  for (const [left, fault] of [
+    [commands.subarray(0, -3), 'it is cut off within a command of a transaction'],
+    [commands.subarray(0, -lastBytes), 'it is cut off within a transaction'],
+    [file('SET a 1', 'SET d 4').subarray(0, -3), 'it is cut off within a command'],
+  ] as const) {
+    const { failure, counts, next } = await imported(harness, left);
+    assert.deepEqual([failure, counts.written, counts.refused, next], [undefined, 1, 1, undefined]);
+    assert.deepEqual(faults, [`The end of the input: ${fault}`]);
+  }
+  assert.deepEqual([...harness.node.records.keys()], ['a']);
+  await imported(harness, commands);
+  assert.deepEqual([...harness.node.records.keys()], ['a', 'b', 'c']);
+});
+
+test('commands of newer servers run as far as the store supports their effects', async (t) => {
+  const harness = await start(t);
+  harness.node.treesFromBytes = 8_192;
+  const commands = [
+    'XADD x IDMP p1 i1 5-0 a b',
+    'XADD x IDMPAUTO p1 6-0 a c',
+    'XADD x NOMKSTREAM KEEPREF MAXLEN = 2 7-0 a d',
+    'XIDMPRECORD x p1 i1 5-0',
+    'MSETEX 2 m a n b PXAT 4102444800000',
+  ];
+  await imported(harness, file(...commands));
+  assert.deepEqual(faults, []);
+  assert.equal(await harness.ask('XLEN', 'x'), ':2\r\n');
+  assert.equal(await harness.ask('MGET', 'm', 'n'), '*2\r\n$1\r\na\r\n$1\r\nb\r\n');
+  assert.equal(await harness.ask('PEXPIRETIME', 'n'), ':4102444800000\r\n');
+});
+
+test('what Redis 8.8 logs for trims, deletions of entries and conditions has the same effect here', async (t) => {
+  const harness = await start(t);
+  harness.node.treesFromBytes = 8_192;
+  const commands = file(
+    ...['HSET account balance 1', 'HSETEX account KEEPTTL FIELDS 1 balance 2.5'],
+    ...['SET k 5 IFDNE 0000000000000000', 'SET l IFDNE'],
+    ...['XADD jobs 1-1 a 1', 'XADD jobs 1-2 a 2', 'XADD jobs 1-3 a 3', 'XGROUP CREATE jobs g 1-3'],
+    ...['1-1', '1-3'].map((id) => `XCLAIM jobs g c 0 ${id} TIME 1 RETRYCOUNT 1 FORCE JUSTID LASTID 0-0`),
+    // Only 1-2 has been read and acknowledged.
+    'XADD jobs ACKED MAXLEN 1 2-1 a 4',
+    ...['XADD jobs MAXLEN = 3 LIMIT 10 DELREF IDMP p i 2-2 a 5', 'XACKDEL jobs g ACKED IDS 1 1-3'],
+    ...['XADD events MAXLEN 1 KEEPREF 2-1 a 2', 'XADD events 2-2 a 3', 'XDELEX events DELREF IDS 1 2-1'],
+  );
+  await imported(harness, commands);
+  assert.deepEqual(faults, []);
+  assert.equal(await harness.ask('HGET', 'account', 'balance'), '$3\r\n2.5\r\n');
+  assert.equal(await harness.ask('MGET', 'k', 'l'), '*2\r\n$1\r\n5\r\n$5\r\nIFDNE\r\n');
+  assert.deepEqual((await harness.ask('XRANGE', 'jobs', '-', '+')).match(/\d-\d/g), ['2-1', '2-2']);
+  assert.match(await harness.ask('XPENDING', 'jobs', 'g'), /^\*4\r\n:0\r\n/);
+  assert.equal(await harness.ask('XLEN', 'events'), ':1\r\n');
+});
+
+test('no field of a hash expires before the last command, and then each has its true expiry', async (t) => {
+  const harness = await start(t);
+  const [past, future] = [harness.node.wallMs - 1_000, harness.node.wallMs + 60_000];
+  const commands = file(
+    ...[
+      'HSET h a 1 b 2 c 3',
+      `HPEXPIREAT h ${past} FIELDS 3 a b c`,
+      'HPERSIST h FIELDS 1 a',
+      'HINCRBY h c 1',
+    ],
+    ...[`HPEXPIREAT h ${future} GT FIELDS 1 b`, `HSETEX h FIELDS 1 PXAT 5 PXAT ${past}`, 'RENAME h renamed'],
+    ...[`HSETEX gone PXAT ${past} FIELDS 1 a 1`, `HSETEX text PXAT ${past} FIELDS 1 a 1`, 'SET text x'],
+  );
+  await imported(harness, commands);
+  assert.deepEqual(faults, []);
+  assert.equal(
+    await harness.ask(...'HPEXPIRETIME renamed FIELDS 4 a b c PXAT'.split(' ')),
+    `*4\r\n:-1\r\n:${future}\r\n:-2\r\n:-2\r\n`,
+  );
+  assert.equal(await harness.ask('EXISTS', 'gone', 'text'), ':1\r\n');
+});
+
+test('no key expires before the last command, and then each has its true expiry', async (t) => {
+  const harness = await start(t);
+  const [past, future] = [harness.node.wallMs - 1_000, harness.node.wallMs + 60_000];
+  const commands = file(
+    ...[`SET session 1 PXAT ${past}`, `PEXPIREAT session ${future} GT`],
+    ...['HSET cart a 1', `EXPIREAT cart ${past / 1_000}`, 'HSET cart b 2', 'PERSIST cart'],
+    ...[`SET visits 1 EXAT ${past / 1_000}`, 'INCR visits'],
+    ...[`SET old 1 PXAT ${future}`, 'RENAME old renamed', 'COPY renamed copied DB 1'],
+    ...[`SET replaced 1 PXAT ${past}`, 'SET replaced 2'],
+  );
+  await imported(harness, commands);
+  assert.deepEqual(faults, []);
+  const expiryOf = (key: string): Promise<string> => harness.ask('PEXPIRETIME', key);
+  for (const [key, expected] of Object.entries({
+    session: future,
+    cart: -1,
+    visits: -2,
+    renamed: future,
+    replaced: -1,
+  }))
+    assert.equal(await expiryOf(key), `:${expected}\r\n`, key);
+  assert.equal(await harness.ask('HLEN', 'cart'), ':2\r\n');
+  assert.equal(harness.node.records.get('@db1/copied')?.version.expiresAtMs, future);
+});
+
+test('held expiries are released by a resumed import, and before corrupt commands', async (t) => {
+  const harness = await start(t);
+  const future = harness.node.wallMs + 60_000;
+  const commands = file(`SET a 1 PXAT ${future}`, 'SET b 1');
+  const damaged = await imported(harness, Buffer.concat([commands, Buffer.from('*x\r\n')]));
+  assert.match(damaged.failure?.message ?? '', /corrupt/);
+  assert.equal(damaged.next, 3);
+  assert.equal(await harness.ask('PEXPIRETIME', 'a'), `:${future}\r\n`);
+  // An interruption has left the first command carried out.
+  const words = ['SET', 'a', '1', 'PXAT', String(future)].map((word) => Buffer.from(word));
+  await harness.ask(...new HeldExpiries().ofCommand(words, 0).map(String));
+  await imported(harness, commands, 2);
+  assert.equal(await harness.ask('PEXPIRETIME', 'a'), `:${future}\r\n`);
+});
+
+test('a corrupt command aborts the import, after the preceding commands have run', async (t) => {
+  const harness = await start(t);
+  const damaged = await imported(harness, Buffer.concat([file('SET a 1', 'SET b 2'), Buffer.from('*x\r\n')]));
+  assert.match(damaged.failure?.message ?? '', /corrupt after byte 54: "\*x" in the place of a command/);
+  assert.deepEqual([...harness.node.records.keys()], ['a', 'b']);
+});
+
+/** A snapshot with strings of one letter, and the types of others. */
+function snapshot(keys: string, version = 10): Buffer {
+  const entries = keys.split('').flatMap((key) => [Buffer.of(0, 1), Buffer.from(key), Buffer.of(1, 0x78)]);
+  const body = Buffer.concat([Buffer.from(`REDIS00${version}`), ...entries, Buffer.of(0xff)]);
+  return Buffer.concat([body, crc64Of(body)]);
+}
+
+test('an end mark or another snapshot may follow a snapshot, and anything else is reported', async (t) => {
+  const harness = await start(t);
+  await imported(harness, Buffer.concat([snapshot('a'), Buffer.from('6ce932509f'.repeat(4))]));
+  assert.deepEqual(faults, []);
+  await imported(harness, Buffer.concat([snapshot('b'), snapshot('c')]));
+  assert.deepEqual(faults, []);
+  await imported(harness, Buffer.concat([snapshot('d'), Buffer.from('<html>')]));
+  assert.deepEqual(faults, [
+    'The end of the input: 6 bytes after the snapshot are not commands, and are left out',
+  ]);
+  assert.deepEqual([...harness.node.records.keys()], ['a', 'b', 'c', 'd']);
+});
+
+test('supported values are imported, however many values are unsupported', async (t) => {
+  const harness = await start(t);
+  const arrays = Array.from({ length: 50 }, () => Buffer.of(28, 1, 0x61, 0, 0));
+  const later = Buffer.of(99, 1, 0x6c, 1, 1);
+  const whole = snapshot('b', 99);
+  const bytes = Buffer.concat([whole.subarray(0, 9), ...arrays, whole.subarray(9, -9), later]);
+  const { counts, failure } = await imported(harness, bytes);
+  assert.deepEqual([counts.written, counts.refused, failure], [1, 51, undefined]);
+  assert.match(faults.at(-1) ?? '', /"l" has the type 99 of a newer server/);
+  assert.deepEqual([...harness.node.records.keys()], ['b']);
+});

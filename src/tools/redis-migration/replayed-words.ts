@@ -1,0 +1,64 @@
+/**
+ * Rewrites the commands of an append-only file where this store would refuse them, and another form has the same effect.
+ * A server logs a command only if it took effect, so its conditions need no second check.
+ */
+
+import { optionOf, type Words } from '../../frontends/redis/command-words.ts';
+
+/** The commands to send for one command of the file. */
+export function replayedWords(words: Words): readonly Words[] {
+  switch (optionOf(words[0])) {
+    case 'xadd':
+    case 'xtrim':
+      return [withoutStreamOptions(words)];
+    case 'set':
+      return [withoutDigest(words)];
+    case 'msetex':
+      return setsOf(words);
+    default:
+      return [words];
+  }
+}
+
+/** The options of `XADD` and `XTRIM`, each with its number of arguments. A threshold may have `=` or `~` as an extra argument. */
+const streamOptions = new Map([
+  ...['nomkstream', 'keepref', 'delref', 'acked'].map((name) => [name, 1] as const),
+  ...['maxlen', 'minid', 'limit', 'idmpauto'].map((name) => [name, 2] as const),
+  ['idmp', 3],
+]);
+
+/**
+ * Removes `IDMP` and `IDMPAUTO`, which keep producers from adding twice. Removes `LIMIT` beside an exact threshold: a server
+ * logs a trim with `~` as the exact one that it made, and ignores the limit when it reads that.
+ */
+function withoutStreamOptions(words: Words): Words {
+  const options: Words[] = [];
+  let at = 2;
+  for (let count; (count = streamOptions.get(optionOf(words[at]))) !== undefined; at += count) {
+    if (/^m(?:axlen|inid)$/.test(optionOf(words[at])) && /^[=~]$/.test(optionOf(words[at + 1]))) count++;
+    options.push(words.slice(at, at + count));
+  }
+  const isRewritten = options.some(([, sign]) => optionOf(sign) === '=');
+  const kept = options.filter(
+    ([name]) => !optionOf(name).startsWith('idmp') && !(isRewritten && optionOf(name) === 'limit'),
+  );
+  return [...words.slice(0, 2), ...kept.flat(), ...words.slice(at)];
+}
+
+/** Removes the conditions `IFDEQ` and `IFDNE`, which compare a digest that this store does not compute. */
+function withoutDigest(words: Words): Words {
+  const at = words.findIndex((word, index) => index > 2 && /^if(?:d?eq|d?ne)$/.test(optionOf(word)));
+  return optionOf(words[at]).startsWith('ifd') ? words.toSpliced(at, 2) : words;
+}
+
+/** A `SET` for each key of `MSETEX`, so that each has its own held expiry. */
+function setsOf(words: Words): readonly Words[] {
+  const count = Number(words[1]);
+  if (!Number.isInteger(count) || count < 1 || 2 + 2 * count > words.length) return [words];
+  const options = words.slice(2 + 2 * count).filter((word) => !/^[nx]x$/.test(optionOf(word)));
+  return Array.from({ length: count }, (_, index) => [
+    Buffer.from('SET'),
+    ...words.slice(2 + 2 * index, 4 + 2 * index),
+    ...options,
+  ]);
+}

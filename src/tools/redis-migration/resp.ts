@@ -1,0 +1,84 @@
+/**
+ * Commands and replies of the Redis protocol (RESP 2), for `PulledBytes.read`:
+ *
+ *   command   *<words>, and each word as $<bytes> followed by its bytes
+ *   reply     +text, -error, :number, $<bytes> with its bytes, *<replies>; $-1 and *-1 are null
+ *
+ * Lines end with CR LF. https://redis.io/docs/latest/develop/reference/protocol-spec/
+ */
+
+import { DumpEnds, type DumpReader } from '../../frontends/redis/keys/packed-lists.ts';
+
+export type Word = string | Uint8Array;
+
+/** An error that a server has answered; its first word is the error code. */
+export class RedisError extends Error {}
+
+export type RedisReply = string | number | Buffer | null | RedisError | readonly RedisReply[];
+
+const lineFeed = 0x0a;
+const lineBytesMax = 64 * 1024;
+const wordsMax = 1024 * 1024;
+
+/** The next line, without its end. */
+export function lineIn(reader: DumpReader): string {
+  const end = reader.bytes.indexOf(lineFeed, reader.at);
+  if ((end < 0 ? reader.bytes.length : end) - reader.at > lineBytesMax)
+    throw new RangeError('a line without end');
+  if (end < 0) throw new DumpEnds(1);
+  const line = reader.text(end + 1 - reader.at);
+  return line.endsWith('\r\n') ? line.slice(0, -2) : line.slice(0, -1);
+}
+
+/** The next command. Other lines, such as the times between the commands of Redis' files, have no words. */
+export function commandIn(reader: DumpReader): readonly Buffer[] {
+  const line = lineIn(reader);
+  if (line === '' || line.startsWith('#')) return [];
+  const count = numberOf(line, '*');
+  if (count > wordsMax) throw new RangeError(`a command of ${count} words`);
+  return Array.from({ length: count }, () => {
+    const word = Buffer.from(reader.take(numberOf(lineIn(reader), '$')));
+    if (lineIn(reader) !== '') throw new RangeError('a word without its end');
+    return word;
+  });
+}
+
+export function replyIn(reader: DumpReader): RedisReply {
+  const line = lineIn(reader);
+  const text = line.slice(1);
+  switch (line[0]) {
+    case '+':
+      return text;
+    case '-':
+      return new RedisError(text);
+    case ':':
+      return Number(text);
+    case '$': {
+      if (text === '-1') return null;
+      const bytes = Buffer.from(reader.take(numberOf(line, '$')));
+      lineIn(reader);
+      return bytes;
+    }
+    case '*':
+      return text === '-1' ? null : Array.from({ length: numberOf(line, '*') }, () => replyIn(reader));
+    default:
+      throw new RangeError('no reply of the Redis protocol');
+  }
+}
+
+export function bytesOfCommand(words: readonly Word[]): Buffer {
+  const parts = words.flatMap((word) => {
+    const bytes = typeof word === 'string' ? Buffer.from(word) : word;
+    return [Buffer.from(`$${bytes.length}\r\n`), bytes, lineEnd];
+  });
+  return Buffer.concat([Buffer.from(`*${words.length}\r\n`), ...parts]);
+}
+
+const lineEnd = Buffer.from('\r\n');
+
+function numberOf(line: string, kind: '*' | '$'): number {
+  if (line[0] === kind && /^\d{1,15}$/.test(line.slice(1))) return Number(line.slice(1));
+  throw new RangeError(
+    `${JSON.stringify(line.slice(0, 40))} in the place of a ${kind === '*' ? 'command' : 'word'}`,
+  );
+}

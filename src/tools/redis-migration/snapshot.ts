@@ -1,0 +1,293 @@
+/**
+ * The snapshots of Redis and Valkey (`dump.rdb`): all keys with their values, as at one moment.
+ *
+ *   REDIS0011 or VALKEY080 · fields about the server · for each database its number and its keys · 0xff · CRC-64 of all before
+ *
+ * A key is its expiry, the type of its value, its name, and the value as in a dump (frontends/redis/keys/dumped-value.ts).
+ * https://github.com/redis/redis/blob/7.0/src/rdb.h lists the codes that stand in the place of a type.
+ */
+
+import { sizeText } from '../../core/size-text.ts';
+import { isStreamType, nodeInDump, streamEndIn } from '../../frontends/redis/keys/dumped-stream.ts';
+import { formIn, lackIn } from '../../frontends/redis/keys/dumped-value.ts';
+import { lengthIn, stringIn } from '../../frontends/redis/keys/dumped-words.ts';
+import type { DumpReader } from '../../frontends/redis/keys/packed-lists.ts';
+import { CommandError } from '../../frontends/redis/reply.ts';
+import { collectionOf, encodeCollection, type StoredValue } from '../../frontends/values/collection-codec.ts';
+import type { Element } from '../../frontends/values/collections/collection.ts';
+import { keyNameOf } from '../../frontends/values/json-key.ts';
+import { streamOfContent, type StreamContent } from '../../frontends/values/streams/stream-content.ts';
+import { leastId } from '../../frontends/values/streams/stream-id.ts';
+import type { StreamEntry } from '../../frontends/values/streams/stream.ts';
+import { storageLimits } from '../../storage/storage-limits.ts';
+import { CommandFailure } from '../../program/command-failure.ts';
+import { ElementsMissing } from '../version-writer.ts';
+import { isKnownType, pass, passPiece, passValue } from './passed-values.ts';
+import { PieceTooLong, type PulledBytes } from './pulled-bytes.ts';
+
+interface SnapshotKey {
+  readonly database: number;
+  readonly key: Buffer;
+  /** 0 for never. */
+  readonly expiresAtMs: number;
+}
+
+interface SnapshotPart extends SnapshotKey {
+  readonly stored: StoredValue;
+  /** A large collection comes in parts: the number of elements before this part. */
+  readonly first: number;
+  /** On the last part of a hash whose fields all expire: when the last one does. */
+  readonly lastFieldMs?: number;
+}
+
+/** Why this store can't have the value, or an element of it: the other elements come in earlier entries. */
+interface SnapshotLack extends SnapshotKey {
+  readonly reason: string;
+}
+
+export type SnapshotEntry = SnapshotPart | SnapshotLack;
+
+/** Maps the expiry of a hash field in the snapshot to the expiry to store. */
+export type FieldExpiry = (key: SnapshotKey, expiresAtMs: number) => number;
+
+/** A function library, which is not a key. */
+export interface SnapshotLibrary {
+  readonly code: Buffer;
+}
+
+/** A value of a type from a newer server version. Its length is unknown, so everything after it is unreadable. */
+export class UnknownValue extends CommandFailure {
+  constructor({ key }: SnapshotKey, type: number) {
+    const name = JSON.stringify(keyNameOf(key.subarray(0, shownBytesMax)));
+    super(`${name} has the type ${type} of a newer server version, and nothing after it can be read.`);
+  }
+}
+
+const shownBytesMax = 200;
+
+const magic = /^(?:REDIS(?!0000)\d{4}|VALKEY\d{3})$/;
+const magicBytes = 9;
+const versionWithChecksum = 5;
+/** The last versions whose types are all known here, of Redis 8.8 and Valkey 9.1. */
+const knownVersions = { redis: 14, valkey: 80 } as const;
+
+/** Opcodes, which appear where the type of a value would. */
+const codes = {
+  functions: 0xf5,
+  expiryMs: 0xfc,
+  expirySeconds: 0xfd,
+  database: 0xfe,
+  end: 0xff,
+} as const;
+const typesMax = 0x7f;
+
+/** Codes that say nothing of use here, with the layout of what follows. */
+const passedCodes = {
+  // The sizes of a slot of a cluster.
+  0xf4: 'nnn',
+  // Data of modules beside all keys.
+  0xf7: 'nv',
+  // The time since a key was used, and how often it was.
+  0xf8: 'n',
+  0xf9: '1',
+  // Facts about the server, and the sizes of a database.
+  0xfa: 'ss',
+  0xfb: 'nn',
+} as const;
+/** Codes beside a key: data of modules, and slots that are on their way to a Valkey server. */
+const passedCodesOf = {
+  redis: new Map(Object.entries({ ...passedCodes, 0xf3: '*4v' })),
+  valkey: new Map(Object.entries({ ...passedCodes, 0xf3: 's*nn' })),
+} as const;
+
+/** A part of a collection is written in one atomic update. */
+const partElementsMax = 5_000;
+const partBytesMax = 256 * 1024;
+const limits = { bytesMax: storageLimits.valueBytesCeiling };
+
+/** Reads all entries of a snapshot. Throws `CommandFailure` if it is truncated or corrupt; the earlier entries may be intact. */
+export async function* snapshotEntries(
+  bytes: PulledBytes,
+  fieldExpiry: FieldExpiry = (_, atMs) => atMs,
+): AsyncGenerator<SnapshotEntry | SnapshotLibrary> {
+  bytes.beginChecksum();
+  const start = await bytes.read((reader) => reader.text(magicBytes));
+  if (!magic.test(start))
+    throw new CommandFailure('This is not a Redis snapshot: it does not begin with REDIS.');
+  const maker = start.startsWith('VALKEY') ? 'valkey' : 'redis';
+  const version = Number(start.replace(/\D/g, ''));
+  let [database, expiresAtMs] = [0, 0];
+  for (;;) {
+    const from = bytes.position;
+    try {
+      const code = await bytes.read((reader) => reader.byte());
+      if (code === codes.end) break;
+      const layout = passedCodesOf[maker].get(String(code));
+      if (layout !== undefined) await pass(bytes, layout);
+      else if (code === codes.database) database = await bytes.read(lengthIn);
+      else if (code === codes.expiryMs) expiresAtMs = Math.max(1, Number(await bytes.read(integerOf(8))));
+      else if (code === codes.expirySeconds)
+        expiresAtMs = Math.max(1, 1000 * Number(await bytes.read(integerOf(4))));
+      else if (code === codes.functions) yield { code: await bytes.read(textIn) };
+      else if (code > typesMax) throw new RangeError(`the unknown code ${code}`);
+      else {
+        const about = { database, key: await bytes.read(textIn), expiresAtMs };
+        if (!isKnownType(code) && version > knownVersions[maker]) throw new UnknownValue(about, code);
+        yield* entriesOf(bytes, code, about, fieldExpiry);
+        expiresAtMs = 0;
+      }
+    } catch (error) {
+      if (!(error instanceof RangeError) && !(error instanceof CommandError)) throw error;
+      throw new CommandFailure(
+        `The input is corrupt, or of an unknown version, after byte ${from}: ${error.message}.`,
+        { cause: error },
+      );
+    }
+  }
+  if (version < versionWithChecksum) return;
+  const checksum = bytes.endChecksum();
+  const written = await bytes.read((reader) => Buffer.from(reader.take(checksum.length)));
+  // A server with `rdbchecksum no` writes zeros instead.
+  if (written.equals(checksum) || written.every((byte) => byte === 0)) return;
+  throw new CommandFailure('The input is corrupt: its checksum is wrong.');
+}
+
+function integerOf(length: number): (reader: DumpReader) => bigint {
+  return (reader) => reader.integer(length);
+}
+
+function textIn(reader: DumpReader): Buffer {
+  return Buffer.from(stringIn(reader, limits));
+}
+
+/** The value of a key, in parts; then the pieces that this store can't hold. */
+async function* entriesOf(
+  bytes: PulledBytes,
+  type: number,
+  about: SnapshotKey,
+  fieldExpiry: FieldExpiry,
+): AsyncGenerator<SnapshotEntry> {
+  const lack = await bytes.read((reader) => {
+    const { at } = reader;
+    const reason = lackIn(reader, type);
+    reader.at = at;
+    return reason;
+  });
+  if (lack !== undefined) {
+    await passValue(bytes, type);
+    yield { ...about, reason: lack };
+    return;
+  }
+  const missing: string[] = [];
+  const form =
+    type === stringType || isStreamType(type)
+      ? undefined
+      : await bytes.read((reader) => formIn(reader, type));
+  const isCounted = form?.isCounted ?? isStreamType(type);
+  const pieces = <Piece>(read: (reader: DumpReader) => Piece): AsyncGenerator<Piece> =>
+    piecesOf(bytes, { type, isCounted, read, missing });
+  if (form !== undefined) {
+    const elements = pieces((reader) => [...form.next(reader, limits)]);
+    let lastMs = 0;
+    for await (const { items, first, isLast } of inParts(elements, lengthOfElement)) {
+      // Servers don't keep empty collections, but some have written them.
+      if (items.length === 0) continue;
+      const timed = items.map(([name, value, atMs = 0]): Element => [
+        name,
+        value,
+        atMs && fieldExpiry(about, atMs),
+      ]);
+      for (const [, , atMs = 0] of timed) lastMs = Math.max(lastMs, atMs === 0 ? Infinity : atMs);
+      const stored = encodeCollection(collectionOf(form.kind, timed), Infinity);
+      yield { ...about, stored, first, ...(isLast && lastMs < Infinity ? { lastFieldMs: lastMs } : {}) };
+    }
+  } else if (isStreamType(type)) {
+    const nodes = pieces((reader) => nodeInDump(reader, limits));
+    for await (const { items, first, isLast } of inParts(nodes, lengthOfEntry)) {
+      const end = isLast
+        ? await bytes.read(
+            (reader) => streamEndIn(reader, type, { ...limits, entries: first + items.length }),
+            {
+              isLong: true,
+            },
+          )
+        : endBehind(items, first);
+      const stream = streamOfContent({ entries: items, ...end });
+      if (stream === undefined) throw new RangeError('an inconsistent stream');
+      yield { ...about, stored: encodeCollection(stream, Infinity), first };
+    }
+  } else {
+    for await (const value of pieces(textIn))
+      yield { ...about, stored: { value, contentType: '' }, first: 0 };
+  }
+  const [reason] = missing;
+  if (reason === undefined) return;
+  yield { ...about, reason: isCounted ? new ElementsMissing(missing.length, reason).message : reason };
+}
+
+const stringType = 0;
+
+/** Reads the pieces of a value. Pieces that this store can't hold are skipped, and named in `missing`. */
+async function* piecesOf<Piece>(
+  bytes: PulledBytes,
+  {
+    type,
+    isCounted,
+    read,
+    missing,
+  }: {
+    readonly type: number;
+    readonly isCounted: boolean;
+    readonly read: (reader: DumpReader) => Piece;
+    readonly missing: string[];
+  },
+): AsyncGenerator<Piece> {
+  for (let left = isCounted ? await bytes.read(lengthIn) : 1; left > 0; left--) {
+    let piece: Piece;
+    try {
+      piece = await bytes.read(read);
+    } catch (error) {
+      if (error instanceof PieceTooLong) missing.push(`a value has at most ${sizeText(limits.bytesMax)}`);
+      else if (error instanceof CommandError) missing.push(error.message.replace(/^\w+ /, ''));
+      else throw error;
+      await passPiece(bytes, type);
+      continue;
+    }
+    yield piece;
+  }
+}
+
+/** Groups the items of all pieces into parts, each for one atomic update. A large item gets its own part. */
+async function* inParts<Item>(
+  pieces: AsyncIterable<readonly Item[]>,
+  lengthOf: (item: Item) => number,
+): AsyncGenerator<{ readonly items: readonly Item[]; readonly first: number; readonly isLast: boolean }> {
+  let [items, size, first]: [Item[], number, number] = [[], 0, 0];
+  for await (const piece of pieces) {
+    for (const item of piece) {
+      const length = lengthOf(item);
+      if (items.length >= partElementsMax || (items.length > 0 && size + length > partBytesMax)) {
+        yield { items, first, isLast: false };
+        first += items.length;
+        [items, size] = [[], 0];
+      }
+      items.push(item);
+      size += length;
+    }
+  }
+  yield { items, first, isLast: true };
+}
+
+function lengthOfElement([name, value]: Element): number {
+  return name.length + (typeof value === 'string' ? value.length : 0);
+}
+
+function lengthOfEntry({ fields }: StreamEntry): number {
+  return fields.reduce((sum, field) => sum + field.length, 0);
+}
+
+/** Provisional stream metadata after some of the entries, used until the real metadata is read. */
+function endBehind(entries: readonly StreamEntry[], first: number): Omit<StreamContent, 'entries'> {
+  const lastId = entries.at(-1)?.id ?? leastId;
+  return { lastId, maxDeletedId: leastId, entriesAdded: first + entries.length, groups: [] };
+}

@@ -1,0 +1,83 @@
+/** Keys of a Redis server as this store has them: keys outside the first database have a prefix. */
+
+import { StoreError } from '../../core/errors.ts';
+import { limits } from '../../core/limits.ts';
+import { databases, firstDatabase, nameIn, storedKeyOf } from '../../frontends/redis/database.ts';
+import { endingWithFields } from '../../frontends/values/field-expiry.ts';
+import { keyNameOf } from '../../frontends/values/json-key.ts';
+import type { KeyVersion } from '../version-writer.ts';
+import type { SnapshotEntry } from './snapshot.ts';
+
+export interface RedisKey {
+  readonly database: number;
+  readonly key: Uint8Array;
+}
+
+const shownBytesMax = 200;
+
+/** The name of a key in messages. */
+export function shownKeyOf({ database, key }: RedisKey): string {
+  const name =
+    JSON.stringify(keyNameOf(key.subarray(0, shownBytesMax))) + (key.length > shownBytesMax ? '…' : '');
+  return database === 0 ? name : `${name} of database ${database}`;
+}
+
+/** Throws `StoreError` for a key that the store can't have. */
+export function storeKeyOf({ database, key }: RedisKey): Buffer {
+  const found = databases[database];
+  if (found === undefined)
+    throw refused(`there are ${databases.length} databases here, 0 to ${databases.length - 1}`);
+  const stored = storedKeyOf(found, key);
+  if (stored.length > limits.keyBytesMax)
+    throw refused(`a key has at most ${limits.keyBytesMax} bytes, not ${stored.length}`);
+  if (key.length === 0) throw refused('a key without a name');
+  if (found === firstDatabase && nameIn(found, key) === undefined)
+    throw refused('this prefix is reserved, and cannot be used in database 0');
+  return stored;
+}
+
+/** Whether the store takes keys of this name. */
+export function isStorable(key: RedisKey): boolean {
+  try {
+    return storeKeyOf(key).length > 0;
+  } catch (error) {
+    if (error instanceof StoreError) return false;
+    throw error;
+  }
+}
+
+/** Throws `StoreError` for an entry that the store can't hold. */
+export function versionOfEntry(entry: SnapshotEntry): KeyVersion {
+  const key = storeKeyOf(entry);
+  if ('reason' in entry) throw refused(entry.reason);
+  const { stored, first, expiresAtMs, lastFieldMs } = entry;
+  const whole = { ...stored, expiresAtMs };
+  return { key, first, ...(lastFieldMs === undefined ? whole : endingWithFields(whole, lastFieldMs)) };
+}
+
+function refused(reason: string): StoreError {
+  return new StoreError('BAD_REQUEST', reason);
+}
+
+/** Stands for all function libraries, where they are copied like a key. */
+export const libraries = 'The libraries of functions';
+export type CopiedKey = RedisKey | typeof libraries;
+
+/** A unique string for each key, whatever its bytes. */
+export function nameOfKey(copied: CopiedKey): string {
+  return copied === libraries
+    ? libraries
+    : `${copied.database}/${Buffer.from(copied.key).toString('latin1')}`;
+}
+
+export function keyOfName(name: string): CopiedKey {
+  if (name === libraries) return libraries;
+  const slash = name.indexOf('/');
+  return { database: Number(name.slice(0, slash)), key: Buffer.from(name.slice(slash + 1), 'latin1') };
+}
+
+/** A name of `nameOfKey` for messages. */
+export function shownNameOf(name: string): string {
+  const key = keyOfName(name);
+  return key === libraries ? libraries : shownKeyOf(key);
+}

@@ -1,0 +1,26 @@
+/** Keys that a cluster has not taken: all are counted, and the first are named with the reason. */
+
+import { keyNameOf } from '../frontends/values/json-key.ts';
+
+/** Maximum number of refused keys to print. */
+const namedMax = 1_000;
+
+export class RefusedKeys {
+  #count = 0;
+  readonly #named: string[] = [];
+
+  get count(): number {
+    return this.#count;
+  }
+
+  /** A line for each key, as far as they are named. */
+  get lines(): readonly string[] {
+    const others = this.#count - this.#named.length;
+    return others === 0 ? this.#named : [...this.#named, `… and ${others} others`];
+  }
+
+  add(key: Uint8Array, reason: string): void {
+    this.#count++;
+    if (this.#named.length < namedMax) this.#named.push(`${JSON.stringify(keyNameOf(key))}: ${reason}`);
+  }
+}

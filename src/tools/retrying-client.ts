@@ -1,0 +1,110 @@
+/**
+ * Sends many requests to one node, and retries each request that finds the node busy, restarting or without a quorum. So every
+ * request must be safe to repeat.
+ */
+
+import type { Agent } from 'node:http';
+import { setTimeout as sleep } from 'node:timers/promises';
+
+import {
+  keepAliveAgent,
+  requestNode,
+  type NodeReply,
+  type NodeRequest,
+} from '../program/api-client/node-client.ts';
+import { formatAddress, type Address } from '../program/address.ts';
+import { CommandFailure } from '../program/command-failure.ts';
+import { checkLogin, describeRefusal } from '../program/api-client/reply-fields.ts';
+
+const requestTimeoutMs = 30_000;
+const pauseMsMin = 100;
+const pauseMsMax = 2_000;
+const patienceMsDefault = 60_000;
+
+/** Maximum requests in flight: enough to share fsyncs, and few enough to leave capacity for other clients. */
+const requestsAtOnce = 128;
+/** Each HTTP request needs a connection; further requests wait for one. */
+const connectionsMax = 64;
+
+/** The cluster can't write or read this key, though it serves other keys. */
+export class KeyRefused extends CommandFailure {}
+
+/** The key was unavailable until the retry timeout expired. */
+export class KeyUnavailable extends KeyRefused {}
+
+export type Answer = Extract<NodeReply, { readonly kind: 'answered' }>;
+
+export class PatientClient implements Disposable {
+  readonly #address: Address;
+  readonly #patienceMs: number;
+  readonly #agent: Agent;
+
+  constructor(address: Address, patienceMs = patienceMsDefault) {
+    this.#address = address;
+    this.#patienceMs = patienceMs;
+    this.#agent = keepAliveAgent(address, connectionsMax);
+  }
+
+  /**
+   * Returns the first reply with a status below 500. When the retry timeout expires, throws `KeyRefused` if the node is ready for
+   * other requests, or else `CommandFailure`.
+   */
+  async send(request: Omit<NodeRequest, 'timeoutMs' | 'agent'>): Promise<Answer> {
+    const endMs = performance.now() + this.#patienceMs;
+    for (let pauseMs = pauseMsMin; ; pauseMs = Math.min(2 * pauseMs, pauseMsMax)) {
+      const reply = await requestNode(this.#address, {
+        ...request,
+        timeoutMs: requestTimeoutMs,
+        agent: this.#agent,
+      });
+      // A 403 refuses only this request; the user may have the right to make other requests.
+      if (reply.kind === 'answered' && reply.status !== 403) checkLogin(this.#address, reply);
+      if (reply.kind === 'answered' && reply.status < 500) return reply;
+      if (performance.now() + pauseMs > endMs) {
+        const isOfKey = reply.kind === 'answered' && (await this.#isReady());
+        throw new (isOfKey ? KeyUnavailable : CommandFailure)(this.#describe(reply));
+      }
+      await sleep(pauseMs);
+    }
+  }
+
+  [Symbol.dispose](): void {
+    this.#agent.destroy();
+  }
+
+  async #isReady(): Promise<boolean> {
+    const probe = { method: 'GET', path: '/ready', timeoutMs: requestTimeoutMs };
+    const reply = await requestNode(this.#address, probe);
+    return reply.kind === 'answered' && reply.status === 200;
+  }
+
+  #describe(reply: NodeReply): string {
+    const where = formatAddress(this.#address);
+    if (reply.kind !== 'answered') return `${where} does not answer: ${reply.message}`;
+    return `${where}: ${describeRefusal(reply.status, reply.body)}`;
+  }
+}
+
+/** Calls `work` for all items, a limited number at once. After a failure no further call starts. */
+export async function forEachAtOnce<Item>(
+  items: readonly Item[],
+  work: (item: Item) => Promise<void>,
+): Promise<void> {
+  const left = items.values();
+  let hasFailed = false;
+  const worker = async (): Promise<void> => {
+    for (const item of left) {
+      if (hasFailed) return;
+      try {
+        await work(item);
+      } catch (error) {
+        hasFailed = true;
+        throw error;
+      }
+    }
+  };
+  // All calls must finish before the caller continues or reports the failure.
+  const results = await Promise.allSettled(Array.from({ length: requestsAtOnce }, worker));
+  const failed = results.find((result) => result.status === 'rejected');
+  if (failed !== undefined) throw failed.reason;
+}

@@ -1,0 +1,77 @@
+/** Reads streams as HTTP shows them and exports keep them (`StreamJson`). */
+
+import * as z from 'zod';
+
+import { decodeBase64 } from '../frontends/values/json-key.ts';
+import type { BinaryText } from '../frontends/values/text-codec.ts';
+import { streamOfContent } from '../frontends/values/streams/stream-content.ts';
+import { idIn } from '../frontends/values/streams/stream-id.ts';
+import type { Stream } from '../frontends/values/streams/stream.ts';
+
+const base64Prefix = 'base64:';
+
+const text = z.string().transform((given, context) => {
+  const binary = binaryOf(given);
+  if (binary !== undefined) return binary;
+  context.addIssue('no text');
+  return z.NEVER;
+});
+const id = z.string().transform((given, context) => {
+  const found = idIn(given);
+  if (found !== undefined) return found;
+  context.addIssue('no id');
+  return z.NEVER;
+});
+const count = z.int().nonnegative();
+
+const group = z
+  .object({
+    name: text,
+    last_id: id,
+    entries_read: count.nullable(),
+    consumers: z.array(z.tuple([text, count])),
+    pending: z.array(z.tuple([id, text, count, count])),
+  })
+  .transform(({ name, last_id: lastId, entries_read: read, consumers, pending }) => ({
+    name,
+    lastId,
+    entriesRead: read ?? undefined,
+    consumers: consumers.map(([own, seenMs]) => ({ name: own, seenMs })),
+    pending: pending.map(([entry, consumer, deliveredMs, deliveries]) => ({
+      id: entry,
+      consumer,
+      deliveredMs,
+      deliveries,
+    })),
+  }));
+
+const stream = z
+  .object({
+    entries: z.array(z.tuple([id, z.array(text)])),
+    last_id: id,
+    max_deleted_id: id,
+    entries_added: count,
+    groups: z.array(group),
+  })
+  .transform(
+    ({ entries, last_id: lastId, max_deleted_id: maxDeletedId, entries_added: entriesAdded, groups }) =>
+      streamOfContent({
+        entries: entries.map(([entry, fields]) => ({ id: entry, fields })),
+        lastId,
+        maxDeletedId,
+        entriesAdded,
+        groups,
+      }),
+  );
+
+/** Undefined for anything that is not a stream. */
+export function streamOfJson(json: unknown): Stream | undefined {
+  return stream.safeParse(json).data;
+}
+
+/** The bytes of a field, member or item, one character each; undefined if it is not text. */
+export function binaryOf(text: unknown): BinaryText | undefined {
+  if (typeof text !== 'string' || !text.isWellFormed()) return undefined;
+  if (!text.startsWith(base64Prefix)) return Buffer.from(text).toString('latin1');
+  return Buffer.from(decodeBase64(text.slice(base64Prefix.length), 'a name or item')).toString('latin1');
+}

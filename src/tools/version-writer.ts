@@ -1,0 +1,198 @@
+/**
+ * Writes keys that come from a backup or an export, by ordinary requests. Each keeps its version or gets a later
+ * one, and loses against any newer version in the cluster.
+ */
+
+import { decodeSiblings, siblingsType } from '../core/siblings/sibling-bytes.ts';
+import { decodeCollection } from '../frontends/values/collection-codec.ts';
+import { partsOf, type CollectionPart } from '../frontends/values/collection-parts.ts';
+import { keyPath } from '../program/api-client/node-client.ts';
+import { CommandFailure } from '../program/command-failure.ts';
+import { describeRefusal } from '../program/api-client/reply-fields.ts';
+import { programLimits } from '../program/program-limits.ts';
+import { KeyRefused, type Answer, type PatientClient } from './retrying-client.ts';
+
+/** A larger collection is written in parts. */
+const importedWholeBytesMax = 512 * 1024;
+
+export interface KeyVersion {
+  readonly key: Uint8Array;
+  /** Undefined for a delete. */
+  readonly value: Uint8Array | undefined;
+  readonly contentType?: string;
+  /** Wall milliseconds by the clock of the cluster; 0 for never. */
+  readonly expiresAtMs?: number;
+  /** The tag under which it was written. Without a tag it replaces the stored value. */
+  readonly version?: string | undefined;
+  /** The context of a write to a key that keeps siblings; any other key refuses it. An empty one replaces nothing. */
+  readonly context?: string;
+  /** The value is a part of a collection, which starts after this many elements. */
+  readonly first?: number | undefined;
+}
+
+/** `newer`: the cluster has this version or a later one; `deleted`: it was deleted there since. */
+export type Written = 'written' | 'newer' | 'deleted' | 'expired';
+
+export const noneWritten: Readonly<Record<Written, number>> = {
+  written: 0,
+  newer: 0,
+  deleted: 0,
+  expired: 0,
+};
+
+export function sumOf(counts: Readonly<Record<Written, number>>): number {
+  return Object.values(counts).reduce((sum, count) => sum + count);
+}
+
+export function countsText({ written, newer, deleted, expired }: Readonly<Record<Written, number>>): string {
+  const text = `${written} keys written; ${newer} had this version or a newer one, ${expired} have expired`;
+  if (deleted === 0) return text;
+  return `${text}\n${deleted === 1 ? '1 key was' : `${deleted} keys were`} deleted in the cluster since, and not restored: use --overwrite to restore deleted keys`;
+}
+
+/**
+ * Writes a version; a large collection is appended part by part. Throws `KeyRefused`, or another `CommandFailure` when there is no
+ * answer.
+ */
+export async function writeVersion(client: PatientClient, write: KeyVersion): Promise<Written> {
+  const { value, contentType = '', first = 0 } = write;
+  const isLong = value !== undefined && value.length > importedWholeBytesMax;
+  const collection = isLong ? decodeCollection({ value, contentType }, Infinity) : undefined;
+  if (collection !== undefined) return await writeParts(client, write, partsOf(collection));
+  if (first === 0) return await writeWhole(client, write);
+  const added = await addPart(client, write, first);
+  return added === 'there' ? 'written' : added;
+}
+
+/** The value exceeds the size limit of the cluster. */
+class ValueTooLong extends KeyRefused {}
+
+/** Some elements are too large for the cluster; all other elements were written. */
+export class ElementsMissing extends KeyRefused {
+  readonly count: number;
+
+  constructor(count: number, reason: string) {
+    super(`${count === 1 ? '1 of its elements is' : `${count} of its elements are`} missing: ${reason}`);
+    this.count = count;
+  }
+}
+
+/** Writes a collection part by part. Throws `ElementsMissing` for oversized elements, after writing the rest. */
+export async function writeParts(
+  client: PatientClient,
+  write: Omit<KeyVersion, 'value'>,
+  parts: Iterable<CollectionPart> | AsyncIterable<CollectionPart>,
+): Promise<Written> {
+  let written: Written | undefined;
+  let [missing, reason] = [0, ''];
+  for await (const { value, contentType, start, end } of parts) {
+    const first = (write.first ?? 0) + start - missing;
+    const part = { ...write, value, contentType };
+    let next: Written | 'there';
+    try {
+      next = first === 0 ? await writeWhole(client, part) : await addPart(client, part, first);
+    } catch (error) {
+      if (!(error instanceof ValueTooLong)) throw error;
+      [missing, reason] = [missing + end - start, error.message];
+      continue;
+    }
+    if (next === 'expired') return next;
+    if (next === 'there') continue;
+    // An import that was interrupted has left the first parts.
+    if (next === 'newer' && written === 'written') throw new KeyRefused(changedMeanwhile);
+    written = next === 'written' ? next : (written ?? next);
+  }
+  if (missing > 0) throw new ElementsMissing(missing, reason);
+  return written ?? 'newer';
+}
+
+/** Why the rest of a collection is left out. */
+export const changedMeanwhile =
+  'clients have changed it since its first part was written, so the rest is missing: import it again with --overwrite';
+
+/** `there`: the key has this part already. */
+async function addPart(
+  client: PatientClient,
+  write: KeyVersion,
+  first: number,
+): Promise<'written' | 'there' | 'newer'> {
+  const { key, value = new Uint8Array(0), contentType = '', version } = write;
+  const part = decodeCollection({ value, contentType });
+  if (part === undefined) throw new KeyRefused('a part of it is not a collection');
+  const reply = await client.send({
+    method: 'POST',
+    path: keyPath(key),
+    headers: {
+      'content-type': contentType,
+      'content-range': `items ${first}-${first + part.size - 1}/*`,
+      ...(version === undefined ? {} : { 'x-unless-newer-than': `"${version}"` }),
+    },
+    body: value,
+  });
+  if (reply.status === 204) return reply.headers.etag === undefined ? 'there' : 'written';
+  if (reply.status === 412) return 'newer';
+  throw refusalOf(reply);
+}
+
+async function writeWhole(client: PatientClient, write: KeyVersion): Promise<Written> {
+  const { key, value, contentType = '', expiresAtMs = 0, version, context } = write;
+  if (version === undefined && value !== undefined && contentType === siblingsType) {
+    // Without its version each sibling is a write of its own. A key without siblings would keep only the last write, so the empty
+    // context makes it refuse them.
+    const siblings = decodeSiblings(value)?.siblings ?? [];
+    const beside = siblings.length > 1 ? { context: '' } : {};
+    const written: Written[] = [];
+    for (const sibling of siblings) {
+      written.push(await writeVersion(client, { key, ...sibling, ...beside }));
+    }
+    return written.includes('written') ? 'written' : 'expired';
+  }
+  const reply = await client.send({
+    method: value === undefined ? 'DELETE' : 'PUT',
+    path: keyPath(key) + (expiresAtMs === 0 || value === undefined ? '' : `?expires_at=${expiresAtMs}`),
+    headers: {
+      ...(contentType === '' ? {} : { 'content-type': contentType }),
+      ...(version === undefined ? {} : { 'x-unless-newer-than': `"${version}"` }),
+      ...(context === undefined ? {} : { 'x-causal-context': context }),
+    },
+    ...(value === undefined ? {} : { body: value }),
+  });
+  if (reply.status === 412 && reply.headers.etag !== undefined) {
+    return isDelete(write) || !(await isMissing(client, key)) ? 'newer' : 'deleted';
+  }
+  if (reply.status === 412) {
+    // The value has expired, so delete any older version of the key too.
+    if (version !== undefined && contentType !== siblingsType) {
+      await writeVersion(client, { key, value: undefined, version });
+    }
+    return 'expired';
+  }
+  if (reply.status === 204) {
+    // Nothing was written if the key had exactly this version, or a delete found nothing.
+    const { etag } = reply.headers;
+    return etag === undefined || (version !== undefined && etag === `"${version}"`) ? 'newer' : 'written';
+  }
+  throw refusalOf(reply);
+}
+
+function refusalOf({ status, body }: Answer): KeyRefused {
+  const reason = describeRefusal(status, body);
+  return status === 413 ? new ValueTooLong(reason) : new KeyRefused(reason);
+}
+
+/** A delete of siblings has a value: its causal context. */
+function isDelete({ value, contentType }: KeyVersion): boolean {
+  return (
+    value === undefined || (contentType === siblingsType && decodeSiblings(value)?.siblings.length === 0)
+  );
+}
+
+async function isMissing(client: PatientClient, key: Uint8Array): Promise<boolean> {
+  return (await client.send({ method: 'HEAD', path: keyPath(key) })).status === 404;
+}
+
+/** Throws `CommandFailure` if most keys are refused, which points to a cause that is common to all keys. */
+export function checkRefusals(what: string, refused: number, others: number): void {
+  if (refused < programLimits.importFaultsMax || refused <= others) return;
+  throw new CommandFailure(`${refused} ${what}; the rest was not tried.`);
+}

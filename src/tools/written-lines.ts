@@ -1,0 +1,141 @@
+/**
+ * The lines of a text file, as programs and people write one: in UTF-8 or UTF-16, with or without a byte-order mark, with any line
+ * ends, compressed by gzip or not. Empty lines are skipped, but counted.
+ */
+
+import { pipeline, Readable } from 'node:stream';
+import { createGunzip } from 'node:zlib';
+
+import { errorMessageOf, isError } from '../core/errors.ts';
+import { CommandFailure } from '../program/command-failure.ts';
+import { formatBytes } from '../program/terminal.ts';
+
+export interface WrittenLine {
+  /** The number of the line, from 1 on. */
+  readonly number: number;
+  /** The line in UTF-8, without its end. */
+  readonly bytes: Buffer;
+}
+
+/** The gzip data are truncated or corrupt. */
+class CompressionBroken extends CommandFailure {}
+
+export type Chunks = AsyncIterable<Buffer>;
+
+const lineFeed = 0x0a;
+const carriageReturn = 0x0d;
+
+/** Throws `CommandFailure` for a line over the limit, as soon as that is read, and for a broken file. */
+export async function* writtenLines(source: Chunks, lineBytesMax: number): AsyncGenerator<WrittenLine> {
+  let number = 1;
+  let parts: Buffer[] = [];
+  let length = 0;
+  const line = (): WrittenLine[] => {
+    const bytes = parts.length === 1 ? (parts[0] ?? Buffer.alloc(0)) : Buffer.concat(parts);
+    const isEmpty = bytes.every((byte) => byte === 0x20 || byte === 0x09);
+    [parts, length] = [[], 0];
+    return isEmpty ? [] : [{ number, bytes }];
+  };
+  const add = (part: Buffer): void => {
+    parts.push(part);
+    length += part.length;
+    if (length <= lineBytesMax) return;
+    throw new CommandFailure(`Line ${number} is longer than ${formatBytes(lineBytesMax)}, the maximum.`);
+  };
+  try {
+    let isAfterReturn = false;
+    for await (const chunk of asUtf8(await unzipped(source))) {
+      if (chunk.length === 0) continue;
+      // A CR LF that spans two chunks ends one line.
+      let from = isAfterReturn && chunk[0] === lineFeed ? 1 : 0;
+      isAfterReturn = chunk.at(-1) === carriageReturn;
+      for (const end of lineEnds(chunk, from)) {
+        if (end < from) continue;
+        add(chunk.subarray(from, end));
+        yield* line();
+        number++;
+        from = end + (chunk[end] === carriageReturn && chunk[end + 1] === lineFeed ? 2 : 1);
+      }
+      if (from < chunk.length) add(chunk.subarray(from));
+    }
+  } catch (error) {
+    if (error instanceof CommandFailure && !(error instanceof CompressionBroken)) throw error;
+    const { cause = error } = error as Error;
+    throw new CommandFailure(`The input cannot be read after line ${number - 1}: ${errorMessageOf(cause)}`, {
+      cause,
+    });
+  }
+  yield* line();
+}
+
+/** The positions of all CR and LF bytes in a chunk, in order. */
+function* lineEnds(chunk: Buffer, from: number): Generator<number> {
+  let feed = chunk.indexOf(lineFeed, from);
+  let carriage = chunk.indexOf(carriageReturn, from);
+  while (feed >= 0 || carriage >= 0) {
+    if (carriage < 0 || (feed >= 0 && feed < carriage)) {
+      yield feed;
+      feed = chunk.indexOf(lineFeed, feed + 1);
+    } else {
+      yield carriage;
+      carriage = chunk.indexOf(carriageReturn, carriage + 1);
+    }
+  }
+}
+
+/** Decompresses input that gzip has compressed. Reading it throws `CommandFailure` if it is truncated or corrupt. */
+export async function unzipped(source: Chunks): Promise<Chunks> {
+  const { start, all } = await peeked(source);
+  if (start[0] !== 0x1f || start[1] !== 0x8b) return all;
+  // The reader of the result gets the errors.
+  return decompressed(pipeline(Readable.from(all), createGunzip(), () => undefined));
+}
+
+/** Throws `CompressionBroken`. */
+async function* decompressed(chunks: Chunks): AsyncGenerator<Buffer> {
+  try {
+    yield* chunks;
+  } catch (error) {
+    if (!isError(error) || !('errno' in error) || 'syscall' in error) throw error;
+    throw new CompressionBroken(`The compressed input is cut off or corrupt: ${error.message}.`, {
+      cause: error,
+    });
+  }
+}
+
+async function* asUtf8(source: Chunks): AsyncGenerator<Buffer> {
+  const { start, all } = await peeked(source);
+  const [first, second] = start;
+  const isLittle = (first === 0xff && second === 0xfe) || (first !== 0 && second === 0);
+  const isBig = (first === 0xfe && second === 0xff) || (first === 0 && second !== 0);
+  if (isLittle || isBig) {
+    const decoder = new TextDecoder(isLittle ? 'utf-16le' : 'utf-16be', { fatal: true });
+    for await (const chunk of all) yield Buffer.from(decoder.decode(chunk, { stream: true }));
+    yield Buffer.from(decoder.decode());
+    return;
+  }
+  let skipped = start.length === 3 && first === 0xef && second === 0xbb && start[2] === 0xbf ? 3 : 0;
+  for await (const chunk of all) {
+    const skip = Math.min(skipped, chunk.length);
+    skipped -= skip;
+    yield skip === 0 ? chunk : chunk.subarray(skip);
+  }
+}
+
+/** The first three bytes, or fewer at the end, and the whole input including them. */
+export async function peeked(source: Chunks): Promise<{ readonly start: Buffer; readonly all: Chunks }> {
+  const chunks = source[Symbol.asyncIterator]();
+  const read: Buffer[] = [];
+  let length = 0;
+  while (length < 3) {
+    const next = await chunks.next();
+    if (next.done === true) break;
+    read.push(next.value);
+    length += next.value.length;
+  }
+  const all = async function* (): AsyncGenerator<Buffer> {
+    yield* read;
+    for (let next = await chunks.next(); next.done !== true; next = await chunks.next()) yield next.value;
+  };
+  return { start: Buffer.concat(read).subarray(0, 3), all: all() };
+}
