@@ -20,7 +20,7 @@ import type { ThrowawayCluster } from '../src/testing/throwaway-cluster.ts';
 import { hashOfKey, keyOfName } from '../src/core/pages/tree-keys.ts';
 import type { CollectionResults } from './collection-results.ts';
 import { Started } from './server-process.ts';
-import { clusterPids, residentBytesOf } from './suite/process-figures.ts';
+import { clusterPids, residentBytesOf } from './suite/process-stats.ts';
 import { round, spreadOf } from './suite/spread.ts';
 import { redisClient, startStore } from './suite/store-cluster.ts';
 

@@ -33,7 +33,7 @@ import { storeHttp } from './suite/contestants.ts';
 import { LoaderPool } from './suite/loader-pool.ts';
 import { gets } from './suite/mix.ts';
 import { keyText } from './suite/payload.ts';
-import { residentBytesOf } from './suite/process-figures.ts';
+import { residentBytesOf } from './suite/process-stats.ts';
 import type { Run } from './suite/results.ts';
 import { round } from './suite/spread.ts';
 

@@ -16,7 +16,7 @@ import { parseRecord } from '../src/core/ring/cluster-record-text.ts';
 import { partitionOf, tokenOf } from '../src/core/ring/token.ts';
 import { clusterSchema } from '../src/frontends/http/answers.ts';
 import { Started, textOf } from './server-process.ts';
-import { cpuSecondsOf } from './suite/process-figures.ts';
+import { cpuSecondsOf } from './suite/process-stats.ts';
 import { spreadOf } from './suite/spread.ts';
 import { startStore, type RunningStore } from './suite/store-cluster.ts';
 

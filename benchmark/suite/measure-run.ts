@@ -11,7 +11,7 @@ import type { RunningContestant } from './contestants.ts';
 import type { LoadSpec } from './load-spec.ts';
 import type { LoaderPool, PooledLoad } from './loader-pool.ts';
 import { peerBytesBetween, peerBytesOf, type PeerBytes } from './peer-bytes.ts';
-import { cpuSecondsOf, machineCpuSeconds, writtenBytesOf } from './process-figures.ts';
+import { cpuSecondsOf, machineCpuSeconds, writtenBytesOf } from './process-stats.ts';
 import type { Run } from './results.ts';
 import { round } from './spread.ts';
 

@@ -12,7 +12,7 @@ import { mainPath } from '../../src/program/program-process.ts';
 import { ThrowawayCluster } from '../../src/testing/throwaway-cluster.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
 import { textOf, type RunningServer } from '../server-process.ts';
-import { clusterPids } from './process-figures.ts';
+import { clusterPids } from './process-stats.ts';
 
 /** The groups in the nodes file of a new cluster. Keys of the other sections lie outside of them. */
 export const groups = ['{}', 'bull:'];

@@ -15,7 +15,7 @@ import { NodeLiveness } from './node-liveness.ts';
 import { ReplicaRouting, type RoutedNode as Node } from './replica-routing.ts';
 import { isolatesRequests, reportsRefusals } from './runtime.ts';
 import { StoreError, unknownAfter, withOutcome } from './store-error.ts';
-import { UpdateTurns } from './update-turns.ts';
+import { UpdateTurns } from './update-queues.ts';
 
 export interface ClientEnvironment {
   readonly fetch: (url: string, init: RequestInit) => Promise<Response>;

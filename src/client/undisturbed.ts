@@ -3,7 +3,7 @@
 import type { Failover } from './failover.ts';
 import type { Key } from './found.ts';
 import { pathOf } from './key-path.ts';
-import { turnAtNode } from './node-turns.ts';
+import { turnAtNode } from './update-leases.ts';
 import type { RequestOptions } from './options.ts';
 import { StoreError, withOutcome } from './store-error.ts';
 

@@ -5,7 +5,7 @@ import { after, before, describe, test, type TestContext } from 'node:test';
 
 import { startCluster, type TestCluster } from '../testing/test-cluster.ts';
 import { waitUntil } from '../program/wait-until.ts';
-import { boundMs } from '../../test/e2e/patience.ts';
+import { boundMs } from '../../test/e2e/wait-bound.ts';
 import { startHarness } from '../../test/support/frontends/test-harness.ts';
 import { lostConnection } from '../../test/support/sim/simulated-fetch.ts';
 import { connect, type Client, type StoreError } from './client.ts';

@@ -7,7 +7,7 @@
 import { compareDots, type Dot } from '../core/record/dot.ts';
 import { keyBytes, keyText } from '../core/record/key-bytes.ts';
 import { newestOf, type ReadOutcome } from '../replica/requests/request-outcomes.ts';
-import type { Store } from './carry-out.ts';
+import type { Store } from './execute-operation.ts';
 import { clientLimits } from './client-limits.ts';
 
 /** A key's state after a write. */

@@ -2,12 +2,12 @@
  * The RPCs that raise tombstone floors.
  *
  * The leader of some partitions asks every member for its closed timestamp, and compares the replicas up to the lowest of these
- * (`partition-sums` in healing-messages.ts). Then it sends the new floors to all members.
+ * (`partition-sums` in anti-entropy-messages.ts). Then it sends the new floors to all members.
  */
 
 import type { NodeId } from '../core/config.ts';
 import { limits } from '../core/limits.ts';
-import { partitionFloor, type PartitionFloor } from './healing-messages.ts';
+import { partitionFloor, type PartitionFloor } from './anti-entropy-messages.ts';
 import { formsOf, nodeIdIn, timeoutMs } from './message-form.ts';
 import { items, shortText, uint32, uint48, type Field } from '../core/fields.ts';
 

@@ -41,10 +41,10 @@ import {
   subscriptionsReply,
   subscriptionsRequest,
 } from './channel-messages.ts';
-import { claimedReply, claimRequest, turnReplies, turnRequests } from './claim-codec.ts';
+import { claimedReply, claimRequest, turnReplies, turnRequests } from './prepare-codec.ts';
 import { floorReplies, floorRequests } from './floor-messages.ts';
 import { forwardReplies, forwardRequests } from './forward-messages.ts';
-import { healingReplies, healingRequests } from './healing-messages.ts';
+import { healingReplies, healingRequests } from './anti-entropy-messages.ts';
 import { keyTraceReply, keyTraceRequests } from './key-trace-messages.ts';
 import { formOf, FormTable, nodeIdIn, sum } from './message-form.ts';
 import {

@@ -12,9 +12,9 @@ import type { ClusterMember, ClusterRecord, MemberWish, Plan } from '../core/rin
 import type { TimeBounds } from '../core/time-bounds.ts';
 import type { HintSummary, OldestHint, ScanCursor, ScrubReport, StoreStatus } from '../storage/store.ts';
 import type { AdmissionStatus, WaitingClient } from './requests/admission-gate.ts';
-import type { AntiEntropyStatus, RepairReport } from './healing/anti-entropy-status.ts';
-import type { ScrubStatus } from './healing/scrub-loop.ts';
-import type { MessagesApi } from './messages/message-exchange.ts';
+import type { AntiEntropyStatus, RepairReport } from './repair/anti-entropy-status.ts';
+import type { ScrubStatus } from './repair/scrub-loop.ts';
+import type { MessagesApi } from './pubsub/message-exchange.ts';
 import type { NamingApi } from './naming/node-naming.ts';
 import type { KeyTrace } from './operator/key-trace.ts';
 import type { TreePages } from './pages/tree-pages.ts';

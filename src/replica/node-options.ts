@@ -9,7 +9,7 @@ import type { Random } from '../ports/random.ts';
 import type { Tracing } from '../ports/tracing.ts';
 import type { Transport } from '../ports/transport.ts';
 import type { Store } from '../storage/store.ts';
-import type { OnPeerLog } from './healing/healing-requests.ts';
+import type { OnPeerLog } from './repair/anti-entropy-requests.ts';
 import type { MembershipOptions } from './members/membership.ts';
 import type { NodeIdentity } from './peers/node-identity.ts';
 

@@ -1,4 +1,4 @@
-import { TurnKeeper } from './peers/turn-keeper.ts';
+import { TurnKeeper } from './peers/lease-keeper.ts';
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { defaultTiming, type NodeId } from '../core/config.ts';

@@ -29,10 +29,10 @@ import type {
 } from '../protocol/messages.ts';
 import type { RecordRequest } from '../protocol/record-messages.ts';
 import { longTailOf } from '../protocol/request-codec.ts';
-import type { HealingRequests } from './healing/healing-requests.ts';
-import type { TurnKeeper } from './peers/turn-keeper.ts';
-import type { KeyWatch } from './messages/key-watch.ts';
-import type { MessageExchange } from './messages/message-exchange.ts';
+import type { HealingRequests } from './repair/anti-entropy-requests.ts';
+import type { TurnKeeper } from './peers/lease-keeper.ts';
+import type { KeyWatch } from './pubsub/key-watch.ts';
+import type { MessageExchange } from './pubsub/message-exchange.ts';
 import type { PageExchange } from './pages/page-exchange.ts';
 import type { NodeClock } from './peers/node-clock.ts';
 import type { RemoteCalls } from './peers/remote-calls.ts';

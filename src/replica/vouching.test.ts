@@ -4,7 +4,7 @@ import fc from 'fast-check';
 import type { NodeId } from '../core/config.ts';
 import { placementOf, type PlacementTable } from '../core/ring/placement.ts';
 import { silentObserver } from '../ports/observer.ts';
-import type { Vouched } from '../protocol/healing-messages.ts';
+import type { Vouched } from '../protocol/anti-entropy-messages.ts';
 import type { ClusterState } from '../storage/node-files/cluster-file.ts';
 import type { DoubtCause, StoreStatus } from '../storage/store.ts';
 import { keptVouched, vouchedAtStart, Vouching, type VouchingOptions } from './vouching.ts';

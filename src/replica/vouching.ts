@@ -15,7 +15,7 @@
  * replicas. Versions that reads have returned, which are on R replicas, must move too, and so must chosen consensus versions.
  *
  * **An edited nodes file** reassigns partitions at once, while all nodes are stopped. Acknowledged writes may then be on former owners,
- * which hand them over (healing/ownership-hygiene.ts). So if too few replicas vouch, all members but W - 1 must have been compared, or have
+ * which hand them over (repair/ownership-hygiene.ts). So if too few replicas vouch, all members but W - 1 must have been compared, or have
  * reported that they hold no record of the partition.
  *
  * **Other regions** (core/ring/regions.ts) have the data that this region has lost. So if too few replicas here vouch for a partition, N -
@@ -30,7 +30,7 @@ import { sourcesNeeded } from '../core/ring/cluster-record.ts';
 import { ownedPartitions, type OwnedPartition } from '../core/ring/owned-partitions.ts';
 import type { PlacementTable } from '../core/ring/placement.ts';
 import type { Observer } from '../ports/observer.ts';
-import type { Vouched } from '../protocol/healing-messages.ts';
+import type { Vouched } from '../protocol/anti-entropy-messages.ts';
 import type { ClusterFile } from '../storage/node-files/cluster-file.ts';
 import type { DoubtCause, Store } from '../storage/store.ts';
 

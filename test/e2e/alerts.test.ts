@@ -16,7 +16,7 @@ import { freePorts } from '../../src/server/local-cluster/free-ports.ts';
 import { ThrowawayCluster } from '../../src/testing/throwaway-cluster.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
 import { alertRules } from '../docs/deploy-files.ts';
-import { boundMs } from './patience.ts';
+import { boundMs } from './wait-bound.ts';
 
 const skip = withoutProgram('prometheus');
 const answerSchema = z.object({

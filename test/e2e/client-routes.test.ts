@@ -5,7 +5,7 @@ import { after, before, describe, test } from 'node:test';
 
 import { startCluster, type TestCluster } from '../../src/testing/test-cluster.ts';
 import { tokenHashOf } from '../../src/frontends/access/password-hash.ts';
-import { boundMs } from './patience.ts';
+import { boundMs } from './wait-bound.ts';
 
 describe('a node', () => {
   let cluster: TestCluster;

@@ -18,7 +18,7 @@ import { logPathOf } from '../../src/server/local-cluster/node-log.ts';
 import { ThrowawayCluster } from '../../src/testing/throwaway-cluster.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
 import { hashPassword, tokenHashOf } from '../../src/frontends/access/password-hash.ts';
-import { boundMs } from './patience.ts';
+import { boundMs } from './wait-bound.ts';
 import { repositoryRoot, runCommand } from './run-command.ts';
 
 const host = '127.0.0.1';

@@ -16,7 +16,7 @@ import { levelFor } from '../../src/core/ring/cluster-level.ts';
 import { nodeId } from '../support/platform/transport-contract-raw-peer.ts';
 import { formerProgram, withoutRelease } from '../support/releases/former-release.ts';
 import { releases } from '../support/releases/release-list.ts';
-import { boundMs } from './patience.ts';
+import { boundMs } from './wait-bound.ts';
 import { runCommand, startCommand } from './run-command.ts';
 import { asks, meet, regionOf } from './small-region.ts';
 

@@ -13,7 +13,7 @@ import { startCluster, type TestCluster } from '../../src/testing/test-cluster.t
 import { waitUntil } from '../../src/program/wait-until.ts';
 import { tokenHashOf } from '../../src/frontends/access/password-hash.ts';
 import { accessibilityFaults, withoutBrowser, openPage, startBrowser } from './browser.ts';
-import { boundMs } from './patience.ts';
+import { boundMs } from './wait-bound.ts';
 
 describe('the console', { skip: withoutBrowser() }, () => {
   let cluster: TestCluster;

@@ -19,7 +19,7 @@ import { waitUntil } from '../../src/program/wait-until.ts';
 import { budgets, syncsOfOnePut, type CostBudget } from './costs/cost-budgets.ts';
 import { CountedClient } from './costs/counted-client.ts';
 import { CountedNode, countsOf, type Counts } from './costs/counted-node.ts';
-import { boundMs } from './patience.ts';
+import { boundMs } from './wait-bound.ts';
 
 /** Operations before counting, until code is compiled and keys are there, and those that are counted. */
 const warmUpOperations = 512;

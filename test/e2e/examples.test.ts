@@ -18,7 +18,7 @@ import { startCluster, type TestCluster } from '../../src/testing/test-cluster.t
 import { waitUntil } from '../../src/program/wait-until.ts';
 import type { Client } from '../../src/client/client.ts';
 import { withoutBrowser, openPage, startBrowser } from './browser.ts';
-import { boundMs } from './patience.ts';
+import { boundMs } from './wait-bound.ts';
 
 // An application imports the package; here the client replaces it, as one module that also runs in a browser.
 const built = await mkdtemp(path.join(tmpdir(), 'examples-'));

@@ -19,7 +19,7 @@ import { hasStatus, statusText, type KeyClient } from '../../src/program/api-cli
 import { healthOf } from '../../src/program/api-client/health-check.ts';
 import { ThrowawayCluster } from '../../src/testing/throwaway-cluster.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
-import { boundMs } from './patience.ts';
+import { boundMs } from './wait-bound.ts';
 import { mainPath } from './run-command.ts';
 import { serveNode } from './serve-process.ts';
 import { mountSmallDisk } from './small-disk.ts';

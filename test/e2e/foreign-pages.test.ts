@@ -9,7 +9,7 @@ import { chromium } from 'playwright-core';
 
 import { startCluster } from '../../src/testing/test-cluster.ts';
 import { browserProgram, openPage, withoutBrowser } from './browser.ts';
-import { boundMs } from './patience.ts';
+import { boundMs } from './wait-bound.ts';
 
 test('a foreign page changes no key, and an allowed one uses REST', { skip: withoutBrowser() }, async (t) => {
   const pages = createServer((_, response) =>

@@ -12,7 +12,7 @@ import { pageOf } from '../../src/program/api-client/typed-request.ts';
 import { ThrowawayCluster } from '../../src/testing/throwaway-cluster.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
 import { latestLevel } from '../../src/core/ring/cluster-level.ts';
-import { boundMs } from './patience.ts';
+import { boundMs } from './wait-bound.ts';
 
 const segment = 'log/00000001-00000001.1.seg';
 const script = "return redis.call('GET',KEYS[1])";

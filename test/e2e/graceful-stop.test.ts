@@ -11,7 +11,7 @@ import { replyFields } from '../../src/program/api-client/reply-fields.ts';
 import { ThrowawayCluster } from '../../src/testing/throwaway-cluster.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
 import { numbered } from './load.ts';
-import { boundMs } from './patience.ts';
+import { boundMs } from './wait-bound.ts';
 import { serveNode } from './serve-process.ts';
 
 const inFlight = 32;

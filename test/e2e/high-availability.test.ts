@@ -28,7 +28,7 @@ import {
   type Program,
 } from './failover/documented-clients.ts';
 import { serverPath, startHaproxy, startNginx } from './failover/documented-proxies.ts';
-import { boundMs } from './patience.ts';
+import { boundMs } from './wait-bound.ts';
 import { repositoryRoot } from './run-command.ts';
 
 const host = '127.0.0.1';

@@ -12,7 +12,7 @@ import { ThrowawayCluster } from '../../src/testing/throwaway-cluster.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
 import { SimRandom } from '../../src/sim/kernel/sim-random.ts';
 import { mismatchOf, type ApiDocument } from '../support/frontends/described-answers.ts';
-import { boundMs } from './patience.ts';
+import { boundMs } from './wait-bound.ts';
 import { startCommand } from './run-command.ts';
 
 /** The parts of a JSON schema that give a body its shape. */

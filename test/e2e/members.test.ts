@@ -18,7 +18,7 @@ import { ThrowawayCluster } from '../../src/testing/throwaway-cluster.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
 import { clusterPage, misplacedKeys } from './copies-on-owners.ts';
 import { eachInParallel, numbered } from './load.ts';
-import { boundMs } from './patience.ts';
+import { boundMs } from './wait-bound.ts';
 import { runCommand, startCommand, type CommandResult, type RunningCommand } from './run-command.ts';
 
 const kept = numbered('kept', 150);

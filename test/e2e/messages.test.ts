@@ -13,7 +13,7 @@ import { ThrowawayCluster } from '../../src/testing/throwaway-cluster.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
 import { connect } from '../../src/client/client.ts';
 import { openChat } from './chat-server.ts';
-import { boundMs } from './patience.ts';
+import { boundMs } from './wait-bound.ts';
 
 const host = '127.0.0.1';
 

@@ -9,7 +9,7 @@ import { freePorts } from '../../src/server/local-cluster/free-ports.ts';
 import { hasStatus, statusText } from '../../src/program/api-client/key-client.ts';
 import { ThrowawayCluster } from '../../src/testing/throwaway-cluster.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
-import { boundMs } from './patience.ts';
+import { boundMs } from './wait-bound.ts';
 import { startCommand } from './run-command.ts';
 import { serveNode } from './serve-process.ts';
 

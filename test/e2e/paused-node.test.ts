@@ -15,7 +15,7 @@ import { connect as connectTls } from 'node:tls';
 import { processesOf } from '../../src/server/local-cluster/local-cluster.ts';
 import { ThrowawayCluster } from '../../src/testing/throwaway-cluster.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
-import { boundMs } from './patience.ts';
+import { boundMs } from './wait-bound.ts';
 import { repositoryRoot } from './run-command.ts';
 
 const host = '127.0.0.1';

@@ -11,7 +11,7 @@ import { ThrowawayCluster } from '../../src/testing/throwaway-cluster.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
 import { deployedQueries } from '../docs/deploy-files.ts';
 import { eachInParallel, missingAt, numbered } from './load.ts';
-import { boundMs } from './patience.ts';
+import { boundMs } from './wait-bound.ts';
 import { repositoryRoot, runCommand } from './run-command.ts';
 import { serveNode } from './serve-process.ts';
 

@@ -14,7 +14,7 @@ import { missing, unsupported, withoutLinux, withoutProgram } from '../support/s
 import { fakeClockLibrary } from './faults/fake-clock.ts';
 import { skippedExitCode } from './faults/own-network.ts';
 import { stories } from './faults/stories.ts';
-import { boundMs } from './patience.ts';
+import { boundMs } from './wait-bound.ts';
 
 const programPath = join(import.meta.dirname, 'real-faults.ts');
 const mixSeconds = 8;

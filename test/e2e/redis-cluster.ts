@@ -11,7 +11,7 @@ import { Cluster, Redis } from 'ioredis';
 import type { ThrowawayCluster } from '../../src/testing/throwaway-cluster.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
 import { numbered } from './load.ts';
-import { boundMs } from './patience.ts';
+import { boundMs } from './wait-bound.ts';
 
 const host = '127.0.0.1';
 /** Between two increments of a counter: clients that never rest would take the CPU from the nodes. */

@@ -15,7 +15,7 @@ import { hasStatus, statusText } from '../../src/program/api-client/key-client.t
 import { ThrowawayCluster } from '../../src/testing/throwaway-cluster.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
 import { numbered } from './load.ts';
-import { boundMs } from './patience.ts';
+import { boundMs } from './wait-bound.ts';
 import { clusterClients, countThroughDeath } from './redis-cluster.ts';
 
 const host = '127.0.0.1';

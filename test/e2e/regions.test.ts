@@ -5,7 +5,7 @@ import { after, before, test } from 'node:test';
 
 import type { ThrowawayCluster } from '../../src/testing/throwaway-cluster.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
-import { boundMs } from './patience.ts';
+import { boundMs } from './wait-bound.ts';
 import { asks, meet, regionOf } from './small-region.ts';
 
 let eu: ThrowawayCluster;

@@ -23,7 +23,7 @@ import { waitUntil } from '../../src/program/wait-until.ts';
 import { addMachines, createCluster } from '../../src/cli/init/cluster-folder.ts';
 import { parseMachines } from '../../src/cli/init/machines.ts';
 import { withoutLinux, withoutProgram } from '../support/skips.ts';
-import { boundMs } from './patience.ts';
+import { boundMs } from './wait-bound.ts';
 import { mainPath, runCommand } from './run-command.ts';
 
 const skip = withoutLinux || withoutProgram('openssl');

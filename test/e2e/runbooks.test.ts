@@ -9,7 +9,7 @@ import { after, describe, test, type TestContext } from 'node:test';
 
 import { unsupported, withoutLinux, withoutProgram } from '../support/skips.ts';
 import { ownNetworkProblem } from './faults/own-network.ts';
-import { boundMs } from './patience.ts';
+import { boundMs } from './wait-bound.ts';
 import { repositoryRoot, startCommand } from './run-command.ts';
 
 const skip =

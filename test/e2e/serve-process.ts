@@ -3,7 +3,7 @@
 import { runningProcess } from '../../src/server/pid-file.ts';
 import type { ThrowawayCluster } from '../../src/testing/throwaway-cluster.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
-import { boundMs } from './patience.ts';
+import { boundMs } from './wait-bound.ts';
 import { startCommand, type CommandResult } from './run-command.ts';
 import type { ChildProcess } from 'node:child_process';
 

@@ -11,7 +11,7 @@ import { keyPath, requestNode, type NodeReply } from '../../src/program/api-clie
 import { logPathOf } from '../../src/server/local-cluster/node-log.ts';
 import { ThrowawayCluster } from '../../src/testing/throwaway-cluster.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
-import { boundMs } from './patience.ts';
+import { boundMs } from './wait-bound.ts';
 import { runCommand, type CommandResult } from './run-command.ts';
 import { serveNode } from './serve-process.ts';
 

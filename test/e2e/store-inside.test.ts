@@ -12,7 +12,7 @@ import { freePorts } from '../../src/server/local-cluster/free-ports.ts';
 import { runningProcess } from '../../src/server/pid-file.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
 import { startNode } from '../../src/server/start-node.ts';
-import { boundMs } from './patience.ts';
+import { boundMs } from './wait-bound.ts';
 import { repositoryRoot } from './run-command.ts';
 
 /** One instance of `examples/store-inside.mjs`, on its own ports. */

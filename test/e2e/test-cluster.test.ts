@@ -12,7 +12,7 @@ import { after, before, test } from 'node:test';
 import { waitUntil } from '../../src/program/wait-until.ts';
 import { connect, StoreError, unionOfSets } from '../../src/client/client.ts';
 import { startCluster, type TestCluster } from '../../src/testing/test-cluster.ts';
-import { boundMs } from './patience.ts';
+import { boundMs } from './wait-bound.ts';
 import { repositoryRoot } from './run-command.ts';
 
 let cluster: TestCluster;

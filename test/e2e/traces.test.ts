@@ -11,7 +11,7 @@ import { ThrowawayCluster } from '../../src/testing/throwaway-cluster.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
 import { multibulk, RawRedisClient } from '../support/redis/test-harness.ts';
 import { hasRisen } from './copies-on-owners.ts';
-import { boundMs } from './patience.ts';
+import { boundMs } from './wait-bound.ts';
 
 interface Attribute {
   readonly key: string;

@@ -17,7 +17,7 @@ import { releases, type Release } from '../support/releases/release-list.ts';
 import { BusyClients, siblingPrefix } from './busy-clients.ts';
 import { clusterPage, hasRisen } from './copies-on-owners.ts';
 import { contentOf } from './folder-content.ts';
-import { boundMs } from './patience.ts';
+import { boundMs } from './wait-bound.ts';
 import { mainPath, runCommand } from './run-command.ts';
 
 for (const release of releases) {

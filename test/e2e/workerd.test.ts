@@ -15,7 +15,7 @@ import { build } from 'esbuild';
 
 import { startCommandHarness } from '../support/frontends/command-harness.ts';
 import { unsupported } from '../support/skips.ts';
-import { boundMs } from './patience.ts';
+import { boundMs } from './wait-bound.ts';
 
 const platforms = ['linux x64', 'linux arm64', 'darwin x64', 'darwin arm64', 'win32 x64'];
 const skip =

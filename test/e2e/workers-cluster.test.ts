@@ -10,7 +10,7 @@ import { hasStatus, KeyClient } from '../../src/program/api-client/key-client.ts
 import { ThrowawayCluster } from '../../src/testing/throwaway-cluster.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
 import { numbered } from './load.ts';
-import { boundMs } from './patience.ts';
+import { boundMs } from './wait-bound.ts';
 import { runCommand } from './run-command.ts';
 
 const keys = numbered('spread', 40);

@@ -14,7 +14,7 @@ import { runningProcess, stillRuns, type RunningProcess } from '../../src/server
 import { waitUntil } from '../../src/program/wait-until.ts';
 import { workerDirectory } from '../../src/server/worker-folders.ts';
 import { numbered } from './load.ts';
-import { boundMs } from './patience.ts';
+import { boundMs } from './wait-bound.ts';
 import { startCommand, type RunningCommand } from './run-command.ts';
 
 let folder = '';

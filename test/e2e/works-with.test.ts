@@ -42,7 +42,7 @@ import { waitUntil } from '../../src/program/wait-until.ts';
 import { redisLimitsFor } from '../../src/frontends/redis/redis-limits.ts';
 import { RequestParser } from '../../src/frontends/redis/protocol/request-parser.ts';
 import { openChat } from './chat-server.ts';
-import { boundMs } from './patience.ts';
+import { boundMs } from './wait-bound.ts';
 
 const host = '127.0.0.1';
 const page = new URL('../../docs/guides/compatible-packages.md', import.meta.url);

@@ -6,7 +6,7 @@
 import * as acceptor from '../../src/core/consensus/acceptor.ts';
 import type { Dot } from '../../src/core/record/dot.ts';
 import { fateOf, isPlainValue, type Fate } from '../../src/core/record/history.ts';
-import { ownersNeeded, plainWriteQuorum } from '../../src/replica/agreement/owner-votes.ts';
+import { ownersNeeded, plainWriteQuorum } from '../../src/replica/consensus/quorum-sizes.ts';
 import { adopt, rewrite, update, type Round, type Version } from './versions.ts';
 
 export interface Quorums {

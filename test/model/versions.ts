@@ -9,9 +9,9 @@ import type { Dot } from '../../src/core/record/dot.ts';
 import { writtenOf, type History, type VersionWithHistory } from '../../src/core/record/history.ts';
 import { encodeRecord, type StoredRecord } from '../../src/core/record/record.ts';
 import { latestLevel } from '../../src/core/ring/cluster-level.ts';
-import { KeyState } from '../../src/replica/agreement/key-state.ts';
-import { withLateWrite } from '../../src/replica/agreement/late-writes.ts';
-import type { Grant } from '../../src/replica/agreement/owner-rounds.ts';
+import { KeyState } from '../../src/replica/consensus/key-state.ts';
+import { withLateWrite } from '../../src/replica/consensus/late-writes.ts';
+import type { Grant } from '../../src/replica/consensus/paxos-phases.ts';
 import { Fingerprint } from './search.ts';
 import { dotAt, nameOf } from './timestamps.ts';
 

@@ -42,7 +42,7 @@ export const cacheMutations: readonly Mutation[] = [
   {
     name: 'steps-use-what-they-read',
     promise: 'a read in a transaction counts as a use of the cached key',
-    file: 'src/replica/messages/key-news.ts',
+    file: 'src/replica/pubsub/key-notifications.ts',
     find: "if (outcome.kind === 'done') for (const { key, dot } of uses.values()) usedKeys?.onUse(key, dot);",
     replace: '',
     tests: ofUsedKeys,
@@ -74,7 +74,7 @@ export const cacheMutations: readonly Mutation[] = [
   {
     name: 'intent-is-evicted',
     promise: 'an intent that a replica has kept does not bring back a value that was deleted and evicted',
-    file: 'src/replica/agreement/owner-rounds.ts',
+    file: 'src/replica/consensus/paxos-phases.ts',
     find: 'const isEvicted = newest !== undefined &&',
     replace: 'const isEvicted = newest?.isOpen === false &&',
     tests: ['src/replica/caches/deleted-keys.test.ts'],

@@ -41,7 +41,7 @@ export const clockMutations: readonly Mutation[] = [
   {
     name: 'expiry-by-earliest-time',
     promise: 'a value expires for a round once a majority of the clocks has passed its expiry',
-    file: 'src/replica/agreement/decide.ts',
+    file: 'src/replica/consensus/decide.ts',
     find: 'new KeyState(grant, time.earliestMs',
     replace: 'new KeyState(grant, time.nowMs',
     tests: ofLeases,
@@ -130,7 +130,7 @@ export const clockMutations: readonly Mutation[] = [
   {
     name: 'ballot-by-checked-clock',
     promise: 'a background round uses no clock that a majority has not checked',
-    file: 'src/replica/agreement/rounds-in-turn.ts',
+    file: 'src/replica/consensus/batch-rounds.ts',
     find: '!nodeContext.nodeClock.hasHeardPeer && needed.toClaim > 1',
     replace: 'false',
     tests: ofSetBack,

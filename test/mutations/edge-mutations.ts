@@ -215,15 +215,15 @@ export const edgeMutations: readonly Mutation[] = [
   {
     name: 'version-of-a-shared-round',
     promise: 'each client gets a version that identifies its value for the key',
-    file: 'src/replica/agreement/decide.ts',
+    file: 'src/replica/consensus/decide.ts',
     find: "if (outcome.kind === 'done' && outcome.dot === last) decided.outcome = { ...outcome, dot };",
     replace: '',
-    tests: ['src/replica/agreement/agreement.test.ts'],
+    tests: ['src/replica/consensus/consensus.test.ts'],
   },
   {
     name: 'earlier-attempts-stay-open',
     promise: 'a refusal that read nothing does not report earlier attempts as not applied',
-    file: 'src/frontends/carry-out.ts',
+    file: 'src/frontends/execute-operation.ts',
     find: "const isOpen = outcome.kind === 'refused' && !isDecided;",
     replace: 'const isOpen = false;',
     tests: ['src/frontends/http/agreed-writes.test.ts'],

@@ -14,7 +14,7 @@ export const floorMutations: readonly Mutation[] = [
   {
     name: 'strays-dropped-before-vouching',
     promise: 'strays from below the floor on an old disk are dropped before its node vouches again',
-    file: 'src/replica/healing/healing-session.ts',
+    file: 'src/replica/repair/anti-entropy-session.ts',
     find: 'await this.#dropStrays(partition, theirs);',
     replace: '',
     tests: ['src/replica/floor/stability-floor.test.ts'],

@@ -20,7 +20,7 @@ export const groupMutations: readonly Mutation[] = [
     name: 'groups-writes-under-way',
     promise:
       'a write in flight while its group was enabled is applied in the group, or has already taken effect',
-    file: 'src/replica/agreement/agreed-changes.ts',
+    file: 'src/replica/consensus/atomic-updates.ts',
     find: "if (groupKeys.has(write)) throw new StoreError('BAD_REQUEST', 'the key is in a group now');",
     replace: '',
     tests: [begin],
@@ -127,7 +127,7 @@ export const groupMutations: readonly Mutation[] = [
     file: 'src/replica/groups/outside-keys.ts',
     find: 'this.#isOpen(key, true) && tree.placeOf(key).mayBeOutside',
     replace: 'this.#isOpen(key, false) && tree.placeOf(key).mayBeOutside',
-    tests: ['src/replica/healing/replay-writes.test.ts'],
+    tests: ['src/replica/repair/replay-writes.test.ts'],
   },
   {
     name: 'groups-deletes-last',

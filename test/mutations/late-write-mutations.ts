@@ -2,12 +2,12 @@
 
 import type { Mutation } from './mutation.ts';
 
-const ofReplay = ['src/replica/healing/replay-writes.test.ts'];
+const ofReplay = ['src/replica/repair/replay-writes.test.ts'];
 const ofDeletes = ['src/replica/caches/deleted-keys.test.ts'];
-const replay = 'src/replica/healing/replay-writes.ts';
+const replay = 'src/replica/repair/replay-writes.ts';
 const lateWrite = 'src/core/consensus/late-write.ts';
 const copies = 'src/replica/requests/write-copies.ts';
-const keyState = 'src/replica/agreement/key-state.ts';
+const keyState = 'src/replica/consensus/key-state.ts';
 const appender = 'src/storage/write/appender.ts';
 
 export const lateWriteMutations: readonly Mutation[] = [
@@ -118,7 +118,7 @@ export const lateWriteMutations: readonly Mutation[] = [
   {
     name: 'replay-after-members-change',
     promise: 'a hint for a former replica is replayed to a quorum too',
-    file: 'src/replica/healing/ownership-hygiene.ts',
+    file: 'src/replica/repair/ownership-hygiene.ts',
     find: 'records.filter((record) => needsQuorum(this.#nodeContext, record))',
     replace: 'records.slice(0, 0)',
     tests: ofReplay,
@@ -151,7 +151,7 @@ export const lateWriteMutations: readonly Mutation[] = [
   {
     name: 'replay-import-yields',
     promise: 'an import has no effect on a key that was written or deleted since',
-    file: 'src/replica/agreement/decide.ts',
+    file: 'src/replica/consensus/decide.ts',
     find: 'if (state.supersedes(made)) continue;',
     replace: '',
     tests: ofDeletes,
@@ -183,7 +183,7 @@ export const lateWriteMutations: readonly Mutation[] = [
   {
     name: 'replay-evicted-base-prepared',
     promise: 'a prepared round builds on no evicted version',
-    file: 'src/replica/agreement/owner-rounds.ts',
+    file: 'src/replica/consensus/paxos-phases.ts',
     find: 'isEvicted ? undefined : newest &&',
     replace: 'newest &&',
     tests: ofDeletes,
@@ -194,12 +194,12 @@ export const lateWriteMutations: readonly Mutation[] = [
     file: keyState,
     find: 'this.grant.cutoffMs ?? 0',
     replace: '0',
-    tests: ['src/replica/agreement/key-state.test.ts'],
+    tests: ['src/replica/consensus/key-state.test.ts'],
   },
   {
     name: 'replay-intent-keeps-cutoff',
     promise: 'an intent on an absent key stores the eviction cutoff',
-    file: 'src/replica/agreement/late-writes.ts',
+    file: 'src/replica/consensus/late-writes.ts',
     find: 'if (cutoffMs === 0) return undefined;',
     replace: 'if (cutoffMs >= 0) return undefined;',
     tests: ofDeletes,
@@ -223,11 +223,11 @@ export const lateWriteMutations: readonly Mutation[] = [
   {
     name: 'replay-abort-proves-nothing',
     promise: 'a read does not return a before image merely because the record says aborted',
-    file: 'src/replica/steps/ledger-reads.ts',
+    file: 'src/replica/transactions/ledger-reads.ts',
     find: 'if (read.entry?.tookEffect === true) return outcomeOf(behind);',
     replace:
       'if (read.entry !== undefined) return outcomeOf(read.entry.tookEffect ? behind : openVersionOf(open).before);',
-    tests: ['src/replica/steps/open-versions.test.ts'],
+    tests: ['src/replica/transactions/write-intents.test.ts'],
   },
   {
     name: 'replay-rebuilding-takes-all',
@@ -235,14 +235,14 @@ export const lateWriteMutations: readonly Mutation[] = [
     file: 'src/core/consensus/acceptor.ts',
     find: ' || state.isRebuilding === true',
     replace: '',
-    tests: ['src/replica/healing/rebuilding-replicas.test.ts'],
+    tests: ['src/replica/repair/rebuilding-replicas.test.ts'],
   },
   {
     name: 'replay-rebuilding-past-promises',
     promise: 'a restarted founder vouches again although its own promise refuses a version',
-    file: 'src/replica/healing/healing-session.ts',
+    file: 'src/replica/repair/anti-entropy-session.ts',
     find: "if (refusal.code === 'CLAIMED' && vouching.wasCompleteAtPromises(partition)) continue;",
     replace: '',
-    tests: ['src/replica/healing/rebuilding-replicas.test.ts'],
+    tests: ['src/replica/repair/rebuilding-replicas.test.ts'],
   },
 ];

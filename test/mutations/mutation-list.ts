@@ -1,7 +1,7 @@
 /** All mutations: lines that enforce a guarantee, each with the tests or seeds that must fail without it. */
 
 import { accessMutations } from './access-mutations.ts';
-import { agreementMutations } from './agreement-mutations.ts';
+import { agreementMutations } from './consensus-mutations.ts';
 import { cacheMutations } from './cache-mutations.ts';
 import { clusterIdMutations } from './cluster-id-mutations.ts';
 import { clockMutations } from './clock-mutations.ts';
@@ -9,7 +9,7 @@ import { edgeMutations } from './edge-mutations.ts';
 import { floorMutations } from './floor-mutations.ts';
 import { groupMutations } from './group-mutations.ts';
 import { homeMutations } from './home-mutations.ts';
-import { healingMutations } from './healing-mutations.ts';
+import { healingMutations } from './repair-mutations.ts';
 import { lateWriteMutations } from './late-write-mutations.ts';
 import { membersMutations } from './members-mutations.ts';
 import type { Mutation } from './mutation.ts';
@@ -24,10 +24,10 @@ import { regionMutations } from './region-mutations.ts';
 import { replicaMutations } from './replica-mutations.ts';
 import { siblingMutations } from './sibling-mutations.ts';
 import { spareFileMutations } from './spare-file-mutations.ts';
-import { stepMutations } from './step-mutations.ts';
+import { stepMutations } from './transaction-mutations.ts';
 import { storageMutations } from './storage-mutations.ts';
 import { streamMutations } from './stream-mutations.ts';
-import { togetherMutations } from './together-mutations.ts';
+import { togetherMutations } from './batch-mutations.ts';
 import { workerMutations } from './worker-mutations.ts';
 
 export const mutations: readonly Mutation[] = [

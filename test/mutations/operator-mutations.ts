@@ -54,10 +54,10 @@ export const operatorMutations: readonly Mutation[] = [
   {
     name: 'one-scrub-at-a-time',
     promise: 'a second scrub does not hide the progress of the first',
-    file: 'src/replica/healing/scrub-loop.ts',
+    file: 'src/replica/repair/scrub-loop.ts',
     find: `if (this.#newest?.state === 'running') {`,
     replace: 'if (this.#completed < 0) {',
-    tests: ['src/replica/healing/scrub-loop.test.ts'],
+    tests: ['src/replica/repair/scrub-loop.test.ts'],
   },
   {
     name: 'one-job-at-a-time',

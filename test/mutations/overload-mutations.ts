@@ -46,10 +46,10 @@ export const overloadMutations: readonly Mutation[] = [
   {
     name: 'after-a-pause-connections-are-read-to-their-end',
     promise: 'a write whose client gave up while this process stalled is not begun',
-    file: 'src/replica/requests/standstill.ts',
+    file: 'src/replica/requests/stall-detector.ts',
     find: 'if (stoodMs < standstillMsMin) return;',
     replace: 'if (stoodMs >= 0) return;',
-    tests: ['src/replica/requests/standstill.test.ts', 'src/sim/simulation-api.test.ts'],
+    tests: ['src/replica/requests/stall-detector.test.ts', 'src/sim/simulation-api.test.ts'],
   },
   {
     name: 'own-pause-refuses-nobody',

@@ -43,7 +43,7 @@ export const pageMutations: readonly Mutation[] = [
   {
     name: 'pages-of-owners-to-be',
     promise: 'a pending owner does not vouch before it has complete trees',
-    file: 'src/replica/healing/healing-session.ts',
+    file: 'src/replica/repair/anti-entropy-session.ts',
     find: '(await wholeTrees.fillPartition(partition, this.#signal, arrived))',
     replace: 'true',
     tests: [running],

@@ -8,13 +8,13 @@ const plain = 'src/frontends/redis/protocol/plain-command.test.ts';
 const parsing = 'src/frontends/redis/protocol/request-parser.test.ts';
 const collections = 'src/frontends/values/collection-codec.test.ts';
 const scripts = 'src/frontends/redis/scripts/scripts.test.ts';
-const messages = 'src/frontends/redis/messages/message-commands.test.ts';
+const messages = 'src/frontends/redis/pubsub/pubsub-commands.test.ts';
 
 export const redisMutations: readonly Mutation[] = [
   {
     name: 'publish-filter-before-confirmation',
     promise: 'a subscription is confirmed only once publishers have a filter that includes it',
-    file: 'src/replica/messages/message-exchange.ts',
+    file: 'src/replica/pubsub/message-exchange.ts',
     find: 'this.#updating.add(updating);',
     replace: '',
     tests: ['test/simulation/publish-routing.test.ts'],
@@ -22,7 +22,7 @@ export const redisMutations: readonly Mutation[] = [
   {
     name: 'publish-filter-after-stall',
     promise: 'a publisher that has stalled trusts no filter',
-    file: 'src/replica/messages/message-exchange.ts',
+    file: 'src/replica/pubsub/message-exchange.ts',
     find: ' || this.#wasStalled() ?',
     replace: ' ?',
     tests: ['test/simulation/publish-routing.test.ts'],
@@ -38,7 +38,7 @@ export const redisMutations: readonly Mutation[] = [
   {
     name: 'redis-no-quorum-is-no-null',
     promise: 'a read without a quorum is an error for a Redis client, not a null',
-    file: 'src/frontends/carry-out.ts',
+    file: 'src/frontends/execute-operation.ts',
     find: "!(read.code === 'SIBLINGS' && way === 'plain delete')",
     replace: "read.code === 'SIBLINGS' && way !== 'plain delete'",
     tests: [stories],
@@ -57,7 +57,7 @@ export const redisMutations: readonly Mutation[] = [
     file: 'src/frontends/redis/strings/set-command.ts',
     find: 'return condition === undefined && !wantsOld && !keepsExpiry;',
     replace: 'return condition === undefined && !wantsOld;',
-    tests: ['src/frontends/redis/step.test.ts'],
+    tests: ['src/frontends/redis/operation.test.ts'],
   },
   {
     name: 'redis-delete-meets-late-writes',
@@ -65,7 +65,7 @@ export const redisMutations: readonly Mutation[] = [
     file: 'src/frontends/redis/key-cell.ts',
     find: "if (this.#value === undefined) return { kind: 'delete' };",
     replace: "if (this.#value === undefined) return { kind: 'keep' };",
-    tests: ['src/frontends/redis/step.test.ts'],
+    tests: ['src/frontends/redis/operation.test.ts'],
   },
   {
     name: 'redis-script-begins-anew',
@@ -78,10 +78,10 @@ export const redisMutations: readonly Mutation[] = [
   {
     name: 'redis-long-step-begins-anew',
     promise: 'a long script or transaction rests on what its keys hold when it takes effect',
-    file: 'src/frontends/redis/long-step.ts',
+    file: 'src/frontends/redis/long-operation.ts',
     find: 'if (this.#versionOf === undefined || !isSame(this.#versionOf, versionOf)) {',
     replace: 'if (this.#versionOf === undefined) {',
-    tests: ['src/frontends/redis/long-step.test.ts'],
+    tests: ['src/frontends/redis/long-operation.test.ts'],
   },
   {
     name: 'redis-script-memory-ends',
@@ -118,7 +118,7 @@ export const redisMutations: readonly Mutation[] = [
   {
     name: 'redis-touch-replaces-no-later-write',
     promise: 'a new expiry of a key that each region writes brings no older value back',
-    file: 'src/frontends/carry-out.ts',
+    file: 'src/frontends/execute-operation.ts',
     find: '[content, change, version?.dot]',
     replace: '[content, change, undefined]',
     tests: ['src/frontends/redis/free-keys.test.ts'],
@@ -126,7 +126,7 @@ export const redisMutations: readonly Mutation[] = [
   {
     name: 'redis-waiters-see-what-came-before',
     promise: 'a client that begins to wait is judged by a read that began after it came',
-    file: 'src/frontends/redis/waiting/waiting-clients.ts',
+    file: 'src/frontends/redis/blocking/blocked-clients.ts',
     find: '!this.#arrived.has(waiter) && ',
     replace: '',
     tests: ['src/frontends/redis/streams/waiting-readers.test.ts'],
@@ -134,7 +134,7 @@ export const redisMutations: readonly Mutation[] = [
   {
     name: 'redis-last-value-counts',
     promise: 'of a key that MSET names twice the last value is written',
-    file: 'src/frontends/redis/step-cells.ts',
+    file: 'src/frontends/redis/operation-cells.ts',
     find: 'if (known !== undefined) return known.cell;',
     replace: 'if (known !== undefined) return this.#cellOf(stored, name, database).cell;',
     tests: ['src/frontends/redis/several-keys.test.ts'],
@@ -318,7 +318,7 @@ export const redisMutations: readonly Mutation[] = [
   {
     name: 'redis-scripts-of-a-batch-have-own-seeds',
     promise: 'each script of a batch has random numbers of its own',
-    file: 'src/frontends/redis/step-cells.ts',
+    file: 'src/frontends/redis/operation-cells.ts',
     find: 'this.#seeds++',
     replace: 'this.#seeds',
     tests: ['src/frontends/redis/transactions/shared-batches.test.ts'],
@@ -334,7 +334,7 @@ export const redisMutations: readonly Mutation[] = [
   {
     name: 'redis-refused-read-takes-nothing',
     promise: 'XREADGROUP consumes nothing from one stream if it fails on another',
-    file: 'src/frontends/redis/waiting/want.ts',
+    file: 'src/frontends/redis/blocking/take-request.ts',
     find: 'want.check?.(cell.beside(key), at);',
     replace: 'void [at, key];',
     tests: ['src/frontends/redis/transactions/transaction.test.ts'],
@@ -358,7 +358,7 @@ export const redisMutations: readonly Mutation[] = [
   {
     name: 'redis-batch-drops-stalled-requests',
     promise: 'a request whose client gave up during a stall replaces no newer write, also in a batch',
-    file: 'src/frontends/redis/step-lines.ts',
+    file: 'src/frontends/redis/operation-queues.ts',
     find: 'node.isLeftBehind(part.session)',
     replace: 'node === undefined',
     tests: ['src/frontends/redis/transactions/stalled-batch.test.ts'],
@@ -382,7 +382,7 @@ export const redisMutations: readonly Mutation[] = [
   {
     name: 'messages-follow-their-change',
     promise: 'what a script publishes leaves only once its change has taken effect',
-    file: 'src/frontends/redis/step.ts',
+    file: 'src/frontends/redis/operation.ts',
     find: "if (outcome.kind !== 'done') return replyOfFailure(outcome, way);",
     replace:
       "if (outcome.kind !== 'done') return step.onDone(outcome as never), replyOfFailure(outcome, way);",
@@ -399,7 +399,7 @@ export const redisMutations: readonly Mutation[] = [
   {
     name: 'messages-need-a-right',
     promise: 'a subscriber who has lost the right for a channel gets no message of it',
-    file: 'src/frontends/redis/messages/session-subscriptions.ts',
+    file: 'src/frontends/redis/pubsub/session-subscriptions.ts',
     find: "return this.#session.hangUp('not_allowed');",
     replace: '',
     tests: [messages],
@@ -407,9 +407,9 @@ export const redisMutations: readonly Mutation[] = [
   {
     name: 'messages-keep-their-order',
     promise: 'messages of one node reach a subscriber in the order in which they were sent, and once',
-    file: 'src/replica/messages/message-order.ts',
+    file: 'src/replica/pubsub/message-order.ts',
     find: 'if (number < this.#next) return before;',
     replace: 'if (number < this.#next) return [...before, item];',
-    tests: ['src/replica/messages/message-exchange.test.ts'],
+    tests: ['src/replica/pubsub/message-exchange.test.ts'],
   },
 ];

@@ -104,7 +104,7 @@ export const regionMutations: readonly Mutation[] = [
   {
     name: 'region-steps-ask-for-homes',
     promise: 'no transaction depends on an active-active key, even one that it asks for late',
-    file: 'src/replica/agreement/round.ts',
+    file: 'src/replica/consensus/round.ts',
     find: 'if (problem !== undefined) change.fail(problem);',
     replace: '',
     tests: ['src/replica/regions/free-keys.test.ts'],
@@ -176,7 +176,7 @@ export const regionMutations: readonly Mutation[] = [
   {
     name: 'region-lag-counts-clocks',
     promise: 'no keys move to a region whose clocks keep it from accepting the latest writes',
-    file: 'src/replica/regions/region-healing.ts',
+    file: 'src/replica/regions/region-anti-entropy.ts',
     find: ' + Math.max(0, regions.clockAheadMs)',
     replace: '',
     tests: ['src/replica/regions/region-lag.test.ts'],

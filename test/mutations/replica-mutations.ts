@@ -105,10 +105,10 @@ export const replicaMutations: readonly Mutation[] = [
   {
     name: 'merge-tells-of-refusals',
     promise: 'a record of many that is refused is not told as durable',
-    file: 'src/replica/healing/hand-over.ts',
+    file: 'src/replica/repair/hand-over.ts',
     find: 'for (const { index, code } of refusals) codes[index] = code;',
     replace: '',
-    tests: ['src/replica/healing/hinted-handoff.test.ts'],
+    tests: ['src/replica/repair/hinted-handoff.test.ts'],
   },
   {
     name: 'handed-over-synced',
@@ -302,7 +302,7 @@ export const replicaMutations: readonly Mutation[] = [
     name: 'heartbeat-tells-of-log',
     promise:
       'peers hear how far the log of a node has come, and so notice a copy from the life that ended last',
-    file: 'src/replica/healing/healing-requests.ts',
+    file: 'src/replica/repair/anti-entropy-requests.ts',
     find: 'this.#options.onPeerLog(from, ping.logEntries);',
     replace: '',
     tests: ['src/sim/old-disk.test.ts'],

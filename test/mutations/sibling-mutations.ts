@@ -106,10 +106,10 @@ export const siblingMutations: readonly Mutation[] = [
   {
     name: 'siblings-begin-while-changes-wait',
     promise: 'an atomic update that waits while its key begins to keep siblings is refused immediately',
-    file: 'src/replica/agreement/round.ts',
+    file: 'src/replica/consensus/round.ts',
     find: 'if (this.#nodeContext.siblingKeys.has(key)) change.fail(keepsSiblings);',
     replace: '',
-    tests: ['src/replica/agreement/round.test.ts'],
+    tests: ['src/replica/consensus/round.test.ts'],
   },
   {
     name: 'settings-are-learnt-by-late-nodes',

@@ -27,7 +27,7 @@ import {
 } from '../contestants.ts';
 import { gets, puts } from '../mix.ts';
 import { startStore } from '../store-cluster.ts';
-import { bytesInFolder, residentBytesOf } from '../process-figures.ts';
+import { bytesInFolder, residentBytesOf } from '../process-stats.ts';
 import type { Footprint, Point, Section } from '../results.ts';
 import { round } from '../spread.ts';
 

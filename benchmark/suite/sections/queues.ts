@@ -13,7 +13,7 @@ import { openPromise } from '../../../src/core/open-promise.ts';
 import { countMs, latencies, percentilesOf } from '../../latencies.ts';
 import { inTurns, type Bench } from '../bench.ts';
 import type { RunningContestant } from '../contestants.ts';
-import { cpuSecondsOf, machineCpuSeconds } from '../process-figures.ts';
+import { cpuSecondsOf, machineCpuSeconds } from '../process-stats.ts';
 import type { Point, Run, Section } from '../results.ts';
 import { round as rounded } from '../spread.ts';
 

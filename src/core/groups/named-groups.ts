@@ -13,7 +13,7 @@
 import type { KeyFilter } from '../key-branch.ts';
 import { beginsWith, keyBytes, type KeyBytes } from '../record/key-bytes.ts';
 import { tokenOf } from '../ring/token.ts';
-import { isLedger } from '../steps/ledger.ts';
+import { isLedger } from '../transactions/ledger.ts';
 
 /** The name that creates a group for each hash tag. */
 export const byTag = '{}';

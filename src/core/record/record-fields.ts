@@ -20,7 +20,7 @@ export interface VersionFields {
   readonly history?: History | undefined;
   /** The value is the root of a tree; needs a history. */
   readonly isTree?: boolean | undefined;
-  /** The value is a write intent (open-version.ts); needs a history. */
+  /** The value is a write intent (write-intent.ts); needs a history. */
   readonly isOpen?: boolean | undefined;
 }
 

@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import type { NodeId } from '../config.ts';
 import { historyAfter } from '../record/history.ts';
 import { keyBytes } from '../record/key-bytes.ts';
-import { ledgerKey } from '../steps/ledger.ts';
+import { ledgerKey } from '../transactions/ledger.ts';
 import { Homes, type Home } from './homes.ts';
 import { anyRegion } from './prefix-homes.ts';
 import type { PrefixHome } from './regions.ts';

@@ -9,7 +9,7 @@ import type { NodeId } from '../config.ts';
 import { nodeOfActor } from '../record/dot.ts';
 import { beginsWith, type KeyBytes } from '../record/key-bytes.ts';
 import type { StoredRecord } from '../record/record.ts';
-import { isOfStore, ledgerNodeOf } from '../steps/ledger.ts';
+import { isOfStore, ledgerNodeOf } from '../transactions/ledger.ts';
 import { anyRegion } from './prefix-homes.ts';
 import type { PrefixHome, Regions } from './regions.ts';
 

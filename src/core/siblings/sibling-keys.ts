@@ -2,7 +2,7 @@
 
 import { NamedGroups } from '../groups/named-groups.ts';
 import { beginsWith, type KeyBytes } from '../record/key-bytes.ts';
-import { isLedger } from '../steps/ledger.ts';
+import { isLedger } from '../transactions/ledger.ts';
 
 export interface SiblingPrefix {
   readonly prefix: string;

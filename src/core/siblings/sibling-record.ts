@@ -11,7 +11,7 @@ import type { Checksum } from '../crc32.ts';
 import type { HlcTime } from '../hybrid-logical-clock.ts';
 import { compareDots, type Dot } from '../record/dot.ts';
 import { compareVersions, mergeRecords } from '../record/merge.ts';
-import { openVersionOf } from '../record/open-version.ts';
+import { openVersionOf } from '../record/write-intent.ts';
 import { encodeRecord, type StoredRecord, type Version } from '../record/record.ts';
 import { joinSeen, latestSeen, seenOne, seenPlain } from './seen.ts';
 import { decodeSiblings, encodeSiblings, siblingsType } from './sibling-bytes.ts';

@@ -12,7 +12,7 @@ import { formatDot, type Dot } from '../../core/record/dot.ts';
 import { ttlStartMs, type TimeBounds } from '../../core/time-bounds.ts';
 import type { PutRequest } from '../../replica/requests/request-outcomes.ts';
 import type { ChangeOutcome, Decision, HeldValue } from '../../replica/requests/change-request.ts';
-import { carryOut, type Store, type Work } from '../carry-out.ts';
+import { carryOut, type Store, type Work } from '../execute-operation.ts';
 import { dotsOfEntityTags, entityTagOf } from './entity-tag.ts';
 import { silenceDetails } from './error-reply.ts';
 import type { KeyExchange } from './key-exchange.ts';

@@ -4,7 +4,7 @@
  */
 
 import { textOfToken } from '../../core/ring/token.ts';
-import type { AntiEntropyStatus, OwnerStatus } from '../../replica/healing/anti-entropy-status.ts';
+import type { AntiEntropyStatus, OwnerStatus } from '../../replica/repair/anti-entropy-status.ts';
 import type { User } from '../access/users.ts';
 import { keyFieldsOf } from '../values/json-key.ts';
 

@@ -13,7 +13,7 @@
 import * as z from 'zod';
 import { recordForCommands } from '../../core/ring/cluster-record-text.ts';
 import type { NodeApi } from '../../replica/node-api.ts';
-import { copiesWithOthers } from '../../replica/steps/ledger-hold.ts';
+import { copiesWithOthers } from '../../replica/transactions/ledger-freeze.ts';
 import { checkedInput, nothing } from './checked-input.ts';
 import { CommonMoment, momentRequests } from './common-moment.ts';
 import { MaintenanceJob } from './maintenance-job.ts';

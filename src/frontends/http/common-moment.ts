@@ -1,6 +1,6 @@
 /**
  * Makes the backup copies of several nodes end at one consistent point. No multi-key transaction commits at that point, so a backup
- * contains each transaction completely or not at all (replica/steps/ledger-hold.ts).
+ * contains each transaction completely or not at all (replica/transactions/ledger-freeze.ts).
  *
  *   POST /debug/backup/moment  {"to":"meet"}     whether this node has copied all but the log's tail
  *                              {"to":"hold"}     pauses transaction commits
@@ -13,7 +13,7 @@
  */
 
 import { StoreError } from '../../core/errors.ts';
-import type { CopiesWithOthers } from '../../replica/steps/ledger-hold.ts';
+import type { CopiesWithOthers } from '../../replica/transactions/ledger-freeze.ts';
 import { clientLimits } from '../client-limits.ts';
 
 export const momentRequests = ['meet', 'hold', 'mark', 'release', 'finish'] as const;

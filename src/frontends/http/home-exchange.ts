@@ -7,7 +7,7 @@ import type { IncomingHttpHeaders, OutgoingHttpHeader } from 'node:http';
 import { assert, isErrorCode } from '../../core/errors.ts';
 import type { NodeApi } from '../../replica/node-api.ts';
 import type { DistantClient } from '../../replica/regions/home-requests.ts';
-import type { Store } from '../carry-out.ts';
+import type { Store } from '../execute-operation.ts';
 import { homeAwayOf, packed, unpacked } from '../forwarded-content.ts';
 import { untilShownHere, type ChangedKey } from '../shown-here.ts';
 import { latestOfEntityTags } from './entity-tag.ts';

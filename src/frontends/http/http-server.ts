@@ -13,7 +13,7 @@ import { Access } from '../access/access.ts';
 import { permissionForKey } from '../access/permission.ts';
 import type { User } from '../access/users.ts';
 import type { CommandsByHttp } from '../calls-by-http.ts';
-import { storeOf, type Store } from '../carry-out.ts';
+import { storeOf, type Store } from '../execute-operation.ts';
 import { clientLimits } from '../client-limits.ts';
 import { requestMemoryOf, type RequestMemory } from '../recent/request-memory.ts';
 import type { Observer } from '../../ports/observer.ts';

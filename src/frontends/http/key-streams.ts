@@ -9,16 +9,16 @@
  * the user may read.
  *
  * The locks are only an optimization: clients that update a key concurrently would conflict and have to retry. A lock is released
- * when its stream closes, or after a timeout (client/update-turns.ts).
+ * when its stream closes, or after a timeout (client/update-queues.ts).
  */
 
 import * as z from 'zod';
 
-import { UpdateTurns } from '../../client/update-turns.ts';
+import { UpdateTurns } from '../../client/update-queues.ts';
 import { equalRanges } from '../../core/bytes.ts';
 import { badRequest, StoreError } from '../../core/errors.ts';
 import { keyBytes, keyText } from '../../core/record/key-bytes.ts';
-import type { KeyNewsListener } from '../../replica/messages/key-news.ts';
+import type { KeyNewsListener } from '../../replica/pubsub/key-notifications.ts';
 import type { NodeApi } from '../../replica/node-api.ts';
 import type { Access } from '../access/access.ts';
 import type { User } from '../access/users.ts';

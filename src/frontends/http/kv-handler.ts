@@ -58,7 +58,7 @@ import {
 import { firstItemOf, PartExchange } from './part-exchange.ts';
 import { readNews, waitMsOf, type Look } from './news-read.ts';
 import { reachingExchange } from './reaching-exchange.ts';
-import type { Store } from '../carry-out.ts';
+import type { Store } from '../execute-operation.ts';
 import type { GatheredRead, GatheredWrite } from '../request-gathering.ts';
 import { parseRequestOptions, type KeyRequestOptions } from './request-options.ts';
 import { SiblingExchange } from './sibling-exchange.ts';

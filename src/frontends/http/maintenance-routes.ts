@@ -9,14 +9,14 @@
 
 import * as z from 'zod';
 import { badRequest } from '../../core/errors.ts';
-import type { RepairReport } from '../../replica/healing/anti-entropy-status.ts';
+import type { RepairReport } from '../../replica/repair/anti-entropy-status.ts';
 import type { NodeApi } from '../../replica/node-api.ts';
 import type { ScrubReport } from '../../storage/store.ts';
 import { nothing, wholeNumber } from './checked-input.ts';
 import { keyOfFields, keyFields } from '../values/json-key.ts';
 import { MaintenanceJob } from './maintenance-job.ts';
 import { json, route, routeWithBody, type Route } from './route.ts';
-import type { ScrubStatus } from '../../replica/healing/scrub-loop.ts';
+import type { ScrubStatus } from '../../replica/repair/scrub-loop.ts';
 
 const repairBody = z.strictObject({ partition: wholeNumber(0).exactOptional(), ...keyFields }).nullable();
 type RepairFields = NonNullable<z.infer<typeof repairBody>>;

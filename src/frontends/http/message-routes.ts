@@ -9,8 +9,8 @@
 
 import { badRequest, StoreError } from '../../core/errors.ts';
 import type { ChannelMessage } from '../../protocol/channel-messages.ts';
-import type { MessagesApi } from '../../replica/messages/message-exchange.ts';
-import type { Subscriber } from '../../replica/messages/subscriptions.ts';
+import type { MessagesApi } from '../../replica/pubsub/message-exchange.ts';
+import type { Subscriber } from '../../replica/pubsub/subscriptions.ts';
 import type { Access } from '../access/access.ts';
 import type { ClientReply } from './client-reply.ts';
 import type { EventStreams } from './event-streams.ts';

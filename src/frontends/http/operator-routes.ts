@@ -7,7 +7,7 @@
 import { badRequest, StoreError } from '../../core/errors.ts';
 import type { Access } from '../access/access.ts';
 import type { Permission } from '../access/permission.ts';
-import type { Store } from '../carry-out.ts';
+import type { Store } from '../execute-operation.ts';
 import { clientLimits } from '../client-limits.ts';
 import type { Observer } from '../../ports/observer.ts';
 import type { NodeApi } from '../../replica/node-api.ts';

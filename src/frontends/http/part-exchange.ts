@@ -17,7 +17,7 @@ import { formatDot, type Dot } from '../../core/record/dot.ts';
 import type { PutRequest, ReadOutcome } from '../../replica/requests/request-outcomes.ts';
 import { withPages } from '../../replica/pages/tree-pages.ts';
 import type { Change, Decision, HeldValue } from '../../replica/requests/change-request.ts';
-import type { Store } from '../carry-out.ts';
+import type { Store } from '../execute-operation.ts';
 import { decodeCollection, type Collection } from '../values/collection-codec.ts';
 import { expiryWithPart, partFrom, withPart, type CollectionPart } from '../values/collection-parts.ts';
 import { longValueOf, storedOf, valueIn } from '../values/key-value.ts';

@@ -16,7 +16,7 @@ import { keyBytes } from '../../core/record/key-bytes.ts';
 import type { Sibling } from '../../core/siblings/sibling-state.ts';
 import type { KeyRequest } from '../../replica/requests/client-request.ts';
 import type { SiblingsOutcome } from '../../replica/siblings/siblings-api.ts';
-import type { Store } from '../carry-out.ts';
+import type { Store } from '../execute-operation.ts';
 import { shownValueOf } from '../values/json-value.ts';
 import { entityTagOf, namesVersion } from './entity-tag.ts';
 import { errorReplyOf, qualityOf } from './error-reply.ts';

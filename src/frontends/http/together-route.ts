@@ -15,7 +15,7 @@ import { ttlStartMs, type TimeBounds } from '../../core/time-bounds.ts';
 import type { NodeApi } from '../../replica/node-api.ts';
 import type { Change, HeldValue, KeyChange } from '../../replica/requests/change-request.ts';
 import type { User } from '../access/users.ts';
-import type { Store } from '../carry-out.ts';
+import type { Store } from '../execute-operation.ts';
 import { clientLimits } from '../client-limits.ts';
 import { agree, attemptsIn, type Asker } from './agreed-writes.ts';
 import { checkedInput, wholeNumber } from './checked-input.ts';

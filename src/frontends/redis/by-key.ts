@@ -4,7 +4,7 @@
 
 import { sizeText } from '../../core/size-text.ts';
 import type { ReadOutcome } from '../../replica/requests/request-outcomes.ts';
-import type { Way } from '../carry-out.ts';
+import type { Way } from '../execute-operation.ts';
 import { clientLimits } from '../client-limits.ts';
 import { wrongArguments } from './command-words.ts';
 import { keysOf, type Call } from './command.ts';
@@ -19,7 +19,7 @@ import {
 } from './reply.ts';
 import type { Session } from './session.ts';
 import { distinct, forEachKey, keysAtOnce } from './several-keys.ts';
-import { runStep, type WantedStep } from './step.ts';
+import { runStep, type WantedStep } from './operation.ts';
 
 const { clientOutputBytesMax, clientPipelineMax, redisKeysAtOnceMax } = clientLimits;
 const message = `the values exceed ${sizeText(clientOutputBytesMax)} in total; request fewer keys at once`;

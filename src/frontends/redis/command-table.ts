@@ -32,7 +32,7 @@ import {
   type Reply,
 } from './reply.ts';
 import { scanCommands } from './keys/scan-commands.ts';
-import { messageCommands } from './messages/message-commands.ts';
+import { messageCommands } from './pubsub/pubsub-commands.ts';
 import { claimCommands } from './streams/claim-commands.ts';
 import { groupCommands } from './streams/group-commands.ts';
 import { readingCommands } from './streams/reading-commands.ts';
@@ -46,13 +46,13 @@ import { bitFieldCommands } from './strings/bit-field-commands.ts';
 import { countingCommands } from './strings/counting-commands.ts';
 import { editingCommands } from './strings/editing-commands.ts';
 import { stringCommands } from './strings/string-commands.ts';
-import { movingCommands } from './together/moving-commands.ts';
-import { setAlgebraCommands } from './together/set-algebra-commands.ts';
-import { sortCommands } from './together/sort-commands.ts';
-import { sortedSetAlgebraCommands } from './together/sorted-set-algebra-commands.ts';
-import { stringAlgebraCommands } from './together/string-algebra-commands.ts';
+import { movingCommands } from './multi-key/moving-commands.ts';
+import { setAlgebraCommands } from './multi-key/set-algebra-commands.ts';
+import { sortCommands } from './multi-key/sort-commands.ts';
+import { sortedSetAlgebraCommands } from './multi-key/sorted-set-algebra-commands.ts';
+import { stringAlgebraCommands } from './multi-key/string-algebra-commands.ts';
 import { transactionCommands } from './transactions/transaction-commands.ts';
-import { takingCommands } from './waiting/taking-commands.ts';
+import { takingCommands } from './blocking/taking-commands.ts';
 import type { Session } from './session.ts';
 import { bySubcommand } from './subcommands.ts';
 

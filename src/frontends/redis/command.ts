@@ -8,10 +8,10 @@
 import type { Parts } from '../../core/parts.ts';
 import type { Permission } from '../access/permission.ts';
 import type { KeyCell } from './key-cell.ts';
-import type { Outbox } from './messages/outbox.ts';
+import type { Outbox } from './pubsub/outbox.ts';
 import type { Reply } from './reply.ts';
 import type { Session } from './session.ts';
-import type { Want } from './waiting/want.ts';
+import type { Want } from './blocking/take-request.ts';
 
 /** Runs a command. `words[0]` is its name as sent. Throws `CommandError` for a refusal. */
 export type CommandHandler = (session: Session, words: readonly Buffer[]) => Reply | Promise<Reply>;

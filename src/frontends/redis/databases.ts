@@ -5,7 +5,7 @@
 
 import { databases } from './database.ts';
 import type { ServerView } from './session.ts';
-import { WaitingClients } from './waiting/waiting-clients.ts';
+import { WaitingClients } from './blocking/blocked-clients.ts';
 
 export class DatabaseViews {
   readonly #views: ServerView[];

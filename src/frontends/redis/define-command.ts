@@ -22,7 +22,7 @@ import {
   type CommandLine,
   type KeyHandler,
 } from './command.ts';
-import { takeInStep } from './waiting/want.ts';
+import { takeInStep } from './blocking/take-request.ts';
 
 /** A version of Redis, such as `7.0.0`. */
 export type Version = `${number}.${number}.${number}`;

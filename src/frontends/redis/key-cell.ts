@@ -21,10 +21,10 @@ import {
 import type { Database } from './database.ts';
 import type { ScanPlaces } from './keys/scan-cursor.ts';
 import type { LastRead } from './last-read.ts';
-import type { Outbox } from './messages/outbox.ts';
+import type { Outbox } from './pubsub/outbox.ts';
 import { wrongType, type Reply } from './reply.ts';
 
-/** The context that all cells of one operation (`step.ts`) share. */
+/** The context that all cells of one operation (`operation.ts`) share. */
 export interface StepOfCells {
   /** The time against which expiries are checked. */
   readonly time: TimeBounds;

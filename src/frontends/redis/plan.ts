@@ -3,13 +3,13 @@
  * request to another region. This is the only place that makes the choice. `run-call.ts` executes the plan.
  */
 
-import type { Way } from '../carry-out.ts';
+import type { Way } from '../execute-operation.ts';
 import { homeAwayOf } from '../forwarded-content.ts';
 import { textOf } from '../values/text-codec.ts';
 import { keysOf, type Bodies, type Call } from './command.ts';
 import { CommandError, crossSlot } from './reply.ts';
 import type { Session, WatchedKey } from './session.ts';
-import { notTogether } from './step-cells.ts';
+import { notTogether } from './operation-cells.ts';
 
 export type Plan =
   /** The home region of the keys runs the call. */
@@ -26,7 +26,7 @@ export type Plan =
 export interface StepPlan {
   readonly kind: Way;
   readonly keys: readonly Buffer[];
-  /** The name of a queue (`step-lines.ts`). Updates that wait in one queue run as one batch, and a read waits for them. */
+  /** The name of a queue (`operation-queues.ts`). Updates that wait in one queue run as one batch, and a read waits for them. */
   readonly line?: string | undefined;
 }
 

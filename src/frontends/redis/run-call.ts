@@ -6,15 +6,15 @@ import type { Call } from './command.ts';
 import { inElementParts } from './element-parts.ts';
 import { sendCall, sendCallAtOnce } from './home/sent-calls.ts';
 import type { KeyCell, Repeated } from './key-cell.ts';
-import { Outbox } from './messages/outbox.ts';
+import { Outbox } from './pubsub/outbox.ts';
 import { planOf, stepOn, type Plan, type StepPlan } from './plan.ts';
 import { CommandError, integerReply, nullReply, type Reply } from './reply.ts';
 import type { Session } from './session.ts';
-import { KeyWanted } from './step-cells.ts';
-import { changeInLine, isBusy } from './step-lines.ts';
-import { runStep } from './step.ts';
+import { KeyWanted } from './operation-cells.ts';
+import { changeInLine, isBusy } from './operation-queues.ts';
+import { runStep } from './operation.ts';
 import { replyOfThrown } from './store-replies.ts';
-import { takeAtOnce, takeOrWait } from './waiting/take-by-key.ts';
+import { takeAtOnce, takeOrWait } from './blocking/take-by-key.ts';
 
 /** With `at once`, a blocking command replies without blocking. Throws `CommandError` and `StoreError`. */
 export function runCall(session: Session, call: Call, when?: 'at once'): Reply | Promise<Reply> {

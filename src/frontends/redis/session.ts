@@ -14,7 +14,7 @@ import type { Span } from '../../ports/tracing.ts';
 import { isAllowed, type Access } from '../access/access.ts';
 import type { Permission } from '../access/permission.ts';
 import type { User, Users } from '../access/users.ts';
-import type { Store } from '../carry-out.ts';
+import type { Store } from '../execute-operation.ts';
 import type { NodeApi } from '../../replica/node-api.ts';
 import type { ReadOutcome } from '../../replica/requests/request-outcomes.ts';
 import type { CommandError, ProtocolVersion, Reply } from './reply.ts';
@@ -23,19 +23,19 @@ import type { ClusterClients } from './cluster/cluster-clients.ts';
 import type { ClusterMember } from './cluster/cluster-slots.ts';
 import type { ClientsOfNodes } from './connection/clients-of-nodes.ts';
 import { currentSpan } from './command-span.ts';
-import { SessionSubscriptions } from './messages/session-subscriptions.ts';
+import { SessionSubscriptions } from './pubsub/session-subscriptions.ts';
 import type { ScanPlaces } from './keys/scan-cursor.ts';
 import type { LastRead } from './last-read.ts';
-import type { EventShares } from './messages/event-shares.ts';
+import type { EventShares } from './pubsub/event-shares.ts';
 import type { ClientPause } from './connection/client-pause.ts';
 import type { KeyFollowers } from './tracking/key-followers.ts';
 import type { Sentinel } from './sentinel/sentinel.ts';
-import type { CommandFigures } from './admin/command-figures.ts';
+import type { CommandFigures } from './admin/command-stats.ts';
 import type { KeySample } from './admin/key-sample.ts';
 import type { Monitors } from './admin/monitors.ts';
 import type { RecentRates } from './admin/recent-rates.ts';
 import type { RequestMemory } from '../recent/request-memory.ts';
-import type { Want } from './waiting/want.ts';
+import type { Want } from './blocking/take-request.ts';
 
 /** The frontend as commands see it. Its plain reads and writes present one value per key, even for keys with siblings. */
 export interface ServerView extends Store, KeyFollowers {
@@ -104,7 +104,7 @@ export interface WatchedKey {
   readonly dot: Dot | undefined;
 }
 
-/** A client's blocking wait for a key (`waiting/waiting-clients.ts`). */
+/** A client's blocking wait for a key (`blocking/blocked-clients.ts`). */
 export interface SessionWaiter {
   /** Unblocks the client with this reply, unless a pop for the client is in flight. */
   end(reply: Reply): void;

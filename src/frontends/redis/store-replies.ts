@@ -13,7 +13,7 @@
 import { errorCodeOf, errorMessageOf, type ErrorCode } from '../../core/errors.ts';
 import { hasContentType } from '../../core/record/record-value.ts';
 import type { ReadOutcome, WriteOutcome } from '../../replica/requests/request-outcomes.ts';
-import type { Way } from '../carry-out.ts';
+import type { Way } from '../execute-operation.ts';
 import { kindOf } from '../values/key-value.ts';
 import {
   CommandError,

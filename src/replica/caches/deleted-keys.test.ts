@@ -13,9 +13,9 @@ import {
 } from '../../../test/support/replica/stage-harness-contract.ts';
 import { crc32 } from '../../core/crc32.ts';
 import { keyBytes } from '../../core/record/key-bytes.ts';
-import { encodeOpenVersion } from '../../core/record/open-version.ts';
+import { encodeOpenVersion } from '../../core/record/write-intent.ts';
 import { tokenOf } from '../../core/ring/token.ts';
-import { ledgerKey } from '../../core/steps/ledger.ts';
+import { ledgerKey } from '../../core/transactions/ledger.ts';
 import { silentObserver } from '../../ports/observer.ts';
 import type { SimNode } from '../../sim/sim-node.ts';
 import type { StoreCaches } from '../../storage/caches/store-caches.ts';

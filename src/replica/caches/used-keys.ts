@@ -12,7 +12,7 @@ import type { Dot } from '../../core/record/dot.ts';
 import { writtenTime } from '../../core/record/former-dot.ts';
 import { copyOf, keyOf, keyText, type KeyBytes } from '../../core/record/key-bytes.ts';
 import type { Observer } from '../../ports/observer.ts';
-import type { UsedKeysListener } from '../messages/key-news.ts';
+import type { UsedKeysListener } from '../pubsub/key-notifications.ts';
 import type { NodeApi } from '../node-api.ts';
 import { changeTo } from '../requests/change-request.ts';
 import type { CacheTrimmer } from './cache-trimmer.ts';

@@ -8,13 +8,13 @@
 
 import { errorMessageOf } from '../../core/errors.ts';
 import type { Observer } from '../../ports/observer.ts';
-import type { PartitionFloor } from '../../protocol/healing-messages.ts';
+import type { PartitionFloor } from '../../protocol/anti-entropy-messages.ts';
 import type { FloorResult, Store } from '../../storage/store.ts';
 import { treeRange, treeRoot } from '../../core/tree/hash-tree.ts';
 import { limits } from '../../core/limits.ts';
 import { compareTokens, type Token, type TokenRange } from '../../core/ring/token.ts';
 import { equalSums, type SummedVersion } from '../../core/tree/version-sum.ts';
-import type { OwnerExchange } from '../healing/owner-exchange.ts';
+import type { OwnerExchange } from '../repair/owner-exchange.ts';
 
 /**
  * Resolves once the floors are raised. If the disk refuses the floors now, the next comparison tries again.

@@ -20,7 +20,7 @@ import { disagreement, floorTarget, foreignHolder, type MemberAnswer } from '../
 import { replicaLimits } from '../replica-limits.ts';
 import { limits } from '../../core/limits.ts';
 import type { FloorReport, FloorRequest } from '../../protocol/floor-messages.ts';
-import type { HealingReply, PartitionFloor, PartitionState } from '../../protocol/healing-messages.ts';
+import type { HealingReply, PartitionFloor, PartitionState } from '../../protocol/anti-entropy-messages.ts';
 import type { Reply } from '../../protocol/messages.ts';
 import type { Store } from '../../storage/store.ts';
 import { BackgroundTask } from '../background-task.ts';
@@ -30,7 +30,7 @@ import { adoptFloors } from './floor-adoption.ts';
 import type { FloorStatus } from '../node-api.ts';
 import { ownedPartitions } from '../../core/ring/owned-partitions.ts';
 import { askUntilAborted, type CallResult } from '../peers/remote-calls.ts';
-import type { TreeResponder } from '../healing/tree-responder.ts';
+import type { TreeResponder } from '../repair/tree-responder.ts';
 import type { HeardRegion, RegionPeers } from '../regions/region-peers.ts';
 import type { FloorPromise } from './floor-promise.ts';
 

@@ -3,7 +3,7 @@
 import { StoreError } from '../../core/errors.ts';
 import { pageLimits } from '../../core/pages/page-tree.ts';
 import type { StoredRecord, Version } from '../../core/record/record.ts';
-import { heldValueOf } from '../agreement/key-state.ts';
+import { heldValueOf } from '../consensus/key-state.ts';
 import { withPages, type TreePages } from '../pages/tree-pages.ts';
 import { replicaLimits } from '../replica-limits.ts';
 import { GroupTree, groupType } from './group-tree.ts';

@@ -72,7 +72,7 @@ export class NodeGroups extends GroupedKeys {
     });
   }
 
-  /** Also reports the changed keys to nodes that listen (messages/key-news.ts). */
+  /** Also reports the changed keys to nodes that listen (pubsub/key-notifications.ts). */
   override changeTogether<Answer>(request: ChangeTogetherRequest<Answer>): Promise<ChangeOutcome<Answer>> {
     return this.#options.node.messages.keyNews.changeTogether(request, (told) => super.changeTogether(told));
   }

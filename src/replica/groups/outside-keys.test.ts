@@ -5,7 +5,7 @@ import { recordOf } from '../../../test/support/storage/store-contract-records.t
 import { pageLimits } from '../../core/pages/page-tree.ts';
 import { compareDots } from '../../core/record/dot.ts';
 import { exactTime } from '../../core/time-bounds.ts';
-import { heldValueOf } from '../agreement/key-state.ts';
+import { heldValueOf } from '../consensus/key-state.ts';
 import type { ReadOutcome } from '../requests/request-outcomes.ts';
 import type { ChangeOutcome, ChangeRequest, HeldValue } from '../requests/change-request.ts';
 import { GroupTree } from './group-tree.ts';

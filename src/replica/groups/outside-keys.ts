@@ -28,7 +28,7 @@ import { writtenTime } from '../../core/record/former-dot.ts';
 import { writtenOf } from '../../core/record/history.ts';
 import { copyOf, keyBytes, keyOf, keyText } from '../../core/record/key-bytes.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
-import { heldValueOf } from '../agreement/key-state.ts';
+import { heldValueOf } from '../consensus/key-state.ts';
 import type { ReadOutcome } from '../requests/request-outcomes.ts';
 import type { NodeApi } from '../node-api.ts';
 import { replicaLimits } from '../replica-limits.ts';

@@ -10,14 +10,14 @@ import type { NodeId } from '../../core/config.ts';
 import { limitText } from '../../core/duration-text.ts';
 import { errorCodeOf, errorMessageOf } from '../../core/errors.ts';
 import { compareVersions } from '../../core/record/merge.ts';
-import { openVersionOf } from '../../core/record/open-version.ts';
+import { openVersionOf } from '../../core/record/write-intent.ts';
 import type { StoredRecord, VersionDigest } from '../../core/record/record.ts';
 import { joinedActor, siblingsOf } from '../../core/siblings/sibling-record.ts';
 import { partitionOf, tokenOf, type Token } from '../../core/ring/token.ts';
 import type { KeyTraceReply, TracedCopy } from '../../protocol/key-trace-messages.ts';
 import type { Store } from '../../storage/store.ts';
 import type { NodeContext } from '../node-context.ts';
-import { readLedger } from '../steps/ledger-reads.ts';
+import { readLedger } from '../transactions/ledger-reads.ts';
 import type { Vouching } from '../vouching.ts';
 
 export interface TracedNode {

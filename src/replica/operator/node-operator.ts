@@ -2,15 +2,15 @@
 
 import type { NodeId } from '../../core/config.ts';
 import type { ScrubReport, Store } from '../../storage/store.ts';
-import type { AntiEntropy } from '../healing/anti-entropy.ts';
-import type { RepairReport } from '../healing/anti-entropy-status.ts';
+import type { AntiEntropy } from '../repair/anti-entropy.ts';
+import type { RepairReport } from '../repair/anti-entropy-status.ts';
 import type { NodeContext } from '../node-context.ts';
 import type { KeyTrace, KeyTracer } from './key-trace.ts';
 import type { OperatorApi } from '../node-api.ts';
-import type { CopiesWithOthers } from '../steps/ledger-hold.ts';
+import type { CopiesWithOthers } from '../transactions/ledger-freeze.ts';
 import { SpareCheck, type SpareCheckOptions, type SpareStatus } from './spare-check.ts';
-import { repair } from '../healing/repair.ts';
-import { ScrubLoop, type ScrubStatus } from '../healing/scrub-loop.ts';
+import { repair } from '../repair/manual-repair.ts';
+import { ScrubLoop, type ScrubStatus } from '../repair/scrub-loop.ts';
 
 export interface NodeOperatorOptions extends Pick<SpareCheckOptions, 'store' | 'readinessWith'> {
   readonly store: Store;

@@ -17,7 +17,7 @@ import type { Checksum } from '../../core/crc32.ts';
 import type { Dot } from '../../core/record/dot.ts';
 import { runOf, type RunPage } from '../../core/record/entry-run.ts';
 import { fateOf } from '../../core/record/history.ts';
-import { possibleRecords } from '../../core/record/open-version.ts';
+import { possibleRecords } from '../../core/record/write-intent.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
 import type { Token } from '../../core/ring/token.ts';
 import { pagesPerRequest } from '../../protocol/page-messages.ts';

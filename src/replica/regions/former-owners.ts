@@ -4,7 +4,7 @@
  */
 
 import type { NodeId, QuorumSettings } from '../../core/config.ts';
-import { ownersNeeded } from '../agreement/owner-votes.ts';
+import { ownersNeeded } from '../consensus/quorum-sizes.ts';
 
 export class FormerOwners {
   readonly #needed: number;

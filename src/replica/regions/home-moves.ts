@@ -5,7 +5,7 @@
  * 1. The former home finishes the updates in flight, so that no intent is left.
  * 2. The former home stops: a replica that serves this cluster record makes no promise for the keys. Once a prepare quorum has stopped,
  *    nothing can be chosen there, and its clocks are past all earlier updates.
- * 3. The new home fetches the records that it lacks from a prepare quorum of the former home (region-healing.ts). It starts to serve the
+ * 3. The new home fetches the records that it lacks from a prepare quorum of the former home (region-anti-entropy.ts). It starts to serve the
  *    keys once an accept quorum of its own replicas has them.
  */
 
@@ -15,7 +15,7 @@ import { knownIn, knownRegions, withHomes } from '../../core/ring/cluster-record
 import { isBeingGiven, isDueIn, laterOf, movedOn } from '../../core/ring/prefix-homes.ts';
 import type { Homes } from '../../core/ring/homes.ts';
 import type { NodeCondition } from '../../protocol/messages.ts';
-import { ownersNeeded } from '../agreement/owner-votes.ts';
+import { ownersNeeded } from '../consensus/quorum-sizes.ts';
 import type { RecordEdit } from '../members/membership.ts';
 import type { NodeClock } from '../peers/node-clock.ts';
 import type { RegionPeers } from './region-peers.ts';

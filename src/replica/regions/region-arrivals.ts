@@ -12,7 +12,7 @@
 
 import type { NodeId } from '../../core/config.ts';
 import { keyBytes } from '../../core/record/key-bytes.ts';
-import { openVersionOf } from '../../core/record/open-version.ts';
+import { openVersionOf } from '../../core/record/write-intent.ts';
 import { runOf, type RunPage } from '../../core/record/entry-run.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
 import type { LateVersion } from '../../core/ring/homes.ts';

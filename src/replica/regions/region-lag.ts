@@ -1,6 +1,6 @@
 /**
  * The replication lag between regions. Each node reports in its heartbeats the lag of the partitions that it compares with the other region
- * (region-healing.ts). So all nodes of both regions know the lag of both.
+ * (region-anti-entropy.ts). So all nodes of both regions know the lag of both.
  *
  * The Merkle sums of the two regions can't show the lag: under continuous writes they always differ by the records in flight.
  */

@@ -32,8 +32,8 @@ import type { NodeCondition, PutRequest, RegionLag, Reply, Request } from '../..
 import type { GetPagesRequest } from '../../protocol/page-messages.ts';
 import type { RecordRequest } from '../../protocol/record-messages.ts';
 import { longTailOf } from '../../protocol/request-codec.ts';
-import type { OnPeerLog } from '../healing/healing-requests.ts';
-import type { TreeRequest } from '../healing/tree-responder.ts';
+import type { OnPeerLog } from '../repair/anti-entropy-requests.ts';
+import type { TreeRequest } from '../repair/tree-responder.ts';
 import type { RecordEdit } from '../members/membership.ts';
 import { PeerHealth } from '../peers/peer-health.ts';
 import { RemoteCalls, type OnResult } from '../peers/remote-calls.ts';

@@ -2,7 +2,7 @@
  * Asynchronous replication to other regions: sends each record as soon as a write quorum here holds it.
  *
  * Clients don't wait for it. The queue is short, and there are no hints: while a region is slow or unreachable, records are dropped, and
- * anti-entropy delivers them later (region-healing.ts).
+ * anti-entropy delivers them later (region-anti-entropy.ts).
  */
 
 import { countWithin } from '../../core/bytes.ts';

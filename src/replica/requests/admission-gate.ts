@@ -36,7 +36,7 @@ export interface WaitingClient {
   /** The client's deadline, in wall milliseconds by the nodes' clocks; undefined if it gave none. Its writes get no later timestamp. */
   readonly waitsUntilMs?: number | undefined;
   /**
-   * The number of stalls of this process (`standstill.ts`) that are known to have ended before the client sent its request.
+   * The number of stalls of this process (`stall-detector.ts`) that are known to have ended before the client sent its request.
    * Undefined if the frontend can't tell.
    */
   readonly sentAfterStalls?: number | undefined;

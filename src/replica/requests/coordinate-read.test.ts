@@ -1,7 +1,7 @@
 /** Which replies a coordinator trusts. The flows themselves are in node-context.test.ts. */
 
 import { openPromise } from '../../core/open-promise.ts';
-import { TurnKeeper } from '../peers/turn-keeper.ts';
+import { TurnKeeper } from '../peers/lease-keeper.ts';
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SiblingKeys } from '../../core/siblings/sibling-keys.ts';
@@ -38,7 +38,7 @@ import { placementFor } from '../../../test/support/core/placement-for.ts';
 import { WritesUnderWay } from '../floor/floor-promise.ts';
 import { PeerSuspicion } from '../peers/peer-suspicion.ts';
 import { jointOwners, type Holders } from '../../core/quorum.ts';
-import { ReadRepair } from '../healing/read-repair.ts';
+import { ReadRepair } from '../repair/read-repair.ts';
 import { RemoteCalls } from '../peers/remote-calls.ts';
 
 const [n1, n2, n3] = ['n1' as NodeId, 'n2' as NodeId, 'n3' as NodeId];

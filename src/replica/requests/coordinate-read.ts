@@ -17,8 +17,8 @@ import type { HeldRecords } from '../../protocol/messages.ts';
 import type { NodeContext } from '../node-context.ts';
 import type { ReadOutcome } from './request-outcomes.ts';
 import { ReadFanOut } from './read-fan-out.ts';
-import type { ReadRepair } from '../healing/read-repair.ts';
-import { readOpen } from '../steps/ledger-reads.ts';
+import type { ReadRepair } from '../repair/read-repair.ts';
+import { readOpen } from '../transactions/ledger-reads.ts';
 import { isIntact, reconcileRead, unavailable } from './reconcile-read.ts';
 import type { ReadRequest } from './client-request.ts';
 

@@ -30,12 +30,12 @@ import {
   type TokenRange,
 } from '../../core/ring/token.ts';
 import { emptySum, equalSums, type SummedVersion } from '../../core/tree/version-sum.ts';
-import type { PartitionState } from '../../protocol/healing-messages.ts';
+import type { PartitionState } from '../../protocol/anti-entropy-messages.ts';
 import type { NodeContext } from '../node-context.ts';
-import { readOpen } from '../steps/ledger-reads.ts';
+import { readOpen } from '../transactions/ledger-reads.ts';
 import type { KeyEntry, ScanOutcome } from './request-outcomes.ts';
 import type { CallResult } from '../peers/remote-calls.ts';
-import type { TreeRequest, TreeResponder } from '../healing/tree-responder.ts';
+import type { TreeRequest, TreeResponder } from '../repair/tree-responder.ts';
 
 export interface ScanPageRequest {
   readonly from: Token;

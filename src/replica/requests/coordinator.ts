@@ -23,7 +23,7 @@ import { RequestDurations } from './request-durations.ts';
 import type { ReadOutcome, ScanOutcome, ScanRequest, WriteOutcome } from './request-outcomes.ts';
 import type { Holders } from '../../core/quorum.ts';
 import { RequestSender, type EndOfRequest } from './request-sender.ts';
-import { Standstill } from './standstill.ts';
+import { Standstill } from './stall-detector.ts';
 import { problemWithKey, problemWithVersion, refusalOf, type Refusal } from './version-check.ts';
 
 /** A larger value is slow in any case, so its latency does not reflect the load. */

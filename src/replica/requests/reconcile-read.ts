@@ -20,7 +20,7 @@ import { sleep } from '../../ports/clock.ts';
 import { sendRecords, type NodeContext } from '../node-context.ts';
 import type { ReadOutcome } from './request-outcomes.ts';
 import { ReadFanOut } from './read-fan-out.ts';
-import type { ReadRepair } from '../healing/read-repair.ts';
+import type { ReadRepair } from '../repair/read-repair.ts';
 
 /** The delay before a read is repeated after a replica has refused its version as stale. */
 const pastPauseMs = 10;

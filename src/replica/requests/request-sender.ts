@@ -22,7 +22,7 @@ import { formerDot, underWayMs } from '../../core/record/former-dot.ts';
 import type { GroupKeys } from '../../core/groups/group-keys.ts';
 import type { Token } from '../../core/ring/token.ts';
 import { siblingsType } from '../../core/siblings/sibling-bytes.ts';
-import { ReadRepair } from '../healing/read-repair.ts';
+import { ReadRepair } from '../repair/read-repair.ts';
 import type {
   ReadOutcome,
   RequestOptions,

@@ -5,7 +5,7 @@ import { errorCodeOf, errorMessageOf, type ErrorCode } from '../../core/errors.t
 import type { KeyBytes } from '../../core/record/key-bytes.ts';
 import type { Home } from '../../core/ring/homes.ts';
 import { checkExtras } from '../../core/record/record-fields.ts';
-import { isLedger } from '../../core/steps/ledger.ts';
+import { isLedger } from '../../core/transactions/ledger.ts';
 import { sizeText } from '../../core/size-text.ts';
 import type { Change } from './change-request.ts';
 

@@ -2,7 +2,7 @@
  * Tracks which nodes hold the plain writes of one batch, and whether a consensus round could still lose them (W2).
  *
  * A round that misses a write rewrites the older value under a higher ballot, and repair then overwrites the write. So a write is safe only
- * on a plain-write quorum, which every round intersects, or in hints, whose holders replay it (healing/replay-writes.ts). It takes W hints,
+ * on a plain-write quorum, which every round intersects, or in hints, whose holders replay it (repair/replay-writes.ts). It takes W hints,
  * since up to W - 1 disks may be lost.
  */
 

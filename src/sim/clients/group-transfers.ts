@@ -22,7 +22,7 @@ import type { BrokenPromise } from '../checkers/broken-promise.ts';
 import { changesFormOneLine, type ListOperation } from '../checkers/changes-form-one-line.ts';
 import type { SimRandom } from '../kernel/sim-random.ts';
 import { shortPages } from '../plans/planned-cluster.ts';
-import { AgreeingClient, entryOf, listIn, type AgreeingRun } from './agreeing-client.ts';
+import { AgreeingClient, entryOf, listIn, type AgreeingRun } from './atomic-client.ts';
 import { SimClient } from './sim-client.ts';
 
 /**

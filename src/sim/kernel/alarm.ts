@@ -6,7 +6,7 @@
  */
 
 import { StoreError } from '../../core/errors.ts';
-import { stepClock } from '../../frontends/redis/long-step.ts';
+import { stepClock } from '../../frontends/redis/long-operation.ts';
 
 type Restore = () => void;
 

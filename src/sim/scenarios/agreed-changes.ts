@@ -15,7 +15,7 @@ import type { NodeApi } from '../../replica/node-api.ts';
 import { withPages } from '../../replica/pages/tree-pages.ts';
 import type { ChangeOutcome, Decision, HeldValue } from '../../replica/requests/change-request.ts';
 import { type ListOperation, changesFormOneLine } from '../checkers/changes-form-one-line.ts';
-import { AgreeingClient, entryOf, homesOf, listIn, type AgreeingRun } from '../clients/agreeing-client.ts';
+import { AgreeingClient, entryOf, homesOf, listIn, type AgreeingRun } from '../clients/atomic-client.ts';
 import { nameGroup } from '../clients/name-group.ts';
 import { keyName } from '../clients/workload.ts';
 import { plannedCluster, shortPages } from '../plans/planned-cluster.ts';

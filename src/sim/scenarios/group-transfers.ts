@@ -5,7 +5,7 @@
  * At the end all replicas must hold the same versions, and every tree must have all its pages and few unused pages.
  */
 
-import { homesOf } from '../clients/agreeing-client.ts';
+import { homesOf } from '../clients/atomic-client.ts';
 import { transferGroups, Transfers, type TransferClient } from '../clients/group-transfers.ts';
 import { plannedCluster } from '../plans/planned-cluster.ts';
 import { agreedChanges, reportOf } from './agreed-changes.ts';

@@ -23,7 +23,7 @@ import {
 } from '../../core/ring/cluster-record.ts';
 import { recordText } from '../../core/ring/cluster-record-text.ts';
 import type { BrokenPromise } from '../checkers/broken-promise.ts';
-import { homesOf } from '../clients/agreeing-client.ts';
+import { homesOf } from '../clients/atomic-client.ts';
 import { type ListOperation, changesFormOneLine } from '../checkers/changes-form-one-line.ts';
 import { TransferClient, Transfers } from '../clients/group-transfers.ts';
 import { withForgottenDeletes } from '../clients/forgotten-deletes.ts';

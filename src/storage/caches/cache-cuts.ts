@@ -10,7 +10,7 @@ import type { CacheCut } from '../../core/caches/cache-limits.ts';
 import { StoreError } from '../../core/errors.ts';
 import { beginsWith, type KeyBytes } from '../../core/record/key-bytes.ts';
 import { textOfToken, tokenOf } from '../../core/ring/token.ts';
-import { isOfStore } from '../../core/steps/ledger.ts';
+import { isOfStore } from '../../core/transactions/ledger.ts';
 
 interface KnownCache extends CacheCut {
   readonly bytes: Uint8Array;

@@ -5,7 +5,7 @@ import { bytesOfPieces } from '../../core/caches/age-bytes.ts';
 import { crc32 } from '../../core/crc32.ts';
 import { errorCodeOf } from '../../core/errors.ts';
 import { runOf } from '../../core/record/entry-run.ts';
-import { encodeOpenVersion } from '../../core/record/open-version.ts';
+import { encodeOpenVersion } from '../../core/record/write-intent.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
 import { silentObserver } from '../../ports/observer.ts';
 import { SimDisk } from '../../sim/disk/sim-disk.ts';

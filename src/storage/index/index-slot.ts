@@ -9,7 +9,7 @@
  *
  * Checkpoints of format 2 have the first eight words only. The expiry of such a slot is 0 until its record has been read.
  *
- * A write intent (core/record/open-version.ts) is a consensus version (`agreed`) and never expires. It has the bits 30, 29 and 27
+ * A write intent (core/record/write-intent.ts) is a consensus version (`agreed`) and never expires. It has the bits 30, 29 and 27
  * together, which no other version has.
  *
  * Positions (`at`) count words, not slots. The order and the search of slots are in `partition-index.ts`.

@@ -7,7 +7,7 @@ import type { PageName } from '../../core/pages/page-name.ts';
 import { tokenOfTree, type TreeName } from '../../core/pages/tree-name.ts';
 import { compareDots, type Dot } from '../../core/record/dot.ts';
 import type { EntryRun } from '../../core/record/entry-run.ts';
-import { possibleRecords } from '../../core/record/open-version.ts';
+import { possibleRecords } from '../../core/record/write-intent.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
 import { tokenOf, type Token } from '../../core/ring/token.ts';
 import { nextTurn, type Clock } from '../../ports/clock.ts';

@@ -1,6 +1,6 @@
 /**
  * The ballots that this node has promised in memory, for fast-path updates of keys that it owns and coordinates
- * (replica/agreement/round.ts).
+ * (replica/consensus/round.ts).
  *
  * An in-memory promise works like a stored promise: this node refuses versions of the key below its ballot. It is released when a
  * version or stored promise with at least that ballot is on the disk. A crash loses all in-memory promises. In their place, the

@@ -13,7 +13,7 @@ import type { Checksum } from '../../core/crc32.ts';
 import { errorCodeOf, StoreError } from '../../core/errors.ts';
 import { compareDots } from '../../core/record/dot.ts';
 import { keyText } from '../../core/record/key-bytes.ts';
-import { possibleRecords } from '../../core/record/open-version.ts';
+import { possibleRecords } from '../../core/record/write-intent.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
 import { partitionOf } from '../../core/ring/token.ts';
 import type { SiblingKeys } from '../../core/siblings/sibling-keys.ts';

@@ -4,9 +4,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 
-import { encodeOpenVersion } from '../../core/record/open-version.ts';
+import { encodeOpenVersion } from '../../core/record/write-intent.ts';
 import { encodeRecord } from '../../core/record/record.ts';
-import { encodeLedger, ledgerKey } from '../../core/steps/ledger.ts';
+import { encodeLedger, ledgerKey } from '../../core/transactions/ledger.ts';
 import { FileDisk } from '../../platform/disk/file-disk.ts';
 import { SystemClock } from '../../platform/system-clock.ts';
 import { SystemRandom } from '../../platform/system-random.ts';

@@ -6,11 +6,11 @@
 import type { NodeId } from '../../core/config.ts';
 import { compareDots } from '../../core/record/dot.ts';
 import { keyText } from '../../core/record/key-bytes.ts';
-import { openVersionOf } from '../../core/record/open-version.ts';
+import { openVersionOf } from '../../core/record/write-intent.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
 import { compareTokens, tokenAfter, tokenOf, type Token, type TokenRange } from '../../core/ring/token.ts';
 import { mergeHeld } from '../../core/siblings/sibling-record.ts';
-import { decodeLedger, isLedger } from '../../core/steps/ledger.ts';
+import { decodeLedger, isLedger } from '../../core/transactions/ledger.ts';
 import { treeRange, treeRoot } from '../../core/tree/hash-tree.ts';
 import { FileDisk } from '../../platform/disk/file-disk.ts';
 import { SystemClock } from '../../platform/system-clock.ts';

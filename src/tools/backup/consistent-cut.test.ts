@@ -12,7 +12,7 @@ import {
 } from '../../../test/support/frontends/stored-node.ts';
 import { openPromise } from '../../core/open-promise.ts';
 import { SystemClock } from '../../platform/system-clock.ts';
-import { LedgerHold } from '../../replica/steps/ledger-hold.ts';
+import { LedgerHold } from '../../replica/transactions/ledger-freeze.ts';
 import { ask } from '../../program/api-client/typed-request.ts';
 import { takeBackup } from './take-backup.ts';
 

@@ -20,7 +20,7 @@ import { ThrowawayCluster } from '../../../src/testing/throwaway-cluster.ts';
 import { waitUntil } from '../../../src/program/wait-until.ts';
 import type { NodeConfig } from '../../../src/core/config.ts';
 import { latestLevel } from '../../../src/core/ring/cluster-level.ts';
-import { boundMs } from '../patience.ts';
+import { boundMs } from '../wait-bound.ts';
 import { mainPath } from '../run-command.ts';
 import { FakeClock, fakeClockLibrary } from './fake-clock.ts';
 import { FaultNetwork } from './fault-network.ts';

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 
 import { waitUntil } from '../../../src/program/wait-until.ts';
 import type { SimRandom } from '../../../src/sim/kernel/sim-random.ts';
-import { boundMs } from '../patience.ts';
+import { boundMs } from '../wait-bound.ts';
 import type { FaultCluster } from './fault-cluster.ts';
 import { strikeAtRandom } from './random-mix.ts';
 

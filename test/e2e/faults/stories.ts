@@ -7,7 +7,7 @@ import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
 
 import { waitUntil } from '../../../src/program/wait-until.ts';
-import { boundMs } from '../patience.ts';
+import { boundMs } from '../wait-bound.ts';
 import { timing, type FaultCluster, type FaultClusterOptions } from './fault-cluster.ts';
 import type { RecordedLoad } from './recorded-load.ts';
 

@@ -25,7 +25,7 @@ import { noInventedValues } from '../../../src/sim/checkers/no-invented-values.t
 import { readsNeverGoBack } from '../../../src/sim/checkers/reads-never-go-back.ts';
 import { replicasConverge, type CopiesOfKey } from '../../../src/sim/checkers/replicas-converge.ts';
 import { brokenBy } from '../../../src/sim/scenarios/under-faults.ts';
-import { boundMs } from '../patience.ts';
+import { boundMs } from '../wait-bound.ts';
 import { timing, type FaultCluster } from './fault-cluster.ts';
 import type { RecordedNode } from './recorded-client.ts';
 import type { RecordedLoad } from './recorded-load.ts';

@@ -14,7 +14,7 @@ import { promisify } from 'node:util';
 import manifest from '../../../package.json' with { type: 'json' };
 import { quoted } from '../../../src/program/printed-command.ts';
 import { FaultNetwork } from '../faults/fault-network.ts';
-import { boundMs } from '../patience.ts';
+import { boundMs } from '../wait-bound.ts';
 
 /** The machine from which an operator reaches the others. */
 export const admin = 'admin';

@@ -5,7 +5,7 @@ import { readFileSync } from 'node:fs';
 
 import { errorMessageOf } from '../../../src/core/errors.ts';
 import { waitUntil } from '../../../src/program/wait-until.ts';
-import { boundMs } from '../patience.ts';
+import { boundMs } from '../wait-bound.ts';
 
 /** The blocks of shell commands below a heading, which must be `count`, so that a new one is not left untested. */
 export function blocksOf(page: string, heading: string, count: number): readonly string[] {

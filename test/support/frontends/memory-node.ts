@@ -48,7 +48,7 @@ import { joinRecords } from '../../../src/core/siblings/sibling-record.ts';
 import { SiblingKeys, type SiblingPrefix } from '../../../src/core/siblings/sibling-keys.ts';
 import { SiblingRequests } from '../../../src/replica/siblings/sibling-requests.ts';
 import { keyBytes, keyOf } from '../../../src/core/record/key-bytes.ts';
-import { heldValueOf, KeyState } from '../../../src/replica/agreement/key-state.ts';
+import { heldValueOf, KeyState } from '../../../src/replica/consensus/key-state.ts';
 import { PagesOfStores } from '../../../src/replica/pages/pages-of-stores.ts';
 import type { TreePages } from '../../../src/replica/pages/tree-pages.ts';
 import type { PageName } from '../../../src/core/pages/page-name.ts';
@@ -69,12 +69,12 @@ import { sumOfBranches } from '../../../src/replica/requests/coordinate-branches
 import { GroupedKeys } from '../../../src/replica/groups/grouped-keys.ts';
 import { RequestDurations } from '../../../src/replica/requests/request-durations.ts';
 import { refusalOf } from '../../../src/replica/requests/version-check.ts';
-import { MessageExchange } from '../../../src/replica/messages/message-exchange.ts';
+import { MessageExchange } from '../../../src/replica/pubsub/message-exchange.ts';
 import type { Transport } from '../../../src/ports/transport.ts';
 import { ManualClock } from '../sim/manual-clock.ts';
 import { memoryMembers } from './memory-members.ts';
 import { memoryOperator } from './memory-operator.ts';
-import type { AntiEntropyStatus } from '../../../src/replica/healing/anti-entropy-status.ts';
+import type { AntiEntropyStatus } from '../../../src/replica/repair/anti-entropy-status.ts';
 import type { ScanCursor, StoreStatus } from '../../../src/storage/store.ts';
 
 /** The outcome of a read that too few replicas answer. */

@@ -10,7 +10,7 @@ import { readManifest, type BackupManifest } from '../../../src/tools/backup/bac
 import { takeBackup } from '../../../src/tools/backup/take-backup.ts';
 import { FileDisk } from '../../../src/platform/disk/file-disk.ts';
 import { StoreCopies } from '../../../src/platform/disk/store-copies.ts';
-import type { CopiesWithOthers } from '../../../src/replica/steps/ledger-hold.ts';
+import type { CopiesWithOthers } from '../../../src/replica/transactions/ledger-freeze.ts';
 import type { Store } from '../../../src/storage/store.ts';
 import { openTestStore } from '../storage/log-store-harness-contract.ts';
 import { memoryMembers } from './memory-members.ts';

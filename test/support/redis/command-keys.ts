@@ -14,7 +14,7 @@ import { KeyCell } from '../../../src/frontends/redis/key-cell.ts';
 import { splitInlineArguments } from '../../../src/frontends/redis/protocol/inline-arguments.ts';
 import { ReplyEncoder } from '../../../src/frontends/redis/protocol/reply-encoder.ts';
 import type { ProtocolVersion, Reply } from '../../../src/frontends/redis/reply.ts';
-import { Outbox } from '../../../src/frontends/redis/messages/outbox.ts';
+import { Outbox } from '../../../src/frontends/redis/pubsub/outbox.ts';
 import { seededRandom } from '../../../src/frontends/redis/seeded-random.ts';
 import { replyOfThrown } from '../../../src/frontends/redis/store-replies.ts';
 import { heldOf, type Change, type HeldValue } from '../../../src/replica/requests/change-request.ts';

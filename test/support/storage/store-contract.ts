@@ -6,7 +6,7 @@
 import { describe, test } from 'node:test';
 
 import { LogStoreHarness, type TestOptions } from './log-store-harness-contract.ts';
-import { contractOfAgreement } from './store-contract-agreement.ts';
+import { contractOfAgreement } from './store-contract-consensus.ts';
 import { contractOfDamage } from './store-contract-damage.ts';
 import { contractOfDurability } from './store-contract-durability.ts';
 import { contractOfVouching } from './store-contract-vouching.ts';

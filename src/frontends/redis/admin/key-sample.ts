@@ -8,7 +8,7 @@
 
 import { equalBytes } from '../../../core/bytes.ts';
 import type { KeyEntry } from '../../../replica/requests/request-outcomes.ts';
-import type { Store } from '../../carry-out.ts';
+import type { Store } from '../../execute-operation.ts';
 import { livingIn, type LivingKeys } from '../keys/living-keys.ts';
 
 /** Each record takes one small read. */

@@ -13,7 +13,7 @@ import { defineCommand } from '../define-command.ts';
 import { matchesGlob } from '../../../core/glob.ts';
 import { encodingSettings } from '../keys/value-encoding.ts';
 import { doubleOf, integerOf } from '../numbers.ts';
-import { KeyEvents } from '../messages/key-events.ts';
+import { KeyEvents } from '../pubsub/key-events.ts';
 import { infoText, lastSaveOf } from './info.ts';
 import { slowLog } from './slow-log.ts';
 import { isMemorySetting, memoryStatusOf, setMemory, type MemorySetting } from './memory-settings.ts';

@@ -17,7 +17,7 @@ import {
 import type { ServerView, Session } from '../session.ts';
 import type { AnswerAboutClients } from './clients-of-nodes.ts';
 import { redirectOf, setCaching, track, trackingInfo } from '../tracking/tracking-commands.ts';
-import { nothingTaken } from '../waiting/want.ts';
+import { nothingTaken } from '../blocking/take-request.ts';
 import { integerIn } from '../../values/whole-number.ts';
 import { bySubcommand } from '../subcommands.ts';
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { boundMs } from '../../../../test/e2e/patience.ts';
+import { boundMs } from '../../../../test/e2e/wait-bound.ts';
 import { ask, startRedisHarness } from '../../../../test/support/redis/test-harness.ts';
 
 test(

@@ -1,6 +1,6 @@
 /**
  * Distinguishes requests that waited in the kernel during a stall of this process from requests that were sent after the stall. If the
- * client has disconnected, the node drops a request that waited (replica/requests/standstill.ts). A later request runs, as in Redis: its
+ * client has disconnected, the node drops a request that waited (replica/requests/stall-detector.ts). A later request runs, as in Redis: its
  * client has merely closed without waiting for the reply.
  *
  * Open connections are read in the first event-loop tick after the stall. Pending connections are accepted one per tick, so the backlog is

@@ -17,7 +17,7 @@ import {
   textReply,
   type Reply,
 } from '../reply.ts';
-import { stepClock } from '../long-step.ts';
+import { stepClock } from '../long-operation.ts';
 import { callOfScript, countedWords, runningScripts } from '../scripts/script-calls.ts';
 import type { ScriptCall } from '../scripts/script-machine.ts';
 import type { RunningScript, ScriptRunner } from '../scripts/script-runner.ts';

@@ -3,7 +3,7 @@
 import type { Parts } from '../../../core/parts.ts';
 import { exactTime } from '../../../core/time-bounds.ts';
 import { KeyCell, type StepOfCells } from '../key-cell.ts';
-import { Outbox } from '../messages/outbox.ts';
+import { Outbox } from '../pubsub/outbox.ts';
 import { StoppedStep, type Reply } from '../reply.ts';
 import type { Script } from '../scripts/script-cache.ts';
 import type { ScriptRunner } from '../scripts/script-runner.ts';

@@ -12,7 +12,7 @@ import { Hash } from '../../values/collections/hash.ts';
 import type { KeyCell } from '../key-cell.ts';
 import { CommandError, nullReply, okReply, type Reply } from '../reply.ts';
 import type { ServerView } from '../session.ts';
-import { runStep } from '../step.ts';
+import { runStep } from '../operation.ts';
 import type { Libraries, Library } from './library.ts';
 import { inFirstDatabase } from '../databases.ts';
 

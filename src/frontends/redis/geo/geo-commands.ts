@@ -10,7 +10,7 @@ import { defineCommand, type Traits } from '../define-command.ts';
 import type { KeyCell } from '../key-cell.ts';
 import { doubleOf, integerOf } from '../numbers.ts';
 import { arrayReply, CommandError, integerReply, nullReply, textReply, type Reply } from '../reply.ts';
-import { replaceValue } from '../together/moving-commands.ts';
+import { replaceValue } from '../multi-key/moving-commands.ts';
 import {
   distanceBetween,
   geohashOf,

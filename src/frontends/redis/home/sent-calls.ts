@@ -15,7 +15,7 @@ import { keysOf, type Call } from '../command.ts';
 import { errorReply, type Reply } from '../reply.ts';
 import type { Session, WatchedKey } from '../session.ts';
 import { errorTextOf, replyOfThrownWrite } from '../store-replies.ts';
-import { leftWaiting } from '../waiting/waiting-clients.ts';
+import { leftWaiting } from '../blocking/blocked-clients.ts';
 import { callsService, type AnswersHead, type CallsHead } from './calls-content.ts';
 
 /** A call, or a transaction. */

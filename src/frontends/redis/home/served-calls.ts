@@ -19,7 +19,7 @@ import { CommandError, errorReply, replyBytesOf, type Reply } from '../reply.ts'
 import { runCall } from '../run-call.ts';
 import { Session, type ServerView } from '../session.ts';
 import { Transaction } from '../transactions/transaction.ts';
-import { WaitingClients } from '../waiting/waiting-clients.ts';
+import { WaitingClients } from '../blocking/blocked-clients.ts';
 import { callsService, type AnswersHead, type CallsHead } from './calls-content.ts';
 
 type Words = readonly Buffer[];

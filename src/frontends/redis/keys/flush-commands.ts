@@ -18,7 +18,7 @@ import type { KeyCell } from '../key-cell.ts';
 import { pagesOf } from './key-pages.ts';
 import type { Session } from '../session.ts';
 import { forEachKey } from '../several-keys.ts';
-import { runStep } from '../step.ts';
+import { runStep } from '../operation.ts';
 import { replyOfThrown } from '../store-replies.ts';
 
 export const flushCommands: readonly Command[] = [

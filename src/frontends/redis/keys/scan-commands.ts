@@ -28,7 +28,7 @@ import { livingIn, LivingKeys } from './living-keys.ts';
 import { cursorOf, isAfter, tokenOfCursor } from './scan-cursor.ts';
 import type { Session } from '../session.ts';
 import { forEachKey } from '../several-keys.ts';
-import { runStep } from '../step.ts';
+import { runStep } from '../operation.ts';
 
 const defaultCount = 10;
 /** A script runs again for each page that it lists, so its pages are larger. */

@@ -13,7 +13,7 @@ import { readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { clientLimits } from '../../client-limits.ts';
 import { CommandError } from '../reply.ts';
-import { stepClock } from '../long-step.ts';
+import { stepClock } from '../long-operation.ts';
 import { LuaError, LuaMemory, LuaStack, outOfMemory, type LuaApi } from './lua-stack.ts';
 import { meteredModule } from './metered-module.ts';
 

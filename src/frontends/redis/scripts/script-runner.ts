@@ -9,7 +9,7 @@ import type { Parts } from '../../../core/parts.ts';
 import { clientLimits } from '../../client-limits.ts';
 import type { KeyCell } from '../key-cell.ts';
 import { CommandError, StoppedStep, type Reply } from '../reply.ts';
-import { stepClock } from '../long-step.ts';
+import { stepClock } from '../long-operation.ts';
 import type { KeptMemory } from './lua-machine.ts';
 import type { Script } from './script-cache.ts';
 import {

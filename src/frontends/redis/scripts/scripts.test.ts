@@ -6,7 +6,7 @@ import { test } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 
 import { noOutbox } from '../../../../test/support/redis/command-keys.ts';
-import { hurryProcessorTime } from '../../../../test/support/redis/processor-time.ts';
+import { hurryProcessorTime } from '../../../../test/support/redis/cpu-time.ts';
 import { multibulk, startRedisHarness } from '../../../../test/support/redis/test-harness.ts';
 import { clientLimits } from '../../client-limits.ts';
 import { KeyCell } from '../key-cell.ts';

@@ -14,7 +14,7 @@ import { chooseOne } from '../collections/random-elements.ts';
 import { keptPrefix } from '../database.ts';
 import { arrayReply, okReply, type Reply } from '../reply.ts';
 import type { ServerView } from '../session.ts';
-import { runStep } from '../step.ts';
+import { runStep } from '../operation.ts';
 import { replyOfThrown } from '../store-replies.ts';
 import type { Script } from './script-cache.ts';
 import { inFirstDatabase } from '../databases.ts';

@@ -7,7 +7,7 @@ import type { Command } from '../command.ts';
 import { defineCommand } from '../define-command.ts';
 import type { KeyCell } from '../key-cell.ts';
 import { arrayReply, CommandError, okReply, type Reply } from '../reply.ts';
-import { orEndWait, WaitIsOver, type Taken, type Want } from '../waiting/want.ts';
+import { orEndWait, WaitIsOver, type Taken, type Want } from '../blocking/take-request.ts';
 import { groupIn, noSuchGroup } from './claim-commands.ts';
 import { deliverAgain, deliverNew, hasNews, takeBack, type GroupOnKey } from './deliveries.ts';
 import { entryReply } from './entry-replies.ts';

@@ -7,12 +7,12 @@
  */
 
 import { keyBytes, keyText } from '../../../core/record/key-bytes.ts';
-import type { KeyNewsListener } from '../../../replica/messages/key-news.ts';
+import type { KeyNewsListener } from '../../../replica/pubsub/key-notifications.ts';
 import type { NodeApi } from '../../../replica/node-api.ts';
 import type { Users } from '../../access/users.ts';
 import { nextFieldExpiryMs } from '../../values/field-expiry.ts';
 import { databases, nameIn } from '../database.ts';
-import type { ExpiredKeys } from '../messages/expired-keys.ts';
+import type { ExpiredKeys } from '../pubsub/expired-keys.ts';
 import {
   arrayReply,
   integerReply,

@@ -1,9 +1,9 @@
 /** Wires up the components that notify clients about keys: keyspace notifications, expiry detection and client tracking. */
 
 import { databases, nameIn } from '../database.ts';
-import { evictedKeys } from '../messages/evicted-keys.ts';
-import { ExpiredKeys } from '../messages/expired-keys.ts';
-import { KeyEvents } from '../messages/key-events.ts';
+import { evictedKeys } from '../pubsub/evicted-keys.ts';
+import { ExpiredKeys } from '../pubsub/expired-keys.ts';
+import { KeyEvents } from '../pubsub/key-events.ts';
 import { ClientTracking } from './client-tracking.ts';
 
 type Server = Omit<ConstructorParameters<typeof ClientTracking>[0], 'expiredKeys'> &

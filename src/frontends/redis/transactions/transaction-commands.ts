@@ -5,8 +5,8 @@ import { defineCommand } from '../define-command.ts';
 import { CommandError, okReply, type Reply } from '../reply.ts';
 import type { OpenTransaction, Session } from '../session.ts';
 import { distinct, forEachKey } from '../several-keys.ts';
-import { notTogether } from '../step-cells.ts';
-import { runStep } from '../step.ts';
+import { notTogether } from '../operation-cells.ts';
+import { runStep } from '../operation.ts';
 import { Transaction } from './transaction.ts';
 
 export const transactionCommands: readonly Command[] = [

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { clientLimits } from '../../client-limits.ts';
-import { hurryProcessorTime } from '../../../../test/support/redis/processor-time.ts';
+import { hurryProcessorTime } from '../../../../test/support/redis/cpu-time.ts';
 import {
   ask,
   multibulk,

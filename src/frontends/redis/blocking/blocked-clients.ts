@@ -1,0 +1,406 @@
+/**
+ * Blocking commands, such as `BLPOP`: clients that wait until a key has data for them.
+ *
+ * Clients wait at their own node, in one queue per key (`Line`). A queue watches its key on the replicas, and reads the key when its
+ * version changes. If the key has data, one atomic update serves as many clients as possible, in order of arrival. So an empty key causes
+ * no writes, however many clients wait. Queues on different nodes compete, and consensus decides between them.
+ *
+ * An element that was popped for a client that has since disconnected is put back. A client is told that its keys are empty only after a
+ * read has confirmed it.
+ */
+
+import { formatDot } from '../../../core/record/dot.ts';
+import type { VersionDigest } from '../../../core/record/record.ts';
+import type { Span } from '../../../ports/tracing.ts';
+import { clientLimits } from '../../client-limits.ts';
+import { storedKeyOf } from '../database.ts';
+import type { KeyCell, Repeated } from '../key-cell.ts';
+import { turnMsMax } from '../redis-limits.ts';
+import { CommandError, errorReply, type ErrorReply, type Reply } from '../reply.ts';
+import type { ServerView, Session, SessionWaiter } from '../session.ts';
+import { runStep, type WantedStep } from '../operation.ts';
+import { isTemporary, replyOfThrown } from '../store-replies.ts';
+import { nothingTaken, WaitIsOver, type Taken, type Want } from './take-request.ts';
+import { newestOf } from '../../../replica/requests/request-outcomes.ts';
+
+/**
+ * The empty reply for a client that closed its side while blocked. If it still reads, it sees the connection close, and may retry on a new
+ * connection.
+ */
+export const leftWaiting: Reply = { kind: 'several', replies: [] };
+
+const noPermission = errorReply('NOPERM No permissions to access a key');
+/** The maximum delay of a timer. */
+const timerMsMax = 2 ** 31 - 1;
+
+export class Waiter implements SessionWaiter {
+  readonly session: Session;
+  readonly want: Want;
+  readonly span: Span | undefined;
+  /** The queues that the client is in, each with the index of its key in `want.keys`. */
+  readonly lines = new Map<Line, number>();
+  /** A queue is popping for this client, so other queues skip the client. */
+  isBusy = false;
+  readonly passedOver = new Set<Line>();
+  cancelTimer: () => void = () => undefined;
+  readonly #settle: (reply: Reply) => void;
+  #isAnswered = false;
+  /** Unblocks the client if the pop in flight finds nothing for it. */
+  #last: (() => void) | undefined;
+
+  constructor(session: Session, want: Want, settle: (reply: Reply) => void) {
+    this.session = session;
+    this.want = want;
+    this.span = session.span;
+    this.#settle = settle;
+  }
+
+  get isAnswered(): boolean {
+    return this.#isAnswered;
+  }
+
+  /** Whether an element may be popped for this client. */
+  get isOpen(): boolean {
+    return !this.#isAnswered && this.#last === undefined && !this.session.isGone;
+  }
+
+  answer(reply: Reply): void {
+    if (this.#isAnswered) return;
+    this.#isAnswered = true;
+    this.cancelTimer();
+    this.session.waiter = undefined;
+    for (const line of this.lines.keys()) line.leave(this);
+    this.#settle(reply);
+  }
+
+  /** Unblocks the client with this reply, unless a pop for the client is in flight. */
+  end(reply: Reply): void {
+    this.#endBy(() => this.answer(reply));
+  }
+
+  /** Called when the client has disconnected. */
+  leave(): void {
+    this.end(leftWaiting);
+  }
+
+  /** Unblocks the client by closing its connection, so that the client retries at another node. */
+  hangUp(): void {
+    this.#endBy(() => this.session.hangUp('waits_elsewhere'));
+  }
+
+  #endBy(end: () => void): void {
+    this.#last ??= end;
+    if (!this.isBusy) this.#last();
+  }
+
+  /** Called when a queue's update has popped nothing for this client. */
+  release(): void {
+    this.isBusy = false;
+    this.#last?.();
+    for (const line of this.passedOver) void line.lookAnew();
+    this.passedOver.clear();
+  }
+}
+
+/** The result of reading a key for its blocked clients. */
+interface Found {
+  /** Clients that get a reply without an update. */
+  readonly answers: ReadonlyMap<Waiter, Reply>;
+  /** The next batch: the first clients for which an update would pop an element. */
+  readonly turn: readonly Waiter[];
+}
+
+/** The elements that one run of an update pops, and the key's expiry before the update. */
+interface Given {
+  readonly taken: ReadonlyMap<Waiter, Taken>;
+  readonly expiresAtMs: number;
+}
+
+const nothingGiven: Given = { taken: new Map(), expiresAtMs: 0 };
+
+/** The queue of clients that are blocked on one key. */
+class Line {
+  readonly key: Buffer;
+  /** Why the last read failed. */
+  problem: Reply | undefined;
+  readonly #server: ServerView;
+  readonly #onEmpty: () => void;
+  readonly #waiters = new Set<Waiter>();
+  /** The version that was read last. Only new clients still have to be checked against it. */
+  #seen: string | undefined;
+  /** New clients that arrived after the last read started. That read may miss a write that they have seen acknowledged. */
+  readonly #arrived = new Set<Waiter>();
+  /** New clients at their first read. Only for them is a key of another type an error. */
+  readonly #entering = new Set<Waiter>();
+  /** The current or most recent read, and the read that is queued after it. */
+  #current = Promise.resolve();
+  #next: Promise<void> | undefined;
+  #endWatch: (() => void) | undefined;
+  #cancelRetry: (() => void) | undefined;
+
+  constructor(server: ServerView, key: Buffer, onEmpty: () => void) {
+    this.#server = server;
+    this.key = key;
+    this.#onEmpty = onEmpty;
+  }
+
+  /** Adds a new client, and reads the key for it. */
+  join(waiter: Waiter, at: number): Promise<void> {
+    this.#waiters.add(waiter);
+    this.#arrived.add(waiter);
+    waiter.lines.set(this, at);
+    return this.look();
+  }
+
+  leave(waiter: Waiter): void {
+    this.#arrived.delete(waiter);
+    this.#entering.delete(waiter);
+    if (!this.#waiters.delete(waiter) || this.#waiters.size > 0) return;
+    this.#endWatch?.();
+    this.#cancelRetry?.();
+    this.#onEmpty();
+  }
+
+  /** Reads the key and checks all clients, even if the version is unchanged. */
+  lookAnew(): Promise<void> {
+    this.#seen = undefined;
+    return this.look();
+  }
+
+  /** Resolves once a read of the key has started after this call, and has served the clients that it could. */
+  look(): Promise<void> {
+    this.#next ??= this.#current.then(() => {
+      this.#next = undefined;
+      this.#current = this.#lookOnce().catch((error: unknown) => this.#fail(replyOfThrown(error), false));
+      return this.#current;
+    });
+    return this.#next;
+  }
+
+  async #lookOnce(): Promise<void> {
+    if (this.#waiters.size === 0) return;
+    this.#cancelRetry?.();
+    this.#cancelRetry = undefined;
+    const server = this.#server;
+    for (const waiter of this.#arrived) this.#entering.add(waiter);
+    this.#arrived.clear();
+    let known: VersionDigest | undefined;
+    let asking = this.#entering;
+    const found = await runStep(server, [], {
+      way: 'look',
+      keys: [this.key],
+      options: { quorumMode: 'strict' },
+      onRead: (read) => {
+        known = newestOf(read);
+        const version = `${read.kind} ${known === undefined ? '' : formatDot(known.dot)}`;
+        if (version !== this.#seen) asking = this.#waiters;
+        this.#seen = version;
+        return read;
+      },
+      work: (cell) =>
+        this.#findIn(
+          cell,
+          [...asking].filter((waiter) => !this.#arrived.has(waiter) && this.#isFree(waiter)),
+        ),
+    });
+    if ('kind' in found) return this.#fail(found, isTemporary(found));
+    this.problem = undefined;
+    for (const [waiter, reply] of found.answers) waiter.end(reply);
+    // The queue of another key may have been faster.
+    const turn = found.turn.filter((waiter) => this.#isFree(waiter));
+    if (turn.length > 0) await this.#give(turn);
+    this.#entering.clear();
+    if (this.#waiters.size === 0) return;
+    this.#endWatch ??= server.node.watch(
+      storedKeyOf(server.database, this.key),
+      known,
+      () => void this.look(),
+    );
+  }
+
+  #isFree(waiter: Waiter): boolean {
+    if (waiter.isBusy) waiter.passedOver.add(this);
+    return waiter.isOpen && !waiter.isBusy;
+  }
+
+  /** Finds the clients that would get an element or an error. */
+  #findIn(cell: KeyCell, asking: readonly Waiter[]): Found {
+    const answers = new Map<Waiter, Reply>();
+    /** The cached result for each set of equivalent clients (`Want.alike`). */
+    const known = new Map<string, Taken | undefined>();
+    const tryFor = (waiter: Waiter): Taken | undefined => {
+      const name = waiter.want.alike(waiter.lines.get(this) ?? 0);
+      // Only a new client gets an error for a key of another type.
+      if (this.#entering.has(waiter) || name === undefined) return this.#takeFor(waiter, cell);
+      if (!known.has(name)) known.set(name, this.#takeFor(waiter, cell));
+      return known.get(name);
+    };
+    for (const waiter of asking.filter(({ want }) => want.isReading === true)) {
+      const taken = tryFor(waiter);
+      if (taken !== undefined)
+        answers.set(waiter, waiter.session.mayRead(this.key) ? taken.reply : noPermission);
+    }
+    const taking = asking.filter(({ want }) => want.isReading !== true);
+    const first = taking.findIndex((waiter) => {
+      const reply = tryFor(waiter)?.reply;
+      if (reply?.kind === 'error') answers.set(waiter, reply);
+      return reply !== undefined && reply.kind !== 'error';
+    });
+    const next = first < 0 ? [] : taking.slice(first, first + clientLimits.redisWaitersPerChange);
+    const allowed = next.filter(({ session }) =>
+      session.has((user) => user.mayWrite(session.storedKeyOf(this.key))),
+    );
+    for (const waiter of next) if (!allowed.includes(waiter)) answers.set(waiter, noPermission);
+    return { answers, turn: this.#ofOneUser(allowed) };
+  }
+
+  /** The leading waiters with the same user: every client in a batch needs permission for all keys that the batch writes. */
+  #ofOneUser(waiters: readonly Waiter[]): readonly Waiter[] {
+    const { users } = this.#server.access;
+    if (users === undefined) return waiters;
+    const [first] = waiters.map(({ session }) => session.userOf(users));
+    const end = waiters.findIndex(({ session }) => session.userOf(users) !== first);
+    return end < 0 ? waiters : waiters.slice(0, end);
+  }
+
+  #takeFor(waiter: Waiter, cell: KeyCell): Taken | undefined {
+    const isNew = this.#entering.has(waiter);
+    try {
+      return waiter.want.take(cell, waiter.lines.get(this) ?? 0, isNew ? 'first' : 'later');
+    } catch (error) {
+      if (!(error instanceof CommandError)) throw error;
+      // A client that is already blocked keeps waiting until the key has the right type.
+      return isNew || error instanceof WaitIsOver ? { reply: error.reply } : undefined;
+    }
+  }
+
+  /** Pops for as many clients as the value has elements for, in one atomic update. */
+  async #give(turn: readonly Waiter[]): Promise<void> {
+    const server = this.#server;
+    for (const waiter of turn) waiter.isBusy = true;
+    /** The clients for which any run of the update has popped an element. Only the last run counts. */
+    const tried = new Set<Waiter>();
+    const give: Repeated<Given> = (cell) => {
+      const { expiresAtMs } = cell;
+      const endMs = server.wallNow() + turnMsMax;
+      const taken = new Map<Waiter, Taken>();
+      for (const waiter of turn) {
+        const given = waiter.isOpen ? this.#takeFor(waiter, cell) : undefined;
+        if (given !== undefined) taken.set(waiter, given);
+        if (!cell.isThere || server.wallNow() > endMs) break;
+      }
+      for (const waiter of taken.keys()) tried.add(waiter);
+      return { taken, expiresAtMs };
+    };
+    const sessions = turn.map(({ session }) => session);
+    const span = turn.find((waiter) => waiter.span !== undefined)?.span;
+    const outcome = await this.#change(sessions, { work: give, span }).catch(replyOfThrown);
+    const { taken, expiresAtMs } = 'kind' in outcome ? nothingGiven : outcome;
+    const problem = 'kind' in outcome ? outcome : undefined;
+    const isUnknown = problem?.text.startsWith('UNKNOWN') === true;
+    const lost: Taken[] = [];
+    for (const waiter of turn) {
+      const given = taken.get(waiter);
+      if (isUnknown && tried.has(waiter)) waiter.answer(problem);
+      else if (given === undefined) waiter.release();
+      else if (waiter.session.isGone) {
+        lost.push(given);
+        waiter.answer(leftWaiting);
+      } else waiter.answer(given.reply);
+    }
+    if (lost.length > 0) await this.#putBack(lost, expiresAtMs);
+    if (problem !== undefined) this.#fail(problem, isUnknown || isTemporary(problem));
+    // Elements may be left for other clients.
+    else if (taken.size > 0 || turn.every(({ isAnswered }) => isAnswered)) void this.lookAnew();
+  }
+
+  /** Runs an atomic update with an extended timeout, so that a popped element is never lost while its client is connected. */
+  #change<Answer>(
+    sessions: readonly Session[],
+    wanted: Pick<WantedStep<Answer>, 'work' | 'span'>,
+  ): Promise<Answer | ErrorReply> {
+    const patienceMs = clientLimits.redisTakenPatienceMs;
+    return runStep(this.#server, sessions, { ...wanted, way: 'change', keys: [this.key], patienceMs });
+  }
+
+  /**
+   * Puts back the elements that were popped for disconnected clients, in reverse order. If this recreates the key, it gets its old expiry.
+   */
+  async #putBack(lost: readonly Taken[], expiresAtMs: number): Promise<void> {
+    const work = (cell: KeyCell): Reply => {
+      const { isThere } = cell;
+      for (const { putBack } of lost.toReversed()) putBack?.(cell);
+      if (!isThere) cell.expireAt(expiresAtMs);
+      return nothingTaken;
+    };
+    const outcome = await this.#change([], { work });
+    if (outcome.kind !== 'error' || !isTemporary(outcome)) return;
+    this.#server.after(clientLimits.redisWaitRetryMs, () => void this.#putBack(lost, expiresAtMs));
+  }
+
+  /** Retries the read later if the error is temporary. Otherwise all blocked clients get the error. */
+  #fail(problem: Reply, mayPass: boolean): void {
+    this.problem = problem;
+    this.#seen = undefined;
+    if (!mayPass) for (const waiter of [...this.#waiters]) waiter.end(problem);
+    else if (this.#waiters.size > 0) {
+      this.#cancelRetry ??= this.#server.after(clientLimits.redisWaitRetryMs, () => void this.look());
+    }
+  }
+}
+
+export class WaitingClients {
+  /** The queues by key. */
+  readonly #lines = new Map<string, Line>();
+
+  /** Resolves once one of the keys has had data for the client, or the client's timeout has expired. */
+  take(session: Session, want: Want): Promise<Reply> {
+    return new Promise((settle) => {
+      const waiter = new Waiter(session, want, settle);
+      session.waiter = waiter;
+      // The client may have disconnected while an earlier command was in flight.
+      if (session.isGone) waiter.leave();
+      else void this.#wait(waiter);
+    });
+  }
+
+  async #wait(waiter: Waiter): Promise<void> {
+    const { keys, timeoutMs = 0 } = waiter.want;
+    const { server } = waiter.session;
+    const { wallNow } = server;
+    const beganAtMs = wallNow();
+    for (const [at, key] of keys.entries()) {
+      const line = this.#lineOf(key, server);
+      if (!waiter.lines.has(line)) await line.join(waiter, at);
+      if (waiter.isAnswered) return;
+    }
+    if (timeoutMs === 0) return;
+    const passedMs = Math.max(0, wallNow() - beganAtMs);
+    this.#endAfter(waiter, Math.max(0, timeoutMs - passedMs));
+  }
+
+  #endAfter(waiter: Waiter, leftMs: number): void {
+    const { after } = waiter.session.server;
+    waiter.cancelTimer =
+      leftMs > timerMsMax
+        ? after(timerMsMax, () => this.#endAfter(waiter, leftMs - timerMsMax))
+        : after(leftMs, () => void this.#timeOut(waiter));
+  }
+
+  async #timeOut(waiter: Waiter): Promise<void> {
+    const lines = [...waiter.lines.keys()];
+    for (const line of lines) await line.look();
+    const failed = lines.find((line) => line.problem !== undefined);
+    waiter.end(failed?.problem ?? nothingTaken);
+  }
+
+  #lineOf(key: Buffer, server: ServerView): Line {
+    const name = key.toString('latin1');
+    const known = this.#lines.get(name);
+    if (known !== undefined) return known;
+    // Copy the key: it is a view into a larger request, which would otherwise stay in memory.
+    const line: Line = new Line(server, Buffer.from(key), () => this.#lines.delete(name));
+    this.#lines.set(name, line);
+    return line;
+  }
+}

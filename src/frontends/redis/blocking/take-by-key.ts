@@ -1,0 +1,50 @@
+/** Pops or reads from keys of no common key group, in one operation per key, and blocks the client if no key has data. */
+
+import { CommandError, type Reply } from '../reply.ts';
+import type { Session } from '../session.ts';
+import { forEachKey } from '../several-keys.ts';
+import { notTogether, type StepWay } from '../operation-cells.ts';
+import { runStep } from '../operation.ts';
+import { nothingTaken, replyOfTaken, type Want } from './take-request.ts';
+
+/** Resolves once one of the keys has had data for the client, or the timeout has expired. Throws `CommandError`. */
+export async function takeOrWait(session: Session, keys: readonly Buffer[], want: Want): Promise<Reply> {
+  if (want.timeoutMs === undefined) return await takeAtOnce(session, want);
+  if (want.isReading !== true && keys.some((key) => session.keepsSiblings(key))) {
+    throw new CommandError('ERR this key keeps siblings, so elements cannot be popped from it');
+  }
+  // Moving an item changes both the source and the destination key.
+  if (keys.length > want.keys.length && !session.areTogether(keys)) throw notTogether(keys);
+  // Try all keys first, since a client that has blocked gets the data of only one key.
+  const reply = want.join !== undefined && keys.length > 1 ? await takeAtOnce(session, want) : nothingTaken;
+  return reply === nothingTaken ? await session.server.waitingClients.take(session, want) : reply;
+}
+
+export async function takeAtOnce(session: Session, want: Want): Promise<Reply> {
+  const take = (way: StepWay, [at, key]: readonly [number, Buffer]): Promise<Reply> =>
+    runStep(session.server, [session], {
+      way,
+      keys: [key],
+      work: (cell) => want.take(cell, at, 'first')?.reply ?? nothingTaken,
+    });
+  let places = [...want.keys.entries()];
+  if (want.join !== undefined) {
+    // Read all keys first, so that an error on any key shows before another key has changed, and empty keys are not written.
+    const found = await forEachKey(places, (place) =>
+      take(want.isReading === true ? 'plain read' : 'look', place),
+    );
+    const parts = found.filter((reply) => reply !== nothingTaken);
+    const error = parts.find(({ kind }) => kind === 'error');
+    if (error !== undefined || want.isReading === true) return error ?? replyOfTaken(want, parts);
+    places = places.filter(([at]) => found[at] !== nothingTaken);
+  }
+  const replies: Reply[] = [];
+  for (const place of places) {
+    const reply = await take('change', place);
+    // After an error, the data already taken from other keys must still reach this client.
+    if (reply.kind === 'error' && replies.length === 0) return reply;
+    if (reply.kind !== 'error' && reply !== nothingTaken) replies.push(reply);
+    if (replies.length > 0 && want.join === undefined) break;
+  }
+  return replyOfTaken(want, replies);
+}

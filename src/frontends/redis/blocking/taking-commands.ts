@@ -1,0 +1,247 @@
+/**
+ * Commands that pop from the first non-empty of several keys: `LMPOP`, `ZMPOP`, and the blocking pops and moves.
+ *
+ * The keys are tried in order, and only one of them changes. Commands that move an item change two keys atomically.
+ */
+
+import type { Command } from '../command.ts';
+import { optionOf, syntaxError, type Words } from '../command-words.ts';
+import { elementReply } from '../collections/elements.ts';
+import { addItems, takeItems, type End } from '../collections/list.ts';
+import { countOf } from '../collections/positions.ts';
+import { scoredReply, scoresOf, takeMembers } from '../collections/sorted-set.ts';
+import { defineCommand, type Traits } from '../define-command.ts';
+import type { KeyCell } from '../key-cell.ts';
+import { doubleOf } from '../numbers.ts';
+import { arrayReply, CommandError, nullReply, type Reply } from '../reply.ts';
+import { orEndWait, type Taken } from './take-request.ts';
+
+type Take = (cell: KeyCell) => Taken | undefined;
+
+export const takingCommands: readonly Command[] = [
+  taking(
+    'lmpop numkeys key [key ...] <LEFT | RIGHT> [COUNT count]',
+    'list write 7.0.0',
+    'Pops elements from the first non-empty list.',
+    (words) => someItems(words, 1),
+  ),
+  taking(
+    'blpop key [key ...] timeout',
+    'list write 2.0.0 noscript blocking',
+    'Pops the first element of the first non-empty list, or blocks until there is one.',
+    () => oneItem('head'),
+  ),
+  taking(
+    'brpop key [key ...] timeout',
+    'list write 2.0.0 noscript blocking',
+    'Pops the last element of the first non-empty list, or blocks until there is one.',
+    () => oneItem('tail'),
+  ),
+  taking(
+    'blmpop timeout numkeys key [key ...] <LEFT | RIGHT> [COUNT count]',
+    'list write 7.0.0 blocking',
+    'Like LMPOP, but blocks until there are elements.',
+    (words) => someItems(words, 2),
+  ),
+  turning('lmove source destination <LEFT | RIGHT> <LEFT | RIGHT>', 'list write 6.2.0 denyoom', (words) => [
+    endOf(words[3]),
+    endOf(words[4]),
+  ]),
+  turning('rpoplpush source destination', 'list write 1.2.0 denyoom', () => ['tail', 'head']),
+  taking(
+    'blmove source destination <LEFT | RIGHT> <LEFT | RIGHT> timeout',
+    'list write 6.2.0 denyoom noscript blocking',
+    'Like LMOVE, but blocks until there is an element.',
+    (words) => turn(words, endOf(words[3]), endOf(words[4])),
+  ),
+  taking(
+    'brpoplpush source destination timeout',
+    'list write 2.2.0 denyoom noscript blocking',
+    'Like RPOPLPUSH, but blocks until there is an element.',
+    (words) => turn(words, 'tail', 'head'),
+  ),
+  taking(
+    'zmpop numkeys key [key ...] <MIN | MAX> [COUNT count]',
+    'sorted-set write 7.0.0',
+    'Pops members from the first non-empty sorted set.',
+    (words) => someMembers(words, 1),
+  ),
+  taking(
+    'bzpopmin key [key ...] timeout',
+    'sorted-set write fast 5.0.0 noscript blocking',
+    'Pops the member with the lowest score from the first non-empty sorted set, or blocks until there is one.',
+    () => oneMember('min'),
+  ),
+  taking(
+    'bzpopmax key [key ...] timeout',
+    'sorted-set write fast 5.0.0 noscript blocking',
+    'Pops the member with the highest score from the first non-empty sorted set, or blocks until there is one.',
+    () => oneMember('max'),
+  ),
+  taking(
+    'bzmpop timeout numkeys key [key ...] <MIN | MAX> [COUNT count]',
+    'sorted-set write 7.0.0 blocking',
+    'Like ZMPOP, but blocks until there are members.',
+    (words) => someMembers(words, 2),
+  ),
+];
+
+/**
+ * Defines a popping command, which blocks if its syntax has a timeout. `takeOf` parses the arguments, and throws `CommandError` if they are
+ * invalid.
+ */
+function taking(call: string, traits: Traits, summary: string, takeOf: (words: Words) => Take): Command {
+  const timeoutAt = call.endsWith(' timeout') ? -1 : call.includes(' timeout ') ? 1 : undefined;
+  return defineCommand(call, traits, summary, {
+    wants: (words, keys) => {
+      const timeoutMs = timeoutAt && timeoutMsOf(words.at(timeoutAt));
+      const want = { keys, take: takeOf(words), alike: () => traits, timeoutMs };
+      // A call that moves an item puts it into its second key.
+      return call.includes(' destination ') ? { ...want, keys: keys.slice(0, 1), none: nullReply } : want;
+    },
+  });
+}
+
+/** Moves an item from one end of a list to an end of another. */
+function turning(
+  call: string,
+  traits: Traits,
+  endsOf: (words: Words) => readonly [from: End, to: End],
+): Command {
+  const summary =
+    'Pops an element from one list, pushes it to another list or the same list, and returns it.';
+  return defineCommand(
+    call,
+    traits,
+    summary,
+    (cell, words) => turn(words, ...endsOf(words))(cell)?.reply ?? nullReply,
+  );
+}
+
+function oneItem(end: End): Take {
+  return (cell) => {
+    const taken = cell.during(popOf(end), () => takeItems(cell, 1, end));
+    return (
+      taken && {
+        reply: arrayReply([named(cell), ...taken.map(elementReply)]),
+        putBack: itemsBack(taken, end),
+      }
+    );
+  };
+}
+
+function someItems(words: Words, countedAt: number): Take {
+  const [place, count] = placeAndCountOf(words, countedAt);
+  const end = endOf(place);
+  return (cell) => {
+    const taken = cell.during(popOf(end), () => takeItems(cell, count, end));
+    const reply = arrayReply([named(cell), arrayReply((taken ?? []).map(elementReply))]);
+    return taken && { reply, putBack: itemsBack(taken, end) };
+  };
+}
+
+function itemsBack(taken: readonly string[], end: End): (cell: KeyCell) => void {
+  return (cell) => void cell.during(pushOf(end), () => addItems(cell, taken.toReversed(), end));
+}
+
+function popOf(end: End): string {
+  return end === 'head' ? 'lpop' : 'rpop';
+}
+
+function pushOf(end: End): string {
+  return end === 'head' ? 'lpush' : 'rpush';
+}
+
+function turn([, , destination = Buffer.alloc(0)]: Words, from: End, to: End): Take {
+  return (cell) => {
+    const items = cell.as('list');
+    if (items === undefined) return undefined;
+    const target = orEndWait(() => {
+      const list = cell.beside(destination);
+      list.as('list');
+      return list;
+    });
+    const at = from === 'head' ? 0 : items.size - 1;
+    const taken = items.slice(at, at + 1);
+    // Add before taking, or a list that rotates its only item would lose its expiry.
+    addItems(target, taken, to);
+    takeItems(cell, 1, from);
+    target.events.push(pushOf(to));
+    cell.events.push(popOf(from));
+    if (!cell.isThere) cell.events.push('del');
+    const putBack = (source: KeyCell): void => {
+      const list = source.beside(destination);
+      const items = list.as('list');
+      // If both lists are the same, the item is still there. From a different list, a client may have popped it since.
+      if (list === source || items?.at(to === 'head' ? 0 : items.size - 1) !== taken[0]) return;
+      takeItems(list, 1, to);
+      addItems(source, taken, from);
+    };
+    return { reply: elementReply(taken[0]), putBack };
+  };
+}
+
+function oneMember(end: 'min' | 'max'): Take {
+  return (cell) => {
+    const taken = cell.during(`zpop${end}`, () => takeMembers(cell, 1, end));
+    const reply = arrayReply([named(cell), ...taken.flatMap(scoredReply)]);
+    return taken.length === 0 ? undefined : { reply, putBack: membersBack(taken) };
+  };
+}
+
+function someMembers(words: Words, countedAt: number): Take {
+  const [place, count] = placeAndCountOf(words, countedAt);
+  const end = optionOf(place);
+  if (end !== 'min' && end !== 'max') throw syntaxError();
+  return (cell) => {
+    const taken = cell.during(`zpop${end}`, () => takeMembers(cell, count, end));
+    const members = arrayReply(taken.map((member) => arrayReply(scoredReply(member))));
+    return taken.length === 0
+      ? undefined
+      : { reply: arrayReply([named(cell), members]), putBack: membersBack(taken) };
+  };
+}
+
+/** Puts popped members back. A member that was added again in the meantime keeps its new score. */
+function membersBack(taken: ReturnType<typeof takeMembers>): (cell: KeyCell) => void {
+  return (cell) => {
+    const scores = scoresOf(cell);
+    for (const [member, score] of taken) if (!scores.has(member)) scores.set(member, score);
+    cell.during('zadd', () => cell.put(scores));
+  };
+}
+
+function named({ name }: KeyCell): Reply {
+  return { kind: 'bulk', value: Buffer.from(name) };
+}
+
+/** Parses the words after the keys: the end to pop from, and the count. Throws `CommandError`, also for too few keys. */
+function placeAndCountOf(words: Words, countedAt: number): readonly [place: Buffer, count: number] {
+  const keys = positiveOf(words[countedAt], 'numkeys');
+  const [place, option, count, ...others] = words.slice(countedAt + 1 + keys);
+  if (place === undefined || others.length > 0) throw syntaxError();
+  if (option === undefined) return [place, 1];
+  if (optionOf(option) !== 'count' || count === undefined) throw syntaxError();
+  return [place, positiveOf(count, 'count')];
+}
+
+function positiveOf(word: Buffer | undefined, name: string): number {
+  const message = `${name} should be greater than 0`;
+  const count = countOf(word, message);
+  if (count === 0) throw new CommandError(`ERR ${message}`);
+  return count;
+}
+
+function endOf(word: Buffer | undefined): End {
+  const end = { left: 'head', right: 'tail' }[optionOf(word)];
+  if (end !== 'head' && end !== 'tail') throw syntaxError();
+  return end;
+}
+
+/** Converts a timeout in fractional seconds to milliseconds. */
+function timeoutMsOf(word: Buffer | undefined): number {
+  const timeoutMs = Math.ceil(doubleOf(word, 'timeout is not a float or out of range') * 1_000);
+  if (timeoutMs < 0) throw new CommandError('ERR timeout is negative');
+  if (timeoutMs >= 2 ** 63) throw new CommandError('ERR timeout is out of range');
+  return timeoutMs;
+}

@@ -1,0 +1,263 @@
+/** One run of an operation (`operation.ts`): the cells of all keys that its commands access. Changes to the cells take effect together. */
+
+import { compareBytes, equalBytes } from '../../core/bytes.ts';
+import { matchesGlob } from '../../core/glob.ts';
+import { keyBytes } from '../../core/record/key-bytes.ts';
+import type { TimeBounds } from '../../core/time-bounds.ts';
+import type { HeldKeys, KeyChange } from '../../replica/requests/change-request.ts';
+import type { User } from '../access/users.ts';
+import type { Way } from '../execute-operation.ts';
+import { quotedOf } from './command-words.ts';
+import { storedKeyOf } from './database.ts';
+import { KeyCell, type GroupInStep, type KeyListing, type KeyQuery, type StepOfCells } from './key-cell.ts';
+import type { LastRead } from './last-read.ts';
+import { Outbox } from './pubsub/outbox.ts';
+import { CommandError, crossSlot } from './reply.ts';
+import { seededRandom } from './seeded-random.ts';
+import { areTogether, type ServerView, type Session } from './session.ts';
+
+/** An access path. `look` is a dry run on a plain read: changes are discarded, and other keys appear to be missing. */
+export type StepWay = Way | 'look';
+
+/** Aborts a run that accesses a key which its access path has not read. The operation may restart with this key. */
+export class KeyWanted extends Error {
+  readonly key: Buffer;
+
+  constructor(key: Buffer) {
+    super('the operation needs an undeclared key');
+    this.key = Buffer.from(key);
+  }
+}
+
+/** Aborts a run that needs a key listing. The operation restarts once the listing has been read. */
+export class ListingWanted extends Error {
+  readonly query: KeyQuery;
+
+  constructor({ pattern, ...query }: KeyQuery) {
+    super('the operation needs a key listing');
+    this.query = { ...query, pattern: pattern && Buffer.from(pattern) };
+  }
+}
+
+/** The key of a query in `StepOfClients.listings`. */
+export function nameOfQuery({ cursor, pattern, count }: KeyQuery): string {
+  return `${cursor} ${count} ${pattern?.toString('latin1') ?? '*'}`;
+}
+
+/** The state that all runs of an operation share. */
+export interface StepOfClients {
+  readonly way: StepWay;
+  /** The declared keys. */
+  readonly keys: readonly Buffer[];
+  /** The view of the operation's database. */
+  readonly server: ServerView;
+  /** The first key: its name in the database, and its stored name. */
+  readonly key: Buffer;
+  readonly stored: Uint8Array;
+  /** Every session needs permission for every key. */
+  readonly sessions: readonly Session[];
+  /** Every run gets the same random numbers, so that the reply matches the stored result. */
+  readonly seed: number;
+  /** The key listings that earlier runs requested. */
+  readonly listings: ReadonlyMap<string, KeyListing> | undefined;
+}
+
+export interface CellChange extends KeyChange {
+  readonly cell: KeyCell;
+}
+
+interface StepCell {
+  /** The stored name of the cell's key. */
+  readonly stored: Uint8Array;
+  readonly cell: KeyCell;
+}
+
+const readingWays: ReadonlySet<StepWay> = new Set(['read', 'plain read', 'look', 'no key']);
+
+export class StepCells implements StepOfCells {
+  readonly time: TimeBounds;
+  readonly valueBytesMax: number;
+  readonly treesFromBytes: number;
+  readonly storesFieldExpiries: boolean;
+  readonly isWatched: boolean;
+  readonly isTrial: boolean;
+  readonly lastRead: LastRead | undefined;
+  /** The cell of the first key. */
+  readonly first: KeyCell;
+  /** Set once a command has used `outbox`. */
+  messages: Outbox | undefined;
+  readonly #step: StepOfClients;
+  /** Whether the access path can handle several keys atomically. */
+  readonly #isTogether: boolean;
+  readonly #held: HeldKeys;
+  readonly #first: StepCell;
+  /** The other cells, by stored key as text. Not allocated for a single-key operation. */
+  #others: Map<string, StepCell> | undefined;
+  #random: (() => number) | undefined;
+  #seeds = 0;
+
+  /** Throws `CommandError` for a key that can't take part in an operation. */
+  constructor(step: StepOfClients, held: HeldKeys, time: TimeBounds) {
+    const { server, way } = step;
+    this.#step = step;
+    this.#isTogether = way === 'change' || way === 'read';
+    this.#held = held;
+    this.time = time;
+    this.valueBytesMax = server.valueBytesMax;
+    this.treesFromBytes = server.node.treesFromBytes;
+    this.storesFieldExpiries = server.node.storesFieldExpiries;
+    this.isWatched = server.monitors.size > 0;
+    this.isTrial = way === 'look';
+    this.lastRead = way === 'plain read' ? server.lastRead : undefined;
+    this.#first = this.#cellOf(step.stored, step.key, server.database.index);
+    this.first = this.#first.cell;
+  }
+
+  get random(): () => number {
+    return (this.#random ??= seededRandom(this.#step.seed));
+  }
+
+  nextSeed(): number {
+    // Increments of the golden ratio keep the seeds far apart.
+    return (this.#step.seed + Math.imul(this.#seeds++, 0x9e37_79b9)) | 0;
+  }
+
+  /** Collects pub/sub messages. Every client of the operation needs permission for the channel. */
+  get outbox(): Outbox {
+    const { server, sessions } = this.#step;
+    return (this.messages ??= new Outbox({
+      server,
+      node: server.node,
+      mayUseChannel: (channel) => sessions.every((session) => session.mayUseChannel(channel)),
+    }));
+  }
+
+  get group(): GroupInStep | undefined {
+    const { server } = this.#step;
+    const name = this.#isTogether ? server.node.groupOf(this.#first.stored) : undefined;
+    return name && { server, name, keysAfter: (after, limit) => this.#keysAfter(after, limit) };
+  }
+
+  /** The cell of a key, by its name in a database. Throws `CommandError` for a key that can't join this operation. */
+  beside(name: Buffer, database: number): KeyCell {
+    const { server, way, keys } = this.#step;
+    if (way === 'look') return new KeyCell(undefined, this, { name, database });
+    // On a plain access path, multi-key work declares all its keys, so a single-key run has hit an undeclared key.
+    if (!this.#isTogether && keys.length < 2) throw new KeyWanted(name);
+    const view = database === server.database.index ? server : server.databases.at(database);
+    if (view === undefined) throw new CommandError('ERR DB index is out of range');
+    const stored = storedKeyOf(view.database, name);
+    // Read-only cells need not be cached.
+    if (way === 'plain read') return this.#cellOf(stored, name, database).cell;
+    if (equalBytes(stored, this.#first.stored)) return this.first;
+    const text = textOf(stored);
+    const known = this.#others?.get(text);
+    if (known !== undefined) return known.cell;
+    if (this.#isTogether && !areTogether(server.node, this.#first.stored, stored))
+      throw notTogether([this.#first.stored, stored]);
+    const added = this.#cellOf(stored, name, database);
+    (this.#others ??= new Map()).set(text, added);
+    return added.cell;
+  }
+
+  /** Throws `ListingWanted` for a query that no earlier run has made. */
+  listKeys(query: KeyQuery): KeyListing {
+    const { listings, server, way } = this.#step;
+    const listing = listings?.get(nameOfQuery(query));
+    if (listing === undefined) throw new ListingWanted(query);
+    const { cursor, pattern } = query;
+    // The first page includes the keys that the operation itself has created.
+    const own = (cursor === '0' && way !== 'no key' ? this.#cells : []).filter(
+      ({ stored, cell: { name, database } }) =>
+        database === server.database.index &&
+        (pattern === undefined || matchesGlob(pattern, name)) &&
+        this.#held(stored) === undefined &&
+        this.#isKnownToAll(stored),
+    );
+    const byName = new Map(
+      [...listing.keys, ...own.map(({ cell }) => cell.name)].map((key) => [textOf(key), key]),
+    );
+    const isThere = (key: Uint8Array): boolean =>
+      this.#known(storedKeyOf(server.database, key))?.cell.isThere ?? true;
+    return { keys: [...byName.values()].filter(isThere), cursor: listing.cursor };
+  }
+
+  #known(stored: Uint8Array): StepCell | undefined {
+    return equalBytes(stored, this.#first.stored) ? this.#first : this.#others?.get(textOf(stored));
+  }
+
+  #cellOf(stored: Uint8Array, name: Buffer, database: number): StepCell {
+    const { server, way } = this.#step;
+    if (this.#isTogether && server.node.siblings.keys.has(keyBytes(stored)))
+      throw new CommandError(
+        `ERR "${quotedOf(Buffer.from(stored), 128)}" keeps siblings, so it cannot be updated or read atomically`,
+      );
+    if (!server.access.isOpen && way !== 'no key')
+      this.#check(stored, (user) => user.mayRead(stored) || (!readingWays.has(way) && user.mayWrite(stored)));
+    return { stored, cell: new KeyCell(this.#held(stored), this, { name, database }) };
+  }
+
+  get #cells(): readonly StepCell[] {
+    return this.#others === undefined ? [this.#first] : [this.#first, ...this.#others.values()];
+  }
+
+  /** The changes that the store must apply. Throws `CommandError` if a client may not write one of the keys. */
+  get changes(): readonly CellChange[] {
+    const changes: CellChange[] = [];
+    if (readingWays.has(this.#step.way)) return changes;
+    const { isOpen } = this.#step.server.access;
+    for (const { stored: key, cell } of this.#cells) {
+      const { change } = cell;
+      if (change.kind === 'keep') continue;
+      if (!isOpen) this.#check(key, (user) => user.mayWrite(key));
+      changes.push({ key, change, cell });
+    }
+    return changes;
+  }
+
+  /** A page of the key group's keys, including the operation's changes so far. */
+  #keysAfter(after: Uint8Array | undefined, limit: number): ReturnType<GroupInStep['keysAfter']> {
+    const held = this.#held;
+    const listed = held.keysAfter?.(after, limit) ?? [];
+    const last = listed.length < limit ? undefined : listed.at(-1);
+    const isWithin = (key: Uint8Array): boolean =>
+      (after === undefined || compareBytes(key, after) > 0) &&
+      (last === undefined || compareBytes(key, last) < 0);
+    const own = this.#cells.filter(({ stored }) => isWithin(stored) && held(stored) === undefined);
+    const isThere = (key: Uint8Array): boolean => this.#known(key)?.cell.isThere ?? held(key) !== undefined;
+    return {
+      keys: [...listed, ...own.map(({ stored }) => stored)]
+        .filter((key) => this.#isKnownToAll(key) && isThere(key))
+        .toSorted(compareBytes),
+      last,
+    };
+  }
+
+  /** Whether every client of the operation may see this key in a listing. */
+  #isKnownToAll(key: Uint8Array): boolean {
+    return this.#step.sessions.every((session) => session.has((user) => user.mayRead(key)));
+  }
+
+  /** Throws `CommandError` if a client lacks this permission for the key. */
+  #check(key: Uint8Array, isAllowed: (user: User) => boolean): void {
+    const refused = this.#step.sessions.find((session) => !session.has(isAllowed));
+    if (refused === undefined) return;
+    const reason = `"${quotedOf(Buffer.from(key), 128)}" without permission`;
+    this.#step.server.access.refused({ user: refused.user?.name, address: refused.host, reason });
+    throw new CommandError('NOPERM No permissions to access a key');
+  }
+}
+
+function textOf(key: Uint8Array): string {
+  const bytes = Buffer.isBuffer(key) ? key : Buffer.from(key.buffer, key.byteOffset, key.length);
+  return bytes.toString('latin1');
+}
+
+/** The error for keys that can't be updated atomically together. */
+export function notTogether(keys: readonly Uint8Array[]): CommandError {
+  const [first, second] = [keys[0], keys.at(-1)].map((key) => quotedOf(Buffer.from(key ?? []), 128));
+  return crossSlot(
+    `"${first}" and "${second}" share no key group. Keys with the same {tag} share one if "groups" in ` +
+      'nodes.json has "{}"',
+  );
+}

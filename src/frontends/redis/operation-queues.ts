@@ -1,0 +1,175 @@
+/**
+ * Per-key queues. Updates that arrive while another update of their key is in flight run as the next batch, in order. So a hot key is
+ * decoded and written once per batch, and a pipeline does not pay for one Paxos round per command.
+ *
+ * An update that has not started after `limits.queueWaitMsMax` is refused.
+ */
+
+import { limits } from '../../core/limits.ts';
+import { afterParts, type MaybeParts } from '../../core/parts.ts';
+import { RenewedMap } from '../../core/renewed-map.ts';
+import type { Span } from '../../ports/tracing.ts';
+import { currentSpan } from './command-span.ts';
+import type { KeyCell } from './key-cell.ts';
+import { joinMsMax, turnMsMax } from './redis-limits.ts';
+import { errorReply, type Reply } from './reply.ts';
+import type { ServerView, Session } from './session.ts';
+import { runInOrder, runStep, type WantedStep } from './operation.ts';
+import { isTemporary, replyOfThrown } from './store-replies.ts';
+
+/** One client's request in a batch. */
+interface Part extends Pick<WantedStep, 'keys' | 'work'> {
+  readonly session: Session;
+  readonly span: Span | undefined;
+  readonly settle: (reply: Reply) => void;
+  /** The queue's `ageMs` when the request arrived. */
+  readonly queuedAtMs: number;
+}
+
+const leftBehind = errorReply(
+  'BUSY the client closed its connection while this node was stalled; nothing was changed',
+);
+
+const waitedTooLong = errorReply(
+  `BUSY waited ${limits.queueWaitMsMax} ms behind other commands on its keys; nothing was changed`,
+);
+/** A busy queue measures its age by a timer, so that no command has to read a clock. */
+const tickMs = 1_000;
+
+/** The queues of each database, by name. */
+const linesOf = new WeakMap<ServerView, RenewedMap<string, Line>>();
+
+/** Whether a queue has updates in flight. */
+export function isBusy(server: ServerView, line: string): boolean {
+  return linesOf.get(server)?.has(line) === true;
+}
+
+/** Queues an update. It runs in one batch with all updates that join the queue before the batch is evaluated. */
+export function changeInLine(
+  session: Session,
+  name: string,
+  { keys, work }: Pick<WantedStep, 'keys' | 'work'>,
+): Promise<Reply> {
+  const { server } = session;
+  const lines = linesOf.get(server) ?? new RenewedMap();
+  if (lines.size === 0) linesOf.set(server, lines);
+  return new Promise((settle) => {
+    const present = lines.get(name);
+    const line = present ?? new Line(server);
+    const span = server.isTraced ? currentSpan() : undefined;
+    line.waiting.push({ session, keys, work, settle, span, queuedAtMs: line.ageMs });
+    if (present === undefined) void line.run(lines, name);
+    else line.watchWaits();
+  });
+}
+
+class Line {
+  readonly waiting: Part[] = [];
+  /** Time since a second request arrived. */
+  ageMs = 0;
+  #cancelTick: (() => void) | undefined;
+  readonly #server: ServerView;
+  /** The clients of the current batch. Their requests are at the head of `waiting`. */
+  #sessions: Session[] = [];
+  #joinUntilMs = 0;
+
+  constructor(server: ServerView) {
+    this.#server = server;
+  }
+
+  /** Drains the queue, and removes it in the same tick as the last check. Otherwise a request that arrived in between would never run. */
+  async run(lines: RenewedMap<string, Line>, name: string): Promise<void> {
+    lines.set(name, this);
+    while (this.waiting.length > 0) {
+      await this.#next();
+      this.#sessions = [];
+      this.#refuseLate();
+    }
+    this.#cancelTick?.();
+    lines.delete(name);
+  }
+
+  watchWaits(): void {
+    this.#cancelTick ??= this.#server.after(tickMs, () => {
+      this.ageMs += tickMs;
+      this.#cancelTick = undefined;
+      this.#refuseLate();
+      this.watchWaits();
+    });
+  }
+
+  /** Refuses requests that have waited too long, except those of the current batch, which may have run. */
+  #refuseLate(): void {
+    const from = this.#sessions.length;
+    let end = from;
+    while (this.#isLate(this.waiting[end])) end++;
+    if (end > from) for (const part of this.waiting.splice(from, end - from)) part.settle(this.#timeOut());
+  }
+
+  #isLate(part: Part | undefined): boolean {
+    return part !== undefined && this.ageMs - part.queuedAtMs >= limits.queueWaitMsMax;
+  }
+
+  #timeOut(): Reply {
+    this.#server.observer.count('key-queue.timeouts');
+    return waitedTooLong;
+  }
+
+  async #next(): Promise<void> {
+    const { waiting } = this;
+    this.#joinUntilMs = this.#server.wallNow() + joinMsMax;
+    this.#join();
+    const answer = await runStep(this.#server, this.#sessions, {
+      way: 'change',
+      keys: waiting.flatMap(({ keys }, at) => (at === 0 ? keys : keys.slice(1))),
+      work: (cell) => this.#runAll(cell),
+      join: () => this.#join(),
+      // The batch is recorded in the trace of one of its requests.
+      span: waiting.find((part) => part.span !== undefined)?.span,
+    }).catch(replyOfThrown);
+    if (!('kind' in answer)) {
+      // Requests that did not fit into the time slice come first in the next batch.
+      for (const reply of answer) waiting.shift()?.settle(reply);
+      return;
+    }
+    const failed = waiting.splice(0, this.#sessions.length);
+    this.#sessions = [];
+    // A single request may have failed the batch: its script was stopped, it exceeded a limit, or its user lost a permission.
+    const mayBeOfOne = failed.length > 1 && !isTemporary(answer) && !answer.text.startsWith('UNKNOWN ');
+    for (const part of failed) part.settle(mayBeOfOne ? await this.#runAlone(part) : answer);
+  }
+
+  #join(): void {
+    const sessions = this.#sessions;
+    if (sessions.length > 0 && this.#server.wallNow() > this.#joinUntilMs) return;
+    const isBegun = sessions.length > 0;
+    for (const { session } of this.waiting.slice(sessions.length)) {
+      // After a stall, a batch waits until closed connections are detected. A request that joined later would skip that wait.
+      const { sentAfterStalls } = session;
+      if (isBegun && this.#server.node.isLeftBehind({ isGone: true, sentAfterStalls })) return;
+      sessions.push(session);
+    }
+  }
+
+  /** Runs as many requests as fit into the time slice. */
+  #runAll(cell: KeyCell): MaybeParts<readonly Reply[]> {
+    const parts = this.waiting.slice(0, this.#sessions.length);
+    const first = parts[0];
+    // If the batch has only one request, an error aborts the whole operation, so that nothing is changed.
+    if (first !== undefined && parts.length === 1) return afterParts(first.work(cell), (reply) => [reply]);
+    const { wallNow, node } = this.#server;
+    const endMs = wallNow() + turnMsMax;
+    return runInOrder(
+      parts,
+      // The node itself drops a batch only if all its clients have disconnected.
+      (part) => (node.isLeftBehind(part.session) ? leftBehind : part.work(cell)),
+      () => (wallNow() > endMs ? 'end' : 'go on'),
+    );
+  }
+
+  /** A request that failed in a batch may succeed alone. */
+  #runAlone(part: Part): Promise<Reply> {
+    if (this.#isLate(part)) return Promise.resolve(this.#timeOut());
+    return runStep(this.#server, [part.session], { ...part, way: 'change' }).catch(replyOfThrown);
+  }
+}

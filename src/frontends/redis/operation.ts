@@ -1,0 +1,237 @@
+/**
+ * An operation: a unit of work on the cells of some keys, such as a command, a script, a transaction or a batch of these. It runs for any
+ * number of clients, including none. Once it has taken effect, it reports to its clients, raises its keyspace events and sends its pub/sub
+ * messages.
+ *
+ * The work may run several times, each time on fresh cells (`operation-cells.ts`), and only the last run counts.
+ */
+
+import { MissingPages } from '../../core/pages/page-tree.ts';
+import { afterParts, isInParts, type MaybeParts, type Parts } from '../../core/parts.ts';
+import { noDot, type Dot } from '../../core/record/dot.ts';
+import { keyBytes, keyText } from '../../core/record/key-bytes.ts';
+import type { TimeBounds } from '../../core/time-bounds.ts';
+import type { Span } from '../../ports/tracing.ts';
+import type { WaitingClient } from '../../replica/requests/admission-gate.ts';
+import type { DecisionOnKeys, KeysToChange } from '../../replica/requests/change-request.ts';
+import type { ReadOutcome, WriteOutcome } from '../../replica/requests/request-outcomes.ts';
+import { carryOut, type Way, type Work } from '../execute-operation.ts';
+import { currentSpan } from './command-span.ts';
+import { storedKeyOf } from './database.ts';
+import type { KeyListing, Repeated } from './key-cell.ts';
+import { listKeys } from './keys/key-pages.ts';
+import { LongStep } from './long-operation.ts';
+import { listingsMax } from './redis-limits.ts';
+import { errorReply, StoppedStep, type ErrorReply, type Reply } from './reply.ts';
+import { seedsMax } from './seeded-random.ts';
+import type { ServerView, Session } from './session.ts';
+import {
+  KeyWanted,
+  ListingWanted,
+  nameOfQuery,
+  StepCells,
+  type CellChange,
+  type StepOfClients,
+  type StepWay,
+} from './operation-cells.ts';
+import { replyOfFailure, replyOfThrown } from './store-replies.ts';
+
+export interface WantedStep<Answer = Reply> extends Pick<
+  Work<Answer>,
+  'patienceMs' | 'options' | 'onRead' | 'onWritten'
+> {
+  readonly way: StepWay;
+  /** The declared keys. `work` receives the cell of the first key. */
+  readonly keys: readonly Buffer[];
+  readonly work: Repeated<Answer>;
+  /** Called before each run, to add the clients that have joined in the meantime. */
+  readonly join?: (() => void) | undefined;
+  /** The key listings that the work has requested so far. */
+  readonly listings?: ReadonlyMap<string, KeyListing>;
+  /** By default the span of the running command. */
+  readonly span?: Span | undefined;
+}
+
+const noKey = Buffer.alloc(0);
+
+/**
+ * Runs an operation. It is skipped if it has clients and all of them have disconnected. Rejects with `KeyWanted` if the work accesses a key
+ * that its access path can't provide.
+ */
+export async function runStep<Answer>(
+  server: ServerView,
+  sessions: readonly Session[],
+  wanted: WantedStep<Answer>,
+): Promise<Answer | ErrorReply> {
+  const step = new Step(server, sessions, wanted);
+  const way: Way = step.way === 'look' ? 'plain read' : step.way;
+  const outcome = await carryOut(server, {
+    way,
+    key: step.stored,
+    keys: wanted.keys.slice(1).map((other) => storedKeyOf(server.database, other)),
+    client: (way === 'change' ? undefined : sessions[0]) ?? step,
+    decide: step.decide,
+    patienceMs: wanted.patienceMs,
+    options: wanted.options,
+    onRead: (read) => step.onRead(read),
+    onWritten: (written, at) => step.onWritten(written, at),
+  });
+  if (outcome.kind !== 'done') return replyOfFailure(outcome, way);
+  const { answer } = outcome;
+  if (answer instanceof ListingWanted) return await runWithListing(server, sessions, wanted, answer);
+  step.onDone(outcome);
+  return answer;
+}
+
+/** Reads the key listing that an aborted run requested, and runs the operation again. */
+async function runWithListing<Answer>(
+  server: ServerView,
+  sessions: readonly Session[],
+  wanted: WantedStep<Answer>,
+  { query }: ListingWanted,
+): Promise<Answer | ErrorReply> {
+  const listings = new Map(wanted.listings);
+  // All clients of a batch have the same user. No client may join from here on, since the listing would be older than its request.
+  const session = sessions.find(({ isGone }) => !isGone) ?? sessions[0];
+  if (session === undefined || listings.size >= listingsMax) return tooManyListings;
+  const listing = await listKeys(session, query).catch(replyOfThrown);
+  if ('kind' in listing) return listing;
+  listings.set(nameOfQuery(query), listing);
+  return await runStep(server, sessions, { ...wanted, join: undefined, listings });
+}
+
+const tooManyListings = errorReply(
+  `ERR a script may list ${listingsMax} pages of keys. Nothing was changed: return the cursor from the script, and call it again`,
+);
+
+type StepDecision<Answer> = DecisionOnKeys<Answer | ErrorReply | ListingWanted>;
+
+class Step<Answer> implements StepOfClients, WaitingClient {
+  readonly server: ServerView;
+  readonly sessions: readonly Session[];
+  readonly way: StepWay;
+  readonly keys: readonly Buffer[];
+  readonly key: Buffer;
+  readonly stored: Uint8Array;
+  readonly seed: number;
+  readonly listings: ReadonlyMap<string, KeyListing> | undefined;
+  readonly span: Span | undefined;
+  readonly #wanted: WantedStep<Answer>;
+  readonly #work = new LongStep<StepDecision<Answer>>();
+  /** The cells and changes of the last run; empty if the run failed. */
+  #cells: StepCells | undefined;
+  #changes: readonly CellChange[] = [];
+
+  constructor(server: ServerView, sessions: readonly Session[], wanted: WantedStep<Answer>) {
+    const [key = noKey] = wanted.keys;
+    this.server = server;
+    this.sessions = sessions;
+    this.way = wanted.keys.length === 0 ? 'no key' : wanted.way;
+    this.keys = wanted.keys;
+    this.key = key;
+    this.stored = server.database.index === 0 ? key : storedKeyOf(server.database, key);
+    this.seed = server.random.below(seedsMax);
+    this.listings = wanted.listings;
+    this.span = server.isTraced ? (wanted.span ?? currentSpan()) : undefined;
+    this.#wanted = wanted;
+  }
+
+  /** Whether all clients have disconnected. */
+  get isGone(): boolean {
+    return this.sessions.length > 0 && this.sessions.every((session) => session.isGone);
+  }
+
+  get sentAfterStalls(): number {
+    return this.sessions.reduce((latest, { sentAfterStalls = 0 }) => Math.max(latest, sentAfterStalls), 0);
+  }
+
+  readonly decide = (held: KeysToChange, time: TimeBounds): StepDecision<Answer> | 'unfinished' => {
+    try {
+      return this.#work.goOn(held.versionOf, () => this.#run(held, time));
+    } catch (error) {
+      if (error instanceof MissingPages || error instanceof KeyWanted) throw error;
+      this.#cells = undefined;
+      this.#changes = [];
+      return { changes: [], answer: error instanceof ListingWanted ? error : replyOfThrown(error) };
+    }
+  };
+
+  #run(held: KeysToChange, time: TimeBounds): MaybeParts<StepDecision<Answer>> {
+    this.#cells = undefined;
+    this.#wanted.join?.();
+    const cells = new StepCells(this, held, time);
+    return afterParts(this.#wanted.work(cells.first), (answer) => {
+      this.#changes = cells.changes;
+      this.#cells = cells;
+      return { changes: this.#changes, answer };
+    });
+  }
+
+  onRead(read: ReadOutcome): ReadOutcome {
+    if (this.way === 'plain read') this.sessions[0]?.onRead(read);
+    return this.#wanted.onRead?.(read) ?? read;
+  }
+
+  onWritten(outcome: WriteOutcome, at: number): void {
+    this.#wanted.onWritten?.(outcome, at);
+    if (outcome.kind === 'stored') this.#tell(this.#changes.slice(at, at + 1), outcome);
+    else if (outcome.kind === 'unknown') this.#tell([], outcome);
+  }
+
+  /** Called once the last run has taken effect. */
+  onDone(outcome: Written): void {
+    if (this.way === 'change' && this.#changes.length > 0) this.#tell(this.#changes, outcome);
+    void this.#cells?.messages?.send();
+  }
+
+  /** Records applied changes in the clients' sessions, and raises their keyspace events. */
+  #tell(changes: readonly CellChange[], { acknowledged, dot = noDot }: Written): void {
+    const { keyEvents, node } = this.server;
+    for (const session of this.sessions) {
+      session.countHolders(acknowledged);
+      for (const { key, change } of session.changed === undefined ? [] : changes) {
+        // A key that was deleted from its key group leaves no version.
+        const isGone = change.kind === 'delete' && node.groupOf(key) !== undefined;
+        session.changed?.set(keyText(keyBytes(key)), isGone ? noDot : dot);
+      }
+    }
+    if (keyEvents.isOn) for (const { cell } of changes) keyEvents.tell(cell.name, cell.events, cell.database);
+  }
+}
+
+interface Written {
+  readonly acknowledged: number;
+  readonly dot: Dot | undefined;
+}
+
+/**
+ * Runs the parts of an operation in order. An error becomes the reply of its part, except that a `StoppedStep` aborts all parts.
+ * `afterEach` decides whether to continue, pause or stop.
+ */
+export function* runInOrder<Part>(
+  parts: readonly Part[],
+  run: (part: Part) => MaybeParts<Reply>,
+  afterEach: (reply: Reply) => 'go on' | 'pause' | 'end',
+): Parts<readonly Reply[]> {
+  const replies: Reply[] = [];
+  let missing: MissingPages | undefined;
+  for (const part of parts) {
+    let reply: Reply;
+    try {
+      const work = run(part);
+      reply = isInParts(work) ? yield* work : work;
+    } catch (error) {
+      if (error instanceof StoppedStep || error instanceof KeyWanted || error instanceof ListingWanted)
+        throw error;
+      // Continue, so that later parts report their missing pages too and all pages can be fetched at once.
+      if (error instanceof MissingPages) missing ??= error;
+      reply = replyOfThrown(error);
+    }
+    replies.push(reply);
+    const next = afterEach(reply);
+    if (next === 'end') break;
+    if (next === 'pause') yield;
+  }
+  if (missing !== undefined) throw missing;
+  return replies;
+}

@@ -1,0 +1,171 @@
+/**
+ * Detects when keys expire, even if no client reads them: for the keyspace event `expired`, and for client-side caching.
+ *
+ * While a client is interested in all keys, the node tracks each key's expiry: from an initial scan, and then from the change notifications
+ * of all nodes. Each node invalidates the caches of its own clients. The event comes from one node: the key's first replica raises it and
+ * informs all other nodes, and the next replica takes over if it hears nothing. So the event is raised once, even if a node stalls or
+ * crashes, except during a network partition.
+ */
+
+import { keyBytes, keyText } from '../../../core/record/key-bytes.ts';
+import type { KeyNewsListener } from '../../../replica/pubsub/key-notifications.ts';
+import type { NodeApi } from '../../../replica/node-api.ts';
+import type { ScanPlace } from '../../../replica/requests/request-outcomes.ts';
+import { clientLimits } from '../../client-limits.ts';
+
+interface Server {
+  readonly node: NodeApi;
+  readonly wallNow: () => number;
+  readonly after: (delayMs: number, callback: () => void) => void;
+}
+
+export interface ExpiredKeysOptions {
+  /** Whether a client is interested in all keys. */
+  readonly isWanted: () => boolean;
+  /** Called on every node, with the stored key. */
+  readonly onExpired: (key: Uint8Array) => void;
+  /** Whether the event is enabled. `tell` raises it, and is called on one node only. */
+  readonly isEventWanted: () => boolean;
+  readonly tell: (key: Uint8Array) => void;
+}
+
+const channel = Buffer.from('expired-keys');
+/** Keys that expire within this interval are checked together. */
+const bucketMs = 50;
+/** How long a replica waits for the previous replica to raise the event. */
+const turnMs = 1_000;
+const retryMs = 500;
+/** Timers don't support much longer delays. */
+const delayMsMax = 2 ** 30;
+/** Each tracked key takes about 200 bytes. */
+const keysMax = 1_000_000;
+
+export class ExpiredKeys implements KeyNewsListener {
+  readonly #server: Server;
+  readonly #options: ExpiredKeysOptions;
+  /** In wall-clock milliseconds. */
+  readonly #expiries = new Map<string, number>();
+  readonly #buckets = new Map<number, Set<string>>();
+  #followsAll = false;
+  #isScanning = false;
+
+  constructor(server: Server, options: ExpiredKeysOptions) {
+    this.#server = server;
+    this.#options = options;
+    server.node.messages.subscribe('nodes', channel, {
+      receive: ({ content }) => {
+        const [key, atMs] = JSON.parse(Buffer.from(content).toString()) as [string, number];
+        if (this.#expiries.get(key) === atMs) this.#expiries.delete(key);
+      },
+    });
+  }
+
+  /** Starts or stops following all keys, depending on whether a client wants that. */
+  follow(isWanted = this.#options.isWanted()): void {
+    if (isWanted === this.#followsAll) return;
+    this.#followsAll = isWanted;
+    if (!isWanted) return this.#server.node.messages.keyNews.end(this);
+    void this.#server.node.messages.keyNews.listen(this);
+    void this.#scan();
+  }
+
+  onChange(key: Uint8Array, expiresAtMs: number | undefined): void {
+    if (expiresAtMs === undefined || expiresAtMs === 0) this.#expiries.delete(keyText(keyBytes(key)));
+    else this.expect(key, expiresAtMs);
+  }
+
+  onGap(): void {
+    void this.#scan();
+  }
+
+  /** Schedules a check of a key at its expiry. */
+  expect(key: Uint8Array, expiresAtMs: number): void {
+    const name = keyText(keyBytes(key));
+    if (this.#expiries.size >= keysMax && !this.#expiries.has(name)) return;
+    this.#expiries.set(name, expiresAtMs);
+    this.#lookAt(name, expiresAtMs);
+  }
+
+  #lookAt(name: string, atMs: number): void {
+    const bucket = Math.ceil(atMs / bucketMs);
+    const due = this.#buckets.get(bucket);
+    if (due !== undefined) {
+      due.add(name);
+      return;
+    }
+    this.#buckets.set(bucket, new Set([name]));
+    this.#wait(bucket);
+  }
+
+  #wait(bucket: number): void {
+    const delayMs = Math.max(0, bucket * bucketMs - this.#server.wallNow());
+    this.#server.after(Math.min(delayMs, delayMsMax), () => {
+      if (delayMs > delayMsMax) return this.#wait(bucket);
+      const due = this.#buckets.get(bucket) ?? [];
+      this.#buckets.delete(bucket);
+      for (const name of due) {
+        const atMs = this.#expiries.get(name);
+        // The expiry may have been extended in the meantime.
+        if (atMs !== undefined && Math.ceil(atMs / bucketMs) <= bucket) void this.#look(name, atMs);
+      }
+    });
+  }
+
+  /** Checks by a quorum read whether a key has expired, since a write through another node may have prevented that. */
+  async #look(name: string, atMs: number): Promise<void> {
+    const key = Buffer.from(name, 'latin1');
+    const read = await this.#server.node.get({ key });
+    if (this.#expiries.get(name) !== atMs) return;
+    if (read.kind === 'unavailable') {
+      return this.#server.after(retryMs, () => void this.#look(name, atMs));
+    }
+    const isGone = read.kind === 'missing' && read.digest?.tombstone !== true;
+    if (!isGone) {
+      this.#expiries.delete(name);
+      if (read.kind === 'found' && read.version.expiresAtMs !== 0) this.expect(key, read.version.expiresAtMs);
+      return;
+    }
+    const { onExpired, isEventWanted } = this.#options;
+    onExpired(key);
+    if (isEventWanted()) this.#takeTurn(name, atMs);
+    else this.#expiries.delete(name);
+  }
+
+  #takeTurn(name: string, atMs: number): void {
+    const { node, after, wallNow } = this.#server;
+    const key = Buffer.from(name, 'latin1');
+    const up = new Set(node.peers().flatMap((peer) => (peer.up ? [peer.id] : [])));
+    const owners = node.placementOf(key).owners.filter((owner) => owner === node.id || up.has(owner));
+    const turn = owners.includes(node.id) ? owners.indexOf(node.id) : owners.length;
+    // A node that has stalled must first receive the events that other nodes have raised meanwhile.
+    const isLate = wallNow() - atMs > turnMs / 2;
+    const tell = (): void => {
+      if (this.#expiries.get(name) !== atMs) return;
+      const content = Buffer.from(JSON.stringify([name, atMs]));
+      void node.messages.publish({ channel, content, isSharded: false, isForNodes: true });
+      this.#options.tell(key);
+    };
+    if (turn === 0 && !isLate) tell();
+    else after(turnMs * turn + (isLate ? turnMs / 2 : 0), tell);
+  }
+
+  /** Scans for keys with an expiry, and yields between pages. */
+  async #scan(): Promise<void> {
+    if (this.#isScanning) return;
+    this.#isScanning = true;
+    let from: ScanPlace | undefined = { high: 0, low: 0 };
+    while (from !== undefined && this.#followsAll) {
+      const page = await this.#server.node.scan({ from, limit: clientLimits.keysPageMax, cutsGroups: true });
+      if (page.kind === 'page') {
+        const nowMs = this.#server.wallNow();
+        for (const { key, digest } of page.entries) {
+          if (!digest.tombstone && digest.expiresAtMs > nowMs) this.expect(key, digest.expiresAtMs);
+        }
+        from = page.next;
+      }
+      const restMs = page.kind === 'page' ? 0 : retryMs;
+      if (from !== undefined) await new Promise<void>((resolve) => this.#server.after(restMs, resolve));
+    }
+    this.#isScanning = false;
+  }
+}

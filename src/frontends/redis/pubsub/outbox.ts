@@ -1,0 +1,54 @@
+/**
+ * Buffers the output of a transaction or script until it has taken effect: its pub/sub messages, and its commands for `MONITOR` clients.
+ */
+
+import type { ChannelMessage } from '../../../protocol/channel-messages.ts';
+import type { MessagesApi } from '../../../replica/pubsub/message-exchange.ts';
+import { CommandError } from '../reply.ts';
+import { callText, type Monitors, type WatchedServer } from '../admin/monitors.ts';
+import type { ShownCall } from '../admin/shown-words.ts';
+
+/** The client that runs the transaction or script. */
+interface Publisher {
+  mayUseChannel(channel: Uint8Array): boolean;
+  readonly node: { readonly messages: Pick<MessagesApi, 'publish' | 'reachHere'> };
+  /** Absent where no command can run. */
+  readonly server?: WatchedServer & { readonly monitors: Monitors };
+}
+
+/** A script may send any number of commands. */
+const callsMax = 1_000;
+
+export class Outbox {
+  readonly #session: Publisher;
+  readonly #waiting: ChannelMessage[] = [];
+  readonly #calls: string[] = [];
+
+  constructor(session: Publisher) {
+    this.#session = session;
+  }
+
+  /**
+   * Buffers a pub/sub message; returns how many subscribers it would reach at this node now. Throws `CommandError` if the client may not
+   * publish it, and `StoreError` if it is too large.
+   */
+  add(message: ChannelMessage): number {
+    if (!this.#session.mayUseChannel(message.channel))
+      throw new CommandError('NOPERM No permissions to access a channel');
+    const reach = this.#session.node.messages.reachHere(message);
+    this.#waiting.push(message);
+    return reach;
+  }
+
+  /** Buffers a command of a script, for `MONITOR`. */
+  noteCall(call: ShownCall): void {
+    if (this.#calls.length < callsMax) this.#calls.push(callText(call));
+  }
+
+  /** Sends the buffered output. Returns for each pub/sub message the number of subscribers that it reaches. */
+  send(): readonly Promise<number>[] {
+    const { server } = this.#session;
+    for (const call of this.#calls) server?.monitors.tell({ server, address: 'lua' }, call);
+    return this.#waiting.map((message) => this.#session.node.messages.publish(message));
+  }
+}

@@ -1,0 +1,93 @@
+/** The pub/sub subscriptions of one connection, and the delivery of messages to them. */
+
+import { keyBytes, keyText } from '../../../core/record/key-bytes.ts';
+import type { ChannelMessage, SubscriptionKind } from '../../../protocol/channel-messages.ts';
+import type { MessagesApi } from '../../../replica/pubsub/message-exchange.ts';
+import type { Subscriber } from '../../../replica/pubsub/subscriptions.ts';
+import { textReply, type Reply } from '../reply.ts';
+import type { Connection } from '../cluster/cluster-clients.ts';
+import { isSentinelChannel } from '../sentinel/sentinel-channels.ts';
+import type { EventShares } from './event-shares.ts';
+import type { User } from '../../access/users.ts';
+
+/** The connection that has the subscriptions. */
+interface Listener extends Connection {
+  readonly node: { readonly messages: Pick<MessagesApi, 'subscribe' | 'unsubscribe'> };
+  readonly server: Connection['server'] & { readonly eventShares: EventShares };
+  push(reply: Reply): void;
+  hangUp(reason: string): void;
+  has(right: (user: User) => boolean): boolean;
+}
+
+export class SessionSubscriptions implements Subscriber {
+  readonly #session: Listener;
+  /** Names by their text, with a character for each byte. */
+  readonly #names: Readonly<Record<SubscriptionKind, Map<string, Buffer>>> = {
+    channels: new Map(),
+    patterns: new Map(),
+    shards: new Map(),
+  };
+
+  /** The number of subscriptions of all kinds. */
+  total = 0;
+
+  constructor(session: Listener) {
+    this.#session = session;
+  }
+
+  count(kind: SubscriptionKind): number {
+    return this.#names[kind].size;
+  }
+
+  namesOf(kind: SubscriptionKind): Buffer[] {
+    return [...this.#names[kind].values()];
+  }
+
+  isAllowed(kind: SubscriptionKind, name: Uint8Array): boolean {
+    return this.#hasRight(kind, name) || isSentinelChannel(kind, name);
+  }
+
+  #hasRight(kind: SubscriptionKind, name: Uint8Array): boolean {
+    return this.#session.has((user) =>
+      kind === 'patterns' ? user.mayUsePattern(name) : user.mayUseChannel(name),
+    );
+  }
+
+  /** Throws `KEY_TOO_LARGE`. */
+  add(kind: SubscriptionKind, name: Buffer): void {
+    this.#session.node.messages.subscribe(kind, name, this);
+    // Copy the name: it is a view into a larger request, which would otherwise stay in memory.
+    const names = this.#names[kind];
+    this.total -= names.size;
+    names.set(keyText(keyBytes(name)), Buffer.from(name));
+    this.total += names.size;
+    if (kind !== 'shards') this.#session.server.eventShares.add(this.#session, kind, name);
+  }
+
+  remove(kind: SubscriptionKind, name: Buffer): void {
+    if (!this.#names[kind].delete(keyText(keyBytes(name)))) return;
+    this.total--;
+    this.#session.node.messages.unsubscribe(kind, name, this);
+    if (kind !== 'shards') this.#session.server.eventShares.remove(this.#session, kind, name);
+  }
+
+  clear(): void {
+    for (const kind of ['channels', 'patterns', 'shards'] as const) {
+      for (const name of this.namesOf(kind)) this.remove(kind, name);
+    }
+  }
+
+  receive(message: ChannelMessage, pattern: Uint8Array | undefined): void {
+    const { channel, content, isSharded } = message;
+    // The user may have lost the permission. Check on delivery, since a subscriber sends no requests that could be refused.
+    if (!this.#hasRight(pattern === undefined ? 'channels' : 'patterns', pattern ?? channel)) {
+      if (isSentinelChannel(isSharded ? 'shards' : 'channels', pattern ?? channel)) return;
+      return this.#session.hangUp('not_allowed');
+    }
+    if (!this.#session.server.eventShares.isFor(this.#session, message, pattern)) return;
+    const kind = pattern === undefined ? (isSharded ? 'smessage' : 'message') : 'pmessage';
+    const parts = pattern === undefined ? [channel, content] : [pattern, channel, content];
+    const items = [textReply(kind), ...parts.map((value): Reply => ({ kind: 'bulk', value }))];
+    this.#session.push({ kind: 'push', items });
+  }
+}

@@ -1,0 +1,264 @@
+/**
+ * The accept phase: sends a batch of consensus versions to their replicas in one RPC each, and tallies the replies for each version. Once
+ * an accept quorum holds a version, this node stores hints for the replicas that did not reply. Hints never count toward the quorum (P2).
+ *
+ * Path `write` is the accept of a prepared round. The replicas have promised the ballots, and all are asked at once.
+ *
+ * Path `change` is the fast path, where one RPC is both prepare and accept. This node is a replica and has promised the ballots to itself
+ * (F2). Another replica accepts only if it holds the base or an earlier version, and no other promise stands (F3). The two replicas then
+ * form a prepare quorum. This node stores its own copy only after another replica has accepted (F4): otherwise a lone copy could win over
+ * later versions that were not derived from it.
+ */
+
+import type { NodeId } from '../../core/config.ts';
+import { assert } from '../../core/errors.ts';
+import { countsOf, OwnerTallies, type Holders } from '../../core/quorum.ts';
+import { runOf, type EntryRun, type RunPage } from '../../core/record/entry-run.ts';
+import type { StoredRecord } from '../../core/record/record.ts';
+import { levelFor } from '../../core/ring/cluster-level.ts';
+import type { RefusedRecord } from '../../protocol/messages.ts';
+import type { Span } from '../../ports/tracing.ts';
+import { contextFor, type NodeContext } from '../node-context.ts';
+import type { CallResult } from '../peers/remote-calls.ts';
+import { patienceWith, type OwnersNeeded, type WriteResult } from './quorum-sizes.ts';
+
+/** The largest prepare quorum that the fast path can form: this node and one other replica (F1). */
+const ownersAtOnce = 2;
+
+/** Whether this node can use the fast path for keys with these replicas. */
+export function canAgreeAtOnce(
+  { nodeContext, needed }: { readonly nodeContext: NodeContext; readonly needed: OwnersNeeded },
+  { owners, isMoving }: Holders,
+): boolean {
+  const { config, placement, isUp } = nodeContext;
+  const up = owners.filter((owner) => owner === config.id || isUp(owner)).length;
+  return (
+    needed.toClaim <= ownersAtOnce &&
+    !isMoving &&
+    owners.includes(config.id) &&
+    up >= Math.max(needed.toClaim, needed.toWrite) &&
+    placement.level >= levelFor.quickChanges
+  );
+}
+
+/** How long to wait for the remaining replicas when all replies so far have been refusals. */
+const lastRefusalMs = 20;
+
+/** A proposed version of one key. */
+export interface SentChange {
+  readonly record: StoredRecord;
+  /** Pages that the record adds to its tree. */
+  readonly pages: readonly RunPage[];
+  /** The client's request, if that is traced. */
+  readonly span?: Span | undefined;
+  /** Called exactly once. */
+  readonly onResult: (result: WriteResult) => void;
+}
+
+export interface ChangeRunOptions {
+  readonly nodeContext: NodeContext;
+  readonly holders: Holders;
+  /** The accept quorum. */
+  readonly needed: number;
+  readonly path: 'write' | 'change';
+  readonly changes: readonly SentChange[];
+}
+
+export class ChangeRun {
+  readonly #options: ChangeRunOptions;
+  readonly #run: EntryRun;
+  readonly #stampMs: number;
+  readonly #sentAtMs: number;
+  readonly #tallies: OwnerTallies;
+  /** For each version, the number of asked replicas that have refused it. On the fast path this node is not asked. */
+  readonly #refused: number[];
+  /** For each version, whether this node has started to store its own copy. */
+  readonly #isOwn: boolean[];
+  readonly #isSettled: boolean[];
+  readonly #asked: readonly NodeId[];
+  /** Asked replicas that have not replied yet. */
+  readonly #awaited: Set<NodeId>;
+  /** Replicas that did not confirm in time, and so may lack the versions. */
+  readonly #silent: NodeId[] = [];
+  /** The number of RPCs and local writes in flight. */
+  #waiting = 0;
+
+  constructor(options: ChangeRunOptions) {
+    const { changes, holders, needed, path } = options;
+    const nodeContext = contextFor(options.nodeContext, changes.find(({ span }) => span !== undefined)?.span);
+    this.#options = { ...options, nodeContext };
+    const pages = changes.flatMap((change) => change.pages);
+    const records = changes.map(({ record }) => record);
+    this.#run = runOf(records, nodeContext.checksum, pages);
+    this.#stampMs = records.reduce((earliest, { wallMs }) => Math.min(earliest, wallMs), Infinity);
+    this.#sentAtMs = nodeContext.clock.monotonicNow();
+    this.#asked = holders.owners.filter((owner) => path === 'write' || owner !== nodeContext.config.id);
+    this.#awaited = new Set(this.#asked);
+    this.#tallies = new OwnerTallies(holders, needed, changes.length);
+    this.#refused = new Array<number>(changes.length).fill(0);
+    this.#isOwn = new Array<boolean>(changes.length).fill(false);
+    this.#isSettled = new Array<boolean>(changes.length).fill(false);
+  }
+
+  start(): void {
+    const { nodeContext, path } = this.#options;
+    const { calls, config, isUp, writesUnderWay } = nodeContext;
+    const { requestTimeoutMs: timeoutMs } = config.timing;
+    const run = this.#run;
+    // The stability floor must stay below the versions while their RPCs are in flight.
+    writesUnderWay.begin(this.#stampMs);
+    this.#waiting = this.#asked.length + 1;
+    // The prepare phase may already have used one timeout since the ballots were minted.
+    const ageMsMax = path === 'write' ? 2 * timeoutMs : timeoutMs;
+    const peers: NodeId[] = [];
+    for (const owner of this.#asked) {
+      if (owner === config.id) continue;
+      if (isUp(owner)) peers.push(owner);
+      else this.#onResult(owner, { kind: 'unreachable' });
+    }
+    if (this.#asked.length === 0) this.#storeOwn([...this.#isOwn.keys()]);
+    const put = { kind: 'put', hintFor: undefined, path, ageMsMax, run } as const;
+    if (peers.length > 0) calls.ask(peers, put, timeoutMs, (owner, result) => this.#onResult(owner, result));
+    if (this.#asked.includes(config.id)) {
+      void this.#putHere(run).then((refusals) =>
+        this.#onResult(config.id, { kind: 'stored', count: run.records.length, refusals }),
+      );
+    }
+    this.#doneWithOne();
+  }
+
+  /**
+   * A reply counts only while the placement is unchanged, and only within the request timeout: a replica that lost its disk relies on
+   * promises being used within that time.
+   */
+  #onResult(owner: NodeId, result: CallResult): void {
+    const { nodeContext, holders, changes, path } = this.#options;
+    const { calls, clock, config } = nodeContext;
+    assert(this.#awaited.delete(owner), 'each acceptor answers once');
+    const isLate = calls.isOver || clock.monotonicNow() - this.#sentAtMs > config.timing.requestTimeoutMs;
+    const isStored = !isLate && result.kind === 'stored' && result.count === changes.length;
+    if (!isStored && owner !== config.id) this.#silent.push(owner);
+    const refused = isStored ? indexesOf(result.refusals) : undefined;
+    const counts = countsOf(holders, owner);
+    const toStore: number[] = [];
+    for (let at = 0; at < changes.length; at++) {
+      const isHeld = isStored && refused?.has(at) !== true;
+      const lacksOwn = path === 'change' && this.#isOwn[at] === false && this.#isSettled[at] === false;
+      if (isHeld && lacksOwn) toStore.push(at);
+      if (isStored && !isHeld) this.#refused[at] = (this.#refused[at] ?? 0) + 1;
+      this.#tallies.add(counts, isHeld, at);
+    }
+    if (toStore.length > 0) this.#storeOwn(toStore);
+    for (let at = 0; at < changes.length; at++) this.#settle(at);
+    for (const at of refused ?? []) this.#pressOthers(at);
+    this.#doneWithOne();
+  }
+
+  /** Stores this node's own copies, now that another replica has accepted them (F4). */
+  #storeOwn(indexes: readonly number[]): void {
+    const { nodeContext, holders } = this.#options;
+    const { config } = nodeContext;
+    this.#waiting++;
+    for (const at of indexes) {
+      const isAccepted = this.#asked.length === 0 || this.#tallies.agreed(at) > 0;
+      assert(isAccepted, 'the proposer of the fast path accepts only after another acceptor');
+      this.#isOwn[at] = true;
+    }
+    void this.#putHere(this.#partOf(indexes)).then((refusals) => {
+      const refused = indexesOf(refusals);
+      const counts = nodeContext.calls.isOver ? 0 : countsOf(holders, config.id);
+      for (const [place, at] of indexes.entries()) {
+        const isHeld = refused?.has(place) !== true;
+        this.#endPromise(at, isHeld);
+        if (counts !== 0) this.#tallies.add(counts, isHeld, at);
+        this.#settle(at);
+        if (!isHeld) this.#pressOthers(at);
+      }
+      this.#doneWithOne();
+    });
+  }
+
+  #putHere(run: EntryRun): Promise<readonly RefusedRecord[]> {
+    const { nodeContext, path } = this.#options;
+    const { replica, config } = nodeContext;
+    const origin = replica.arrivals.originOf(path, config.id);
+    // The prepare phase, or the wait for another replica's reply, may already have used one timeout.
+    return replica.put(run, { origin, ageMsMax: 2 * config.timing.requestTimeoutMs, path });
+  }
+
+  /** Encodes a subset of the versions as a separate run. */
+  #partOf(indexes: readonly number[]): EntryRun {
+    const { nodeContext, changes } = this.#options;
+    if (indexes.length === changes.length) return this.#run;
+    const some = indexes.flatMap((at) => changes[at] ?? []);
+    const records = some.map(({ record }) => record);
+    return runOf(
+      records,
+      nodeContext.checksum,
+      some.flatMap(({ pages }) => pages),
+    );
+  }
+
+  /** Shortens the wait for the other replicas after a refusal: the key is contended, and silent replicas may be stalled. */
+  #pressOthers(at: number): void {
+    if (this.#isSettled[at] !== false) return;
+    const { nodeContext } = this.#options;
+    nodeContext.clock.startTimer(patienceWith(nodeContext, this.#awaited), () => this.#giveUp(at));
+  }
+
+  #settle(at: number): void {
+    if (this.#isSettled[at] === true || !this.#tallies.isSettled(at)) return;
+    if (!this.#tallies.isMet(at)) {
+      // If the remaining replicas refuse too, the result is a definite `refused` instead of `missed`.
+      const mayBeRefused =
+        this.#awaited.size > 0 && this.#refused[at] === this.#asked.length - this.#awaited.size;
+      if (!mayBeRefused) return this.#giveUp(at);
+      return void this.#options.nodeContext.clock.startTimer(lastRefusalMs, () => this.#giveUp(at));
+    }
+    this.#isSettled[at] = true;
+    const { changes, nodeContext } = this.#options;
+    const change = changes[at];
+    if (change === undefined) return;
+    // Intents are not sent to other regions, which could not tell whether the transaction commits.
+    if (!change.record.isOpen) nodeContext.regionSending?.send(change.record, change.pages);
+    change.onResult('held');
+  }
+
+  #giveUp(at: number): void {
+    if (this.#isSettled[at] === true) return;
+    this.#isSettled[at] = true;
+    if (this.#options.path === 'change' && this.#isOwn[at] === false) this.#endPromise(at, false);
+    this.#options.changes[at]?.onResult(this.#refused[at] === this.#asked.length ? 'refused' : 'missed');
+  }
+
+  #endPromise(at: number, isHeld: boolean): void {
+    const record = this.#options.changes[at]?.record;
+    if (record !== undefined)
+      this.#options.nodeContext.replica.promises.endPromise(record, record.version.dot, isHeld);
+  }
+
+  /** Finishes the run once all replicas have replied or timed out. Stores hints of the chosen versions for silent replicas. */
+  #doneWithOne(): void {
+    if (--this.#waiting > 0) return;
+    const { nodeContext, changes } = this.#options;
+    for (let at = 0; at < changes.length; at++) if (this.#isSettled[at] === false) this.#giveUp(at);
+    const end = (): void => nodeContext.writesUnderWay.end(this.#stampMs);
+    const held = [...this.#isOwn.keys()].filter((at) => this.#tallies.isMet(at));
+    if (this.#silent.length === 0 || held.length === 0) return end();
+    void Promise.all(this.#silent.map((owner) => this.#keepHints(owner, held))).then(end);
+  }
+
+  async #keepHints(owner: NodeId, indexes: readonly number[]): Promise<void> {
+    const { config, replica, isUp, hintAdmission, clock } = this.#options.nodeContext;
+    if (config.hintedHandoff === false) return;
+    const nowMs = clock.monotonicNow();
+    const admitted = indexes.filter(() => !isUp(owner) || hintAdmission.admit(owner, nowMs));
+    if (admitted.length === 0) return;
+    const origin = replica.arrivals.originOf(this.#options.path, config.id);
+    await replica.store(this.#partOf(admitted), { hintFor: owner, origin });
+  }
+}
+
+function indexesOf(refusals: readonly RefusedRecord[]): ReadonlySet<number> | undefined {
+  return refusals.length === 0 ? undefined : new Set(refusals.map(({ index }) => index));
+}

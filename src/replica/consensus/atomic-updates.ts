@@ -1,0 +1,302 @@
+/**
+ * The proposer's entry point: atomic updates by per-key consensus (docs/internals/consensus.md).
+ * There is no leader, so any node can coordinate an
+ * update. An update passes admission control, waits in the queue of each of its records (key-queues.ts), and is applied by a Paxos round
+ * (round.ts).
+ *
+ * A key that has never had an atomic update pays nothing for consensus. After its first one, its replicas refuse plain writes with `AGREED`
+ * (A3), so plain writes also come here (W6), until the key is deleted and its tombstone is purged.
+ */
+
+import type { NodeId } from '../../core/config.ts';
+import { noDot, type Dot } from '../../core/record/dot.ts';
+import { StoreError } from '../../core/errors.ts';
+import type { PageTree } from '../../core/pages/page-tree.ts';
+import { valueTime } from '../../core/record/history.ts';
+import { copyOf, keyBytes, keyOf, type TokenKey } from '../../core/record/key-bytes.ts';
+import type { StoredRecord } from '../../core/record/record.ts';
+import type { Homes } from '../../core/ring/homes.ts';
+import type { Token } from '../../core/ring/token.ts';
+import { decodeSiblings, siblingsType } from '../../core/siblings/sibling-bytes.ts';
+import { sleep } from '../../ports/clock.ts';
+import { withPages } from '../pages/tree-pages.ts';
+import { notMeasured } from '../requests/admission-gate.ts';
+import {
+  changeOfWrite,
+  changeTo,
+  ofOneKey,
+  type Change,
+  type ChangeOutcome,
+  type ChangeRequest,
+  type ChangeTogetherRequest,
+  type Decision,
+  type DecisionOnKeys,
+  type HeldValue,
+} from '../requests/change-request.ts';
+import { readFor, readOnce, type ReadRequest, type WriteRequest } from '../requests/client-request.ts';
+import type { Agreement, NodeContext } from '../node-context.ts';
+import type { Coordinator } from '../requests/coordinator.ts';
+import {
+  keepsSiblings,
+  problemWithDeciding,
+  problemWithKey,
+  type Refusal,
+} from '../requests/version-check.ts';
+import type { Holders } from '../../core/quorum.ts';
+import type { ReadOutcome, WriteOutcome } from '../requests/request-outcomes.ts';
+import { StepLedgers } from '../transactions/transaction-ledgers.ts';
+import { KeyLines } from './key-queues.ts';
+import { heldValueOf } from './key-state.ts';
+import { KeyTurns } from './key-leases.ts';
+import { OwnerRounds } from './paxos-phases.ts';
+import { agreedRead } from './quorum-sizes.ts';
+import {
+  PendingChange,
+  type NamedKey,
+  type PendingGround,
+  type Purpose,
+  type WantedChange,
+} from './pending-update.ts';
+import type { RoundOptions } from './round.ts';
+import { playRounds } from './batch-rounds.ts';
+
+/** The share of its timeout that a request may spend waiting for admission. */
+const waitShare = 0.5;
+
+export class AgreedChanges implements Agreement {
+  readonly #coordinator: Coordinator;
+  readonly #homes: Pick<Homes, 'of' | 'isAgreedHere'>;
+  #owners: OwnerRounds;
+  readonly #lines: KeyLines<PendingChange>;
+  readonly #ground: PendingGround;
+  readonly #holdersOf = (token: Token): Holders => this.#coordinator.holdersOf(token);
+  readonly #ledgers = new StepLedgers({
+    nodeContext: () => this.#nodeContext,
+    holdersOf: this.#holdersOf,
+    change: (key, decide, patienceMs) => this.#agree(ofOneKey({ key, decide, patienceMs }), 'ledger'),
+    close: (key) => this.#writeLast(key),
+  });
+  /** Reads that rounds have requested in this tick. They are sent together. */
+  readonly #reads: ReadRequest[] = [];
+
+  constructor(options: {
+    readonly nodeContext: NodeContext;
+    readonly coordinator: Coordinator;
+    readonly homes: Pick<Homes, 'of' | 'isAgreedHere'>;
+    readonly actor: string;
+  }) {
+    const { nodeContext, coordinator, homes, actor } = options;
+    this.#coordinator = coordinator;
+    this.#homes = homes;
+    this.#owners = this.#ownersIn(nodeContext);
+    this.#ground = {
+      clock: nodeContext.clock,
+      ownersOf: (key) => this.#ownersAndState(key),
+      silentOwners: (key, forMs) => this.#silentOwners(key, forMs),
+      onQueueTimeout: () => nodeContext.observer.count('key-queue.timeouts'),
+    };
+    const rounds: RoundOptions = {
+      owners: () => this.#owners,
+      holdersOf: this.#holdersOf,
+      ownersOf: this.#ground.ownersOf,
+      actor,
+      ledgers: this.#ledgers,
+      turns: new KeyTurns(() => this.#nodeContext, this.#holdersOf),
+      read: (key) => this.#read(key),
+      problemWithHome: (key) => problemWithDeciding(homes.of(key)),
+    };
+    this.#lines = new KeyLines(nodeContext.clock, (hold) => void playRounds(hold, rounds));
+  }
+
+  /** Switches to a new placement. Updates in flight run their next round on the new replicas. */
+  moveTo(nodeContext: NodeContext): void {
+    this.#owners = this.#ownersIn(nodeContext);
+  }
+
+  #ownersIn(nodeContext: NodeContext): OwnerRounds {
+    return new OwnerRounds(nodeContext, (open) => this.#ledgers.end(open));
+  }
+
+  get #nodeContext(): NodeContext {
+    return this.#owners.nodeContext;
+  }
+
+  /** Runs a client's atomic update. An update of several records needs the compatibility level of transactions. Never rejects. */
+  async change<Answer>(request: ChangeTogetherRequest<Answer>): Promise<ChangeOutcome<Answer>> {
+    const { config, clock, observer, nodeClock } = this.#nodeContext;
+    const { client, timeoutMs = config.timing.requestTimeoutMs } = request;
+    const beganAtMs = clock.monotonicNow();
+    // An earlier attempt may be a plain write that waits in a hint. The ballot must be higher, so that it is not adopted after its retry.
+    for (const attempt of request.retryOf ?? []) nodeClock.observe(attempt);
+    let problem = this.#problemWith(request.key);
+    for (const key of request.keys ?? []) problem ??= this.#problemWith(key);
+    problem ??= await this.#coordinator.enter({ client, waitMsMax: waitShare * timeoutMs });
+    let outcome: ChangeOutcome<Answer>;
+    if (problem === undefined) {
+      const leftMs = Math.max((1 - waitShare) * timeoutMs, timeoutMs - (clock.monotonicNow() - beganAtMs));
+      outcome = await this.#agree(request, 'request', leftMs);
+      this.#coordinator.gate.leave(notMeasured, false);
+    } else outcome = { kind: 'refused', ...problem };
+    this.#coordinator.durations.ofChange(outcome).add(clock.monotonicNow() - beganAtMs);
+    if ('code' in outcome && outcome.code === 'QUORUM_NOT_MET') observer.count('changes.unavailable');
+    return outcome;
+  }
+
+  #silentOwners({ token }: TokenKey, forMs: number): readonly NodeId[] {
+    const { config, isUp, silentMs } = this.#nodeContext;
+    const isSilent = (owner: NodeId): boolean =>
+      owner !== config.id && (!isUp(owner) || silentMs(owner) >= forMs);
+    return this.#holdersOf(token).owners.filter(isSilent);
+  }
+
+  #problemWith(key: Uint8Array): Refusal | undefined {
+    const { config, siblingKeys } = this.#nodeContext;
+    const place = keyBytes(key);
+    if (siblingKeys.has(place)) return keepsSiblings;
+    const quorum = Math.min(config.quorum.n, this.#owners.needed.toClaim);
+    const problem = problemWithDeciding(this.#homes.of(place));
+    return problem ?? this.#coordinator.problemWith(place, quorum) ?? problemWithKey(place);
+  }
+
+  async finish(
+    write: WriteRequest,
+    tried: Dot | undefined,
+    timeoutMs: number,
+  ): Promise<WriteOutcome | undefined> {
+    const { groupKeys } = this.#nodeContext;
+    const { value, contentType, expiresAtMs } = plainWriteOf(write);
+    const { tombstone = false, options } = write;
+    const change = changeOfWrite({ value, contentType, expiresAtMs, tombstone, options });
+    const decide = (): Decision<undefined> => {
+      if (groupKeys.has(write)) throw new StoreError('BAD_REQUEST', 'the key is in a group now');
+      return { change, answer: undefined };
+    };
+    const client = { isGone: false, waitsUntilMs: write.client?.waitsUntilMs, span: write.span };
+    const request = ofOneKey({ key: copyOf(keyOf(write)), decide, retryOf: tried && [tried], client });
+    const outcome = await this.#agree(request, 'plain write', timeoutMs);
+    const required = this.#owners.needed.toWrite;
+    switch (outcome.kind) {
+      case 'done':
+        return { kind: 'stored', dot: outcome.dot ?? tried ?? noDot, acknowledged: required, required };
+      case 'repeated':
+        return { kind: 'stored', dot: outcome.attempt, acknowledged: required, required };
+      case 'unknown': {
+        const { message, attempts, silence } = outcome;
+        const dot = tried ?? attempts.at(-1) ?? noDot;
+        return { kind: 'unknown', code: 'QUORUM_NOT_MET', dot, acknowledged: 0, required, message, silence };
+      }
+      case 'refused':
+        return groupKeys.has(write) ? undefined : outcome;
+    }
+  }
+
+  settle(key: TokenKey, timeoutMs: number, signal?: AbortSignal): Promise<StoredRecord | undefined> {
+    return this.#settle(key, { timeoutMs, signal });
+  }
+
+  async replay(write: StoredRecord, signal: AbortSignal): Promise<boolean> {
+    const { nodeClock, config } = this.#nodeContext;
+    // The ballot must be higher than the write's timestamp.
+    if (!nodeClock.observe(write)) return false;
+    const timeoutMs = config.timing.requestTimeoutMs;
+    return (await this.#settle(write, { timeoutMs, signal, late: write })) !== undefined;
+  }
+
+  async #settle(
+    key: TokenKey,
+    {
+      timeoutMs,
+      signal,
+      late,
+    }: Pick<WantedChange, 'timeoutMs' | 'late'> & { readonly signal: AbortSignal | undefined },
+  ): Promise<StoredRecord | undefined> {
+    if (!this.#homes.isAgreedHere(key)) return undefined;
+    const agreed = new Promise<StoredRecord | undefined>((resolve) => {
+      const onOutcome = ({ kind }: ChangeOutcome<unknown>, written?: StoredRecord): void =>
+        resolve(kind === 'done' ? written : undefined);
+      const request = { key: keyOf(key), decide: changeNothing };
+      this.#lines.add(
+        new PendingChange({ request, purpose: 'settling', timeoutMs, late, onOutcome }, this.#ground),
+      );
+    });
+    if (signal === undefined) return await agreed;
+    const given = sleep(this.#nodeContext.clock, timeoutMs, signal).then(() => undefined);
+    return await Promise.race([agreed, given]);
+  }
+
+  async adopt(record: StoredRecord, sinceMs: number): Promise<boolean> {
+    const { nodeClock, clock, pages } = this.#nodeContext;
+    // Later writes must win over the adopted record.
+    if (!nodeClock.observe(record)) return false;
+    const key = copyOf(keyOf(record));
+    const read = await readOnce(this.#coordinator, { key, ofRecord: true });
+    if (read.kind === 'unavailable') return false;
+    const isChanged = read.record !== undefined && valueTime(read.record).wallMs > sinceMs;
+    const ofRecord = pages.pagesOf(record);
+    const value = heldValueOf(record, clock.wallNow(), ofRecord);
+    const [home] = (read.kind === 'found' ? pages.pagesOf(read.record)?.trees : undefined) ?? [];
+    const adopted = isChanged ? { result: keep } : await withPages(ofRecord, () => adoptionOf(value, home));
+    if (adopted === undefined) return false;
+    const decide: ChangeRequest<undefined>['decide'] = (held) => {
+      const isSame = read.kind === 'found' ? held?.isVersion(read.version.dot) === true : held === undefined;
+      return { change: isSame ? adopted.result : keep, answer: undefined };
+    };
+    return (await this.#agree(ofOneKey({ key, decide }), 'settling')).kind === 'done';
+  }
+
+  /** Resolves a transaction's write intent by a rewrite. Returns whether an accept quorum holds the result. */
+  async #writeLast(key: Uint8Array): Promise<boolean> {
+    const { siblingKeys } = this.#nodeContext;
+    // If the key keeps siblings, merging the siblings replaces the intent.
+    if (siblingKeys.has(keyBytes(key))) return true;
+    const outcome = await this.#agree({ key, decide: changeNothing, isRewrite: true }, 'last version');
+    return outcome.kind === 'done';
+  }
+
+  #agree<Answer>(
+    request: ChangeTogetherRequest<Answer>,
+    purpose: Purpose,
+    timeoutMs = this.#nodeContext.config.timing.requestTimeoutMs,
+  ): Promise<ChangeOutcome<Answer>> {
+    return new Promise((resolve) => {
+      // The cast is safe: the outcome carries the answer of `decide`, which has this type.
+      const onOutcome = resolve as (outcome: ChangeOutcome<unknown>) => void;
+      this.#lines.add(new PendingChange({ request, purpose, timeoutMs, onOutcome }, this.#ground));
+    });
+  }
+
+  /** A majority read for an update that has already been admitted. */
+  #read({ source: key }: NamedKey): Promise<ReadOutcome> {
+    const { config } = this.#nodeContext;
+    const send = (): void => this.#coordinator.readWithin(this.#reads.splice(0));
+    if (this.#reads.length === 0) void Promise.resolve().then(() => this.#coordinator.flushAfter(send));
+    return new Promise((resolve) =>
+      this.#reads.push(readFor({ key, ...agreedRead(config).options }, resolve)),
+    );
+  }
+
+  #ownersAndState({ token }: TokenKey): string {
+    const { owners } = this.#holdersOf(token);
+    const down = owners.filter((owner) => !this.#nodeContext.isUp(owner));
+    return owners.join(', ') + (down.length === 0 ? '' : `; down: ${down.join(', ')}`);
+  }
+}
+
+function changeNothing(): DecisionOnKeys<undefined> {
+  return { changes: [], answer: undefined };
+}
+
+const keep: Change = { kind: 'keep' };
+
+/** The `Change` that sets a key to this value. A large value is copied, unless its pages are in `home`, the key's current tree. */
+function adoptionOf(value: HeldValue | undefined, home: PageTree | undefined): Change {
+  return value
+    ? changeTo({ ...value, trees: value.trees?.map((tree) => tree.within(home)) })
+    : { kind: 'delete' };
+}
+
+/** The content of a write. Unwraps the sibling if the key stopped keeping siblings while the write was in flight. */
+function plainWriteOf(write: WriteRequest): Pick<WriteRequest, 'value' | 'contentType' | 'expiresAtMs'> {
+  const siblings = write.contentType === siblingsType ? decodeSiblings(write.value)?.siblings : undefined;
+  return siblings?.[0] ?? write;
+}

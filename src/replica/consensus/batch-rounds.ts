@@ -1,0 +1,73 @@
+/** Runs Paxos rounds for one batch. On contended keys it takes a lease first, and backs off after a failure. */
+
+import { sleep } from '../../ports/clock.ts';
+import type { NodeContext } from '../node-context.ts';
+import { replicaLimits } from '../replica-limits.ts';
+import type { Hold } from './key-queues.ts';
+import type { Turns } from './key-leases.ts';
+import { recordsOf, type PendingChange } from './pending-update.ts';
+import { Round, type RoundEnd, type RoundOptions } from './round.ts';
+
+/** The number of consecutive failures before backoff starts. Until then, waiting for the lease is delay enough. */
+const failuresWithoutPause = 2;
+
+/** Releases the batch after a round has succeeded or failed. Pending updates return to their queues. Never rejects. */
+export async function playRounds(hold: Hold<PendingChange>, options: RoundOptions): Promise<void> {
+  const { nodeContext } = options.owners();
+  const { clock } = nodeContext;
+  const records = recordsOf(hold.left);
+  let turns: Turns | undefined;
+  const onKept = (): void => hold.onLong();
+  let untilMs = 0;
+  if (records.some(options.turns.isContended) && !hold.left.some(isUrgent)) {
+    await options.turns.take(records, (turns = new Map()), onKept);
+    hold.board();
+    // Leases on several records last for one round only, since other nodes may be waiting for any of them.
+    if (records.length === 1) untilMs = clock.monotonicNow() + replicaLimits.turnRoundsMs;
+  }
+  let end: RoundEnd;
+  for (;;) {
+    end = isClockUnchecked(options) ? 'failed' : await new Round(options, hold).play();
+    if (end === 'done') hold.onDone();
+    else for (const change of hold.left) change.needsClaim = true;
+    if (end === 'failed' || hold.isFree) break;
+    if (end === 'unfinished') {
+      // Keep other nodes off the records during a slow change function: taking a lease twice extends it.
+      for (const key of records) options.turns.note(key);
+      await options.turns.take(records, (turns ??= new Map()), onKept);
+      await options.turns.take(records, turns, onKept);
+    } else if (end === 'done') {
+      // While the lease lasts, run further rounds for newly queued updates. They can use the fast path.
+      const isInTurn = untilMs > 0 && clock.monotonicNow() < untilMs;
+      if (!isInTurn || hold.left.length > 0 || !hold.board()) break;
+    }
+  }
+  if (turns !== undefined) for (const endTurn of turns.values()) endTurn();
+  if (end === 'failed') await pause(hold.left, nodeContext);
+  hold.end();
+}
+
+/** A proposer mints no ballot until it has heard a peer's time: a ballot from a wrong clock would block later writes. */
+function isClockUnchecked({ owners }: RoundOptions): boolean {
+  const { nodeContext, needed } = owners();
+  return !nodeContext.nodeClock.hasHeardPeer && needed.toClaim > 1;
+}
+
+/** Randomized exponential backoff, which lets competing proposers finish. */
+async function pause(
+  failed: readonly PendingChange[],
+  { clock, random, observer }: NodeContext,
+): Promise<void> {
+  const steps = failed.filter(({ isOfSeveral }) => isOfSeveral).length;
+  if (steps > 0) observer.count('steps.repeated', steps);
+  const failures = Math.max(...failed.map((change) => change.failures++)) - failuresWithoutPause;
+  if (failures < 0) return;
+  const { claimPauseMsMin, claimPauseMsMax } = replicaLimits;
+  const longestMs = Math.min(claimPauseMsMax, claimPauseMsMin * 2 ** (failed.some(isUrgent) ? 0 : failures));
+  await sleep(clock, 1 + random.below(longestMs));
+}
+
+/** An attempt that may have been chosen must be looked up soon, because a key's history is short (P4). */
+function isUrgent({ attempts }: PendingChange): boolean {
+  return attempts.at(-1)?.isRefused === false;
+}

@@ -1,0 +1,154 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+
+import { ManualClock } from '../../../test/support/sim/manual-clock.ts';
+import { replicaLimits } from '../replica-limits.ts';
+import { KeyLines, type Hold, type LinedChange } from './key-queues.ts';
+
+/** An update, named after its records, such as `ab`. A name with `!` needs a prepared round without other records. */
+class Change implements LinedChange {
+  readonly name: string;
+  readonly records: LinedChange['records'];
+  readonly isSolitary: boolean;
+  readonly needsClaim: boolean;
+  readonly renewed: string[] = [];
+  isSettled = false;
+
+  constructor(name: string) {
+    this.name = name;
+    this.records = Array.from(name.replace('!', ''), (letter) => ({ name: letter }));
+    this.isSolitary = this.needsClaim = name.includes('!');
+  }
+
+  renew(_: number, behind: string): void {
+    this.renewed.push(behind);
+  }
+}
+
+class Played {
+  readonly clock = new ManualClock();
+  readonly holds: Hold<Change>[] = [];
+  readonly lines = new KeyLines<Change>(this.clock, (hold) => this.holds.push(hold));
+  #seen = 0;
+
+  add(...names: readonly string[]): readonly Change[] {
+    const changes = names.map((name) => new Change(name));
+    for (const change of changes) this.lines.add(change);
+    return changes;
+  }
+
+  /** Finishes a batch with an outcome for each of its updates. */
+  finish(at: number): void {
+    for (const change of this.holds[at]?.left ?? []) change.isSettled = true;
+    this.holds[at]?.end();
+  }
+
+  /** Finishes the tick, and returns the batches that have started since the last call. */
+  look(afterMs = 0): readonly string[] {
+    this.clock.advance(afterMs);
+    this.clock.advance(0);
+    const begun = this.holds.slice(this.#seen);
+    this.#seen = this.holds.length;
+    return begun.map(textOf);
+  }
+}
+
+function textOf(hold: Hold<Change> | undefined): string {
+  return hold?.left.map(({ name }) => name).join(' ') ?? '';
+}
+
+test('updates with a common record form one batch, and other updates run separately', () => {
+  const played = new Played();
+  played.add('a', 'c', 'b', 'ab', 'a', 'de');
+  assert.deepEqual(played.look(), ['a b ab a', 'c', 'de']);
+  played.add('ab', 'b', 'bf', 'gh');
+  assert.deepEqual(played.look(), ['gh']);
+  played.finish(0);
+  assert.deepEqual(played.look(), ['ab b bf']);
+  for (const at of played.holds.keys()) played.finish(at);
+  assert.deepEqual(
+    [played.look(replicaLimits.turnMsMax), played.lines.isIdle, played.clock.timers],
+    [[], true, 0],
+  );
+});
+
+test('an update that waits for two records starts before later updates', () => {
+  const played = new Played();
+  played.add('a', 'b');
+  assert.deepEqual(played.look(), ['a', 'b']);
+  played.add('ab', 'a', 'b');
+  played.finish(0);
+  assert.deepEqual(played.look(), []);
+  played.finish(1);
+  assert.deepEqual(played.look(), ['ab b a']);
+});
+
+test('updates without an outcome stay at the head of their queues', () => {
+  const played = new Played();
+  played.add('ab', 'b');
+  played.look();
+  played.add('bc');
+  played.holds[0]?.end();
+  assert.deepEqual(played.look(), ['ab b bc']);
+});
+
+test('later updates join a batch if they need no other records and no prepare of their own', () => {
+  const played = new Played();
+  played.add('ab');
+  played.look();
+  played.add('bc', 'a', 'ab', 'a!');
+  assert.equal(played.holds[0]?.board(), true);
+  assert.equal(textOf(played.holds[0]), 'ab a ab');
+  played.finish(0);
+  assert.deepEqual(played.look().toSorted(), ['a!', 'bc']);
+  assert.equal(played.holds[0]?.board(), false);
+});
+
+test('a solitary update shares its round only with updates of its one record', () => {
+  const played = new Played();
+  played.add('a', 'a!', 'ab', 'cd', 'c!');
+  assert.deepEqual(played.look(), ['a a!', 'cd']);
+  played.finish(0);
+  played.finish(1);
+  assert.deepEqual(played.look(), ['ab', 'c!']);
+});
+
+test('a round takes a limited number of updates', () => {
+  const played = new Played();
+  played.add(...Array.from({ length: replicaLimits.changesPerRound + 1 }, () => 'a'));
+  played.look();
+  played.finish(0);
+  assert.deepEqual(played.look(), ['a']);
+});
+
+test('a record whose round stalls blocks other records only briefly', () => {
+  const played = new Played();
+  played.add('a', 'cd');
+  played.look();
+  played.add('ab', 'b', 'd');
+  assert.deepEqual(played.look(), []);
+  assert.deepEqual(played.look(replicaLimits.turnMsMax).toSorted(), ['b', 'd']);
+  for (const at of [0, 1, 2, 3]) played.finish(at);
+  assert.deepEqual(played.look(), ['ab']);
+});
+
+test('a slow change function keeps its records locked, and extends the timeouts of queued updates', () => {
+  const played = new Played();
+  played.add('ab');
+  played.look();
+  const [behind] = played.add('b');
+  played.look(replicaLimits.turnMsMax - 1);
+  played.holds[0]?.onLong();
+  assert.deepEqual(played.look(replicaLimits.turnMsMax - 1), []);
+  played.holds[0]?.onDone();
+  assert.deepEqual(behind?.renewed, ['long', 'short']);
+});
+
+test('an update that times out leaves no queue behind', () => {
+  const played = new Played();
+  played.add('a');
+  played.look();
+  for (const change of played.add('ab')) change.isSettled = true;
+  played.finish(0);
+  assert.deepEqual([played.look(replicaLimits.turnMsMax), played.lines.isIdle], [[], true]);
+});

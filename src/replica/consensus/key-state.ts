@@ -1,0 +1,228 @@
+/** The value of a key while a round applies its batch of updates. Each update sees the result of the previous one. */
+
+import { StoreError } from '../../core/errors.ts';
+import { NewPages, versionName, type NewPage } from '../../core/pages/page-name.ts';
+import { treeName } from '../../core/pages/tree-name.ts';
+import { encodeTreeValue } from '../../core/pages/tree-value.ts';
+import { compareTimes, type HlcTime } from '../../core/hybrid-logical-clock.ts';
+import type { Dot } from '../../core/record/dot.ts';
+import type { RunPage } from '../../core/record/entry-run.ts';
+import { compareWritten } from '../../core/record/former-dot.ts';
+import {
+  ancestorsMax,
+  historyAfter,
+  isValueOf,
+  treeAncestorsMax,
+  writtenOf,
+  type History,
+} from '../../core/record/history.ts';
+import { hideFields } from '../../core/record/hidden-fields.ts';
+import { levelFor } from '../../core/ring/cluster-level.ts';
+import { keyOf, type TokenKey } from '../../core/record/key-bytes.ts';
+import type { Checksum } from '../../core/crc32.ts';
+import { encodeRecord, readsAsDeleted, type StoredRecord } from '../../core/record/record.ts';
+import type { VersionFields } from '../../core/record/record-fields.ts';
+import type { Token } from '../../core/ring/token.ts';
+import { heldOf, type Change, type HeldValue } from '../requests/change-request.ts';
+import type { TreePages } from '../pages/tree-pages.ts';
+import type { Grant } from './paxos-phases.ts';
+
+type Content = Pick<VersionFields, 'value' | 'contentType' | 'expiresAtMs' | 'tombstone' | 'isTree'>;
+
+/** The inputs to the encoding of a record. */
+export interface RecordFormat {
+  readonly checksum: Checksum;
+  readonly placement: { readonly level: number };
+}
+
+const noBytes = new Uint8Array(0);
+
+/** The part of a record that clients see; undefined for a deleted or expired value. */
+export function heldValueOf(
+  record: StoredRecord | undefined,
+  nowMs: number,
+  pages?: TreePages,
+): HeldValue | undefined {
+  if (record === undefined || readsAsDeleted(record, nowMs)) return undefined;
+  const { value, contentType, expiresAtMs, dot } = record.version;
+  return {
+    value,
+    trees: pages?.trees,
+    contentType,
+    expiresAtMs,
+    dot,
+    isVersion: (seen) => isValueOf(record, seen),
+    isFrom: (version) => {
+      const time = record.history?.written;
+      return compareWritten(time === undefined ? dot : { ...time, actor: '' }, version) === 0;
+    },
+  };
+}
+
+/** A placeholder for a value that too few replicas can read. Any access throws `RECORD_CORRUPT`. */
+class UnreadableValue implements HeldValue {
+  readonly isUnreadable = true;
+  get value(): never {
+    throw unreadable();
+  }
+  get contentType(): never {
+    throw unreadable();
+  }
+  get expiresAtMs(): never {
+    throw unreadable();
+  }
+  get dot(): never {
+    throw unreadable();
+  }
+  isVersion(): never {
+    throw unreadable();
+  }
+}
+
+/** The error of an update that depends on an unreadable value. */
+export function unreadable(): StoreError {
+  return new StoreError(
+    'RECORD_CORRUPT',
+    'too few replicas can read the value of the key, so it cannot be updated. ' +
+      'If this persists, overwrite or delete the key',
+  );
+}
+
+export class KeyState {
+  readonly grant: Grant;
+  /** Whether an applied update uses the key, so that the round must write it. */
+  isUsed = false;
+  readonly #newest: StoredRecord | undefined;
+  /** Too few replicas can read the value, and no update has replaced it yet. */
+  #isUnreadable: boolean;
+  #held: HeldValue | undefined;
+  /** The key's current version, which may be a tombstone. */
+  #dot: Dot | undefined;
+  /** The version that created the key's tree; undefined if the key has no tree. */
+  readonly #began: Uint8Array | undefined;
+  #isChanged = false;
+  /** The original write time, if the last update imported its value. */
+  #written: HlcTime | undefined;
+  /** When the value was written, if the last update changed only its expiry (W5). */
+  #valueWritten: HlcTime | undefined;
+
+  /** `pages` are those of the base, if it is a tree. */
+  constructor(grant: Grant, nowMs: number, pages?: TreePages) {
+    const { newest, isUnreadable = false } = grant;
+    this.grant = grant;
+    this.#began = isUnreadable ? undefined : pages?.value.began;
+    this.#newest = isUnreadable ? undefined : newest;
+    this.#isUnreadable = isUnreadable;
+    this.#held = isUnreadable ? new UnreadableValue() : heldValueOf(newest, nowMs, pages);
+    this.#dot = this.#newest?.version.dot;
+  }
+
+  /** Undefined if the key has no value. */
+  get held(): HeldValue | undefined {
+    return this.#held;
+  }
+
+  get isChanged(): boolean {
+    return this.#isChanged;
+  }
+
+  get isUnreadable(): boolean {
+    return this.#isUnreadable;
+  }
+
+  get dot(): Dot | undefined {
+    return this.#dot;
+  }
+
+  /** When a client last wrote the key, even if that was a delete. An absent key may have been written up to its eviction cutoff. */
+  get #lastWritten(): HlcTime {
+    if (this.#isChanged && this.#dot !== undefined) return this.#written ?? this.#dot;
+    return this.#newest === undefined
+      ? { wallMs: this.grant.cutoffMs ?? 0, counter: 0 }
+      : writtenOf(this.#newest);
+  }
+
+  /** Whether `change` restores a version older than the last write of the key. Such a change must have no effect. */
+  supersedes(change: Change): boolean {
+    if (change.kind === 'keep' || change.written === undefined || this.#dot === undefined) return false;
+    return compareTimes(this.#lastWritten, change.written) > 0;
+  }
+
+  apply(change: Change, dot: Dot): void {
+    if (change.kind === 'keep') return;
+    const isExpiryOnly = change.kind !== 'delete' && change.isExpiryOnly === true;
+    const valueWritten =
+      isExpiryOnly && !this.#isChanged ? this.#newest?.history?.valueWritten : this.#valueWritten;
+    this.#valueWritten = isExpiryOnly ? (valueWritten ?? this.#lastWritten) : undefined;
+    this.#isChanged = true;
+    this.#isUnreadable = false;
+    this.#dot = dot;
+    const { written } = change;
+    this.#written = written !== undefined && compareTimes(written, dot) < 0 ? written : undefined;
+    if (change.kind === 'delete') {
+      this.#held = undefined;
+      return;
+    }
+    const { contentType = '', expiresAtMs = 0 } = change;
+    const value = change.kind === 'put' ? change.value : noBytes;
+    const trees = change.kind === 'put' ? undefined : change.trees;
+    this.#held = heldOf({ value, contentType, expiresAtMs, dot }, trees);
+  }
+
+  /**
+   * The next version as a record, and the pages that it adds. `step` is the ballot, if this is a transaction that also changes other keys.
+   */
+  record(
+    key: TokenKey,
+    dot: Dot,
+    { checksum, placement }: RecordFormat,
+    step?: HlcTime,
+  ): { readonly record: StoredRecord; readonly pages: readonly RunPage[] } {
+    const { content, pages } = this.write(key.token, dot);
+    const countMax = content.isTree === true ? treeAncestorsMax : ancestorsMax;
+    const next = this.#history(countMax, step);
+    const history = placement.level >= levelFor.recordFields ? next : hideFields(next, countMax);
+    const { value = noBytes, contentType = '', expiresAtMs = 0, tombstone = false, isTree = false } = content;
+    const fields = { key: keyOf(key), dot, history, value, contentType, expiresAtMs, tombstone, isTree };
+    return {
+      record: encodeRecord(fields, checksum),
+      pages: pages.map(({ tree, name, bytes }) => ({
+        tree,
+        record: encodeRecord({ key: name, dot, value: bytes }, checksum),
+      })),
+    };
+  }
+
+  #history(countMax: number, step: HlcTime | undefined): History {
+    const base = this.grant.isUnreadable === true ? 'unreadable' : this.#newest;
+    const history = historyAfter(base, !this.#isChanged, countMax);
+    // A rewrite of an absent key stores a tombstone, which must not count as a client's delete (C3).
+    if (!this.#isChanged) return base === undefined ? { ...history, written: this.#lastWritten } : history;
+    const [written, valueWritten] = [this.#written, this.#valueWritten];
+    if (written === undefined && valueWritten === undefined && step === undefined) return history;
+    return { ...history, written, valueWritten, lastTransaction: step ?? history.lastTransaction };
+  }
+
+  /** The content of the next version under this dot, and the pages that it adds. If no update wrote the key, that is the base's content. */
+  write(
+    token: Token,
+    dot: Dot,
+  ): { readonly content: Content; readonly pages: readonly (NewPage & Pick<RunPage, 'tree'>)[] } {
+    if (!this.isChanged && this.#newest !== undefined) {
+      const { value, contentType, expiresAtMs, tombstone, isTree } = this.#newest.version;
+      if (tombstone) return { content: { tombstone }, pages: [] };
+      return { content: { value, contentType, expiresAtMs, isTree }, pages: [] };
+    }
+    if (this.#held === undefined) return { content: { tombstone: true }, pages: [] };
+    const { value, trees, contentType, expiresAtMs } = this.#held;
+    if (trees === undefined) return { content: { value, contentType, expiresAtMs }, pages: [] };
+    const began = this.#began ?? versionName(dot);
+    const added = new NewPages(dot);
+    const roots = trees.map((tree) => tree.write(added));
+    const tree = treeName(token, began);
+    return {
+      content: { value: encodeTreeValue(began, roots), contentType, expiresAtMs, isTree: true },
+      pages: added.pages.map((page) => ({ ...page, tree })),
+    };
+  }
+}

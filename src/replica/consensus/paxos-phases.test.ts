@@ -1,0 +1,138 @@
+import assert from 'node:assert/strict';
+import test from 'node:test';
+
+import { jointOwners } from '../../core/quorum.ts';
+import { defaultTiming, type NodeId } from '../../core/config.ts';
+import { crc32 } from '../../core/crc32.ts';
+import { encodeOpenVersion } from '../../core/record/write-intent.ts';
+import { encodeRecord, type StoredRecord } from '../../core/record/record.ts';
+import { SiblingKeys } from '../../core/siblings/sibling-keys.ts';
+import { ManualClock } from '../../../test/support/sim/manual-clock.ts';
+import { WritesUnderWay } from '../floor/floor-promise.ts';
+import type { RemoteCalls } from '../peers/remote-calls.ts';
+import type { NodeContext } from '../node-context.ts';
+import { OwnerRounds } from './paxos-phases.ts';
+import { ownersNeeded } from './quorum-sizes.ts';
+
+const atOnce = (work: () => void): void => work();
+
+const owners = ['n1', 'n2', 'n3'] as NodeId[];
+const dot = { wallMs: 5, counter: 0, actor: 'n9.a' };
+const record = encodeRecord({ key: new TextEncoder().encode('a'), dot }, crc32);
+
+/** Each replica's reply to an accept, as seen from a node that is no replica. */
+type Answer = 'holds' | 'refuses' | 'is down' | 'is silent';
+
+async function write(
+  ...answers: readonly Answer[]
+): Promise<{ result: string; hints: NodeId[]; ended: boolean }> {
+  const clock = new ManualClock();
+  const answerOf = (owner: NodeId): Answer | undefined => answers[owners.indexOf(owner)];
+  const hints: NodeId[] = [];
+  const ask: RemoteCalls['ask'] = (peers, _, timeoutMs, onResult) => {
+    const refusal = { index: 0, code: 'CLAIMED', message: '' } as const;
+    for (const peer of peers) {
+      const refusals = answerOf(peer) === 'refuses' ? [refusal] : [];
+      if (answerOf(peer) !== 'is silent') onResult(peer, { kind: 'stored', count: 1, refusals });
+      else clock.startTimer(timeoutMs, () => onResult(peer, { kind: 'timeout' }));
+    }
+  };
+  const store = (_: unknown, { hintFor }: { readonly hintFor: NodeId }): Promise<[]> => {
+    hints.push(hintFor);
+    return Promise.resolve([]);
+  };
+  const config = { id: 'n9', quorum: { n: 3, r: 2, w: 2 }, timing: defaultTiming };
+  const nodeContext = {
+    clock,
+    config,
+    checksum: crc32,
+    calls: { ask, flushAfter: atOnce, together: atOnce },
+    writesUnderWay: new WritesUnderWay(),
+    hintAdmission: { admit: () => true },
+    isUp: (node: NodeId) => answerOf(node) !== 'is down',
+    silentMs: () => 0,
+    replica: { store, arrivals: { originOf: () => 0 } },
+  } as unknown as NodeContext;
+  let result = '';
+  const onResult = (told: string): void => void (result = told);
+  const rounds = new OwnerRounds(nodeContext, () => Promise.resolve(undefined));
+  rounds.write({ record, pages: [], holders: jointOwners(owners), onResult }, 'write');
+  for (let turn = 0; turn < 20; turn++) {
+    await Promise.resolve();
+    clock.advance(defaultTiming.requestTimeoutMs / 10);
+  }
+  return { result, hints, ended: nodeContext.writesUnderWay.oldestMs === undefined };
+}
+
+test('a version is chosen once a majority has it; the other replicas get hints, which never count', async () => {
+  assert.deepEqual(await write('holds', 'holds', 'is down'), { result: 'held', hints: ['n3'], ended: true });
+  assert.deepEqual(await write('holds', 'is silent', 'holds'), {
+    result: 'held',
+    hints: ['n2'],
+    ended: true,
+  });
+  assert.deepEqual(await write('holds', 'is down', 'is down'), { result: 'missed', hints: [], ended: true });
+  assert.deepEqual(await write('is down', 'is silent', 'holds'), {
+    result: 'missed',
+    hints: [],
+    ended: true,
+  });
+});
+
+test('a proposal certainly has no effect only if all replicas refused it', async () => {
+  assert.deepEqual(await write('refuses', 'refuses', 'refuses'), {
+    result: 'refused',
+    hints: [],
+    ended: true,
+  });
+  assert.equal((await write('refuses', 'refuses', 'is silent')).result, 'missed');
+  assert.equal((await write('refuses', 'refuses', 'holds')).result, 'missed');
+});
+
+test('the prepare quorum intersects every plain write, and the accept quorum every read and every prepare', () => {
+  for (let n = 1; n <= 7; n++) {
+    for (let r = 1; r <= n; r++) {
+      for (let w = n - r + 1; w <= n; w++) {
+        const { toClaim, toWrite } = ownersNeeded({ n, r, w });
+        assert.ok(toClaim + w > n && toClaim + toWrite > n && toWrite + r > n && 2 * toClaim > n);
+        assert.ok(toClaim <= n && toWrite <= n);
+      }
+    }
+  }
+});
+
+test('a proposer resolves an intent first, even below a later plain version', async () => {
+  const { key } = record;
+  const open = encodeOpenVersion({ key, dot }, { ledger: key, before: undefined, behind: record }, crc32);
+  const late = encodeRecord({ key, dot: { ...dot, wallMs: 7 } }, crc32);
+  const claimed = async (...held: readonly StoredRecord[]): Promise<unknown> => {
+    const ask: RemoteCalls['ask'] = (peers, _, __, onResult) => {
+      for (const [index, peer] of peers.entries()) {
+        const records = [held[index]];
+        onResult(peer, { kind: 'claimed', records, refusals: [], floorsMs: [0], unsure: new Set() });
+      }
+    };
+    const clock = new ManualClock();
+    const nodeContext = {
+      clock,
+      config: { id: 'n9', quorum: { n: 3, r: 2, w: 2 }, timing: defaultTiming },
+      checksum: crc32,
+      siblingKeys: new SiblingKeys(),
+      calls: { ask, together: atOnce },
+      isUp: () => true,
+    } as unknown as NodeContext;
+    const ended: StoredRecord[] = [];
+    const rounds = new OwnerRounds(nodeContext, (each) => {
+      ended.push(each);
+      return Promise.resolve('behind');
+    });
+    const claim = encodeRecord({ key, dot: { ...dot, wallMs: 9 } }, crc32);
+    const claiming = rounds.claim(claim, jointOwners(owners));
+    clock.advance(1);
+    const grant = await claiming;
+    return { held: grant?.newest?.wallMs, isOpen: grant?.newest?.isOpen, ended: ended.length };
+  };
+  assert.deepEqual(await claimed(open, open, open), { held: 5, isOpen: false, ended: 1 });
+  assert.deepEqual(await claimed(late, open, open), { held: 7, isOpen: false, ended: 1 });
+  assert.deepEqual(await claimed(late, late, late), { held: 7, isOpen: false, ended: 0 });
+});

@@ -1,0 +1,255 @@
+/**
+ * The proposer's RPCs for the two Paxos phases. Prepare (`claim`) collects promises from a quorum of the key's replicas. Accept (`write`)
+ * asks the replicas to store the version derived from the base. Requests that are ready at the same time share one RPC to each peer.
+ */
+
+import { countWithin } from '../../core/bytes.ts';
+import type { NodeId } from '../../core/config.ts';
+import { countsOf, OwnerTallies, type Holders } from '../../core/quorum.ts';
+import { compareDots } from '../../core/record/dot.ts';
+import { runOf, type EntryRun, type RunPage } from '../../core/record/entry-run.ts';
+import { openVersionOf, type CountingRecord } from '../../core/record/write-intent.ts';
+import type { StoredRecord } from '../../core/record/record.ts';
+import { mergeHeld, plainRecordOf } from '../../core/siblings/sibling-record.ts';
+import type { Span } from '../../ports/tracing.ts';
+import type { ClaimedReply, HeldRecords } from '../../protocol/messages.ts';
+import type { CallResult } from '../peers/remote-calls.ts';
+import { contextFor, type NodeContext } from '../node-context.ts';
+import { RequestGroups } from '../requests/request-groups.ts';
+import { isIntact } from '../requests/reconcile-read.ts';
+import { ChangeRun, type ChangeRunOptions, type SentChange } from './accept-batch.ts';
+import { ownersNeeded, patienceWith, type OwnersNeeded } from './quorum-sizes.ts';
+
+/** The combined promises of a prepare quorum. `newest` is the base (P1). */
+export interface Grant {
+  readonly newest: StoredRecord | undefined;
+  /** The highest stability floor in the quorum. */
+  readonly floorMs: number;
+  /** The highest eviction cutoff in the quorum, for a key in a cache (C1). */
+  readonly cutoffMs?: number;
+  /** Too few replicas can read their copies, so a later version may have been lost. */
+  readonly isUnreadable?: boolean;
+  /** An intent that some replica holds, if the base is a later plain version. */
+  readonly openBelow?: StoredRecord | undefined;
+}
+
+export function lengthOf(pages: readonly RunPage[]): number {
+  return pages.reduce((sum, { record }) => sum + record.length, 0);
+}
+
+/** After a placement change, this node's own reply is ignored, like those of its peers. */
+const unreachable = { kind: 'unreachable' } as const;
+
+interface Claim {
+  readonly record: StoredRecord;
+  /** The span of a traced request that waits for this prepare. */
+  readonly span: Span | undefined;
+  readonly owners: readonly NodeId[];
+  /** Called once for each replica. `grant` is undefined if the replica did not promise. */
+  readonly onAnswer: (owner: NodeId, grant: Grant | undefined, isRefused: boolean) => void;
+}
+
+/** A proposed version, with the replicas of its key. */
+export interface OwnersWrite extends SentChange {
+  readonly holders: Holders;
+}
+
+type Path = ChangeRunOptions['path'];
+type EndStep = (open: StoredRecord) => Promise<CountingRecord | undefined>;
+
+export class OwnerRounds {
+  readonly nodeContext: NodeContext;
+  readonly #endStep: EndStep;
+  readonly needed: OwnersNeeded;
+  /** The prepares of this tick, and the accepts that have not been sent yet. */
+  readonly #claims: Claim[] = [];
+  readonly #writes: Record<Path, RequestGroups<Holders, SentChange> | undefined> = {
+    write: undefined,
+    change: undefined,
+  };
+
+  /** `endStep` resolves an intent to its before or after image; see `StepLedgers.end`. */
+  constructor(nodeContext: NodeContext, endStep: EndStep) {
+    this.nodeContext = nodeContext;
+    this.#endStep = endStep;
+    this.needed = ownersNeeded(nodeContext.config.quorum);
+  }
+
+  /**
+   * The prepare phase. Resolves to the base once a prepare quorum has promised; to undefined without a quorum, or if the key keeps
+   * siblings. If the key formerly kept siblings, the newest sibling is its value.
+   */
+  claim(claim: StoredRecord, holders: Holders, span?: Span): Promise<Grant | undefined> {
+    const { checksum, siblingKeys, clock } = this.nodeContext;
+    if (siblingKeys.has(claim)) return Promise.resolve(undefined);
+    const awaited = new Set(holders.owners);
+    let wasRefused = false;
+    const granted = new OwnerTallies(holders, this.needed.toClaim);
+    const told = new OwnerTallies(holders, this.needed.toClaim);
+    let newest: StoredRecord | undefined;
+    let open: StoredRecord | undefined;
+    let floorMs = 0;
+    let cutoffMs = 0;
+    return new Promise((resolve) => {
+      const onAnswer = (owner: NodeId, held: Grant | undefined, isRefused: boolean): void => {
+        if (told.isSettled() && granted.isSettled()) return;
+        awaited.delete(owner);
+        wasRefused ||= isRefused;
+        if (wasRefused) clock.startTimer(patienceWith(this.nodeContext, awaited), () => resolve(undefined));
+        if (held?.newest !== undefined) {
+          newest = newest === undefined ? held.newest : mergeHeld(newest, held.newest, checksum, siblingKeys);
+          if (held.newest.isOpen && (open === undefined || compareDots(held.newest, open) > 0))
+            open = held.newest;
+        }
+        floorMs = Math.max(floorMs, held?.floorMs ?? 0);
+        cutoffMs = Math.max(cutoffMs, held?.cutoffMs ?? 0);
+        const counts = countsOf(holders, owner);
+        granted.add(counts, held !== undefined);
+        told.add(counts, held !== undefined && held.isUnreadable !== true);
+        if (!told.isMet() && !(told.isSettled() && granted.isSettled())) return;
+        // A replica that has not learned the cutoff yet may return a value whose tombstone the other replicas have evicted (C1).
+        const isEvicted = newest !== undefined && cutoffMs > 0 && newest.wallMs <= cutoffMs;
+        const value = isEvicted ? undefined : newest && plainRecordOf(newest, clock.wallNow(), checksum);
+        const openBelow = value?.agreed === true ? undefined : open;
+        const grant = {
+          newest: value,
+          floorMs,
+          cutoffMs,
+          ...(told.isMet() ? {} : { isUnreadable: true }),
+          openBelow,
+        };
+        if (!told.isMet() && !granted.isMet()) resolve(undefined);
+        else resolve(open === undefined ? grant : this.#withoutOpen(grant));
+      };
+      if (this.#claims.push({ record: claim, owners: holders.owners, span, onAnswer }) === 1)
+        clock.nextTurn(() => this.nodeContext.calls.together(() => this.#sendClaims()));
+    });
+  }
+
+  /**
+   * Resolves an intent, aborting its transaction if that is undecided (T3), and replaces it by its before or after image. Undefined if the
+   * state of the transaction can't be determined.
+   */
+  async #withoutOpen(grant: Grant): Promise<Grant | undefined> {
+    const { newest, openBelow, ...others } = grant;
+    const open = newest?.isOpen === true ? newest : openBelow;
+    if (open === undefined) return grant;
+    const fate = await this.#endStep(open);
+    if (fate === undefined) return undefined;
+    return { ...others, newest: open === newest ? openVersionOf(open)[fate] : newest };
+  }
+
+  /** The accept phase (accept-batch.ts). Versions that are ready at the same time share an RPC, which is sent before the tick ends. */
+  write(write: OwnersWrite, path: Path): void {
+    const groups = this.#writes[path] ?? this.#beginWrites(path);
+    groups.add(write.holders, write, write.record.length + lengthOf(write.pages));
+  }
+
+  #beginWrites(path: Path): RequestGroups<Holders, SentChange> {
+    const { nodeContext } = this;
+    const needed = this.needed.toWrite;
+    const { calls } = nodeContext;
+    const groups = new RequestGroups<Holders, SentChange>((holders, changes) =>
+      new ChangeRun({ nodeContext, holders, needed, path, changes }).start(),
+    );
+    void Promise.resolve().then(() => {
+      this.#writes[path] = undefined;
+      calls.flushAfter(() => calls.together(() => groups.finish()));
+    });
+    return (this.#writes[path] = groups);
+  }
+
+  /**
+   * Sends pages ahead of their version until the rest fits in one RPC, and returns the rest. A replica that misses pages fetches them from
+   * other replicas.
+   */
+  async sendAhead(pages: readonly RunPage[], { owners }: Holders): Promise<readonly RunPage[]> {
+    const { config, isUp } = this.nodeContext;
+    const up = owners.filter((owner) => owner === config.id || isUp(owner));
+    let rest = pages;
+    while (lengthOf(rest) > config.valueBytesMax) {
+      const count = countWithin(rest, config.valueBytesMax, ({ record }) => record.length);
+      const run = runOf([], this.nodeContext.checksum, rest.slice(0, count));
+      await Promise.all(up.map((owner) => this.#sendPages(owner, run)));
+      rest = rest.slice(count);
+    }
+    return rest;
+  }
+
+  async #sendPages(owner: NodeId, run: EntryRun): Promise<void> {
+    const { config, calls, replica } = this.nodeContext;
+    const { requestTimeoutMs: timeoutMs } = config.timing;
+    const ageMsMax = 2 * timeoutMs;
+    if (owner === config.id) {
+      await replica.put(run, { origin: replica.arrivals.originOf('write', owner), ageMsMax, path: 'write' });
+    } else {
+      const put = { kind: 'put', hintFor: undefined, path: 'write', ageMsMax, run } as const;
+      await calls.askOne(owner, put, timeoutMs);
+    }
+  }
+
+  #sendClaims(): void {
+    const groups = new RequestGroups<readonly NodeId[], Claim>((owners, claims) =>
+      this.#askClaims(owners, claims),
+    );
+    for (const claim of this.#claims.splice(0)) groups.add(claim.owners, claim, claim.record.length);
+    groups.finish();
+  }
+
+  #askClaims(owners: readonly NodeId[], claims: readonly Claim[]): void {
+    const traced = claims.find(({ span }) => span !== undefined)?.span;
+    const { config, calls, replica, checksum, isUp } = contextFor(this.nodeContext, traced);
+    const { requestTimeoutMs: timeoutMs } = config.timing;
+    const run = runOf(
+      claims.map(({ record }) => record),
+      checksum,
+    );
+    const onResult = (owner: NodeId, result: CallResult | ClaimedReply): void => {
+      const reply = result.kind === 'claimed' && result.records.length === claims.length ? result : undefined;
+      const refused = new Set(reply?.refusals.map(({ index }) => index));
+      for (const [index, claim] of claims.entries()) {
+        if (reply === undefined || refused.has(index)) claim.onAnswer(owner, undefined, refused.has(index));
+        else this.#onGranted(owner, claim, reply, index);
+      }
+    };
+    for (const owner of owners) if (!isUp(owner)) onResult(owner, unreachable);
+    const peers = owners.filter((owner) => owner !== config.id && isUp(owner));
+    if (peers.length > 0) calls.ask(peers, { kind: 'claim', timeoutMs, run }, timeoutMs, onResult);
+    if (!owners.includes(config.id)) return;
+    const onOwn = (reply: ClaimedReply): void => onResult(config.id, calls.isOver ? unreachable : reply);
+    void replica.claim(run, { ageMsMax: timeoutMs }).then(onOwn);
+  }
+
+  #onGranted(owner: NodeId, claim: Claim, reply: ClaimedReply, index: number): void {
+    const bounds = { floorMs: reply.floorsMs[index] ?? 0, cutoffMs: reply.cutoffsMs?.[index] ?? 0 };
+    const newest = reply.records[index];
+    if (newest !== undefined || !reply.unsure.has(index)) {
+      this.#answer(owner, claim, { newest, ...bounds });
+      return;
+    }
+    // The promise came without its record. Fetching it now is safe: the record is at least as new as at the time of the promise.
+    const { calls, config, replica } = this.nodeContext;
+    const { requestTimeoutMs: timeoutMs } = config.timing;
+    const onHeld = (held: HeldRecords | undefined): void => {
+      if (held?.records.length !== 1) claim.onAnswer(owner, undefined, false);
+      else
+        this.#answer(owner, claim, { newest: held.records[0], ...bounds, isUnreadable: held.unsure.has(0) });
+    };
+    const keys = [claim.record];
+    if (owner === config.id) {
+      void Promise.resolve(replica.reads.records(keys)).then(onHeld);
+      return;
+    }
+    calls.ask([owner], { kind: 'get', timeoutMs, keys }, timeoutMs, (_, result) => {
+      onHeld(result.kind === 'got' ? result : undefined);
+    });
+  }
+
+  /** A reply does not count as a promise if its record was corrupted in transit, or is not below the ballot. */
+  #answer(owner: NodeId, { record: claim, onAnswer }: Claim, held: Grant): void {
+    const { newest } = held;
+    const isGood =
+      newest === undefined || (isIntact(this.nodeContext, newest, claim) && compareDots(newest, claim) < 0);
+    onAnswer(owner, isGood ? held : undefined, !isGood);
+  }
+}

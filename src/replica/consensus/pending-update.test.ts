@@ -1,0 +1,31 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+
+import { ManualClock } from '../../../test/support/sim/manual-clock.ts';
+import { limits } from '../../core/limits.ts';
+import { replicaLimits } from '../replica-limits.ts';
+import { PendingChange, type Outcome } from './pending-update.ts';
+
+const timeoutMs = 2_000;
+
+for (const [behind, waitMs] of [
+  ['short', replicaLimits.lineWaitMsMax + timeoutMs],
+  ['long', limits.queueWaitMsMax],
+] as const) {
+  test(`an update times out behind ${behind} ones although they make progress, and is counted`, () => {
+    const clock = new ManualClock();
+    const outcomes: Outcome[] = [];
+    let [timeouts, waitedMs] = [0, 0];
+    const request = { key: Uint8Array.of(1), decide: () => ({ changes: [], answer: undefined }) };
+    const change = new PendingChange(
+      { request, purpose: 'request', timeoutMs, onOutcome: (outcome) => outcomes.push(outcome) },
+      { clock, ownersOf: () => 'n1', silentOwners: () => [], onQueueTimeout: () => timeouts++ },
+    );
+    for (; !change.isSettled && waitedMs < 100_000; waitedMs += 500) {
+      change.renew(clock.monotonicNow(), behind);
+      clock.advance(500);
+    }
+    assert.deepEqual([waitedMs, timeouts, outcomes[0]?.kind], [waitMs, 1, 'refused']);
+    assert.match(JSON.stringify(outcomes), /behind other updates of its keys/);
+  });
+}

@@ -1,0 +1,451 @@
+/** Rounds whose replies are lost, and other rare cases, with scripted replicas. */
+
+import assert from 'node:assert/strict';
+import test from 'node:test';
+
+import { jointOwners } from '../../core/quorum.ts';
+import { SiblingKeys } from '../../core/siblings/sibling-keys.ts';
+import { defaultTiming, type NodeId } from '../../core/config.ts';
+import { crc32 } from '../../core/crc32.ts';
+import { historyAfter } from '../../core/record/history.ts';
+import { noPages, PageTree } from '../../core/pages/page-tree.ts';
+import { encodeRecord, type StoredRecord } from '../../core/record/record.ts';
+import { latestLevel } from '../../core/ring/cluster-level.ts';
+import { silentObserver } from '../../ports/observer.ts';
+import { SimRandom } from '../../sim/kernel/sim-random.ts';
+import { ManualClock } from '../../../test/support/sim/manual-clock.ts';
+import { WritesUnderWay } from '../floor/floor-promise.ts';
+import { NodeClock } from '../peers/node-clock.ts';
+import {
+  ofOneKey,
+  type ChangeOutcome,
+  type ChangeRequest,
+  type Decision,
+  type HeldValue,
+} from '../requests/change-request.ts';
+import type { NodeContext } from '../node-context.ts';
+import type { TreePages } from '../pages/tree-pages.ts';
+import type { StepLedgers } from '../transactions/transaction-ledgers.ts';
+import { KeyLines } from './key-queues.ts';
+import { KeyTurns } from './key-leases.ts';
+import type { Grant, OwnerRounds, OwnersWrite } from './paxos-phases.ts';
+import { PendingChange, type WantedChange } from './pending-update.ts';
+import type { RoundOptions } from './round.ts';
+import { playRounds } from './batch-rounds.ts';
+import { TurnKeeper } from '../peers/lease-keeper.ts';
+
+const key = new TextEncoder().encode('hits');
+const owners = ['n1', 'n2', 'n3'] as NodeId[];
+const ownersOf = (): string => owners.join(', ');
+const timeoutMs = 1_000;
+
+/** The fate of an accept: the replicas store it, they store it but their reply is lost, or it never arrives. */
+type Fate = 'held' | 'held unheard' | 'lost';
+
+type WaitingChange = Omit<ChangeRequest<unknown>, 'key'> & Pick<WantedChange, 'timeoutMs' | 'onOutcome'>;
+
+class ScriptedOwners {
+  readonly clock = new ManualClock();
+  readonly siblingKeys = new SiblingKeys();
+  readonly #lines: KeyLines<PendingChange>;
+  /** The versions that took effect. */
+  readonly versions: StoredRecord[] = [];
+  /** The fates of the next accepts. All later accepts succeed. */
+  fates: Fate[] = [];
+  /** Runs before the next promise, as other nodes may act then. */
+  beforeGrant: (() => void) | undefined;
+  /** Runs while the next round waits for pages. */
+  whileLacking: (() => void) | undefined;
+  floorMs = 0;
+  /** The number of prepare phases so far. */
+  claims = 0;
+  triesWithoutClaim = 0;
+
+  constructor() {
+    const { clock } = this;
+    const config = { id: owners[0], timing: defaultTiming, valueBytesMax: 100 };
+    const nodeClock = new NodeClock({
+      clock,
+      clockSkewMsMax: 500,
+      boundAtStartMs: 0,
+      saveBound: () => Promise.resolve(),
+    });
+    const nodeContext = {
+      clock,
+      config,
+      placement: { level: latestLevel },
+      nodeClock,
+      checksum: crc32,
+      siblingKeys: this.siblingKeys,
+      pages: { pagesOf: () => this.#pages() },
+      observer: silentObserver,
+      random: new SimRandom(1),
+      writesUnderWay: new WritesUnderWay(),
+      isUp: () => true,
+      replica: {
+        reads: {
+          records: () => {
+            this.triesWithoutClaim++;
+            return { records: [undefined], unsure: new Set([0]) };
+          },
+        },
+        promises: { onItsWay: () => undefined },
+      },
+      turns: new TurnKeeper(clock, defaultTiming),
+    } as unknown as NodeContext;
+    const rounds = {
+      nodeContext,
+      needed: { toClaim: 2, toWrite: 2 },
+      claim: (): Promise<Grant> => {
+        this.claims++;
+        const before = this.beforeGrant;
+        this.beforeGrant = undefined;
+        before?.();
+        return Promise.resolve({ newest: this.newest, floorMs: this.floorMs });
+      },
+      sendAhead: (pages: unknown) => Promise.resolve(pages),
+      write: ({ record, onResult }: OwnersWrite): void => {
+        const fate = this.fates.shift() ?? 'held';
+        if (fate !== 'lost') this.versions.push(record);
+        onResult(fate === 'held' ? 'held' : 'missed');
+      },
+    } as unknown as OwnerRounds;
+    const holders = jointOwners(owners);
+    const options: RoundOptions = {
+      owners: () => rounds,
+      holdersOf: () => holders,
+      ownersOf,
+      actor: 'n1.a',
+      ledgers: {} as StepLedgers,
+      turns: new KeyTurns(
+        () => nodeContext,
+        () => holders,
+      ),
+      read: () => assert.fail('this node is never sure of its own copy'),
+      problemWithHome: () => undefined,
+    };
+    this.#lines = new KeyLines(clock, (hold) => void playRounds(hold, options));
+  }
+
+  /** Pages that are missing once. */
+  #pages(): Pick<TreePages, 'isLacking' | 'load' | 'trees' | 'value' | 'remember'> | undefined {
+    const { whileLacking } = this;
+    if (whileLacking === undefined) return undefined;
+    this.whileLacking = undefined;
+    let isLacking = true;
+    const load = (): Promise<boolean> => {
+      whileLacking();
+      isLacking = false;
+      return Promise.resolve(true);
+    };
+    return {
+      get isLacking() {
+        return isLacking;
+      },
+      load,
+      trees: [],
+      value: { began: new Uint8Array(12), roots: [] },
+      remember: () => {},
+    };
+  }
+
+  get newest(): StoredRecord | undefined {
+    return this.versions.at(-1);
+  }
+
+  get value(): string {
+    return new TextDecoder().decode(this.newest?.version.value);
+  }
+
+  /** Adds one to the number, as another coordinator would. */
+  addByOthers(): void {
+    const value = new TextEncoder().encode(String(Number(this.value) + 1));
+    const dot = { wallMs: this.clock.wallNow() + this.versions.length, counter: 0, actor: 'n2.b' };
+    this.versions.push(encodeRecord({ key, value, dot, history: historyAfter(this.newest) }, crc32));
+  }
+
+  add(change: WaitingChange): void {
+    const wanted = { ...change, request: ofOneKey({ ...change, key }), purpose: 'request' } as const;
+    this.#lines.add(new PendingChange(wanted, { clock: this.clock, ownersOf, silentOwners: () => [] }));
+  }
+
+  addTogether(decide: WantedChange['request']['decide']): void {
+    const wanted = { request: { key, decide }, purpose: 'request', timeoutMs, onOutcome: () => {} } as const;
+    this.#lines.add(new PendingChange(wanted, { clock: this.clock, ownersOf, silentOwners: () => [] }));
+  }
+
+  /** Adds one to the number, and lets time pass until the queue is empty. */
+  async increment(
+    retryOf: HeldValue['dot'][] = [],
+    others: Partial<WaitingChange> = {},
+  ): Promise<ChangeOutcome<unknown>> {
+    let outcome: ChangeOutcome<unknown> | undefined;
+    this.add({
+      decide: addOne,
+      retryOf,
+      timeoutMs,
+      ...others,
+      onOutcome: (told) => (outcome = told),
+    });
+    for (let turn = 0; outcome === undefined && turn < 5_000; turn++) {
+      await Promise.resolve();
+      if (turn % 50 === 49) this.clock.advance(20);
+    }
+    return outcome ?? assert.fail('no outcome');
+  }
+}
+
+function addOne(held: HeldValue | undefined): Decision<number> {
+  const next = Number(held === undefined ? 0 : new TextDecoder().decode(held.value)) + 1;
+  return { change: { kind: 'put', value: new TextEncoder().encode(String(next)) }, answer: next };
+}
+
+test('a chosen write whose reply was lost is found, and not applied again', async () => {
+  const scripted = new ScriptedOwners();
+  scripted.fates = ['held unheard', 'held unheard', 'held'];
+  const outcome = await scripted.increment();
+  assert.equal(outcome.kind === 'done' && outcome.answer, 1);
+  assert.equal(scripted.value, '1');
+  // Only a prepared round finds the earlier attempt.
+  assert.equal(scripted.triesWithoutClaim, 1);
+});
+
+test('an update that waits while its key starts to keep siblings is refused, and changes nothing more', async () => {
+  const scripted = new ScriptedOwners();
+  scripted.siblingKeys.follow([{ prefix: 'hits', redis: 'refuse' }]);
+  const refused = await scripted.increment();
+  assert.equal(refused.kind === 'refused' && refused.code, 'BAD_REQUEST');
+  const tried = { wallMs: 1, counter: 0, actor: 'n1.a' };
+  assert.equal(
+    (await scripted.increment([tried])).kind,
+    'unknown',
+    'an earlier attempt may have taken effect',
+  );
+  assert.deepEqual([scripted.claims, scripted.versions], [0, []]);
+});
+
+test('a write that never arrived is applied again, on top of the updates of other nodes', async () => {
+  const scripted = new ScriptedOwners();
+  scripted.fates = ['lost', 'held'];
+  scripted.addByOthers();
+  const outcome = await scripted.increment();
+  assert.equal(outcome.kind === 'done' && outcome.answer, 2);
+  assert.equal(scripted.value, '2');
+});
+
+test('a write that other nodes have built on is found in the history, and returns its original answer', async () => {
+  const scripted = new ScriptedOwners();
+  scripted.fates = ['held unheard', 'held'];
+  let grants = 0;
+  const buildOn = (): void => {
+    if (++grants === 2) for (let other = 0; other < 5; other++) scripted.addByOthers();
+    else scripted.beforeGrant = buildOn;
+  };
+  scripted.beforeGrant = buildOn;
+  const outcome = await scripted.increment();
+  assert.equal(outcome.kind === 'done' && outcome.answer, 1);
+  assert.equal(scripted.value, '6');
+});
+
+test('a retry that lists its earlier attempts is applied once', async () => {
+  const scripted = new ScriptedOwners();
+  scripted.fates = Array.from({ length: 2_000 }, (_, index) => (index === 0 ? 'held unheard' : 'lost'));
+  const first = await scripted.increment();
+  assert.equal(first.kind, 'unknown');
+  scripted.fates = [];
+  const attempts = first.kind === 'unknown' ? [...first.attempts] : [];
+  const second = await scripted.increment(attempts);
+  assert.equal(second.kind, 'repeated');
+  assert.equal(scripted.value, '1');
+  // The other write never arrived, so the update is applied now.
+  const other = new ScriptedOwners();
+  other.fates = Array.from({ length: 2_000 }, () => 'lost');
+  const lost = await other.increment();
+  other.fates = [];
+  const again = await other.increment(lost.kind === 'unknown' ? [...lost.attempts] : []);
+  assert.equal(again.kind === 'done' && again.answer, 1);
+});
+
+test('a request that changed nothing is not reported as applied, although other updates in its round changed the key', async () => {
+  const scripted = new ScriptedOwners();
+  scripted.fates = Array.from({ length: 2_000 }, (_, index) => (index === 0 ? 'held unheard' : 'lost'));
+  const waiting = { retryOf: [], timeoutMs };
+  let asked: ChangeOutcome<unknown> | undefined;
+  const decide = (): Decision<boolean> => ({ change: { kind: 'keep' }, answer: false });
+  scripted.add({ ...waiting, decide, onOutcome: (told) => (asked = told) });
+  const changed = await scripted.increment();
+  assert.equal(changed.kind, 'unknown');
+  assert.equal(asked?.kind, 'refused', 'there is no attempt that could have taken effect');
+});
+
+test('an update with more pages than a version can reference does not fail other updates', async () => {
+  const scripted = new ScriptedOwners();
+  const item = { key: new Uint8Array(0), value: new Uint8Array(2), expiresAtMs: 0 };
+  const limits = { pageBytesMax: 1_024, inlineBytesMax: 1 };
+  const trees = [
+    PageTree.of(
+      Array.from({ length: 70_000 }, () => item),
+      noPages,
+      limits,
+    ),
+  ];
+  let long: ChangeOutcome<unknown> | undefined;
+  const incremented = scripted.increment();
+  scripted.add({
+    retryOf: [],
+    timeoutMs,
+    decide: () => ({ change: { kind: 'put-trees', trees, contentType: 'list' }, answer: undefined }),
+    onOutcome: (told) => (long = told),
+  });
+  assert.equal((await incremented).kind, 'done');
+  for (let turn = 0; long === undefined && turn < 500; turn++) {
+    await Promise.resolve();
+    scripted.clock.advance(0);
+  }
+  assert.equal(long?.kind === 'refused' && long.code, 'VALUE_TOO_LARGE');
+});
+
+test('an update that is reported as "nothing was changed" is never applied', async () => {
+  const scripted = new ScriptedOwners();
+  scripted.beforeGrant = () => scripted.clock.advance(timeoutMs);
+  const outcome = await scripted.increment();
+  assert.equal(outcome.kind, 'refused');
+  for (let turn = 0; turn < 100; turn++) await Promise.resolve();
+  assert.equal(scripted.value, '');
+});
+
+test('an update that was refused while its round waited for pages is never applied', async () => {
+  const scripted = new ScriptedOwners();
+  scripted.addByOthers();
+  let early: ChangeOutcome<unknown> | undefined;
+  const change = { decide: addOne, retryOf: [], timeoutMs: 100 };
+  scripted.add({ ...change, onOutcome: (told) => (early = told) });
+  scripted.whileLacking = () => scripted.clock.advance(100);
+  const outcome = await scripted.increment();
+  assert.equal(early?.kind, 'refused');
+  assert.equal(outcome.kind === 'done' && outcome.answer, 2);
+  assert.equal(scripted.value, '2');
+});
+
+test('a failed condition is reported only after its rewrite is chosen', async () => {
+  const scripted = new ScriptedOwners();
+  scripted.addByOthers();
+  scripted.fates = ['lost', 'lost', 'held'];
+  let outcome: ChangeOutcome<unknown> | undefined;
+  const decide = (): Decision<boolean> => ({ change: { kind: 'keep' }, answer: false });
+  scripted.add({
+    decide,
+    retryOf: [],
+    timeoutMs,
+    onOutcome: (told) => (outcome = told),
+  });
+  for (let turn = 0; outcome === undefined && turn < 5_000; turn++) {
+    await Promise.resolve();
+    if (turn % 50 === 49) scripted.clock.advance(20);
+  }
+  assert.equal(outcome?.kind, 'done');
+  assert.equal(scripted.fates.length, 0);
+  assert.equal(scripted.versions.length, 2);
+  assert.equal(scripted.newest?.history?.repeats, true);
+});
+
+test('an answer from before other updates of its round carries the version that it describes', async () => {
+  const scripted = new ScriptedOwners();
+  scripted.addByOthers();
+  const before = scripted.newest?.version.dot;
+  const ask = (): Decision<undefined> => ({ change: { kind: 'keep' }, answer: undefined });
+  let asked: ChangeOutcome<unknown> | undefined;
+  const waiting = { retryOf: [], timeoutMs };
+  scripted.add({ ...waiting, decide: ask, onOutcome: (told) => (asked = told) });
+  await scripted.increment();
+  assert.deepEqual(asked?.kind === 'done' && asked.dot, before);
+  assert.equal(scripted.value, '2');
+});
+
+test('an update whose client deadline has passed is not applied, even under an earlier ballot', async () => {
+  const scripted = new ScriptedOwners();
+  await scripted.increment();
+  scripted.clock.advance(100);
+  const late = await scripted.increment([], {
+    client: { isGone: false, waitsUntilMs: scripted.clock.wallNow() - 1 },
+  });
+  assert.equal(late.kind, 'refused');
+  assert.equal(scripted.value, '1');
+});
+
+/** A change function that takes this many slices of 50 ms, and restarts on a different value. */
+function inParts(
+  clock: ManualClock,
+  parts: number,
+): { readonly decide: WaitingChange['decide']; begun: number } {
+  let [base, left] = ['', 0];
+  const long = {
+    begun: 0,
+    decide: (held: HeldValue | undefined): Decision<number> | 'unfinished' => {
+      const value = new TextDecoder().decode(held?.value);
+      if (long.begun === 0 || base !== value) [base, left, long.begun] = [value, parts, long.begun + 1];
+      if (left === 0) return addOne(held);
+      left--;
+      clock.sleepThrough(50);
+      return 'unfinished';
+    },
+  };
+  return long;
+}
+
+test('an update may take several request timeouts, and so may the updates queued after it', async () => {
+  const scripted = new ScriptedOwners();
+  await scripted.increment();
+  const [before, claims] = [scripted.clock.monotonicNow(), scripted.claims];
+  const { decide } = inParts(scripted.clock, 60);
+  const outcomes = await Promise.all([
+    scripted.increment([], { decide }),
+    scripted.increment(),
+    scripted.increment(),
+  ]);
+  assert.deepEqual(
+    outcomes.map((outcome) => outcome.kind === 'done' && outcome.answer),
+    [2, 3, 4],
+  );
+  assert.ok(scripted.clock.monotonicNow() - before > 2 * timeoutMs);
+  assert.ok(scripted.claims - claims > 10, 'it looks whether others have changed the key');
+});
+
+test('a slow update queued after a fast one starts from its result', async () => {
+  const scripted = new ScriptedOwners();
+  const long = inParts(scripted.clock, 10);
+  const short = scripted.increment();
+  await Promise.all([short, scripted.increment([], { decide: long.decide })]);
+  assert.equal(scripted.value, '2');
+  assert.ok(long.begun <= 2, `it has begun ${long.begun} times`);
+});
+
+test('a slow update soon learns that other nodes have changed the key, and restarts', async () => {
+  const scripted = new ScriptedOwners();
+  const long = inParts(scripted.clock, 40);
+  const changing = scripted.increment([], { decide: long.decide });
+  scripted.beforeGrant = () => {
+    scripted.beforeGrant = () => scripted.addByOthers();
+  };
+  assert.equal((await changing).kind, 'done');
+  assert.deepEqual([scripted.value, long.begun], ['2', 2]);
+});
+
+test('only stored values have a version by which a change function may resume', async () => {
+  const scripted = new ScriptedOwners();
+  scripted.addByOthers();
+  const versions: (string | undefined)[] = [];
+  const note = (): void =>
+    scripted.addTogether((held) => {
+      versions.push(held.versionOf?.());
+      return { changes: [], answer: undefined };
+    });
+  note();
+  const incremented = scripted.increment();
+  note();
+  await incremented;
+  assert.deepEqual(
+    versions.map((version) => typeof version),
+    ['string', 'undefined'],
+  );
+});

@@ -1,0 +1,586 @@
+/**
+ * One Paxos round for a batch of updates, on one record or several. Each record is a CASPaxos register (Rystsov, "CASPaxos: Replicated
+ * State Machines without logs", 2018). Rule ids refer to docs/internals/consensus.md.
+ *
+ * 1. Get the base. The fast path uses this node's own copies (accept-batch.ts). Otherwise, or once the fast path has failed, the round
+ *    prepares its ballot for each record, and takes the highest version in the prepare quorum (P1).
+ * 2. Apply the updates to the base (decide.ts).
+ * 3. Send accepts under the ballot (P2). A replica that has promised a higher ballot refuses, so at most one of two competing proposers
+ *    succeeds.
+ *
+ * A single write commits. For one record it is the accept of that record. A transaction first writes an intent to each record
+ * (core/record/write-intent.ts), and commits by adding its transaction record to a ledger, which is itself an update of one record
+ * (transactions/transaction-ledgers.ts). A batch that changes nothing rewrites the current values (P3): if every rewrite is chosen, all those values
+ * existed at one moment.
+ *
+ * An accept that missed its quorum may still be chosen. The next round looks for it in the history of the base (P4,
+ * core/record/history.ts). If it is there, its outcomes stand and nothing is applied twice.
+ */
+
+import { assert, errorCodeOf, errorMessageOf, StoreError } from '../../core/errors.ts';
+import { fewestOwners, type Holders } from '../../core/quorum.ts';
+import { compareDots, type Dot } from '../../core/record/dot.ts';
+import type { RunPage } from '../../core/record/entry-run.ts';
+import { encodeOpenVersion } from '../../core/record/write-intent.ts';
+import { encodeRecord, readsAsDeleted, type StoredRecord } from '../../core/record/record.ts';
+import type { Token } from '../../core/ring/token.ts';
+import { holdsSiblings, plainRecordOf } from '../../core/siblings/sibling-record.ts';
+import type { Span } from '../../ports/tracing.ts';
+import type { HeldRecords } from '../../protocol/messages.ts';
+import type { NodeContext } from '../node-context.ts';
+import { replicaLimits } from '../replica-limits.ts';
+import type { ReadOutcome } from '../requests/request-outcomes.ts';
+import { clockIsAhead, keepsSiblings, refusalOf, type Refusal } from '../requests/version-check.ts';
+import type { StepLedgers } from '../transactions/transaction-ledgers.ts';
+import { canAgreeAtOnce } from './accept-batch.ts';
+import { decide, type Decided, type DecidedPart, type Part } from './decide.ts';
+import type { Hold } from './key-queues.ts';
+import { unreadable } from './key-state.ts';
+import { tombstoneAtCutoff, withLateWrite } from './late-writes.ts';
+import type { KeyTurns } from './key-leases.ts';
+import type { Grant, OwnerRounds } from './paxos-phases.ts';
+import type { WriteResult } from './quorum-sizes.ts';
+import {
+  recordsOf,
+  type Attempt,
+  type NamedKey,
+  type PendingChange,
+  type PendingGround,
+} from './pending-update.ts';
+
+export interface RoundOptions extends Pick<PendingGround, 'ownersOf'> {
+  /** The RPCs for the current placement. A round keeps the placement with which it started. */
+  readonly owners: () => OwnerRounds;
+  readonly holdersOf: (token: Token) => Holders;
+  readonly actor: string;
+  readonly ledgers: StepLedgers;
+  readonly turns: KeyTurns;
+  /** Reads a record from a majority of its replicas. */
+  readonly read: (key: NamedKey) => Promise<ReadOutcome>;
+  /** The refusal, if clients can't update this record in this region. */
+  readonly problemWithHome: (key: NamedKey) => Refusal | undefined;
+}
+
+/**
+ * The result of a round. In every case, some updates of the batch may still be pending.
+ *
+ * - `done`: the updates that the round applied have their outcomes.
+ * - `needs claim`: nothing was sent, because the local copies can't be used. A prepared round must follow.
+ * - `unfinished`: nothing was written, because a change function needs more time.
+ * - `failed`: the records are contended, or too few replicas replied.
+ */
+export type RoundEnd = 'done' | 'needs claim' | 'unfinished' | 'failed';
+
+/** How long the fast path waits for the local disk before it falls back to a prepared round. */
+const ownDiskMsMax = 50;
+
+interface Stamp {
+  readonly dot: Dot;
+  /** In monotonic time. */
+  readonly atMs: number;
+  /** The mode of the round. `claim`: prepared. `promise`: fast path. `none`: read-only. */
+  readonly restsOn: 'claim' | 'promise' | 'none';
+}
+
+export class Round {
+  readonly #options: RoundOptions;
+  readonly #hold: Hold<PendingChange>;
+  readonly #owners: OwnerRounds;
+  readonly #nodeContext: NodeContext;
+  /** A local copy is an intent, which the round must replace even if nothing changes. */
+  #hasOpenCopy = false;
+  /** Records whose local copies would not keep plain writes out after a crash. Their promises must go to disk (F6). */
+  #unguarded: NamedKey[] | undefined;
+
+  constructor(options: RoundOptions, hold: Hold<PendingChange>) {
+    this.#options = options;
+    this.#hold = hold;
+    this.#owners = options.owners();
+    this.#nodeContext = this.#owners.nodeContext;
+  }
+
+  async play(): Promise<RoundEnd> {
+    const { writesUnderWay, nodeClock, replica } = this.#nodeContext;
+    let stamp: Stamp | undefined;
+    try {
+      for (const change of this.#hold.left) this.#check(change);
+      const changes = this.#hold.left;
+      if (changes.length === 0) return 'done';
+      const records = recordsOf(changes);
+      const restsOn = this.#wayOf(changes, records);
+      const reading = restsOn === 'claim' ? undefined : replica.reads.records(records);
+      const stored = reading instanceof Promise ? await reading : reading;
+      const copies = stored && this.#ownCopies(records, stored);
+      if (restsOn !== 'claim' && copies === undefined) return 'needs claim';
+      const reserving = nodeClock.reserve(restsOn === 'promise');
+      if (reserving !== undefined) {
+        if (restsOn !== 'promise') await reserving;
+        else if (!(await this.#isSoonOnDisk(reserving))) return 'needs claim';
+      }
+      // A prepared round reserves dots for a full batch, since more updates may join during the prepare phase.
+      stamp = this.#mint(copies === undefined ? replicaLimits.changesPerRound : changes.length, restsOn);
+      // The stability floor must stay below writes that may still arrive.
+      writesUnderWay.begin(stamp.dot.wallMs);
+      return await this.#carryOut(copies ?? (await this.#claim(records, stamp.dot)), stamp);
+    } catch (error) {
+      if (errorCodeOf(error) === 'INTERNAL') this.#onBug(error);
+      for (const change of this.#hold.left) change.fail(refusalOf(error));
+      return 'done';
+    } finally {
+      if (stamp !== undefined) writesUnderWay.end(stamp.dot.wallMs);
+    }
+  }
+
+  /** After a broken invariant the round sends nothing more. The simulator fails any run in which this counter rises. */
+  #onBug(error: unknown): void {
+    const { observer } = this.#nodeContext;
+    observer.count('agreement.bugs');
+    observer.log(
+      'error',
+      'agreement.bug',
+      `a round was abandoned; please report this: ${errorMessageOf(error)}`,
+    );
+  }
+
+  /** Fails an update that this node must not run. */
+  #check(change: PendingChange): void {
+    const { records, purpose } = change;
+    if (records.length > replicaLimits.recordsPerStep) {
+      const message = `a transaction can have at most ${replicaLimits.recordsPerStep} keys outside of key groups`;
+      change.fail({ code: 'LIMIT_EXCEEDED', message });
+    }
+    for (const key of records) {
+      if (this.#nodeContext.siblingKeys.has(key)) change.fail(keepsSiblings);
+      const problem = purpose === 'request' ? this.#options.problemWithHome(key) : undefined;
+      if (problem !== undefined) change.fail(problem);
+    }
+  }
+
+  #wayOf(changes: readonly PendingChange[], records: readonly NamedKey[]): Stamp['restsOn'] {
+    const { holdersOf, turns } = this.#options;
+    if (changes.some(({ needsClaim }) => needsClaim)) return 'claim';
+    const mustWrite = records.length > 1 || changes.some(isRewrite);
+    // On contended records, fast-path writes would abort the transactions of other nodes.
+    if (mustWrite && records.some(turns.isContended)) return 'claim';
+    if (records.every(({ token }) => canAgreeAtOnce(this.#owners, holdersOf(token)))) return 'promise';
+    const isOwner = ({ token }: NamedKey): boolean =>
+      holdersOf(token).owners.includes(this.#nodeContext.config.id);
+    return !mustWrite && records.every(isOwner) ? 'none' : 'claim';
+  }
+
+  /** The local copies as bases. Undefined if a copy is uncertain, holds siblings, or is an intent that this node can't resolve. */
+  #ownCopies(records: readonly NamedKey[], stored: HeldRecords): readonly Part[] | undefined {
+    const { replica } = this.#nodeContext;
+    const parts: Part[] = [];
+    for (const key of records) {
+      const at = parts.length;
+      const held = replica.promises.onItsWay(key) ?? stored.records[at];
+      const newest = held?.isOpen === true ? this.#options.ledgers.known(held) : held;
+      if (stored.unsure.has(at) || (held !== undefined && (newest === undefined || holdsSiblings(newest))))
+        return undefined;
+      this.#hasOpenCopy ||= held !== newest;
+      if (!this.#keepsPlainOut(stored.records[at])) (this.#unguarded ??= []).push(key);
+      const cutoffMs = newest === undefined ? replica.promises.cutoffFor(key) : 0;
+      parts.push(this.#partOf(key, { newest, floorMs: 0, cutoffMs }));
+    }
+    return parts;
+  }
+
+  /**
+   * Whether this stored version makes the replica refuse plain writes, even after a crash (A3). A consensus version does, unless it is a
+   * tombstone that replicas may be purging.
+   */
+  #keepsPlainOut(stored: StoredRecord | undefined): boolean {
+    const { clock, config } = this.#nodeContext;
+    if (stored?.agreed !== true) return false;
+    if (!stored.tombstone && stored.expiresAtMs === 0) return true;
+    const nowMs = clock.wallNow();
+    return !readsAsDeleted(stored, nowMs) || stored.wallMs > nowMs - config.timing.floorLagMs / 2;
+  }
+
+  /** False if the local disk is slow or fails. The other replicas can form a prepare quorum without this node. */
+  #isSoonOnDisk(storing: Promise<boolean | void>): Promise<boolean> {
+    return new Promise((resolve) => {
+      const cancel = this.#nodeContext.clock.startTimer(ownDiskMsMax, () => resolve(false));
+      void storing
+        .then(
+          (isStored) => resolve(isStored !== false),
+          () => resolve(false),
+        )
+        .finally(cancel);
+    });
+  }
+
+  #partOf(key: NamedKey, grant: Grant): Part {
+    return {
+      key,
+      grant,
+      pages: this.#nodeContext.pages.pagesOf(grant.isUnreadable === true ? undefined : grant.newest),
+    };
+  }
+
+  /** Mints `count` dots above every timestamp seen. The last dot is the ballot. */
+  #mint(count: number, restsOn: Stamp['restsOn']): Stamp {
+    const { nodeClock, config, clock } = this.#nodeContext;
+    const time = nodeClock.mint(count);
+    if (time === undefined) {
+      const { code, message } = clockIsAhead(config.id);
+      throw new StoreError(code, message);
+    }
+    const dot = { wallMs: time.wallMs, counter: time.counter + count - 1, actor: this.#options.actor };
+    const atMs = clock.monotonicNow();
+    return { dot, atMs, restsOn: restsOn === 'promise' && !nodeClock.mayPromise(time) ? 'none' : restsOn };
+  }
+
+  /**
+   * Whether the promises for this ballot can still be relied on. A replica that lost its disk assumes that promises are used within a
+   * request timeout, and a new replica has promised nothing.
+   */
+  #isValid({ atMs }: Stamp): boolean {
+    const { clock, config } = this.#nodeContext;
+    return (
+      clock.monotonicNow() - atMs <= config.timing.requestTimeoutMs && this.#options.owners() === this.#owners
+    );
+  }
+
+  get #span(): Span | undefined {
+    return this.#hold.left.find(({ request }) => request.client?.span !== undefined)?.request.client?.span;
+  }
+
+  /** The prepare phase. Resolves to the records for which a quorum promised. */
+  async #claim(records: readonly NamedKey[], dot: Dot): Promise<readonly Part[]> {
+    const { checksum, clock, observer } = this.#nodeContext;
+    const { holdersOf, turns } = this.#options;
+    observer.count('agreement.rounds');
+    const span = this.#span;
+    const claims = records.map(async (key): Promise<readonly Part[]> => {
+      const claim = encodeRecord({ key: key.source, dot }, checksum);
+      const grant = await this.#owners.claim(claim, holdersOf(key.token), span);
+      if (grant === undefined) {
+        this.#onRefused(key);
+        return [];
+      }
+      const { newest } = grant;
+      // Aborting a transaction is expensive, so take the key's lease if another node wrote it recently.
+      const isOfOthers = records.length > 1 && newest !== undefined && newest.actor !== dot.actor;
+      if (isOfOthers && clock.wallNow() - newest.wallMs < replicaLimits.contentionMs) turns.note(key);
+      return [this.#partOf(key, grant)];
+    });
+    const parts = (await Promise.all(claims)).flat();
+    if (parts.length < records.length) observer.count('agreement.claims-refused');
+    this.#hold.board();
+    return parts;
+  }
+
+  /** Handles a failed prepare. The record is contended, or too few replicas are up: in that case its unsent updates fail immediately. */
+  #onRefused(key: NamedKey): void {
+    const { holdersOf, turns, ownersOf } = this.#options;
+    turns.note(key);
+    const needed = Math.max(this.#owners.needed.toClaim, this.#owners.needed.toWrite);
+    if (fewestOwners(holdersOf(key.token), this.#nodeContext.isUp) >= needed) return;
+    const message = `no quorum: ${needed} replicas of the key must be up (${ownersOf(key)})`;
+    for (const change of this.#hold.left) {
+      if (change.attempts.length === 0 && change.records.some(({ name }) => name === key.name))
+        change.fail({ code: 'QUORUM_NOT_MET', message });
+    }
+  }
+
+  async #carryOut(parts: readonly Part[], stamp: Stamp): Promise<RoundEnd> {
+    const isClaimed = stamp.restsOn === 'claim';
+    const failed = isClaimed ? 'failed' : 'needs claim';
+    const changes = isClaimed ? this.#withGrants(parts) : this.#hold.left;
+    // Each update gets its own dot, and even the lowest dot must be above every base.
+    const { wallMs, counter, actor } = stamp.dot;
+    const first = { wallMs, counter: counter - changes.length + 1, actor };
+    const isOld = parts.some(
+      ({ grant: { newest } }) => newest !== undefined && compareDots(first, newest) <= 0,
+    );
+    if (changes.length === 0 || isOld) return failed;
+    const decided = await this.#decide(
+      changes,
+      isClaimed ? this.#withLateWrites(parts, changes) : parts,
+      stamp,
+    );
+    // The next batch of these updates also locks the additional records that they asked for.
+    for (const change of changes) if (change.wanted.length > 0) change.want(change.wanted);
+    if (decided === 'unfinished') return decided;
+    if (decided === undefined) this.#nodeContext.observer.count('agreement.pages-missed');
+    if (decided === undefined) return failed;
+    const only = decided.parts[0];
+    if (only === undefined) return 'done';
+    if (!isClaimed && needsCutoff(decided, changes)) return failed;
+    if (decided.parts.length === 1 && !only.isChanged) {
+      // All updates were refused, and there is no readable value to rewrite.
+      if (only.part.grant.isUnreadable === true) return this.#settle(decided, stamp);
+      if (!isClaimed && !this.#hasOpenCopy && !changes.some(isRewrite))
+        return await this.#confirm(decided, only.part, stamp);
+    }
+    assertProposal(decided, stamp);
+    const pages = decided.parts.some(({ added }) => added.length > 0)
+      ? await this.#sendAhead(decided)
+      : undefined;
+    if (!isClaimed && !this.#promise(decided.parts, stamp)) return failed;
+    const isKept = this.#unguarded === undefined || (await this.#promiseOnDisk(this.#unguarded, stamp));
+    // An update may have timed out meanwhile with "nothing was changed". That must stay true, so the rest of the batch starts again.
+    if (!isKept || !this.#isValid(stamp) || decided.changes.some(({ change }) => change.isSettled)) {
+      const { promises } = this.#nodeContext.replica;
+      if (!isClaimed) for (const { part } of decided.parts) promises.endPromise(part.key, stamp.dot, false);
+      return failed;
+    }
+    return await (decided.isStep
+      ? this.#writeStep(decided, only.part.key, stamp, pages)
+      : this.#writeRecords(decided, stamp, pages));
+  }
+
+  #withLateWrites(parts: readonly Part[], changes: readonly PendingChange[]): readonly Part[] {
+    const { checksum, observer } = this.#nodeContext;
+    const writes = changes.flatMap(({ late }) => late ?? []);
+    const [part] = parts;
+    if (part === undefined || writes.length === 0) return parts;
+    assert(parts.length === 1, 'a late write has a round of one record');
+    const grant = writes.reduce((before, late) => withLateWrite(before, late, checksum), part.grant);
+    if (grant === part.grant) return parts;
+    observer.count('hints.adopted');
+    return [this.#partOf(part.key, grant)];
+  }
+
+  /** The updates for whose records every prepare succeeded. */
+  #withGrants(parts: readonly Part[]): readonly PendingChange[] {
+    const grants = new Map(parts.map(({ key, grant }) => [key.name, grant]));
+    return this.#hold.left.filter((change) => {
+      const own = change.records.map(({ name }) => grants.get(name));
+      if (own.includes(undefined)) return false;
+      if (!own.some((grant) => grant?.isUnreadable === true)) return true;
+      // An intent can't have an unreadable value as its before image.
+      if (own.length > 1) change.fail(unreadable());
+      change.isSolitary = true;
+      // Earlier attempts can be looked up only in a readable version. If all replicas refused them, this ballot's promises keep them out.
+      if (parts.length > 1 || change.isSettled || change.attempts.some(({ isRefused }) => !isRefused))
+        return false;
+      change.attempts = [];
+      return true;
+    });
+  }
+
+  #decide(
+    changes: readonly PendingChange[],
+    parts: readonly Part[],
+    { dot }: Stamp,
+  ): ReturnType<typeof decide> {
+    const onLong = (): void => this.#hold.onLong();
+    const required = this.#owners.needed.toWrite;
+    return decide(changes, { nodeContext: this.#nodeContext, parts, dot, required, onLong });
+  }
+
+  /**
+   * Confirms updates that changed nothing on the local copy. A majority read returns the chosen version, and the updates are done if they
+   * change nothing on that version either.
+   */
+  async #confirm(decided: Decided, { key, grant: { newest } }: Part, stamp: Stamp): Promise<RoundEnd> {
+    const { clock, checksum } = this.#nodeContext;
+    // Unlock the queue first: the read may need a round of its own to clear a promise (P5).
+    this.#hold.free();
+    const read = await this.#options.read(key);
+    if (read.kind === 'unavailable') return 'needs claim';
+    const shown = read.record && plainRecordOf(read.record, clock.wallNow(), checksum);
+    const isSame =
+      shown === undefined || newest === undefined ? shown === newest : compareDots(shown, newest) === 0;
+    const changes = decided.changes.map(({ change }) => change);
+    const again = isSame
+      ? decided
+      : await this.#decide(changes, [this.#partOf(key, { newest: shown, floorMs: 0 })], stamp);
+    if (again === undefined || again === 'unfinished' || again.parts.some(({ isChanged }) => isChanged))
+      return 'needs claim';
+    // Nothing was written, so report the dot of the version that was read, not the ballot.
+    const dot = shown?.version.dot;
+    for (const { change, outcome } of again.changes)
+      change.settle(outcome.kind === 'done' ? { ...outcome, dot } : outcome);
+    return 'done';
+  }
+
+  /** Sends excess pages ahead. Resolves to the remaining pages of each record, which travel with its accept. */
+  #sendAhead({ parts }: Decided): Promise<Pages> {
+    const { holdersOf } = this.#options;
+    return Promise.all(
+      parts.map(({ part, added }) => this.#owners.sendAhead(added, holdersOf(part.key.token))),
+    );
+  }
+
+  /** Promises the ballot locally for all records (F2). False if a record no longer has the base as its newest version. */
+  #promise(parts: readonly DecidedPart[], { dot, restsOn }: Stamp): boolean {
+    const { promises } = this.#nodeContext.replica;
+    if (restsOn !== 'promise') return false;
+    if (!parts.every(({ part }) => promises.isNewest(part.key, part.grant.newest?.version.dot))) return false;
+    for (const { part } of parts) promises.promise(part.key, dot);
+    return true;
+  }
+
+  /**
+   * Persists the fast path's promise (F6). A crash loses promises in memory. The node then refuses consensus versions from that period
+   * (F5), but still takes plain writes, so that keys without consensus are unaffected. So the first update of a key must have its promise
+   * on disk before it is sent.
+   */
+  #promiseOnDisk(keys: readonly NamedKey[], { dot }: Stamp): Promise<boolean> {
+    const { replica, checksum } = this.#nodeContext;
+    const claiming = replica.promises.claim(
+      keys.map(({ source: key }) => encodeRecord({ key, dot }, checksum)),
+    );
+    return this.#isSoonOnDisk(claiming.then((results) => !results.some((result) => 'code' in result)));
+  }
+
+  /** The accept phase without intents: for one changed record, or for any number of unchanged records. */
+  #writeRecords(decided: Decided, stamp: Stamp, pages: Pages | undefined): Promise<RoundEnd> {
+    const made: Attempt[] = [];
+    for (const { change, outcome, changed } of decided.changes) {
+      const key = changed[0];
+      if (key === undefined) continue;
+      const attempt = { key, dot: stamp.dot, outcome, isRefused: false };
+      change.attempts.push(attempt);
+      made.push(attempt);
+    }
+    return this.#write(decided, stamp, pages, undefined).then((result) => {
+      if (result === 'held') return this.#settle(decided, stamp);
+      for (const attempt of made) attempt.isRefused = result === 'refused';
+      return 'failed';
+    });
+  }
+
+  /** Runs a transaction: writes an intent to every record (T1), then commits (T2). Clients don't wait for the intents to be resolved. */
+  async #writeStep(
+    decided: Decided,
+    first: NamedKey,
+    stamp: Stamp,
+    pages: Pages | undefined,
+  ): Promise<RoundEnd> {
+    const { clock, config, observer } = this.#nodeContext;
+    const { ledgers } = this.#options;
+    const { changes, parts } = decided;
+    const keys = parts.map(({ part }) => part.key.source);
+    const step = { dot: stamp.dot, ledger: ledgers.ledgerFor(config.id, first.token), keys };
+    ledgers.begin(step.dot);
+    const isHeld = (await this.#write(decided, stamp, pages, step.ledger)) === 'held';
+    if (!isHeld || changes.some(({ change }) => change.isSettled)) {
+      void ledgers.refuse(step);
+      return 'failed';
+    }
+    const dots = new Map(parts.map(({ part, record }) => [part.key.name, record.version.dot]));
+    for (const { change, changed } of changes)
+      change.entering = [...new Set(changed.flatMap(({ name }) => dots.get(name) ?? []))];
+    // The client's request may have a longer timeout than the update of the ledger.
+    const endMs = clock.monotonicNow() + config.timing.requestTimeoutMs;
+    const tookEffect = await ledgers.enter({
+      ...step,
+      isValid: () => this.#isValid(stamp),
+      patienceMs: Math.max(
+        ...changes.flatMap(({ change }) => [change.request.patienceMs ?? 0, change.leftMs(endMs)]),
+      ),
+    });
+    if (tookEffect === true) {
+      const steps = changes.filter(({ change }) => change.isOfSeveral).length;
+      observer.count('steps.done', steps);
+      if (steps > 1) observer.count('steps.shared', steps);
+      void ledgers.close(step);
+      return this.#settle(decided, stamp);
+    }
+    for (const { change } of changes) {
+      // A retry can learn the outcome from the versions of the records. An update that only read runs again.
+      if (tookEffect === undefined && change.entering.length > 0) change.fail(unanswered);
+      change.entering = [];
+    }
+    return 'failed';
+  }
+
+  /** Sends the accepts. With a `ledger`, the records are sent as intents. */
+  #write(
+    { parts }: Decided,
+    stamp: Stamp,
+    pages: Pages | undefined,
+    ledger: Uint8Array | undefined,
+  ): Promise<WriteResult> {
+    const { checksum, observer } = this.#nodeContext;
+    const { holdersOf, turns } = this.#options;
+    const isClaimed = stamp.restsOn === 'claim';
+    assert(stamp.restsOn !== 'none', 'a ballot is prepared or promised before it is proposed');
+    const span = this.#span;
+    return new Promise((resolve) => {
+      let worst: WriteResult = 'held';
+      let awaited = parts.length;
+      parts.forEach(({ part: { key, grant }, record, isChanged }, at) => {
+        const before = ledger && (grant.newest ?? tombstoneAtCutoff(key, grant, stamp.dot, checksum));
+        const behind = isChanged ? record : before;
+        const open =
+          ledger &&
+          encodeOpenVersion({ key: key.source, dot: stamp.dot }, { ledger, before, behind }, checksum);
+        const onResult = (result: WriteResult): void => {
+          if (result !== 'held') {
+            worst = result;
+            turns.note(key);
+            if (!isClaimed) observer.count('agreement.quick-missed');
+          }
+          if (--awaited === 0) resolve(worst);
+        };
+        const write = {
+          record: open ?? record,
+          pages: pages?.[at] ?? noPages,
+          holders: holdersOf(key.token),
+          span,
+          onResult,
+        };
+        this.#owners.write(write, isClaimed ? 'write' : 'change');
+      });
+    });
+  }
+
+  #settle({ changes, parts }: Decided, { restsOn }: Stamp): RoundEnd {
+    if (restsOn !== 'claim') this.#nodeContext.observer.count('agreement.quick', changes.length);
+    for (const { part, added } of parts) part.pages?.remember(added);
+    const written: StoredRecord | undefined = parts.length === 1 ? parts[0]?.record : undefined;
+    for (const { change, outcome } of changes) change.settle(outcome, written);
+    return 'done';
+  }
+}
+
+/** For each record, the pages that travel with its accept. */
+type Pages = readonly (readonly RunPage[])[];
+
+const noPages: readonly RunPage[] = [];
+
+const unanswered = {
+  code: 'QUORUM_NOT_MET',
+  message: 'the commit of the transaction was not confirmed',
+} as const;
+
+/** Whether a prepared round is required (C3): a rewrite or an intent of an absent key needs the eviction cutoff of a quorum. */
+function needsCutoff({ parts }: Decided, changes: readonly PendingChange[]): boolean {
+  return parts.some(
+    ({ part: { grant } }) =>
+      grant.newest === undefined &&
+      (changes.some(isRewrite) || (parts.length > 1 && (grant.cutoffMs ?? 0) > 0)),
+  );
+}
+
+function assertProposal({ parts, isStep }: Decided, { dot: ballot }: Stamp): void {
+  assert(
+    isStep || parts.length === 1 || !parts.some(({ isChanged }) => isChanged),
+    'several records change only in a transaction',
+  );
+  for (const { part, record } of parts) {
+    const base = part.grant.newest;
+    assert(
+      record.agreed && base?.isOpen !== true,
+      'a proposal is a consensus version, made from a resolved one',
+    );
+    assert(
+      base === undefined || compareDots(record, base) > 0,
+      'a proposal has a higher ballot than its base',
+    );
+    assert(
+      isStep ? compareDots(record, ballot) <= 0 : compareDots(record, ballot) === 0,
+      'a proposal has the ballot of its round',
+    );
+  }
+}
+
+function isRewrite({ request }: PendingChange): boolean {
+  return request.isRewrite === true;
+}

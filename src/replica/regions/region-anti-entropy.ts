@@ -1,0 +1,188 @@
+/**
+ * Anti-entropy between regions (see anti-entropy-session.ts): fetches the records that the other region has and this region lacks.
+ *
+ * One replica of each partition fetches for all, and passes the records on, so that one copy crosses between regions. It is the first
+ * replica that is up, vouches for its data, reaches the other region, and can store records. A replica that is being rebuilt starts once it
+ * needs nothing more from the replicas before it, and then has little left to fetch.
+ *
+ * Before keys move here, each replica syncs with a prepare quorum of their former home region. So each has the last versions that were
+ * chosen there.
+ */
+
+import type { NodeId } from '../../core/config.ts';
+import { errorMessageOf } from '../../core/errors.ts';
+import { presentOwners } from '../../core/ring/placement.ts';
+import { ownedPartitions } from '../../core/ring/owned-partitions.ts';
+import type { Store } from '../../storage/store.ts';
+import type { NodeCondition, RegionLag } from '../../protocol/messages.ts';
+import { BackgroundTask } from '../background-task.ts';
+import { HealingPace } from '../repair/anti-entropy-pace.ts';
+import { HealingSession, settleMs } from '../repair/anti-entropy-session.ts';
+import { OwnerExchange } from '../repair/owner-exchange.ts';
+import type { NodeContext } from '../node-context.ts';
+import type { WholeTrees } from '../pages/whole-trees.ts';
+import type { PeerHealth } from '../peers/peer-health.ts';
+import type { Vouching } from '../vouching.ts';
+import type { RegionArrivals } from './region-arrivals.ts';
+import { FormerOwners } from './former-owners.ts';
+import { regionLimits } from './region-limits.ts';
+import type { HeardRegion, RegionPeers } from './region-peers.ts';
+
+export interface RegionHealingOptions {
+  readonly nodeContext: NodeContext;
+  readonly store: Store;
+  readonly vouching: Vouching;
+  readonly wholeTrees: Pick<WholeTrees, 'fillPartition'>;
+  readonly regions: Pick<RegionPeers, 'heard' | 'isUp' | 'incarnationOf' | 'clockAheadMs'>;
+  readonly health: Pick<PeerHealth, 'conditionOf'>;
+  /** The condition of this node. */
+  readonly condition: () => NodeCondition;
+  readonly arrivals: Pick<RegionArrivals, 'keep'>;
+}
+
+/** This node's partitions, grouped by the remote replica with which they are compared. */
+type Rounds = Map<NodeId, number[]>;
+
+export class RegionHealing {
+  readonly task: BackgroundTask;
+  readonly #options: RegionHealingOptions;
+  readonly #owned: readonly number[];
+  readonly #pace: HealingPace;
+  /**
+   * When this node last had everything that the other region has in a partition, in monotonic time. There is at most one other region
+   * (`regionsMax`).
+   */
+  readonly #comparedAtMs = new Map<number, number>();
+  /** The replicas of the former home region, which are asked before keys move here. */
+  readonly #formerOwners: FormerOwners;
+
+  constructor(options: RegionHealingOptions) {
+    const { nodeContext } = options;
+    const { clock, observer, config, placement } = nodeContext;
+    this.#options = options;
+    this.#owned = ownedPartitions(placement, config.id).map(({ partition }) => partition);
+    this.#formerOwners = new FormerOwners(this.#owned, config.quorum);
+    this.#pace = new HealingPace(clock);
+    const pauseMs = config.timing.antiEntropyMs;
+    this.task = new BackgroundTask({
+      name: 'region-healing',
+      clock,
+      observer,
+      step: async (signal) => {
+        for (const region of options.regions.heard) await this.#follow(region, signal);
+        return this.#homes?.hasToFetch === true ? Math.min(pauseMs, regionLimits.homePauseMs) : pauseMs;
+      },
+      pauseAfterErrorMs: pauseMs,
+    });
+  }
+
+  get #homes(): NodeContext['homes'] {
+    return this.#options.nodeContext.homes;
+  }
+
+  /** The replication lag of the partitions that this node compares with the other region; undefined if there are none. */
+  get lag(): RegionLag | undefined {
+    const { nodeContext, regions } = this.#options;
+    // Records with timestamps ahead of the local clock are not fetched yet.
+    const nowMs = nodeContext.clock.monotonicNow() + Math.max(0, regions.clockAheadMs);
+    const ages = [...this.#lookedFor()].map(
+      (partition) => nowMs - (this.#comparedAtMs.get(partition) ?? -Infinity),
+    );
+    if (ages.length === 0) return undefined;
+    return { ms: Math.max(...ages), partitions: ages.filter((ms) => ms > regionLimits.lagMsMax).length };
+  }
+
+  async #follow(region: HeardRegion, signal: AbortSignal): Promise<void> {
+    for (const [peer, partitions] of this.#roundsWith(region)) {
+      if (signal.aborted) return;
+      try {
+        await this.#compare(region, peer, partitions, signal);
+      } catch (error) {
+        const { observer } = this.#options.nodeContext;
+        observer.count('regions.interrupted');
+        observer.log('info', 'regions.interrupted', errorMessageOf(error), { peer });
+      }
+      await this.#options.vouching.settle(this.#options.nodeContext.isUp);
+    }
+    if (this.#homes?.hasToFetch === true && this.#formerOwners.areEnough) this.#homes.hasFetched();
+  }
+
+  /** Chooses a remote replica for each partition that needs a comparison. */
+  #roundsWith(region: HeardRegion): Rounds {
+    const { vouching, regions } = this.#options;
+    const rounds: Rounds = new Map();
+    const lookedFor = this.#lookedFor();
+    const comesHere = this.#homes?.hasToFetch === true && this.#homes.formerHomes.has(region.name);
+    for (const partition of this.#owned) {
+      const up = region.ownersOf(partition).filter((owner) => regions.isUp(owner));
+      const former = comesHere ? this.#formerOwners.next(partition, up) : undefined;
+      if (former === undefined && !lookedFor.has(partition)) continue;
+      // To vouch again, this node needs replies from several replicas.
+      const peer = former ?? up.find((owner) => vouching.needs(partition, owner)) ?? up[0];
+      if (peer !== undefined) rounds.set(peer, [...(rounds.get(peer) ?? []), partition]);
+    }
+    return rounds;
+  }
+
+  /** The partitions that this node compares with other regions, on behalf of all replicas here. */
+  #lookedFor(): ReadonlySet<number> {
+    const { nodeContext, vouching, health, condition } = this.#options;
+    const { config, placement, isUp } = nodeContext;
+    const own = condition();
+    const conditionOf = (owner: NodeId): NodeCondition | undefined =>
+      owner === config.id ? own : health.conditionOf(owner);
+    const takesRecords = (owner: NodeId): boolean =>
+      isUp(owner) && conditionOf(owner)?.takesRecords !== false;
+    const reachesRegion = (owner: NodeId): boolean => conditionOf(owner)?.lacksRegion !== true;
+    const looksFor = (partition: number): boolean => {
+      const isWhole = (owner: NodeId): boolean =>
+        owner === config.id ? vouching.vouchesFor(partition) : health.conditionOf(owner)?.vouches !== false;
+      const takers = presentOwners(placement, partition).filter(takesRecords);
+      // During a network partition between the regions, one replica must still report the lag.
+      const able = takers.some(reachesRegion) ? takers.filter(reachesRegion) : takers;
+      const order = [...able.filter(isWhole), ...able.filter((owner) => !isWhole(owner))];
+      const place = order.indexOf(config.id);
+      const isNext =
+        !isWhole(config.id) && order.slice(0, place).every((owner) => !vouching.needs(partition, owner));
+      return place === 0 || (place > 0 && isNext);
+    };
+    return new Set(this.#owned.filter(looksFor));
+  }
+
+  async #compare(
+    region: HeardRegion,
+    peer: NodeId,
+    partitions: readonly number[],
+    signal: AbortSignal,
+  ): Promise<void> {
+    const { nodeContext, regions, arrivals } = this.#options;
+    const { config, clock, nodeClock, observer } = nodeContext;
+    const incarnation = regions.incarnationOf(peer);
+    const beganAtMs = clock.monotonicNow();
+    // The last versions of the former home must be old enough to be compared.
+    const latestMs = Math.max(clock.wallNow(), nodeClock.last.wallMs) - settleMs;
+    const isForHome = latestMs >= (this.#homes?.formerHomes.get(region.name) ?? Infinity);
+    const session = new HealingSession({
+      parts: { ...this.#options, pace: this.#pace, keep: (records) => arrivals.keep(records, peer) },
+      exchange: new OwnerExchange({
+        peer,
+        calls: region.calls,
+        timeoutMs: config.timing.requestTimeoutMs,
+        signal,
+        isSameLife: () => regions.incarnationOf(peer) === incarnation,
+      }),
+      signal,
+      progress: {
+        onPartition: ({ partition, kind, theirs }) => {
+          if (kind === 'failed') return;
+          if (isForHome && theirs === 'yes') this.#formerOwners.compared(partition, peer);
+          // The comparison excluded versions younger than `settleMs`.
+          this.#comparedAtMs.set(partition, beganAtMs - settleMs);
+        },
+        onFetched: (records) => observer.count('regions.fetched', records),
+        onRefused: (records) => observer.count('regions.refused', records),
+      },
+    });
+    await session.run(partitions);
+  }
+}

@@ -1,0 +1,75 @@
+/**
+ * Dispatches peers' anti-entropy RPCs to the Merkle-tree responder, this node's anti-entropy task or the key tracer. Also handles the sums
+ * and log lengths in heartbeats.
+ */
+
+import type { NodeId } from '../../core/config.ts';
+import { errorCodeOf, errorMessageOf } from '../../core/errors.ts';
+import type { VersionSum } from '../../core/tree/version-sum.ts';
+import type { Observer } from '../../ports/observer.ts';
+import type { PeerIdentity } from '../../ports/transport.ts';
+import type { HealingRequest } from '../../protocol/anti-entropy-messages.ts';
+import type { Ping, Reply } from '../../protocol/messages.ts';
+import type { Store } from '../../storage/store.ts';
+import type { AntiEntropy } from './anti-entropy.ts';
+import type { KeyTracer } from '../operator/key-trace.ts';
+import type { TreeResponder } from './tree-responder.ts';
+
+/** Receives the length of a peer's log, with the incarnation that reported it. */
+export type OnPeerLog = (peer: PeerIdentity, logEntries: number) => void;
+
+export interface HealingRequestsOptions {
+  readonly antiEntropy: AntiEntropy;
+  readonly trees: TreeResponder;
+  readonly tracer: Pick<KeyTracer, 'answer'>;
+  readonly store: Pick<Store, 'status'>;
+  readonly observer: Observer;
+  readonly onPeerLog: OnPeerLog;
+}
+
+export class HealingRequests {
+  readonly #options: HealingRequestsOptions;
+  readonly #antiEntropy: AntiEntropy;
+
+  constructor(options: HealingRequestsOptions) {
+    this.#options = options;
+    this.#antiEntropy = options.antiEntropy;
+  }
+
+  /**
+   * Records the peer's sum and log length from its heartbeat, and replies with this node's sum. Nodes in different epochs have no sum to
+   * compare.
+   */
+  onPing(from: PeerIdentity, ping: Ping, isSameEpoch: boolean): Reply & { readonly kind: 'pong' } {
+    this.#options.onPeerLog(from, ping.logEntries);
+    if (!isSameEpoch) return { kind: 'pong' };
+    if (ping.sharedSum !== undefined) this.onSharedSum(from.id, ping.sharedSum);
+    const sharedSum = this.#antiEntropy.sharedSum(from.id);
+    return sharedSum === undefined ? { kind: 'pong' } : { kind: 'pong', sharedSum };
+  }
+
+  pingFor(peer: NodeId): Ping {
+    const { logEntries } = this.#options.store.status();
+    const sharedSum = this.#antiEntropy.sharedSum(peer);
+    return sharedSum === undefined ? { kind: 'ping', logEntries } : { kind: 'ping', logEntries, sharedSum };
+  }
+
+  onSharedSum(from: NodeId, theirs: VersionSum): void {
+    this.#antiEntropy.onSharedSum(from, theirs);
+  }
+
+  /** Never throws. */
+  async answer(from: NodeId, request: HealingRequest): Promise<Reply> {
+    try {
+      if (request.kind === 'compare-now') return this.#antiEntropy.onCompareNow(from, request);
+      if (request.kind === 'trace-key') return await this.#options.tracer.answer(request.key);
+      return await this.#options.trees.answer(request);
+    } catch (error) {
+      const code = errorCodeOf(error);
+      const { observer } = this.#options;
+      observer.count(`refused.${code}`);
+      observer.log('warn', 'anti-entropy.refused', errorMessageOf(error), { code, peer: from });
+      return { kind: 'refused', code, message: errorMessageOf(error) };
+    }
+  }
+}

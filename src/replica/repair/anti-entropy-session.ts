@@ -1,0 +1,378 @@
+/**
+ * One anti-entropy session with one peer. Afterwards this node has every version that the peer held in their shared partitions at the
+ * start, or knows which partitions are unfinished.
+ *
+ * A session only pulls, so two nodes that repair from each other need no coordination: each walks the Merkle tree itself, and an
+ * interrupted session restarts and skips the parts that are equal by then. Fetched records go through the replica's checks and the store's
+ * merge like any other records. Where this node vouches, versions younger than `settleMs` are ignored, since they are most likely still in
+ * flight. Where it does not vouch, recent versions may be exactly the ones that it lacks.
+ */
+
+import { errorCodeOf, StoreError, type ErrorCode } from '../../core/errors.ts';
+import { wallMsMax } from '../../core/hybrid-logical-clock.ts';
+import { replicaLimits } from '../replica-limits.ts';
+import { limits } from '../../core/limits.ts';
+import { runOf } from '../../core/record/entry-run.ts';
+import type { StoredRecord } from '../../core/record/record.ts';
+import { compareTokens, partitionOf, type Token, type TokenRange } from '../../core/ring/token.ts';
+import { splitRanges, TreeWalk, type WalkQuestion } from '../../core/tree/tree-walk.ts';
+import { equalSums, type SummedVersion } from '../../core/tree/version-sum.ts';
+import type { PartitionState, Vouched } from '../../protocol/anti-entropy-messages.ts';
+import type { RefusedRecord } from '../../protocol/messages.ts';
+import type { Store } from '../../storage/store.ts';
+import type { NodeContext } from '../node-context.ts';
+import type { Vouching } from '../vouching.ts';
+import { adoptFloors } from '../floor/floor-adoption.ts';
+import type { WholeTrees } from '../pages/whole-trees.ts';
+import type { HealingPace } from './anti-entropy-pace.ts';
+import type { OwnerExchange, Records } from './owner-exchange.ts';
+import { listVersions } from './tree-responder.ts';
+import { dropStrays } from '../floor/floor-adoption.ts';
+
+/** Younger differences are most likely writes in flight: hints and retries take about this long. */
+export const settleMs = 1_000;
+
+/** Errors that show that this node can't store anything now, so further fetching is useless. */
+const ownTroubles: ReadonlySet<ErrorCode> = new Set([
+  'DISK_FULL',
+  'DISK_WRITE_FAILED',
+  'DISK_SYNC_FAILED',
+  'STORE_CLOSED',
+  'OVERLOADED',
+]);
+
+/** Errors that concern only some of the peer's records; the rest can still be fetched. */
+const lackingRecords: ReadonlySet<ErrorCode> = new Set(['LIMIT_EXCEEDED', 'DISK_READ_FAILED']);
+
+/** The result of a session for one partition. */
+export interface PartitionRound {
+  readonly partition: number;
+  readonly kind: 'equal' | 'pulled' | 'failed';
+  /** Whether the peer vouched for the partition. */
+  readonly theirs: Vouched;
+  /** True if the peer lacks versions: this node has all of the peer's versions, yet differences up to the cutoff remain. */
+  readonly isOwnerBehind: boolean;
+}
+
+export interface SessionProgress {
+  onPartition(round: PartitionRound): void;
+  onFetched(records: number): void;
+  onRefused(records: number): void;
+}
+
+export interface SessionParts {
+  readonly nodeContext: NodeContext;
+  readonly store: Store;
+  readonly vouching: Vouching;
+  readonly pace: HealingPace;
+  readonly wholeTrees: Pick<WholeTrees, 'fillPartition'>;
+  /** Stores fetched records, and resolves to the refused ones. By default it stores them on this node alone. */
+  readonly keep?: (records: readonly StoredRecord[]) => Promise<readonly RefusedRecord[]>;
+}
+
+export class HealingSession {
+  readonly #parts: SessionParts;
+  readonly #exchange: OwnerExchange;
+  readonly #progress: SessionProgress;
+  readonly #signal: AbortSignal;
+  /** Partitions with records that could not be fetched or were refused. */
+  readonly #failed = new Set<number>();
+
+  constructor(options: {
+    readonly parts: SessionParts;
+    readonly exchange: OwnerExchange;
+    readonly progress: SessionProgress;
+    readonly signal: AbortSignal;
+  }) {
+    this.#parts = options.parts;
+    this.#exchange = options.exchange;
+    this.#progress = options.progress;
+    this.#signal = options.signal;
+  }
+
+  /** Throws if the peer is unreachable or sends invalid replies. Finished partitions stay finished. */
+  async run(partitions: readonly number[]): Promise<void> {
+    for (let from = 0; from < partitions.length; from += replicaLimits.treePartitionsPerRequest) {
+      if (this.#signal.aborted) return;
+      await this.#compare(partitions.slice(from, from + replicaLimits.treePartitionsPerRequest));
+    }
+  }
+
+  async #compare(partitions: readonly number[]): Promise<void> {
+    const beganAtMs = this.#parts.nodeContext.clock.monotonicNow();
+    const { store } = this.#parts;
+    const asked = partitions.map((partition) => ({ partition, floorMs: store.floorOf(partition) }));
+    const states = await this.#exchange.partitionSums(asked, undefined);
+    await this.#adoptFloors(partitions, states);
+    const different: number[] = [];
+    const equal: { readonly partition: number; readonly theirs: Vouched }[] = [];
+    const vouched = new Map<number, Vouched>();
+    partitions.forEach((partition, index) => {
+      const state = states[index];
+      if (state === undefined) return;
+      vouched.set(partition, state.vouched);
+      if (!equalSums(store.partitionSum(partition), state.sum)) different.push(partition);
+      else equal.push({ partition, theirs: state.vouched });
+    });
+    for (const { partition, theirs } of equal) {
+      await this.#finish(partition, { theirs, beganAtMs, isOwnerBehind: false });
+    }
+    for (let from = 0; from < different.length; from += replicaLimits.treePartitionsPerWalk) {
+      if (this.#signal.aborted) return;
+      const group = different.slice(from, from + replicaLimits.treePartitionsPerWalk);
+      const behind = await this.#walk(group);
+      if (behind === undefined) return;
+      for (const partition of group) {
+        const theirs = vouched.get(partition) ?? 'no';
+        await this.#dropStrays(partition, theirs);
+        await this.#finish(partition, { theirs, beganAtMs, isOwnerBehind: behind.includes(partition) });
+      }
+    }
+  }
+
+  /** Adopts the peer's stability floors: versions that it has purged need no comparison. */
+  async #adoptFloors(partitions: readonly number[], states: readonly PartitionState[]): Promise<void> {
+    const { store, nodeContext } = this.#parts;
+    const floors = partitions.map((partition, index) => ({
+      partition,
+      floorMs: states[index]?.floorMs ?? 0,
+    }));
+    await adoptFloors({ store, observer: nodeContext.observer }, floors);
+  }
+
+  /**
+   * Before this node vouches for a partition again, it drops versions below the floor that only its old disk has: their keys were deleted
+   * long ago.
+   */
+  async #dropStrays(partition: number, theirs: Vouched): Promise<void> {
+    const { nodeContext, vouching, store } = this.#parts;
+    if (vouching.vouchesFor(partition) || theirs !== 'yes' || this.#failed.has(partition)) return;
+    const { partitions } = nodeContext.placement;
+    const dropped = await dropStrays({ store, exchange: this.#exchange, partition, partitions });
+    if (dropped > 0) nodeContext.observer.count('floor.strays-dropped', dropped);
+  }
+
+  async #finish(
+    partition: number,
+    comparison: {
+      readonly theirs: Vouched;
+      readonly beganAtMs: number;
+      readonly isOwnerBehind: boolean | undefined;
+    },
+  ): Promise<void> {
+    const { theirs, beganAtMs, isOwnerBehind = false } = comparison;
+    const { vouching, wholeTrees, nodeContext } = this.#parts;
+    const arrived = (): Promise<void> => nodeContext.replica.treesArrived();
+    // A node vouches for a partition only if it has all pages of its values.
+    const isWhole =
+      vouching.vouchesFor(partition) || (await wholeTrees.fillPartition(partition, this.#signal, arrived));
+    if (!isWhole) this.#failed.add(partition);
+    if (this.#failed.has(partition)) {
+      this.#progress.onPartition({ partition, kind: 'failed', theirs, isOwnerBehind: false });
+      return;
+    }
+    vouching.compared(partition, { peer: this.#exchange.peer, theirs, beganAtMs });
+    const kind = isOwnerBehind ? 'pulled' : 'equal';
+    this.#progress.onPartition({ partition, kind, theirs, isOwnerBehind });
+  }
+
+  /**
+   * Compares the partitions down to single versions, and fetches the versions that this node lacks. Returns the partitions in which the
+   * peer lacks versions; undefined if the walk was aborted.
+   */
+  async #walk(roots: readonly number[]): Promise<readonly number[] | undefined> {
+    const { nodeContext, vouching, pace } = this.#parts;
+    const urgent = roots.some((partition) => !vouching.vouchesFor(partition));
+    const upToMs = urgent ? undefined : this.#cutoffMs();
+    const { partitions } = nodeContext.placement;
+    const walk = new TreeWalk({ roots, partitions, upToMs: upToMs ?? wallMsMax });
+    const fetchedIn = new Set<number>();
+    for (let question = walk.next(); question !== undefined; question = walk.next()) {
+      const startMs = nodeContext.clock.monotonicNow();
+      const bytesBefore = this.#exchange.receivedBytes;
+      await this.#answer(walk, question, { upToMs, fetchedIn });
+      if (this.#signal.aborted) return undefined;
+      const workMs = nodeContext.clock.monotonicNow() - startMs;
+      const bytes = this.#exchange.receivedBytes - bytesBefore;
+      const isComparison = question.kind === 'sums' || question.kind === 'versions';
+      await pace.rest({ workMs, bytes, urgent, isComparison }, this.#signal);
+      if (this.#signal.aborted) return undefined;
+    }
+    return walk.differentRoots.filter((partition) => !fetchedIn.has(partition));
+  }
+
+  /** Versions with timestamps up to this time should be on all replicas by now. */
+  #cutoffMs(): number {
+    const { clock, nodeClock } = this.#parts.nodeContext;
+    return Math.max(0, Math.max(clock.wallNow(), nodeClock.last.wallMs) - settleMs);
+  }
+
+  async #answer(
+    walk: TreeWalk,
+    question: WalkQuestion,
+    round: { readonly upToMs: number | undefined; readonly fetchedIn: Set<number> },
+  ): Promise<void> {
+    const { store, pace } = this.#parts;
+    switch (question.kind) {
+      case 'sums': {
+        const { ranges } = question;
+        const [theirs, own] = await Promise.all([
+          this.#exchange.rangeSums(ranges, round.upToMs),
+          store.sumRanges(ranges, round.upToMs ?? wallMsMax),
+        ]);
+        walk.onSums(own, theirs);
+        return;
+      }
+      case 'versions': {
+        const { versions, next } = await this.#exchange.versions(question.ranges);
+        const { before, from } = splitRanges(question.ranges, next);
+        const { sparse } = question;
+        const giveWay = (): Promise<void> => pace.turn();
+        const tokens = versions.map(({ token }) => token);
+        const own = await (sparse
+          ? heldUnderTokens(store, tokens, giveWay)
+          : heldInRanges(store, before, giveWay));
+        walk.onVersions({ own, theirs: versions, rest: from, sparse });
+        return;
+      }
+      case 'range': {
+        const { range } = question;
+        const partition = partitionOf(range.first, this.#parts.nodeContext.placement.partitions);
+        const fetched = await this.#fetch([range.first], () => this.#exchange.range(range));
+        if (fetched === undefined) return;
+        await this.#merge(fetched.records, round.fetchedIn);
+        round.fetchedIn.add(partition);
+        walk.onFetched({
+          range: fetched.next === undefined ? undefined : { first: fetched.next, last: range.last },
+        });
+        return;
+      }
+      case 'tokens': {
+        const fetched = await this.#fetch(question.tokens, () => this.#exchange.tokens(question.tokens));
+        if (fetched === undefined) return;
+        await this.#merge(fetched.records, round.fetchedIn);
+        const { next } = fetched;
+        const isReached = (token: Token): boolean => next === undefined || compareTokens(token, next) < 0;
+        this.#noteMissing(question.tokens.filter(isReached), fetched.records);
+        walk.onFetched({ tokens: question.tokens.filter((token) => !isReached(token)) });
+        return;
+      }
+    }
+  }
+
+  /** Fetches records. Returns undefined if the peer can't serve them, and their partitions then stay unfinished. */
+  async #fetch(tokens: readonly Token[], fetch: () => Promise<Records>): Promise<Records | undefined> {
+    try {
+      return await fetch();
+    } catch (error) {
+      if (!lackingRecords.has(errorCodeOf(error))) throw error;
+      for (const token of tokens) this.#fail(token);
+      return undefined;
+    }
+  }
+
+  /** Marks partitions as unfinished where the peer listed records but could not read them. */
+  #noteMissing(tokens: readonly Token[], records: readonly StoredRecord[]): void {
+    const arrived = new Set(records.map(({ token }) => `${token.high}.${token.low}`));
+    for (const token of tokens) {
+      if (!arrived.has(`${token.high}.${token.low}`)) this.#fail(token);
+    }
+  }
+
+  /**
+   * Stores a page in slices, yielding to the event loop between them, and waits until all slices are stored. So a page takes one commit or
+   * a few.
+   */
+  async #merge(records: readonly StoredRecord[], fetchedIn: Set<number>): Promise<void> {
+    const { replica, checksum, placement } = this.#parts.nodeContext;
+    const { vouching } = this.#parts;
+    const origin = replica.arrivals.originOf('anti-entropy', this.#exchange.peer);
+    const merges: Promise<void>[] = [];
+    let fetched = 0;
+    let refused = 0;
+    let trouble: StoreError | undefined;
+    const merge = async (slice: readonly StoredRecord[]): Promise<void> => {
+      const { keep = (records) => replica.put(runOf(records, checksum), { origin }) } = this.#parts;
+      const refusals = await keep(slice);
+      const codes = new Map(refusals.map((refusal) => [refusal.index, refusal]));
+      for (const [index, { token }] of slice.entries()) {
+        const refusal = codes.get(index);
+        const partition = partitionOf(token, placement.partitions);
+        if (refusal === undefined) {
+          fetchedIn.add(partition);
+          continue;
+        }
+        // The round that would clear the promise may need this node's vote, so the comparison must not wait for it.
+        if (refusal.code === 'CLAIMED' && vouching.wasCompleteAtPromises(partition)) continue;
+        this.#fail(token);
+        if (!ownTroubles.has(refusal.code)) continue;
+        trouble = new StoreError(refusal.code, `the fetched records could not be stored: ${refusal.message}`);
+      }
+      fetched += slice.length - refusals.length;
+      refused += refusals.length;
+    };
+    for (let from = 0; from < records.length; from += replicaLimits.healingMergesPerTurn) {
+      if (from > 0) await this.#parts.pace.turn();
+      if (this.#signal.aborted) break;
+      merges.push(merge(records.slice(from, from + replicaLimits.healingMergesPerTurn)));
+    }
+    await Promise.all(merges);
+    this.#progress.onFetched(fetched);
+    if (refused > 0) this.#progress.onRefused(refused);
+    if (trouble !== undefined) throw trouble;
+  }
+
+  #fail(token: Token): void {
+    this.#failed.add(partitionOf(token, this.#parts.nodeContext.placement.partitions));
+  }
+}
+
+/** Yields to the event loop. */
+type GiveWay = () => Promise<void>;
+
+/**
+ * This node's versions in disjoint, ascending ranges, in token order.
+ *
+ * They are listed in slices, yielding to the event loop between them: a walk may ask for tens of thousands of versions at once, and clients
+ * must not wait for that. The slices are not one snapshot, so a version that arrives meanwhile is at worst fetched once more.
+ */
+export async function heldInRanges(
+  store: Pick<Store, 'listVersions'>,
+  ranges: readonly TokenRange[],
+  giveWay: GiveWay,
+): Promise<readonly SummedVersion[]> {
+  const held: SummedVersion[] = [];
+  let left = ranges;
+  for (;;) {
+    const { versions, next } = await listVersions(store, left, replicaLimits.treeVersionsPerTurn);
+    held.push(...versions);
+    if (next === undefined) return held;
+    left = splitRanges(left, next).from;
+    await giveWay();
+  }
+}
+
+/**
+ * This node's versions under ascending tokens, duplicates allowed, in token order and in
+ * slices like `heldInRanges`.
+ */
+export async function heldUnderTokens(
+  store: Pick<Store, 'listVersions'>,
+  tokens: readonly Token[],
+  giveWay: GiveWay,
+): Promise<readonly SummedVersion[]> {
+  const held: SummedVersion[] = [];
+  let before: Token | undefined;
+  let lookedUp = 0;
+  for (const token of tokens) {
+    if (before !== undefined && compareTokens(before, token) === 0) continue;
+    before = token;
+    if (lookedUp++ === replicaLimits.treeLookUpsPerTurn) {
+      await giveWay();
+      lookedUp = 1;
+    }
+    const { versions } = await store.listVersions({ first: token, last: token }, limits.treeVersionsMax);
+    held.push(...versions);
+  }
+  return held;
+}

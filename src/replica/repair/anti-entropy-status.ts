@@ -1,0 +1,166 @@
+/** The status of anti-entropy for operators: when each peer was last compared, in which partitions, and the result. */
+
+import type { NodeId } from '../../core/config.ts';
+import type { UnreadableKey } from './damage-inquiry.ts';
+import type { CatchUp, ComparisonPace } from './comparison-pace.ts';
+import type { Vouching } from '../vouching.ts';
+import type { PartitionRound } from './anti-entropy-session.ts';
+import type { HygieneStatus } from './ownership-hygiene.ts';
+
+/** The state of this node's anti-entropy sessions with one peer. */
+export interface ComparedOwner {
+  readonly peer: NodeId;
+  /** Partitions that both nodes own. */
+  readonly partitions: readonly number[];
+  readonly rounds: Map<number, PartitionRound & { readonly atMs: number }>;
+  /**
+   * True while there may be something to compare: a heartbeat showed different sums, the peer has just come up, or the last session failed.
+   */
+  isDifferent: boolean;
+  /** True if the latest session failed. */
+  hasFailed: boolean;
+  /** Decides when the peer is compared next. */
+  readonly pace: ComparisonPace;
+  /** The peer's incarnation when it last came up. */
+  incarnation: number | undefined;
+  readonly catchUp: CatchUp;
+  /** When a heartbeat last showed equal sums. */
+  equalAtMs: number | undefined;
+  roundsDone: number;
+  errors: number;
+  lastError: string;
+  fetched: number;
+  refused: number;
+  sentBytes: number;
+  receivedBytes: number;
+}
+
+export interface OwnerStatus {
+  readonly peer: NodeId;
+  readonly partitions: number;
+  /** Partitions whose last comparison left records to fetch. */
+  readonly unfinished: number;
+  /** Partitions in which the peer lacks versions that this node holds. */
+  readonly ahead: number;
+  readonly isEqual: boolean;
+  /**
+   * True if either node is known to lack versions that the other node has. Writes in flight make replicas unequal, but count here only
+   * while comparisons can't distinguish them from missing versions.
+   */
+  readonly lacksVersions: boolean;
+  /** Time since the last comparison or the last heartbeat with equal sums; undefined before the first. */
+  readonly lastComparedMs: number | undefined;
+  readonly rounds: number;
+  readonly errors: number;
+  readonly lastError: string;
+  readonly fetched: number;
+  readonly refused: number;
+  readonly sentBytes: number;
+  readonly receivedBytes: number;
+  /** Partitions that are not known to be equal. */
+  readonly different: readonly {
+    readonly partition: number;
+    readonly state: 'unfinished' | 'ahead' | 'not-compared';
+    readonly lastComparedMs: number | undefined;
+  }[];
+}
+
+export interface AntiEntropyStatus {
+  readonly isEnabled: boolean;
+  readonly intervalMs: number;
+  readonly doubted: Vouching['doubted'];
+  readonly lastRound:
+    | {
+        readonly peer: NodeId;
+        readonly atWallMs: number;
+        readonly tookMs: number;
+        /** Number of partitions. */
+        readonly compared: number;
+        readonly fetched: number;
+        readonly error: string;
+      }
+    | undefined;
+  readonly owners: readonly OwnerStatus[];
+  /** Records that this node holds although it is not their replica. */
+  readonly hygiene: HygieneStatus;
+  /** Keys whose local record is corrupt, and that the other replicas could not restore. */
+  readonly unreadable: readonly UnreadableKey[];
+}
+
+/** The progress of a repair with one peer. */
+export interface RepairedPeer {
+  readonly peer: NodeId;
+  readonly partitions: number;
+  state: 'running' | 'done' | 'failed' | 'unreachable';
+  /** Records that this node fetched from the peer. */
+  fetched: number;
+  /** Records that the peer fetched from this node. */
+  sent: number;
+  error: string;
+}
+
+export interface RepairReport {
+  readonly peers: readonly RepairedPeer[];
+}
+
+export function statusOf(options: {
+  readonly owners: readonly ComparedOwner[];
+  readonly doubted: Vouching['doubted'];
+  readonly isEnabled: boolean;
+  readonly intervalMs: number;
+  readonly nowMs: number;
+  readonly lastRound: AntiEntropyStatus['lastRound'];
+  readonly hygiene: HygieneStatus;
+  readonly unreadable: readonly UnreadableKey[];
+}): AntiEntropyStatus {
+  const { owners, doubted, isEnabled, intervalMs, nowMs, lastRound, hygiene, unreadable } = options;
+  return {
+    isEnabled,
+    intervalMs,
+    doubted,
+    lastRound,
+    owners: owners.map((owner) => ownerStatus(owner, { isEnabled, nowMs })),
+    hygiene,
+    unreadable,
+  };
+}
+
+function ownerStatus(
+  owner: ComparedOwner,
+  { isEnabled, nowMs }: { readonly isEnabled: boolean; readonly nowMs: number },
+): OwnerStatus {
+  const { peer, partitions, errors, lastError, fetched, refused, sentBytes, receivedBytes } = owner;
+  const different: OwnerStatus['different'][number][] = [];
+  let comparedAtMs = owner.equalAtMs;
+  for (const partition of partitions) {
+    const round = owner.rounds.get(partition);
+    if (round !== undefined) comparedAtMs = Math.max(comparedAtMs ?? 0, round.atMs);
+    // A heartbeat with equal sums covers every partition.
+    if (owner.equalAtMs !== undefined && owner.equalAtMs >= (round?.atMs ?? 0)) continue;
+    if (round?.kind === 'equal') continue;
+    const state = round === undefined ? 'not-compared' : round.kind === 'failed' ? 'unfinished' : 'ahead';
+    different.push({
+      partition,
+      state,
+      lastComparedMs: round === undefined ? undefined : nowMs - round.atMs,
+    });
+  }
+  const count = (state: string): number => different.filter((row) => row.state === state).length;
+  return {
+    peer,
+    partitions: partitions.length,
+    unfinished: count('unfinished'),
+    ahead: count('ahead'),
+    isEqual: different.length === 0 && !owner.isDifferent,
+    lacksVersions: different.length > 0 || (owner.isDifferent && (owner.hasFailed || !isEnabled)),
+    lastComparedMs: comparedAtMs === undefined ? undefined : nowMs - comparedAtMs,
+    rounds: owner.roundsDone,
+    errors,
+    lastError,
+    fetched,
+    refused,
+    sentBytes,
+    receivedBytes,
+    different,
+  };
+}

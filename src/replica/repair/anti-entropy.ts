@@ -1,0 +1,384 @@
+/**
+ * Anti-entropy (DeCandia et al. 2007, §4.7): keeps replicas in sync even for keys that are never read.
+ *
+ * Every heartbeat carries the sum of the versions that both nodes own. While the sums are equal, nothing else is sent. If they differ, this
+ * node runs a session with that peer (anti-entropy-session.ts): immediately when either node has just come up, otherwise every `antiEntropyMs`,
+ * and less often while there is nothing to fetch (comparison-pace.ts). One task runs the sessions sequentially, so a node with an empty
+ * disk does not fetch everything twice.
+ *
+ * While this node does not vouch for a partition (vouching.ts), its sessions continue even if the sums are equal.
+ */
+
+import type { NodeId } from '../../core/config.ts';
+import { errorMessageOf, StoreError } from '../../core/errors.ts';
+import { addSums, emptySum, equalSums, subtractSums, type VersionSum } from '../../core/tree/version-sum.ts';
+import type { CompareProgress } from '../../protocol/anti-entropy-messages.ts';
+import type { Store } from '../../storage/store.ts';
+import { statusOf, type AntiEntropyStatus, type ComparedOwner } from './anti-entropy-status.ts';
+import { BackgroundTask } from '../background-task.ts';
+import { CatchUp, ComparisonPace, type ComparisonOutcome } from './comparison-pace.ts';
+import type { NodeContext } from '../node-context.ts';
+import { DamageInquiry } from './damage-inquiry.ts';
+import { HealingPace } from './anti-entropy-pace.ts';
+import { HealingSession } from './anti-entropy-session.ts';
+import { OwnershipHygiene } from './ownership-hygiene.ts';
+import type { WholeTrees } from '../pages/whole-trees.ts';
+import { OwnerExchange } from './owner-exchange.ts';
+import { sharedPartitions } from '../../core/ring/owned-partitions.ts';
+import type { Vouching } from '../vouching.ts';
+
+/** How long the idle task sleeps, unless a nudge wakes it. */
+const idleMs = 1_000;
+
+/** The number of intervals that a restarted peer gets to fetch the writes that it missed, before this node compares. */
+const pausesAfterRestart = 2;
+
+/** A session that an operator or a peer asked for. It runs even if the sums are equal. */
+export interface ForcedRound {
+  readonly session: number;
+  readonly partitions: readonly number[];
+  state: CompareProgress['state'];
+  compared: number;
+  fetched: number;
+  error: string;
+}
+
+export class AntiEntropy {
+  readonly #nodeContext: NodeContext;
+  readonly #store: Store;
+  readonly #vouching: Vouching;
+  readonly #wholeTrees: Pick<WholeTrees, 'fillPartition'>;
+  readonly #isEnabled: boolean;
+  readonly #incarnationOf: (peer: NodeId) => number | undefined;
+  readonly #pace: HealingPace;
+  readonly #owners = new Map<NodeId, ComparedOwner>();
+  readonly #forced = new Map<NodeId, ForcedRound>();
+  readonly #hygiene: OwnershipHygiene;
+  readonly #damage: DamageInquiry;
+  readonly #task: BackgroundTask;
+  #lastRound: AntiEntropyStatus['lastRound'];
+
+  constructor(options: {
+    readonly nodeContext: NodeContext;
+    readonly store: Store;
+    readonly vouching: Vouching;
+    readonly incarnationOf: (peer: NodeId) => number | undefined;
+    readonly wholeTrees: Pick<WholeTrees, 'fillPartition'>;
+  }) {
+    const { nodeContext, store } = options;
+    this.#nodeContext = nodeContext;
+    this.#store = store;
+    this.#incarnationOf = options.incarnationOf;
+    this.#vouching = options.vouching;
+    this.#wholeTrees = options.wholeTrees;
+    this.#isEnabled = nodeContext.config.antiEntropy !== false;
+    this.#pace = new HealingPace(nodeContext.clock);
+    this.#hygiene = new OwnershipHygiene({ nodeContext, store, pace: this.#pace });
+    this.#damage = new DamageInquiry({
+      nodeContext,
+      store,
+      exchangeWith: (peer, signal) => this.exchangeWith(peer, signal),
+    });
+    for (const [peer, partitions] of sharedPartitions(nodeContext.placement, nodeContext.config.id)) {
+      this.#owners.set(peer, {
+        peer,
+        partitions,
+        rounds: new Map(),
+        isDifferent: false,
+        hasFailed: false,
+        pace: new ComparisonPace(nodeContext.config.timing.antiEntropyMs),
+        catchUp: new CatchUp(this.#nowMs()),
+        incarnation: undefined,
+        equalAtMs: undefined,
+        roundsDone: 0,
+        errors: 0,
+        lastError: '',
+        fetched: 0,
+        refused: 0,
+        sentBytes: 0,
+        receivedBytes: 0,
+      });
+    }
+    this.#task = new BackgroundTask({
+      name: 'anti-entropy',
+      clock: nodeContext.clock,
+      observer: nodeContext.observer,
+      step: (signal) => this.#step(signal),
+      pauseAfterErrorMs: nodeContext.config.timing.antiEntropyMs,
+    });
+  }
+
+  /** Vouches for partitions that need no comparison; resolves before the node serves. Never rejects. */
+  async start(): Promise<void> {
+    try {
+      await this.#settle();
+    } catch (error) {
+      // The next session saves the vouched partitions. If the node restarts before that, it must compare again.
+      const message = `the list of partitions that are in sync can't be saved yet: ${errorMessageOf(error)}`;
+      this.#nodeContext.observer.log('warn', 'evidence.not-saved', message);
+    }
+    this.#task.start();
+    this.#hygiene.task.start();
+    if (this.#isEnabled) this.#damage.task.start();
+  }
+
+  /** Stops the running session at its next RPC. */
+  async stop(): Promise<void> {
+    await Promise.all([this.#task, this.#hygiene.task, this.#damage.task].map((task) => task.stop()));
+  }
+
+  /** The sum of this node's versions in the partitions that both nodes own; undefined when there are none. */
+  sharedSum(peer: NodeId): VersionSum | undefined {
+    const owner = this.#owners.get(peer);
+    if (owner === undefined) return undefined;
+    let sum = emptySum;
+    for (const partition of owner.partitions) sum = addSums(sum, this.#store.partitionSum(partition));
+    return sum;
+  }
+
+  /** Takes the peer's sum from a heartbeat. */
+  onSharedSum(peer: NodeId, theirs: VersionSum): void {
+    const owner = this.#owners.get(peer);
+    const own = this.sharedSum(peer);
+    if (owner === undefined || own === undefined) return;
+    if (equalSums(own, theirs)) {
+      owner.isDifferent = false;
+      owner.equalAtMs = this.#nowMs();
+      // Equal sums replace a comparison, except while this node needs one to vouch again.
+      if (this.#vouching.doubted === undefined) owner.pace.restart(this.#nowMs(), 1);
+      return;
+    }
+    owner.pace.onDifference(subtractSums(own, theirs));
+    if (owner.catchUp.onLead(own.count - theirs.count, this.#nowMs())) this.#defer(owner);
+    owner.isDifferent = true;
+    this.#task.nudge();
+  }
+
+  /**
+   * Schedules a comparison with a peer that has come up. It is due immediately, unless the peer restarted while this node kept running: the
+   * peer then most likely fetches the writes that it missed, and the next heartbeats show equal sums.
+   */
+  onPeerUp(peer: NodeId): void {
+    const owner = this.#owners.get(peer);
+    if (owner === undefined) return;
+    const incarnation = this.#incarnationOf(peer);
+    const hasRestarted = owner.incarnation !== undefined && owner.incarnation !== incarnation;
+    owner.incarnation = incarnation;
+    owner.isDifferent = true;
+    owner.pace.restart(this.#nowMs(), hasRestarted ? pausesAfterRestart : 0);
+    owner.catchUp.onCompared(this.#nowMs());
+    this.#task.nudge();
+  }
+
+  /** Handles a peer's request that this node fetch from it now. A request for a known session only polls the progress. */
+  onCompareNow(
+    peer: NodeId,
+    request: { readonly session: number; readonly partitions: readonly number[] },
+  ): CompareProgress {
+    const known = this.#forced.get(peer);
+    const forced = known?.session === request.session ? known : this.force(peer, request);
+    if (forced === undefined) return { kind: 'compare-progress', state: 'done', compared: 0, fetched: 0 };
+    return {
+      kind: 'compare-progress',
+      state: forced.state,
+      compared: forced.compared,
+      fetched: forced.fetched,
+    };
+  }
+
+  /** Compares with a peer now, even if the sums are equal or anti-entropy is switched off. */
+  force(
+    peer: NodeId,
+    request: { readonly session: number; readonly partitions: readonly number[] },
+  ): ForcedRound | undefined {
+    const owner = this.#owners.get(peer);
+    if (owner === undefined) return undefined;
+    const { session } = request;
+    const partitions =
+      request.partitions.length === 0
+        ? owner.partitions
+        : owner.partitions.filter((partition) => request.partitions.includes(partition));
+    const forced: ForcedRound = { session, partitions, state: 'running', compared: 0, fetched: 0, error: '' };
+    this.#forced.set(peer, forced);
+    this.#task.nudge();
+    return forced;
+  }
+
+  status(): AntiEntropyStatus {
+    return statusOf({
+      owners: [...this.#owners.values()],
+      doubted: this.#vouching.doubted,
+      isEnabled: this.#isEnabled,
+      intervalMs: this.#nodeContext.config.timing.antiEntropyMs,
+      nowMs: this.#nowMs(),
+      lastRound: this.#lastRound,
+      hygiene: this.#hygiene.status(),
+      unreadable: this.#damage.unreadable,
+    });
+  }
+
+  /** Runs one session with the peer that has waited longest. Returns how long to wait before the next session. */
+  async #step(signal: AbortSignal): Promise<number> {
+    await this.#settle();
+    const owner = this.#nextOwner();
+    if (owner === undefined || signal.aborted) return this.#waitMs();
+    await this.#round(owner, signal);
+    await this.#settle();
+    return 0;
+  }
+
+  #nextOwner(): ComparedOwner | undefined {
+    const nowMs = this.#nowMs();
+    const due = [...this.#owners.values()].filter(
+      (owner) => this.#isWanted(owner) && this.#dueAtMs(owner) <= nowMs,
+    );
+    return due.sort((left, right) => left.pace.dueAtMs - right.pace.dueAtMs)[0];
+  }
+
+  /** Milliseconds until the next peer is due. A nudge cuts the wait short. */
+  #waitMs(): number {
+    const nowMs = this.#nowMs();
+    let waitMs = idleMs;
+    for (const owner of this.#owners.values()) {
+      if (this.#isWanted(owner)) waitMs = Math.min(waitMs, this.#dueAtMs(owner) - nowMs);
+    }
+    return Math.max(1, waitMs);
+  }
+
+  /** Waits for the next heartbeats, unless this node needs the comparison to vouch again. */
+  #defer(owner: ComparedOwner): void {
+    if (this.#vouching.doubted !== undefined) return;
+    owner.pace.defer(this.#nowMs());
+  }
+
+  #isWanted(owner: ComparedOwner): boolean {
+    if (!this.#nodeContext.isUp(owner.peer)) return false;
+    if (this.#forced.get(owner.peer)?.state === 'running') return true;
+    const { doubted } = this.#vouching;
+    const isNeeded =
+      doubted !== undefined &&
+      owner.partitions.some((partition) => this.#vouching.needs(partition, owner.peer));
+    return this.#isEnabled ? owner.isDifferent || isNeeded : isNeeded && doubted.cause === 'gained';
+  }
+
+  #dueAtMs(owner: ComparedOwner): number {
+    return this.#forced.get(owner.peer)?.state === 'running' ? 0 : owner.pace.dueAtMs;
+  }
+
+  async #round(owner: ComparedOwner, signal: AbortSignal): Promise<void> {
+    const nodeContext = this.#nodeContext;
+    const { observer } = nodeContext;
+    const forced = this.#forced.get(owner.peer);
+    const isForced = forced?.state === 'running';
+    const startMs = this.#nowMs();
+    const exchange = this.exchangeWith(owner.peer, signal);
+    const fetchedBefore = owner.fetched;
+    let isOwnerBehind = false;
+    let compared = 0;
+    // Heartbeats from now on may show differences that this session misses.
+    owner.isDifferent = false;
+    const session = new HealingSession({
+      parts: {
+        nodeContext,
+        store: this.#store,
+        vouching: this.#vouching,
+        pace: this.#pace,
+        wholeTrees: this.#wholeTrees,
+      },
+      exchange,
+      signal,
+      progress: {
+        onPartition: (round) => {
+          isOwnerBehind ||= round.isOwnerBehind;
+          compared += 1;
+          owner.rounds.set(round.partition, { ...round, atMs: this.#nowMs() });
+          observer.count('anti-entropy.compared');
+          if (isForced) forced.compared += 1;
+        },
+        onFetched: (records) => {
+          owner.fetched += records;
+          observer.count('anti-entropy.fetched', records);
+          if (isForced) forced.fetched += records;
+        },
+        onRefused: (records) => {
+          owner.refused += records;
+          observer.count('anti-entropy.refused', records);
+        },
+      },
+    });
+    let error = '';
+    try {
+      await session.run(isForced ? forced.partitions : owner.partitions);
+    } catch (thrown) {
+      error = errorMessageOf(thrown);
+      this.#fail(owner, thrown);
+    }
+    if (isForced) {
+      forced.state = error === '' && !signal.aborted ? 'done' : 'failed';
+      forced.error = error;
+    }
+    const fetched = owner.fetched - fetchedBefore;
+    this.#account(owner, exchange);
+    this.#lastRound = {
+      peer: owner.peer,
+      atWallMs: nodeContext.clock.wallNow(),
+      tookMs: this.#nowMs() - startMs,
+      compared,
+      fetched,
+      error,
+    };
+    owner.catchUp.onCompared(this.#nowMs());
+    const isFruitless = error !== '' || (isOwnerBehind && fetched === 0);
+    owner.pace.onCompared(isFruitless ? 'fruitless' : this.#outcomeOf(fetched), this.#nowMs());
+    owner.hasFailed = error !== '';
+    if (owner.hasFailed) owner.isDifferent = true;
+  }
+
+  /** A node that does not vouch for all its partitions yet continues at the normal interval, even if it fetches nothing. */
+  #outcomeOf(fetched: number): ComparisonOutcome {
+    return fetched > 0 || this.#vouching.doubted !== undefined ? 'fetched' : 'level';
+  }
+
+  /** A channel for anti-entropy RPCs to a peer. It fails once the peer restarts. */
+  exchangeWith(peer: NodeId, signal: AbortSignal): OwnerExchange {
+    const { calls, config } = this.#nodeContext;
+    const incarnation = this.#incarnationOf(peer);
+    return new OwnerExchange({
+      peer,
+      calls,
+      timeoutMs: config.timing.requestTimeoutMs,
+      signal,
+      isSameLife: () => this.#incarnationOf(peer) === incarnation,
+    });
+  }
+
+  #fail(owner: ComparedOwner, error: unknown): void {
+    owner.errors += 1;
+    owner.lastError = errorMessageOf(error);
+    const { observer } = this.#nodeContext;
+    observer.count('anti-entropy.errors');
+    const code = error instanceof StoreError ? error.code : 'INTERNAL';
+    // Peers may go down during a session, which is no reason to warn the operator.
+    observer.log(code === 'NOT_READY' ? 'info' : 'warn', 'anti-entropy.interrupted', owner.lastError, {
+      code,
+    });
+  }
+
+  #account(owner: ComparedOwner, exchange: OwnerExchange): void {
+    const { observer } = this.#nodeContext;
+    owner.roundsDone += 1;
+    owner.sentBytes += exchange.sentBytes;
+    owner.receivedBytes += exchange.receivedBytes;
+    observer.count('anti-entropy.rounds');
+    observer.count('anti-entropy.sent-bytes', exchange.sentBytes);
+    observer.count('anti-entropy.received-bytes', exchange.receivedBytes);
+  }
+
+  #settle(): Promise<void> {
+    return this.#vouching.settle(this.#nodeContext.isUp);
+  }
+
+  #nowMs(): number {
+    return this.#nodeContext.clock.monotonicNow();
+  }
+}

@@ -1,0 +1,324 @@
+/**
+ * Corruption of the only copy of a newest version, on three simulated nodes: the other replicas' versions replace it, but never if it may
+ * have been acknowledged. Hints are off, so nothing else syncs the replicas.
+ */
+
+import assert from 'node:assert/strict';
+import { describe, test } from 'node:test';
+import fc from 'fast-check';
+import { SiblingKeys } from '../../core/siblings/sibling-keys.ts';
+import { defaultTiming, type NodeId } from '../../core/config.ts';
+import { crc32 } from '../../core/crc32.ts';
+import type { StoredRecord } from '../../core/record/record.ts';
+import { tokenOf } from '../../core/ring/token.ts';
+import { emptySum, RunningSum, type VersionSum } from '../../core/tree/version-sum.ts';
+import { silentObserver } from '../../ports/observer.ts';
+import type { SimNode } from '../../sim/sim-node.ts';
+import { configWith } from '../../../test/support/replica/replica-harness-contract.ts';
+import { rot } from '../../../test/support/replica/rot.ts';
+import { ManualClock } from '../../../test/support/sim/manual-clock.ts';
+import { LogStoreHarness } from '../../../test/support/storage/log-store-harness-contract.ts';
+import type { Testimony } from '../../protocol/anti-entropy-messages.ts';
+import { recordOf } from '../../../test/support/storage/store-contract-records.ts';
+import { DamageInquiry, mayForget } from './damage-inquiry.ts';
+import { placementFor } from '../../../test/support/core/placement-for.ts';
+import {
+  areLevel,
+  bytes,
+  kill,
+  playOnStage,
+  second,
+  type Stage,
+} from '../../../test/support/replica/stage-harness-contract.ts';
+
+const key = bytes('the key');
+const partitions = 8;
+
+interface Story extends Stage {
+  readonly n1: SimNode;
+  readonly n2: SimNode;
+  readonly n3: SimNode;
+}
+
+function play(story: (stage: Story) => Promise<void>): Promise<void> {
+  const options = { seed: 3, partitions, valueBytesMax: 4_096, hintedHandoff: false, scrubMs: 0 };
+  return playOnStage(options, async (stage) => {
+    const [n1, n2, n3] = [stage.machine(1), stage.machine(2), stage.machine(3)];
+    await story({ ...stage, n1, n2, n3 });
+  });
+}
+
+async function put(node: SimNode, value: string, w = 2): Promise<string> {
+  const outcome = await node.api?.put({ key, value: bytes(value), w });
+  return outcome?.kind ?? 'not up';
+}
+
+/** The value on a node's own disk. */
+async function valueAt(node: SimNode): Promise<string | undefined> {
+  try {
+    const value = (await node.store?.get(key, tokenOf(key)))?.version.value;
+    return value === undefined ? undefined : new TextDecoder().decode(value);
+  } catch {
+    return 'unreadable';
+  }
+}
+
+const replacedAt = (node: SimNode): number => node.api?.counters()['damage.replaced'] ?? 0;
+
+/** Only n1 stores a version, which is never acknowledged and is then corrupted. */
+async function rotAlone({ cluster, world, n1, n2, n3 }: Story): Promise<void> {
+  cluster.network.partition([n1.id], [n2.id, n3.id]);
+  await world.sleep(3 * second);
+  assert.notEqual(await put(n1, 'alone'), 'stored');
+  assert.equal(await valueAt(n1), 'alone');
+  await rot(n1, 'alone');
+}
+
+describe('a corrupt version that was never acknowledged and has no other copy', () => {
+  test('is replaced by the older version of the other replicas, and does not come back', () =>
+    play(async (stage) => {
+      const { world, cluster, n1 } = stage;
+      assert.equal(await put(n1, 'everywhere', 3), 'stored');
+      await rotAlone(stage);
+      await world.sleep(20 * second);
+      assert.equal(replacedAt(n1), 0, 'nobody can be asked');
+      cluster.network.heal();
+      assert.equal(await cluster.waitUntil(() => replacedAt(n1) === 1 && areLevel(stage), 30 * second), true);
+      assert.equal(await valueAt(n1), 'everywhere');
+      const why = await n1.api?.operator.why(key);
+      assert.equal(why?.isLevel, true);
+      kill(n1);
+      assert.equal(await cluster.startAll(10 * second), true);
+      await world.sleep(5 * second);
+      assert.equal(await valueAt(n1), 'everywhere');
+      assert.equal(areLevel(stage), true);
+    }));
+
+  test('is dropped if no other replica has a version of its key', () =>
+    play(async (stage) => {
+      const { cluster, n1 } = stage;
+      await rotAlone(stage);
+      cluster.network.heal();
+      assert.equal(await cluster.waitUntil(() => replacedAt(n1) === 1, 30 * second), true);
+      assert.equal(await valueAt(n1), undefined);
+      assert.equal(areLevel(stage), true);
+      assert.deepEqual(await n1.store?.listVersions({ first: tokenOf(key), last: tokenOf(key) }, 5), {
+        versions: [],
+        next: undefined,
+      });
+    }));
+});
+
+describe('a version that may have been acknowledged', () => {
+  test('stays corrupt while the only other holder is down, and is repaired when that returns', () =>
+    play(async (stage) => {
+      const { world, cluster, n1, n2, n3 } = stage;
+      assert.equal(await put(n1, 'older', 3), 'stored');
+      cluster.network.partition([n1.id, n2.id], [n3.id]);
+      await world.sleep(3 * second);
+      assert.equal(await put(n1, 'acknowledged'), 'stored');
+      cluster.network.heal();
+      cluster.network.partition([n1.id, n3.id], [n2.id]);
+      await rot(n1, 'acknowledged');
+      await world.sleep(60 * second);
+      assert.equal(replacedAt(n1), 0);
+      assert.equal(await valueAt(n1), 'unreadable');
+      cluster.network.heal();
+      assert.equal(await cluster.waitUntil(() => areLevel(stage), 30 * second), true);
+      assert.equal(await valueAt(n1), 'acknowledged');
+      assert.equal(replacedAt(n1), 0);
+    }));
+
+  test('stays corrupt on both of its holders, until the key is written again', () =>
+    play(async (stage) => {
+      const { world, cluster, n1, n2, n3 } = stage;
+      assert.equal(await put(n1, 'older', 3), 'stored');
+      cluster.network.partition([n1.id, n2.id], [n3.id]);
+      await world.sleep(3 * second);
+      assert.equal(await put(n1, 'acknowledged'), 'stored');
+      await rot(n1, 'acknowledged');
+      await rot(n2, 'acknowledged');
+      cluster.network.heal();
+      await world.sleep(60 * second);
+      assert.ok((n1.api?.counters()['damage.inquiries'] ?? 0) > 3, 'they were asked');
+      assert.deepEqual([replacedAt(n1), replacedAt(n2)], [0, 0]);
+      assert.deepEqual([await valueAt(n1), await valueAt(n2)], ['unreadable', 'unreadable']);
+      const why = await n3.api?.operator.why(key);
+      assert.deepEqual(
+        why?.nodes.map(({ answer }) => answer?.failure).filter((failure) => failure !== undefined),
+        ['RECORD_CORRUPT', 'RECORD_CORRUPT'],
+      );
+      const unreadableAt = (node: SimNode) =>
+        node.api
+          ?.antiEntropy()
+          .unreadable.map((left) => [left.key && new TextDecoder().decode(left.key), left.reason]);
+      for (const node of [n1, n2]) {
+        assert.deepEqual(unreadableAt(node), [['the key', 'no other replica has it intact']]);
+      }
+      assert.equal(await put(n3, 'written again', 3), 'stored');
+      assert.equal(await cluster.waitUntil(() => areLevel(stage), 30 * second), true);
+      await world.sleep(10 * second);
+      assert.deepEqual([unreadableAt(n1), unreadableAt(n2)], [[], []]);
+    }));
+});
+
+describe('an inquiry', () => {
+  const older = recordOf({ key: 'k', value: 'older', wallMs: 1_500 });
+  const rotten = recordOf({ key: 'k', value: 'rotten', wallMs: 1_600 });
+  const sum = new RunningSum();
+  sum.add({ token: older.token, wallMs: 1_500, counter: 0, checksum: older.version.checksum });
+
+  interface Asked {
+    readonly clock: ManualClock;
+    /** The owners that were asked, in order. */
+    readonly asked: NodeId[];
+    readonly heldMs: () => Promise<number | undefined>;
+    readonly settle: () => Promise<void>;
+  }
+
+  /** One node with a corrupt record. Its peers report older versions and return `records`. */
+  async function inquire(
+    says: { readonly sum: VersionSum; readonly records: readonly StoredRecord[] },
+    story: (stage: Asked) => Promise<void>,
+  ): Promise<void> {
+    const harness = new LogStoreHarness();
+    await (await harness.open()).merge(rotten);
+    const store = await harness.rot(rotten);
+    assert.equal((await store.scrub({ bytesPerSecond: 1e12 })).corrupt, 1);
+    const config = configWith({ n: 3, r: 2, w: 2 });
+    const clock = new ManualClock();
+    const asked: NodeId[] = [];
+    const newest = { wallMs: says.sum.count === 0 ? 0 : 1_500, counter: 0 };
+    const inquiry = new DamageInquiry({
+      nodeContext: {
+        config,
+        clock,
+        placement: placementFor(config),
+        observer: silentObserver,
+        isUp: () => true,
+        siblingKeys: new SiblingKeys(),
+        replica: { check: () => undefined },
+        checksum: crc32,
+      },
+      store,
+      exchangeWith: (peer) => ({
+        testify: (tokens) => {
+          asked.push(peer);
+          return Promise.resolve(tokens.map(() => ({ vouches: true, newest, sum: says.sum })));
+        },
+        tokens: () => Promise.resolve({ records: says.records, next: undefined }),
+      }),
+    });
+    const settle = async (): Promise<void> => {
+      for (let turn = 0; turn < 50; turn++) await new Promise((resolve) => setImmediate(resolve));
+    };
+    const heldMs = async (): Promise<number | undefined> =>
+      (await Promise.resolve(store.get(rotten.key, rotten.token)).catch(() => rotten))?.version.dot.wallMs;
+    inquiry.task.start();
+    await settle();
+    await story({ clock, asked, heldMs, settle });
+    await inquiry.task.stop();
+    await harness.dispose();
+  }
+
+  test('starts only after any request that relied on this node has timed out', () =>
+    inquire({ sum: sum.value(), records: [older] }, async ({ clock, asked, heldMs, settle }) => {
+      clock.advance(defaultTiming.requestTimeoutMs - 1);
+      await settle();
+      assert.deepEqual(asked, []);
+      clock.advance(1);
+      await settle();
+      assert.deepEqual(new Set(asked), new Set(['n2', 'n3']));
+      assert.equal(await heldMs(), 1_500);
+    }));
+
+  test("replaces nothing if an owner's records differ from its testimony", async () => {
+    for (const says of [
+      { sum: sum.value(), records: [] },
+      { sum: emptySum, records: [older] },
+    ]) {
+      await inquire(says, async ({ clock, asked, heldMs, settle }) => {
+        clock.advance(defaultTiming.requestTimeoutMs);
+        await settle();
+        assert.equal(asked.length, 2);
+        assert.equal(await heldMs(), 1_600);
+      });
+    }
+  });
+});
+
+describe('a version that is corrupt here', () => {
+  const quorum = { n: 3, w: 2 };
+  const damaged = { wallMs: 100, counter: 5 };
+
+  function holding(wallMs: number, counter = 0, vouches = true): Testimony {
+    return { vouches, newest: { wallMs, counter }, sum: { high: 1, low: 2, count: 1 } };
+  }
+
+  const nothing: Testimony = {
+    vouches: true,
+    newest: { wallMs: 0, counter: 0 },
+    sum: { high: 0, low: 0, count: 0 },
+  };
+  const doubtful: Testimony = { ...nothing, vouches: false };
+
+  test('is dropped when all other replicas hold only older versions', () => {
+    assert.equal(mayForget(damaged, [holding(99), holding(100, 4)], quorum), true);
+    assert.equal(mayForget(damaged, [nothing, holding(99)], quorum), true);
+    assert.equal(mayForget(damaged, [nothing, nothing], quorum), true);
+  });
+
+  test('stays when another replica holds it, or a newer one', () => {
+    for (const at of [holding(100, 5), holding(100, 6), holding(101)]) {
+      assert.equal(mayForget(damaged, [at, nothing], quorum), false);
+      assert.equal(mayForget(damaged, [nothing, at], quorum), false);
+    }
+  });
+
+  test('stays when too few of the other replicas vouch', () => {
+    assert.equal(mayForget(damaged, [nothing, doubtful], quorum), false);
+    assert.equal(mayForget(damaged, [holding(99, 0, false), nothing], quorum), false);
+  });
+
+  test('stays until every other replica has answered', () => {
+    assert.equal(mayForget(damaged, [nothing, undefined], quorum), false);
+    assert.equal(mayForget(damaged, [nothing, undefined], { n: 3, w: 3 }), false);
+  });
+
+  test('needs one vouching replica where W = N, and always stays where W = 1', () => {
+    assert.equal(mayForget(damaged, [nothing, doubtful], { n: 3, w: 3 }), true);
+    assert.equal(mayForget(damaged, [doubtful, doubtful], { n: 3, w: 3 }), false);
+    assert.equal(mayForget(damaged, [nothing, nothing], { n: 3, w: 1 }), false);
+    assert.equal(mayForget(damaged, [], { n: 1, w: 1 }), false);
+  });
+
+  test('without a readable timestamp is dropped only when the vouching replicas hold nothing', () => {
+    const unknown = { wallMs: 0, counter: 0 };
+    assert.equal(mayForget(unknown, [nothing, nothing], quorum), true);
+    assert.equal(mayForget(unknown, [nothing, holding(1)], quorum), false);
+  });
+
+  test('stays whenever W replicas have held it, even if some of them have lost it', () => {
+    const owner = fc.record({
+      /** Whether this replica stored the version. `vouches` is false if its disk has lost or corrupted records since. */
+      took: fc.boolean(),
+      vouches: fc.boolean(),
+      newestMs: fc.integer({ min: 0, max: 99 }),
+    });
+    fc.assert(
+      fc.property(
+        fc.integer({ min: 2, max: 5 }),
+        fc.array(owner, { minLength: 4, maxLength: 4 }),
+        (w, all) => {
+          const n = Math.max(w, 5);
+          const others = all.slice(0, n - 1);
+          const holders = 1 + others.filter(({ took }) => took).length;
+          const testimonies = others.map(({ took, vouches, newestMs }) =>
+            holding(took ? 100 : newestMs, 5, vouches),
+          );
+          if (holders >= w) assert.equal(mayForget(damaged, testimonies, { n, w }), false);
+        },
+      ),
+    );
+  });
+});

@@ -1,0 +1,246 @@
+/**
+ * Moves misplaced data, so that records are only on their N replicas, and hints are only addressed to replicas.
+ *
+ * A change of the nodes file leaves two kinds of misplaced records. Both go to the current replicas by the ordinary merge:
+ * - Records of partitions that this node no longer owns. Each is deleted here once every replica has it, or a later version, durably. Until
+ *   then it stays, because it may be the last copy. Once W replicas have it, a replica that has promised a higher ballot gets a hint
+ *   instead: that round may need the new replicas, which vote only after the hand-over.
+ * - Hints for a target that no longer owns the key, or has left the cluster. That target would never take them, and the oldest hint holds
+ *   back every stability floor. A replica that is down or refuses gets a new hint, stored here like any other, so the other replicas get
+ *   the write without waiting. All replicas get a hint for a plain write that no quorum has settled (replay-writes.ts).
+ */
+
+import type { NodeId } from '../../core/config.ts';
+import { errorCodeOf, errorMessageOf, type ErrorCode } from '../../core/errors.ts';
+import { limits } from '../../core/limits.ts';
+import { replicaLimits } from '../replica-limits.ts';
+import type { StoredRecord } from '../../core/record/record.ts';
+import type { TokenRange } from '../../core/ring/token.ts';
+import { treeRange, treeRoot } from '../../core/tree/hash-tree.ts';
+import type { Store } from '../../storage/store.ts';
+import { BackgroundTask } from '../background-task.ts';
+import type { NodeContext } from '../node-context.ts';
+import { cutIntoBatches, handOver, isSettled } from './hand-over.ts';
+import { needsQuorum, replayWrites } from './replay-writes.ts';
+import type { HealingPace } from './anti-entropy-pace.ts';
+
+/** The interval between checks for misplaced records. Refused or undelivered records are retried at the next check. */
+const lookMs = 10_000;
+
+export interface HygieneStatus {
+  /** Partitions that this node does not own but holds records of. */
+  readonly foreignPartitions: number;
+  readonly foreignRecords: number;
+  /** Hints whose target did not own the key at the last check. */
+  readonly strandedHints: number;
+  /** Records and hints that were handed to their replicas and deleted here, since the start. */
+  readonly handedOver: number;
+  readonly lastError: string;
+}
+
+export class OwnershipHygiene {
+  readonly task: BackgroundTask;
+  readonly #nodeContext: NodeContext;
+  readonly #store: Store;
+  readonly #pace: HealingPace;
+  #strandedHints = 0;
+  #handedOver = 0;
+  #lastError = '';
+
+  constructor(options: {
+    readonly nodeContext: NodeContext;
+    readonly store: Store;
+    readonly pace: HealingPace;
+  }) {
+    const { clock, observer, config } = options.nodeContext;
+    this.#nodeContext = options.nodeContext;
+    this.#store = options.store;
+    this.#pace = options.pace;
+    this.task = new BackgroundTask({
+      name: 'ownership-hygiene',
+      clock,
+      observer,
+      step: (signal) => this.#step(signal),
+      pauseAfterErrorMs: lookMs,
+      // Give the replicas time to connect, or they would count as down.
+      firstAfterMs: config.timing.peerDownAfterMs,
+    });
+  }
+
+  status(): HygieneStatus {
+    const foreign = this.#foreignPartitions();
+    return {
+      foreignPartitions: foreign.length,
+      foreignRecords: foreign.reduce((sum, partition) => sum + this.#store.partitionSum(partition).count, 0),
+      strandedHints: this.#strandedHints,
+      handedOver: this.#handedOver,
+      lastError: this.task.lastError === '' ? this.#lastError : this.task.lastError,
+    };
+  }
+
+  async #step(signal: AbortSignal): Promise<number> {
+    this.#lastError = '';
+    // Acknowledged writes may exist only in hints, so hints go first.
+    await this.#readdressHints(signal);
+    for (const partition of this.#foreignPartitions()) {
+      if (signal.aborted) break;
+      await this.#handOverPartition(partition, signal);
+    }
+    return lookMs;
+  }
+
+  async #readdressHints(signal: AbortSignal): Promise<void> {
+    const { placement } = this.#nodeContext;
+    let left = 0;
+    for (const { target } of this.#store.hints()) {
+      for (let partition = 0; partition < placement.partitions && !signal.aborted; partition++) {
+        if (placement.owners(partition).includes(target)) continue;
+        left += await this.#readdressPartition(target, partition, signal);
+      }
+    }
+    this.#strandedHints = left;
+  }
+
+  /** Moves the target's hints in a partition to the partition's replicas. Returns how many hints must stay. */
+  async #readdressPartition(target: NodeId, partition: number, signal: AbortSignal): Promise<number> {
+    const range = treeRange(treeRoot(partition), this.#nodeContext.placement.partitions);
+    for (;;) {
+      const hints = await this.#store.readHints(target, limits.hintReplayBatchMax, range);
+      if (hints.length === 0 || signal.aborted) return hints.length;
+      const startMs = this.#nodeContext.clock.monotonicNow();
+      let left = 0;
+      for (const batch of this.#batchesOf(hints)) {
+        const placed = await this.#placeAtOwners(partition, batch, signal);
+        await Promise.all(placed.map((record) => this.#store.removeHint(target, record)));
+        this.#noteHandedOver(placed.length);
+        left += batch.length - placed.length;
+      }
+      if (left > 0) return left;
+      await this.#rest(hints, startMs, signal);
+    }
+  }
+
+  /** Hands records to all replicas, or stores hints for them. Returns the records that are safe for every replica. */
+  async #placeAtOwners(
+    partition: number,
+    records: readonly StoredRecord[],
+    signal: AbortSignal,
+  ): Promise<readonly StoredRecord[]> {
+    const { placement, isUp } = this.#nodeContext;
+    const writes = records.filter((record) => needsQuorum(this.#nodeContext, record));
+    const replayed = await replayWrites(this.#nodeContext, { signal }, writes);
+    // Replicas that are down come first: if there is no space for their hints, the live replicas are not sent the same records at every
+    // check.
+    const owners = placement
+      .owners(partition)
+      .toSorted((one, other) => Number(isUp(one)) - Number(isUp(other)));
+    let placed = records;
+    for (const owner of owners) {
+      const refused = isUp(owner) ? await this.#refusedBy(owner, placed) : new Set(placed);
+      const hinted = await Promise.all(
+        placed.map(async (record) => {
+          const isDone = !refused.has(record) && isSettled(replayed.get(record));
+          return isDone || (await this.#keepHint(owner, record, isSettled(replayed.get(record))));
+        }),
+      );
+      placed = placed.filter((_, index) => hinted[index] === true);
+    }
+    return placed;
+  }
+
+  async #keepHint(owner: NodeId, record: StoredRecord, isReplayed: boolean): Promise<boolean> {
+    try {
+      await this.#store.putHint(owner, record);
+      return true;
+    } catch (error) {
+      const code = errorCodeOf(error);
+      if (isSettled(code) || (code === 'AGREED' && isReplayed)) return true;
+      this.#lastError = `no hint for ${owner} can be stored: ${errorMessageOf(error)}`;
+      return false;
+    }
+  }
+
+  /** Hands records to a replica. Returns the records that it has not confirmed as durable, each with its refusal if there is one. */
+  async #refusedBy(
+    owner: NodeId,
+    records: readonly StoredRecord[],
+  ): Promise<ReadonlyMap<StoredRecord, ErrorCode | undefined>> {
+    if (records.length === 0) return new Map();
+    const outcome = await handOver(this.#nodeContext, owner, records);
+    const refused = records
+      .map(
+        (record, index) => [record, outcome.kind === 'failed' ? undefined : outcome.refusals[index]] as const,
+      )
+      .filter(([, code]) => outcome.kind === 'failed' || !isSettled(code));
+    if (refused.length > 0) {
+      const reason =
+        outcome.kind === 'failed' ? outcome.reason : outcome.refusals.find((code) => !isSettled(code));
+      this.#lastError = `${owner} did not accept a record: ${reason}`;
+    }
+    return new Map(refused);
+  }
+
+  #foreignPartitions(): number[] {
+    const { placement, config } = this.#nodeContext;
+    const foreign: number[] = [];
+    for (let partition = 0; partition < placement.partitions; partition++) {
+      if (this.#store.partitionSum(partition).count === 0) continue;
+      if (!placement.owners(partition).includes(config.id)) foreign.push(partition);
+    }
+    return foreign;
+  }
+
+  /** Goes through a partition once. Records that could not be handed over stay for the next time. */
+  async #handOverPartition(partition: number, signal: AbortSignal): Promise<void> {
+    const { placement, clock, isUp } = this.#nodeContext;
+    const owners = placement.owners(partition);
+    if (!owners.every((owner) => isUp(owner))) {
+      this.#lastError = `a replica of partition ${partition} is down (${owners.join(', ')})`;
+      return;
+    }
+    let range: TokenRange | undefined = treeRange(treeRoot(partition), placement.partitions);
+    while (range !== undefined && !signal.aborted) {
+      const startMs = clock.monotonicNow();
+      const page = await this.#store.readRange(range, replicaLimits.treeRecordsBytesPerReply);
+      for (const batch of this.#batchesOf(page.records)) {
+        if (signal.aborted) return;
+        const given = await this.#giveToOwners(owners, batch);
+        await Promise.all(given.map((record) => this.#store.removeRecord(record)));
+        this.#noteHandedOver(given.length);
+      }
+      range = page.next === undefined ? undefined : { first: page.next, last: range.last };
+      await this.#rest(page.records, startMs, signal);
+    }
+  }
+
+  /** Hands misplaced records to all their replicas. Returns the records that may be deleted here. */
+  async #giveToOwners(owners: readonly NodeId[], batch: readonly StoredRecord[]): Promise<StoredRecord[]> {
+    const refused = await Promise.all(owners.map((owner) => this.#refusedBy(owner, batch)));
+    const isGiven = async (record: StoredRecord): Promise<boolean> => {
+      const lacking = owners.filter((_, at) => refused[at]?.has(record));
+      if (lacking.length === 0) return true;
+      if (refused.some((codes) => codes.has(record) && codes.get(record) !== 'CLAIMED')) return false;
+      if (owners.length - lacking.length < this.#nodeContext.config.quorum.w) return false;
+      const hinted = await Promise.all(lacking.map((owner) => this.#keepHint(owner, record, false)));
+      return !hinted.includes(false);
+    };
+    const given = await Promise.all(batch.map(isGiven));
+    return batch.filter((_, at) => given[at]);
+  }
+
+  #batchesOf(records: readonly StoredRecord[]): StoredRecord[][] {
+    const bytesMax = Math.min(replicaLimits.hintReplayFrameBytes, this.#nodeContext.config.valueBytesMax);
+    return cutIntoBatches(records, { recordsMax: replicaLimits.healingMergesPerTurn, bytesMax });
+  }
+
+  #noteHandedOver(records: number): void {
+    this.#handedOver += records;
+    if (records > 0) this.#nodeContext.observer.count('ownership.handed-over', records);
+  }
+
+  async #rest(records: readonly StoredRecord[], startMs: number, signal: AbortSignal): Promise<void> {
+    const workMs = this.#nodeContext.clock.monotonicNow() - startMs;
+    const bytes = records.reduce((sum, record) => sum + record.length, 0);
+    await this.#pace.rest({ workMs, bytes, urgent: false, isComparison: false }, signal);
+  }
+}

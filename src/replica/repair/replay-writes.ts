@@ -1,0 +1,121 @@
+/**
+ * Replays the plain writes among hints, so that their holder may delete them (W3 in docs/internals/consensus.md).
+ *
+ * A hint may be the only basis of an acknowledgement, and one replica's reply proves nothing: the other replicas may have rewritten an
+ * older value under a higher ballot. So the write goes to all replicas under its original timestamp. It is settled once a plain-write
+ * quorum has taken it, or, after a refusal, once a round has compared it with the key's value (W4).
+ */
+
+import type { NodeId } from '../../core/config.ts';
+import type { ErrorCode } from '../../core/errors.ts';
+import { fewestOwners, type Holders } from '../../core/quorum.ts';
+import type { StoredRecord } from '../../core/record/record.ts';
+import { levelFor } from '../../core/ring/cluster-level.ts';
+import { holdersIn } from '../../core/ring/placement.ts';
+import { partitionOf } from '../../core/ring/token.ts';
+import { holdsSiblings } from '../../core/siblings/sibling-record.ts';
+import { plainWriteQuorum } from '../consensus/quorum-sizes.ts';
+import type { NodeContext } from '../node-context.ts';
+import { handOver, isSettled, type HandOver } from './hand-over.ts';
+
+/** A replica's reply for each record: the code of its refusal, or undefined if it took the record. */
+type Answers = ReadonlyMap<StoredRecord, ErrorCode | undefined>;
+
+const unanswered = 'REQUEST_TIMEOUT';
+
+/** Whether a record is a plain write of a key on which rounds may run. Any other record is safe on each replica that stores it. */
+export function needsQuorum(
+  { siblingKeys, homes }: Pick<NodeContext, 'siblingKeys' | 'homes'>,
+  record: StoredRecord,
+): boolean {
+  return (
+    !record.agreed &&
+    !siblingKeys.has(record) &&
+    !holdsSiblings(record) &&
+    homes?.isAgreedHere(record) !== false
+  );
+}
+
+/** Delivers hints to their target, like `handOver`. A plain write counts as refused until it is also settled by a quorum. */
+export async function deliverHints(
+  nodeContext: NodeContext,
+  { target, signal }: { readonly target: NodeId; readonly signal: AbortSignal },
+  hints: readonly StoredRecord[],
+): Promise<HandOver> {
+  const writes = new Set(hints.filter((hint) => needsQuorum(nodeContext, hint)));
+  // compat(level 4): replicas don't fsync a replayed write, so the target also gets it by a hand-over.
+  const isReplayKnown = nodeContext.placement.level >= levelFor.lateWrites;
+  const handed = hints.filter((hint) => !isReplayKnown || !writes.has(hint));
+  const outcome = handed.length === 0 ? undefined : await handOver(nodeContext, target, handed);
+  if (outcome?.kind === 'failed') return outcome;
+  const ofHanded = new Map(handed.map((hint, at) => [hint, outcome?.refusals[at]]));
+  const ofWrites = await replayWrites(nodeContext, { target, signal }, [...writes]);
+  if ([...ofWrites.values()].includes(unanswered)) return { kind: 'failed', reason: 'no answer' };
+  return {
+    kind: 'answered',
+    refusals: hints.map((hint) => (writes.has(hint) ? ofWrites : ofHanded).get(hint)),
+  };
+}
+
+/** Resolves to a code for each write, which `isSettled` interprets. With a `target`, that replica must have replied too. Never rejects. */
+export async function replayWrites(
+  nodeContext: NodeContext,
+  { target, signal }: { readonly target?: NodeId; readonly signal: AbortSignal },
+  writes: readonly StoredRecord[],
+): Promise<Answers> {
+  const { config, placement, agreement, groupKeys, calls } = nodeContext;
+  const holdersOf = ({ token }: StoredRecord): Holders =>
+    holdersIn(placement, partitionOf(token, placement.partitions));
+  const answers = await askReplicas(nodeContext, writes, holdersOf);
+  const settle = async (write: StoredRecord): Promise<ErrorCode | undefined> => {
+    const holders = holdersOf(write);
+    const refusalOf = (replica: NodeId): ErrorCode | undefined => {
+      const ofReplica = answers.get(replica);
+      return ofReplica?.has(write) === true ? ofReplica.get(write) : unanswered;
+    };
+    const ofTarget = target === undefined ? undefined : refusalOf(target);
+    // Replies count only while the placement is unchanged.
+    if (calls.isOver) return 'PLACEMENT_MISMATCH';
+    const refusals = holders.owners.map(refusalOf);
+    // A replica that has evicted the key may have evicted a rewrite too, which the others still hold.
+    const isTaken =
+      refusals.every(isSettled) ||
+      fewestOwners(holders, (replica) => refusalOf(replica) === undefined) >= plainWriteQuorum(config.quorum);
+    // Clients read a key that has joined a group from that group.
+    if (!groupKeys.has(write) && ofTarget !== 'AGREED') {
+      if (isTaken || !isSettled(ofTarget)) return ofTarget;
+      if (!refusals.includes('AGREED') && !refusals.includes('STALE_VERSION')) return 'QUORUM_NOT_MET';
+    }
+    return (await agreement.replay(write, signal)) ? undefined : 'QUORUM_NOT_MET';
+  };
+  return new Map(await Promise.all(writes.map(async (write) => [write, await settle(write)] as const)));
+}
+
+/** Sends one RPC to each live replica. */
+async function askReplicas(
+  nodeContext: NodeContext,
+  writes: readonly StoredRecord[],
+  holdersOf: (write: StoredRecord) => Holders,
+): Promise<ReadonlyMap<NodeId, Answers>> {
+  const shares = new Map<NodeId, StoredRecord[]>();
+  for (const write of writes) {
+    for (const replica of holdersOf(write).owners.filter(nodeContext.isUp)) {
+      if (shares.get(replica)?.push(write) === undefined) shares.set(replica, [write]);
+    }
+  }
+  const asked = [...shares].map(
+    async ([replica, share]) => [replica, await ask(nodeContext, replica, share)] as const,
+  );
+  return new Map(await Promise.all(asked));
+}
+
+async function ask(
+  nodeContext: NodeContext,
+  replica: NodeId,
+  writes: readonly StoredRecord[],
+): Promise<Answers> {
+  // compat(level 4): a new write is refused by the same rule.
+  const path = nodeContext.placement.level >= levelFor.lateWrites ? 'replay' : 'write';
+  const outcome = await handOver(nodeContext, replica, writes, path);
+  return new Map(outcome.kind === 'failed' ? [] : writes.map((write, at) => [write, outcome.refusals[at]]));
+}

@@ -1,0 +1,260 @@
+/**
+ * The server side of anti-entropy: returns Merkle sums, version lists and records of the partitions that this node owns.
+ *
+ * These requests change no records. Every reply is bounded and says where it stopped, so a peer that asks for everything gets it in pages
+ * at its own pace.
+ */
+
+import type { NodeId } from '../../core/config.ts';
+import { badRequest, StoreError } from '../../core/errors.ts';
+import { treeRange, treeRoot } from '../../core/tree/hash-tree.ts';
+import { compareTimes, type HlcTime } from '../../core/hybrid-logical-clock.ts';
+import type { KeyFilter } from '../../core/key-branch.ts';
+import { replicaLimits } from '../replica-limits.ts';
+import { limits } from '../../core/limits.ts';
+import type { PlacementTable } from '../../core/ring/placement.ts';
+import type { StoredRecord } from '../../core/record/record.ts';
+import { compareTokens, partitionOf, type Token, type TokenRange } from '../../core/ring/token.ts';
+import { RunningSum, type SummedVersion, type VersionSum } from '../../core/tree/version-sum.ts';
+import type {
+  HealingReply,
+  HealingRequest,
+  PartitionSumsRequest,
+  RecordsReply,
+  Testimony,
+  VersionsReply,
+} from '../../protocol/anti-entropy-messages.ts';
+import type { Store, VersionPage } from '../../storage/store.ts';
+import type { Observer } from '../../ports/observer.ts';
+import type { Vouching } from '../vouching.ts';
+import { adoptFloors } from '../floor/floor-adoption.ts';
+
+/** The requests served here. `compare-now` goes to this node's anti-entropy task, and `trace-key` to the key tracer. */
+export type TreeRequest = Exclude<HealingRequest, { readonly kind: 'compare-now' | 'trace-key' }>;
+
+/** A cutoff that includes all versions: later than any 48-bit timestamp. */
+const noCutoffMs = Number.MAX_SAFE_INTEGER;
+
+export class TreeResponder {
+  readonly #self: NodeId;
+  readonly #store: Store;
+  readonly #placement: PlacementTable;
+  readonly #vouching: Pick<Vouching, 'answerFor'>;
+  readonly #observer: Observer;
+  readonly #frameBytesMax: number;
+  /** Replies must also fit the frames of earlier releases, which are short if `valueBytesMax` is small. */
+  readonly #recordsBytesMax: number;
+
+  constructor(options: {
+    readonly self: NodeId;
+    readonly store: Store;
+    readonly placement: PlacementTable;
+    readonly vouching: Pick<Vouching, 'answerFor'>;
+    readonly observer: Observer;
+    readonly valueBytesMax: number;
+    /** The largest frame that peers accept. Stored values may exceed `valueBytesMax`, if that limit was lowered. */
+    readonly frameBytesMax: number;
+  }) {
+    this.#self = options.self;
+    this.#store = options.store;
+    this.#placement = options.placement;
+    this.#vouching = options.vouching;
+    this.#observer = options.observer;
+    this.#frameBytesMax = options.frameBytesMax;
+    this.#recordsBytesMax = Math.min(
+      replicaLimits.treeRecordsBytesPerReply,
+      options.valueBytesMax + limits.frameOverheadBytes / 2,
+    );
+  }
+
+  /** Throws `NOT_OWNER` for partitions of other nodes, `LIMIT_EXCEEDED`, and the store's errors. */
+  async answer(request: TreeRequest): Promise<HealingReply> {
+    switch (request.kind) {
+      case 'partition-sums':
+        return await this.#partitionSums(request);
+      case 'range-sums': {
+        this.#checkRanges(request.ranges);
+        const sums = await this.#store.sumRanges(request.ranges, request.upToMs ?? noCutoffMs);
+        return { kind: 'range-sums', sums };
+      }
+      case 'list-versions':
+        this.#checkRanges(request.ranges);
+        return await listVersions(this.#store, request.ranges, replicaLimits.treeVersionsListed);
+      case 'list-filtered': {
+        this.#checkRanges(request.ranges);
+        const { ranges, filter } = request;
+        return {
+          kind: 'versions',
+          ...(await this.#store.listFiltered(ranges, filter, replicaLimits.treeVersionsListed)),
+        };
+      }
+      case 'list-branches':
+        return { kind: 'branches', ...this.#store.branches(request.atMs) };
+      case 'fetch-range':
+        this.#checkRanges([request.range]);
+        return this.#checked(await this.#store.readRange(request.range, this.#recordsBytesMax));
+      case 'fetch-tokens': {
+        for (const token of request.tokens) this.#checkOwner(partitionOf(token, this.#placement.partitions));
+        const { tokens } = request;
+        const { records, rest } = await this.#store.readTokens(tokens, this.#recordsBytesMax);
+        return this.#checked({ records, next: rest[0] });
+      }
+      case 'testify': {
+        for (const token of request.tokens) this.#checkOwner(partitionOf(token, this.#placement.partitions));
+        const testimonies: Testimony[] = [];
+        for (const token of request.tokens) testimonies.push(await this.#testify(token));
+        return { kind: 'testimonies', testimonies };
+      }
+    }
+  }
+
+  /**
+   * Lists up to `limit` tokens of the ranges under which this node holds a version that is no tombstone;
+   * expired values count. Stops sooner when there are many tombstones: `next` is then the first token that
+   * was not looked at. A filter narrows the list.
+   */
+  async listLiving(
+    ranges: readonly TokenRange[],
+    limit: number,
+    filter?: KeyFilter,
+  ): Promise<{ readonly tokens: readonly Token[]; readonly next: Token | undefined }> {
+    const tokens: Token[] = [];
+    /** Returns the first token for which there is no room. */
+    const take = ({ versions }: VersionPage): Token | undefined => {
+      for (const { token, tombstone } of versions) {
+        const last = tokens.at(-1);
+        if (tombstone || (last !== undefined && compareTokens(last, token) === 0)) continue;
+        if (tokens.length >= limit) return token;
+        tokens.push(token);
+      }
+      return undefined;
+    };
+    if (filter !== undefined) {
+      const page = await this.#store.listFiltered(
+        ranges,
+        filter,
+        Math.max(limit, replicaLimits.treeVersionsListed),
+      );
+      return { tokens, next: take(page) ?? page.next };
+    }
+    let looked = 0;
+    for (const range of ranges) {
+      for (let first: Token | undefined = range.first; first !== undefined;) {
+        if (tokens.length >= limit || looked >= limits.treeSlotsPerTurn) return { tokens, next: first };
+        const page: VersionPage = await this.#store.listVersions(
+          { first, last: range.last },
+          Math.max(limit - tokens.length, replicaLimits.treeVersionsListed),
+        );
+        looked += page.versions.length;
+        const next = take(page);
+        if (next !== undefined) return { tokens, next };
+        first = page.next;
+      }
+    }
+    return { tokens, next: undefined };
+  }
+
+  /** Checks for corruption before and after listing the versions, since a version may become corrupt or be repaired in between. */
+  async #testify(token: Token): Promise<Testimony> {
+    const range = { first: token, last: token };
+    const vouched = this.#vouching.answerFor(partitionOf(token, this.#placement.partitions));
+    const damaged = [...(await this.#store.listDamaged(range, 1))];
+    const { versions } = await this.#store.listVersions(range, replicaLimits.treeVersionsListed);
+    damaged.push(...(await this.#store.listDamaged(range, 1)));
+    const sum = new RunningSum();
+    for (const version of versions) sum.add(version);
+    const newest = [...versions, ...damaged].reduce<HlcTime>(later, { wallMs: 0, counter: 0 });
+    return { vouches: vouched === 'yes' && damaged.length === 0, newest, sum: sum.value() };
+  }
+
+  async #partitionSums(request: PartitionSumsRequest): Promise<HealingReply> {
+    const partitions = request.partitions.map(({ partition }) => partition);
+    for (const partition of partitions) this.#checkOwner(partition);
+    // The requester's floors are valid here too. A sum up to a given time is used to raise floors, so its versions must be durable.
+    await adoptFloors({ store: this.#store, observer: this.#observer }, request.partitions);
+    if (request.upToMs !== undefined) await this.#store.sync();
+    const unreadableBefore = await this.#unreadableIn(partitions, request.upToMs);
+    const sums = await this.#sumsOf(partitions, request.upToMs);
+    const unreadable = new Set([
+      ...unreadableBefore,
+      ...(await this.#unreadableIn(partitions, request.upToMs)),
+    ]);
+    const states = partitions.map((partition, index) => ({
+      vouched: unreadable.has(partition) ? 'no' : this.#vouching.answerFor(partition),
+      floorMs: this.#store.floorOf(partition),
+      sum: sums[index] ?? { high: 0, low: 0, count: 0 },
+    }));
+    return { kind: 'partition-sums', states };
+  }
+
+  /**
+   * The partitions whose floor has to wait for an unreadable version. It is in no sum, and may be the only copy of a write: if it
+   * became readable below the floor, the other owners would refuse it for ever.
+   */
+  async #unreadableIn(partitions: readonly number[], upToMs: number | undefined): Promise<readonly number[]> {
+    if (upToMs === undefined) return [];
+    const shared = partitions.filter((partition) => this.#placement.owners(partition).length > 1);
+    const found = await Promise.all(
+      shared.map((partition) =>
+        this.#store.listDamaged(treeRange(treeRoot(partition), this.#placement.partitions), 1),
+      ),
+    );
+    return shared.filter((_, at) => found[at]?.length !== 0);
+  }
+
+  async #sumsOf(partitions: readonly number[], upToMs: number | undefined): Promise<readonly VersionSum[]> {
+    if (upToMs === undefined) return partitions.map((partition) => this.#store.partitionSum(partition));
+    const ranges = partitions.map((partition) => treeRange(treeRoot(partition), this.#placement.partitions));
+    return await this.#store.sumRanges(ranges, upToMs);
+  }
+
+  #checkRanges(ranges: readonly TokenRange[]): void {
+    for (const { first, last } of ranges) {
+      const partition = partitionOf(first, this.#placement.partitions);
+      this.#checkOwner(partition);
+      if (partitionOf(last, this.#placement.partitions) !== partition) {
+        throw badRequest('a range of tokens lies in one partition');
+      }
+    }
+  }
+
+  #checkOwner(partition: number): void {
+    if (this.#placement.owners(partition).includes(this.#self)) return;
+    throw new StoreError('NOT_OWNER', `${this.#self} does not own partition ${partition}`);
+  }
+
+  /** All records of one token are sent together, which fails if they exceed a frame. */
+  #checked(page: {
+    readonly records: readonly StoredRecord[];
+    readonly next: Token | undefined;
+  }): RecordsReply {
+    const bytes = page.records.reduce((sum, record) => sum + record.length, 0);
+    if (bytes > this.#frameBytesMax - limits.treeRangesPerRequest) {
+      throw new StoreError('LIMIT_EXCEEDED', `${bytes} bytes of records share a token: too many for a frame`);
+    }
+    return { kind: 'records', records: page.records, next: page.next };
+  }
+}
+
+function later(left: HlcTime, { wallMs, counter }: HlcTime): HlcTime {
+  return compareTimes(left, { wallMs, counter }) >= 0 ? left : { wallMs, counter };
+}
+
+/** Lists the versions of ascending ranges, up to `limit` or a few more. */
+export async function listVersions(
+  store: Pick<Store, 'listVersions'>,
+  ranges: readonly TokenRange[],
+  limit: number,
+): Promise<VersionsReply> {
+  const versions: SummedVersion[] = [];
+  for (const [index, range] of ranges.entries()) {
+    const page = await store.listVersions(range, limit - versions.length);
+    versions.push(...page.versions);
+    if (page.next !== undefined) return { kind: 'versions', versions, next: page.next };
+    const following = ranges[index + 1];
+    if (versions.length >= limit && following !== undefined) {
+      return { kind: 'versions', versions, next: following.first };
+    }
+  }
+  return { kind: 'versions', versions, next: undefined };
+}

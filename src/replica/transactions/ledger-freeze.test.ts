@@ -1,0 +1,50 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+
+import { bytes, playOnStage, second, textOf } from '../../../test/support/replica/stage-harness-contract.ts';
+import type { ChangeTogetherRequest } from '../requests/change-request.ts';
+import { copiesWithOthers } from './ledger-freeze.ts';
+
+for (const quorum of [
+  { n: 3, r: 2, w: 2 },
+  { n: 1, r: 1, w: 1 },
+])
+  test(`while all nodes freeze their ledgers no transaction commits, and none is lost (N = ${quorum.n})`, () =>
+    playOnStage({ quorum }, async ({ node, world }) => {
+      const keys = [bytes('a'), bytes('b')] as const;
+      const request = (text: string): ChangeTogetherRequest<undefined> => ({
+        key: keys[0],
+        keys,
+        decide: () => ({
+          changes: keys.map((key) => ({ key, change: { kind: 'put', value: bytes(text) } })),
+          answer: undefined,
+        }),
+      });
+      assert.equal((await node(1).changeTogether(request('1'))).kind, 'done');
+      const hold = (msMax: number): Promise<readonly (() => boolean)[]> =>
+        Promise.all(
+          [1, 2, 3].map((number) => {
+            const { operator } = node(number);
+            assert.ok(copiesWithOthers(operator));
+            return operator.holdLedgers(msMax);
+          }),
+        );
+      const releases = await hold(500);
+      // A replica of the ledger, which updates it on the fast path.
+      const [owner = ''] = node(1).placementOf(keys[0]).owners;
+      const changing = node(Number(owner.slice(1))).changeTogether(request('2'));
+      await world.sleep(second / 10);
+      const held = await Promise.all(keys.map((key) => node(3).get({ key })));
+      assert.deepEqual(held.map(textOf), ['1', '1']);
+      assert.deepEqual(
+        releases.map((release) => release()),
+        [true, true, true],
+      );
+      assert.equal((await changing).kind, 'done');
+      assert.equal(textOf(await node(3).get({ key: keys[1] })), '2');
+      // The node that froze the ledgers may have crashed.
+      const [late] = await hold(100);
+      await world.sleep(second / 5);
+      assert.equal((await node(2).changeTogether(request('3'))).kind, 'done');
+      assert.equal(late?.(), false);
+    }));

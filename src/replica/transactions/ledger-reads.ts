@@ -1,0 +1,82 @@
+/**
+ * Reads that find a write intent (core/record/write-intent.ts). The transaction record decides between the before and the after image (T6
+ * in docs/internals/consensus.md). A read never waits for the transaction.
+ *
+ * 1. If the transaction record says committed, return the after image.
+ * 2. Otherwise the transaction has not committed, or it committed so long ago that its record was removed. In the latter case a majority
+ *    holds later versions, so read the key again. A record that says aborted proves no more: a slow node may add it after the commit was
+ *    removed.
+ * 3. If the second read also finds an intent, return the before image of that intent. It was the value at some time between the two reads.
+ */
+
+import type { StoredRecord } from '../../core/record/record.ts';
+import { compareDots, type Dot } from '../../core/record/dot.ts';
+import { keyBytes, type TokenKey } from '../../core/record/key-bytes.ts';
+import { openVersionOf } from '../../core/record/write-intent.ts';
+import { readsAsDeleted } from '../../core/record/record.ts';
+import { tokenOf } from '../../core/ring/token.ts';
+import { decodeLedger, type LedgerEntry } from '../../core/transactions/ledger.ts';
+import { agreedRead } from '../consensus/quorum-sizes.ts';
+import { ReadRepair } from '../repair/read-repair.ts';
+import type { NodeContext } from '../node-context.ts';
+import { reconcileRead } from '../requests/reconcile-read.ts';
+import { RequestRoutes } from '../requests/request-groups.ts';
+import type { ReadOutcome } from '../requests/request-outcomes.ts';
+
+type Answered = Extract<ReadOutcome, { readonly kind: 'found' | 'missing' }>;
+
+/** A strict majority read. `deadlineMs` is in monotonic time. */
+function readMajority(nodeContext: NodeContext, key: TokenKey, deadlineMs: number): Promise<ReadOutcome> {
+  const { config, clock } = nodeContext;
+  const routes = new RequestRoutes(nodeContext);
+  routes.look();
+  const route = routes.routeOf(key.token);
+  return reconcileRead(nodeContext, new ReadRepair(nodeContext), {
+    key,
+    nodes: routes.takeOrder(route),
+    holders: route.holders,
+    r: agreedRead(config).copies,
+    strict: true,
+    timeoutMs: Math.max(1, deadlineMs - clock.monotonicNow()),
+    deadlineMs,
+  });
+}
+
+/** Looks up a transaction record in its ledger. Undefined if the ledger can't be read. */
+export async function readLedger(
+  nodeContext: NodeContext,
+  { ledger, dot }: { readonly ledger: Uint8Array; readonly dot: Dot },
+  deadlineMs: number,
+): Promise<{ readonly entry: LedgerEntry | undefined } | undefined> {
+  const read = await readMajority(nodeContext, { ...keyBytes(ledger), token: tokenOf(ledger) }, deadlineMs);
+  if (read.kind === 'unavailable') return undefined;
+  const entries = decodeLedger(read.kind === 'found' ? read.version.value : undefined);
+  return { entry: entries.find((entry) => compareDots(entry.dot, dot) === 0) };
+}
+
+/** The outcome of a read that found an intent. */
+export async function readOpen(
+  nodeContext: NodeContext,
+  { answered, required }: Answered,
+  open: StoredRecord,
+  deadlineMs: number,
+): Promise<ReadOutcome> {
+  const { clock, observer } = nodeContext;
+  observer.count('steps.met');
+  const outcomeOf = (record: StoredRecord | undefined): ReadOutcome => {
+    if (record === undefined || readsAsDeleted(record, clock.wallNow()))
+      return { kind: 'missing', digest: record?.version, record, answered, required };
+    return { kind: 'found', version: record.version, record, answered, required };
+  };
+  const { ledger, behind } = openVersionOf(open);
+  const read = await readLedger(nodeContext, { ledger, dot: open.version.dot }, deadlineMs);
+  if (read === undefined) {
+    const message =
+      'no quorum to check whether a transaction on this key has committed. Try again when more nodes are up.';
+    return { kind: 'unavailable', code: 'QUORUM_NOT_MET', answered, required, message };
+  }
+  if (read.entry?.tookEffect === true) return outcomeOf(behind);
+  const again = await readMajority(nodeContext, open, deadlineMs);
+  if (again.kind === 'unavailable' || again.record?.isOpen !== true) return again;
+  return outcomeOf(openVersionOf(again.record).before);
+}

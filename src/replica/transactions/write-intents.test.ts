@@ -1,0 +1,115 @@
+/** Keys with intents, left by a coordinator that stopped half-way through a transaction. */
+
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+
+import {
+  keyOf,
+  playOnStage,
+  second,
+  type Stage,
+} from '../../../test/support/replica/stage-harness-contract.ts';
+import { crc32 } from '../../core/crc32.ts';
+import type { Dot } from '../../core/record/dot.ts';
+import { keyBytes } from '../../core/record/key-bytes.ts';
+import { encodeOpenVersion } from '../../core/record/write-intent.ts';
+import { encodeRecord } from '../../core/record/record.ts';
+import { encodeLedger, isLedger, ledgerKey } from '../../core/transactions/ledger.ts';
+import { storeWith } from '../../sim/store-with.ts';
+import type { Store } from '../../storage/store.ts';
+
+const keys = [keyOf(1), keyOf(2)] as const;
+const ledger = ledgerKey('n9', 0);
+const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
+
+/** Leaves a transaction that sets both keys to `new`, and resolves to its dot. */
+async function leaveStep({ node, nodes }: Stage, tookEffect: boolean): Promise<Dot> {
+  const history = { ancestors: [], isWhole: true, repeats: false };
+  for (const key of keys) {
+    const decide = (): object => ({ change: { kind: 'put', value: bytes('old') }, answer: undefined });
+    assert.equal((await node(1).change({ key, decide: decide as never })).kind, 'done');
+  }
+  const dot = { wallMs: node(1).wallNow() + 1, counter: 0, actor: 'n9.gone' };
+  if (tookEffect) {
+    const value = encodeLedger([{ dot, tookEffect, keys }]);
+    const named = encodeRecord({ key: ledger, dot, value, history }, crc32);
+    for (const { store } of nodes) await store?.merge(named);
+  }
+  for (const key of keys) {
+    const held = await node(1).get({ key });
+    const before = held.kind === 'found' ? held.record : undefined;
+    const behind = encodeRecord({ key, dot, value: bytes('new'), history }, crc32);
+    const open = encodeOpenVersion({ key, dot }, { ledger, before, behind }, crc32);
+    for (const { store } of nodes) await store?.merge(open);
+  }
+  return dot;
+}
+
+async function valuesAt({ node }: Stage, number: number): Promise<readonly string[]> {
+  const reads = await Promise.all(keys.map((key) => node(number).get({ key })));
+  return reads.map((read) =>
+    read.kind === 'found' ? new TextDecoder().decode(read.version.value) : read.kind,
+  );
+}
+
+for (const [tookEffect, value] of [
+  [true, 'new'],
+  [false, 'old'],
+] as const) {
+  test(`${tookEffect ? 'a committed' : 'an uncommitted'} transaction reads the same at all its keys, and replicas resolve it`, () =>
+    playOnStage({}, async (stage) => {
+      await leaveStep(stage, tookEffect);
+      const { node, nodes, world } = stage;
+      assert.deepEqual(await valuesAt(stage, 2), [value, value]);
+      const { nodes: traced, isLevel } = await node(1).operator.why(keys[0]);
+      const lengths = traced.map(({ answer }) => answer?.copy?.valueBytes);
+      assert.deepEqual([lengths, isLevel], [[3, 3, 3], true], 'operators see no open version either');
+      const outcome = await node(3).change({
+        key: keys[0],
+        decide: (held) => ({
+          change: { kind: 'put', value: bytes(`${new TextDecoder().decode(held?.value)}er`) },
+          answer: undefined,
+        }),
+      });
+      assert.equal(outcome.kind, 'done');
+      assert.deepEqual(await valuesAt(stage, 1), [`${value}er`, value]);
+      await world.sleep(120 * second);
+      const held = await Promise.all(nodes.map(async ({ store }) => (await store?.claims(9))?.length));
+      assert.deepEqual(held, [0, 0, 0]);
+      const met = node(1).counters()['steps.met'];
+      assert.deepEqual(await valuesAt(stage, 1), [`${value}er`, value]);
+      assert.equal(node(1).counters()['steps.met'], met, 'nothing is open any more');
+    }));
+}
+
+for (const isAborted of [false, true])
+  test(`a read that finds ${isAborted ? 'an abort' : 'no record'} in the ledger may be late, and reads the key again`, () => {
+    let onLedger: (() => Promise<void>) | undefined;
+    const aroundStore = (store: Store): Store =>
+      storeWith(store, {
+        get: async (key, token) => {
+          if (isLedger(keyBytes(key))) await onLedger?.();
+          return await store.get(key, token);
+        },
+      });
+    return playOnStage({ aroundStore }, async ({ node, nodes, ...stage }) => {
+      const left = await leaveStep({ node, nodes, ...stage }, true);
+      const dot = { wallMs: node(1).wallNow() + 2, counter: 0, actor: 'n9.gone' };
+      const history = { ancestors: [], isWhole: false, repeats: false };
+      // A slow node records an abort for a transaction that it no longer finds.
+      const entries = isAborted ? [{ dot: left, tookEffect: false, keys: [] }] : [];
+      const closed = [
+        ...keys.map((key) => encodeRecord({ key, dot, value: bytes('newer'), history }, crc32)),
+        encodeRecord({ key: ledger, dot, value: encodeLedger(entries), history }, crc32),
+      ];
+      let closing: Promise<void> | undefined;
+      const close = async (): Promise<void> => {
+        for (const { store } of nodes) for (const record of closed) await store?.merge(record);
+      };
+      // Before the read reaches the ledger, the replicas get later versions, and the transaction record is removed.
+      onLedger = () => (closing ??= close());
+      const read = await node(2).get({ key: keys[0] });
+      assert.equal(read.kind === 'found' && new TextDecoder().decode(read.version.value), 'newer');
+      assert.ok(closing !== undefined);
+    });
+  });

@@ -1,0 +1,129 @@
+/**
+ * Applies the acceptor's rules (core/consensus/acceptor.ts) to the store. A promise is stored on the disk (`claim`), or kept in
+ * memory for the fast path. All methods are synchronous, so that nothing comes between a check and the append after it.
+ */
+
+import {
+  judgeAccept,
+  judgeFastAccept,
+  judgePlainWrite,
+  judgePrepare,
+  judgeRepair,
+  judgeWriteBack,
+  mayProposeFast,
+  type AcceptorState,
+  type HeldVersion,
+  type Nack,
+} from '../../core/consensus/acceptor.ts';
+import { ClaimedError } from '../../core/record/nack-error.ts';
+import { compareDots, type Dot } from '../../core/record/dot.ts';
+import { baseOf } from '../../core/record/history.ts';
+import type { KeyBytes, TokenKey } from '../../core/record/key-bytes.ts';
+import type { StoredRecord } from '../../core/record/record.ts';
+import { partitionOf, type Token } from '../../core/ring/token.ts';
+import type { StabilityFloors } from '../floors/stability-floors.ts';
+import type { KeySpace, LogIndex } from '../index/log-index.ts';
+import type { MergePath } from '../store.ts';
+import { OwnPromises } from './own-promises.ts';
+
+export interface ClaimRulesOptions {
+  readonly index: LogIndex;
+  readonly floors: StabilityFloors;
+  readonly isStaged: (space: KeySpace, key: TokenKey) => boolean;
+  /** The newest version of a key, durable or on its way to the disk. */
+  readonly heldOf: (space: KeySpace, key: TokenKey) => HeldVersion | undefined;
+  /** Stores a promise for a ballot that a refused record has revealed. */
+  readonly note: (key: KeyBytes, dot: Dot) => void;
+}
+
+export class ClaimRules {
+  /** In-memory promises, for fast-path updates that this node coordinates. */
+  readonly promises = new OwnPromises();
+  readonly #options: ClaimRulesOptions;
+
+  constructor(options: ClaimRulesOptions) {
+    this.#options = options;
+  }
+
+  /** Throws `CLAIMED` if a ballot can't be promised. */
+  checkClaim(claim: StoredRecord): void {
+    this.#obey(claim, judgePrepare(this.#stateOf(claim), claim));
+  }
+
+  /** Throws `ClaimedError` if a version may not be stored. */
+  check(record: StoredRecord, path: MergePath): void {
+    this.#obey(record, judge(this.#stateOf(record), record, path));
+  }
+
+  /** See `Store.isNewest`. */
+  isNewest(key: TokenKey, dot: Dot | undefined): boolean {
+    return mayProposeFast(this.#stateOf(key), dot);
+  }
+
+  /** See `Store.holdsAgreed`. */
+  holdsAgreed(token: Token): boolean {
+    const table = this.#options.index.own.table(token);
+    const slot = table.find(token);
+    return slot >= 0 && table.isAgreedAt(slot);
+  }
+
+  #obey(key: KeyBytes, nack: Nack | undefined): void {
+    if (nack === undefined) return;
+    if (nack.needsRound === true) this.#options.note(key, nack.dot);
+    throw new ClaimedError(nack.code, nack.dot);
+  }
+
+  #stateOf(key: TokenKey): AcceptorState {
+    const { index, floors, heldOf } = this.#options;
+    const partition = partitionOf(key.token, floors.partitions);
+    const isRebuilding = !floors.isVouched(partition);
+    return {
+      held: heldOf(index.own, key),
+      promised: this.#promised(key),
+      lostPromisesMs: isRebuilding ? 0 : this.promises.formerUntilMs,
+      isRebuilding,
+      floorMs: floors.floorOf(partition),
+      cutoffMs: index.cuts.cutoffFor(key),
+    };
+  }
+
+  #promised(key: TokenKey): Dot | undefined {
+    const promised = this.promises.of(key.token);
+    const claim = this.isStored(key) ? this.#options.heldOf(this.#options.index.claims, key)?.dot : undefined;
+    if (promised === undefined || claim === undefined) return promised ?? claim;
+    return compareDots(promised, claim) > 0 ? promised : claim;
+  }
+
+  /** Whether there may be a promise, stored or in memory. */
+  isAny(key: TokenKey): boolean {
+    return this.promises.of(key.token) !== undefined || this.isStored(key);
+  }
+
+  /** Whether there may be a stored promise on a key, durable or staged. */
+  isStored(key: TokenKey): boolean {
+    const { claims } = this.#options.index;
+    if (claims.keys === 0 && claims.stagedBytes === 0) return false;
+    return claims.table(key.token).find(key.token) >= 0 || this.#options.isStaged(claims, key);
+  }
+}
+
+function judge(state: AcceptorState, record: StoredRecord, path: MergePath): Nack | undefined {
+  const { agreed } = record;
+  const { dot } = record.version;
+  switch (path) {
+    case 'write':
+    case 'replay':
+      return agreed ? judgeAccept(state, dot) : judgePlainWrite(state);
+    case 'change':
+      return judgeFastAccept(state, {
+        ballot: dot,
+        base: baseOf(record),
+        mayKeepAbsent: record.isOpen || (record.tombstone && record.history?.written !== undefined),
+      });
+    case 'read':
+      return judgeWriteBack(state, { dot, agreed });
+    case 'handoff':
+    case 'return':
+      return judgeRepair(state, { dot, agreed });
+  }
+}

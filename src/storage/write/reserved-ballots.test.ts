@@ -1,0 +1,90 @@
+/** A consensus version at a replica also acts as a promise: the dots right after it are reserved for its proposer. */
+
+import assert from 'node:assert/strict';
+import test from 'node:test';
+
+import { runOf } from '../../../test/support/core/entry-run-contract.ts';
+import { openTestStore } from '../../../test/support/storage/log-store-harness-contract.ts';
+import { recordOf } from '../../../test/support/storage/store-contract-records.ts';
+import { dotsClaimed } from '../../core/record/reserved-ballots.ts';
+import { errorCodeOf } from '../../core/errors.ts';
+import type { StoredRecord } from '../../core/record/record.ts';
+import { SimDisk } from '../../sim/disk/sim-disk.ts';
+import type { Disk, DiskFile } from '../../ports/disk.ts';
+import type { MergePath, Store } from '../store.ts';
+
+const wallMs = 1_000_000;
+
+function stamped(counter: number, actor: string, { agreed = true, ms = wallMs } = {}): StoredRecord {
+  return recordOf({ key: 'a', wallMs: ms, counter, actor, agreed, value: `${counter} of ${actor}` });
+}
+
+/** A store that holds a version of n1 with the counter 5. */
+async function openStore(): Promise<Store> {
+  const store = await openTestStore(new SimDisk().session());
+  assert.equal(await refusal(store, 'write', stamped(5, 'n1.a')), undefined);
+  return store;
+}
+
+async function refusal(
+  store: Store,
+  path: MergePath | 'claim',
+  record: StoredRecord,
+): Promise<string | undefined> {
+  const [outcome] = await (path === 'claim' ? store.claim([record]) : store.mergeRun(runOf([record]), path));
+  return outcome instanceof Error ? errorCodeOf(outcome) : undefined;
+}
+
+test('only the proposer of a consensus version can use the dots right after it, and needs no prepare', async () => {
+  const store = await openStore();
+  for (const other of [stamped(5, 'n2.b'), stamped(6, 'n0.b'), stamped(5 + dotsClaimed, 'n2.b')]) {
+    assert.equal(await refusal(store, 'claim', other), 'CLAIMED');
+  }
+  assert.equal(await refusal(store, 'write', stamped(6, 'n1.a')), undefined);
+  assert.equal(await refusal(store, 'claim', stamped(6 + dotsClaimed, 'n2.b')), 'CLAIMED');
+  assert.equal(await refusal(store, 'claim', stamped(7 + dotsClaimed, 'n2.b')), undefined);
+  assert.equal(await refusal(store, 'claim', stamped(0, 'n0.b', { ms: wallMs + 1 })), undefined);
+});
+
+test('no plain version comes between two updates of one prepare, and the resulting divergence is repaired', async () => {
+  const store = await openStore();
+  const plain = stamped(6, 'n2.b', { agreed: false });
+  assert.equal((await store.claims(9)).length, 0);
+  for (const path of ['read', 'handoff'] as const) {
+    assert.equal(await refusal(store, path, plain), 'CLAIMED', path);
+  }
+  // Another replica has this version. This node now treats the promise like any other, and the key is rewritten.
+  await store.sync();
+  const claims = await store.claims(9);
+  assert.deepEqual(
+    claims.map(({ counter, actor }) => [counter, actor]),
+    [[5 + dotsClaimed, 'n1.a']],
+  );
+  assert.equal(await refusal(store, 'write', stamped(0, 'n3.c', { ms: wallMs + 1 })), undefined);
+  assert.equal((await store.claims(9)).length, 0);
+});
+
+test('a consensus version that other replicas hold is accepted, since no update builds on the previous version', async () => {
+  const store = await openStore();
+  assert.equal(await refusal(store, 'handoff', stamped(6, 'n2.b')), undefined);
+});
+
+test('repeated prepares and updates of one key make no replica read keys back from its disk', async () => {
+  const disk = new SimDisk().session();
+  const open = disk.open.bind(disk);
+  let reads = 0;
+  const counting = async (...request: Parameters<Disk['open']>): Promise<DiskFile> => {
+    const file = await open(...request);
+    const readSync = file.readSync.bind(file);
+    return Object.assign(file, {
+      readSync: (...read: Parameters<typeof readSync>) => (reads++, readSync(...read)),
+    });
+  };
+  const store = await openTestStore(Object.assign(disk, { open: counting }));
+  for (let change = 1; change <= 20; change++) {
+    const version = stamped(0, change % 2 === 0 ? 'n1.a' : 'n2.b', { ms: wallMs + change });
+    assert.equal(await refusal(store, 'claim', version), undefined);
+    assert.equal(await refusal(store, 'write', version), undefined);
+  }
+  assert.equal(reads, 0);
+});

@@ -1,0 +1,177 @@
+/** The rules that keep multi-key transactions atomic: lines of replica/transactions, and of the code that they depend on. */
+
+import type { Mutation } from './mutation.ts';
+
+const steps = 'src/replica/transactions/several-records.test.ts';
+const shared = 'src/replica/transactions/shared-rounds.test.ts';
+const ledgers = 'src/replica/transactions/transaction-ledgers.test.ts';
+const openVersions = 'src/replica/transactions/write-intents.test.ts';
+const round = 'src/replica/consensus/round.ts';
+const keyLines = 'src/replica/consensus/key-queues.ts';
+const stepLedgers = 'src/replica/transactions/transaction-ledgers.ts';
+const ledgerReads = 'src/replica/transactions/ledger-reads.ts';
+
+export const stepMutations: readonly Mutation[] = [
+  {
+    name: 'steps-open-what-they-read',
+    promise: "two transactions that each read a key that the other writes cannot both miss the other's write",
+    file: round,
+    find: 'const behind = isChanged ? record : before;',
+    replace: 'const behind = record;\n        if (ledger !== undefined && !isChanged) return void awaited--;',
+    tests: [steps],
+  },
+  {
+    name: 'steps-enter-when-all-is-held',
+    promise: 'a transaction commits only once a quorum holds each of its intents',
+    file: round,
+    find: 'worst = result;',
+    replace: 'if (ledger === undefined) worst = result;',
+    tests: [steps],
+  },
+  {
+    name: 'steps-are-ended-first',
+    promise: 'a writer aborts the transaction of an intent before it overwrites that intent',
+    file: stepLedgers,
+    find: 'if (waitedMs >= (isSilent ? replicaLimits.silentAnswerMs : patienceMs)) break;',
+    replace: `if (waitedMs >= (isSilent ? replicaLimits.silentAnswerMs : patienceMs)) return 'before';`,
+    tests: [steps],
+  },
+  {
+    name: 'steps-that-ended-stay-out',
+    promise: 'an aborted transaction never commits',
+    file: stepLedgers,
+    find: 'if (known !== undefined) return { answer: known.tookEffect };',
+    replace: '',
+    tests: [ledgers, steps],
+  },
+  {
+    name: 'steps-ends-are-remembered',
+    promise: 'a ledger keeps an abort for as long as the transaction may still try to commit',
+    file: stepLedgers,
+    find: `return tookEffect ? state !== 'closed' : state === 'under-way' || state === 'refused';`,
+    replace: `return tookEffect && state !== 'closed';`,
+    tests: [ledgers],
+  },
+  {
+    name: 'steps-enter-in-time',
+    promise:
+      'no transaction commits once its promises have lapsed, as after a request timeout or a change of owners',
+    file: stepLedgers,
+    find: 'if (!isValid()) return { answer: false };',
+    replace: '',
+    tests: [ledgers, steps],
+  },
+  {
+    name: 'steps-are-not-hidden',
+    promise: 'a late plain write never replaces an intent, which would hide the transaction',
+    file: 'src/core/consensus/acceptor.ts',
+    find: 'dotBehind(held.isOpen ? held.dot : dot)',
+    replace: 'dotBehind(dot)',
+    tests: ['src/storage/log-store-contract.test.ts'],
+  },
+  {
+    name: 'steps-below-others-are-ended',
+    promise: 'an update that finds a late plain write above an intent aborts the transaction first',
+    file: 'src/replica/consensus/paxos-phases.ts',
+    find: 'const openBelow = value?.agreed === true ? undefined : open;',
+    replace: 'const openBelow = undefined as StoredRecord | undefined;',
+    tests: ['src/replica/consensus/paxos-phases.test.ts'],
+  },
+  {
+    name: 'steps-leave-when-closed',
+    promise: 'a transaction record stays until a quorum holds later versions of all its keys',
+    file: stepLedgers,
+    find: 'if (!closed.every(Boolean)) {',
+    replace: 'if (closed.length === 0) {',
+    tests: [ledgers],
+  },
+  {
+    name: 'steps-of-former-lives-are-closed',
+    promise: 'transaction records are removed even after their node has restarted',
+    file: stepLedgers,
+    find: 'this.#closeForgotten(ledger, left);',
+    replace: '',
+    tests: [ledgers],
+  },
+  {
+    name: 'steps-without-an-answer-are-uncertain',
+    promise: 'a transaction is not retried while its outcome is unknown',
+    file: stepLedgers,
+    find: `if (outcome.kind === 'unknown') {`,
+    replace: `if (outcome.kind === 'repeated') {`,
+    tests: [ledgers],
+  },
+  {
+    name: 'steps-reads-look-again',
+    promise: 'a read after a commit does not return the before image',
+    file: ledgerReads,
+    find: 'const again = await readMajority(nodeContext, open, deadlineMs);',
+    replace: `const again = { kind: 'found', record: open } as unknown as ReadOutcome;`,
+    tests: [openVersions],
+  },
+  {
+    name: 'steps-look-twice',
+    promise: 'a multi-key read sees all its keys at one moment',
+    file: 'src/replica/groups/snapshot-read.ts',
+    find: 'const now = keys.length === 1 ? before : await look();',
+    replace: 'const now = before;',
+    tests: [steps],
+  },
+  {
+    name: 'steps-remember-wanted-keys',
+    promise: 'a transaction that wants a key of another group never answers without it',
+    file: 'src/replica/consensus/decide.ts',
+    find: '    const changed: NamedKey[] = [];',
+    replace: '    const changed: NamedKey[] = [];\n    change.wanted = [];',
+    tests: [steps],
+  },
+  {
+    name: 'steps-take-turns',
+    promise: 'nodes that want the same keys let each other finish',
+    file: 'src/replica/consensus/key-leases.ts',
+    find: 'records.filter(this.isContended)',
+    replace: 'records.slice(0, 0)',
+    tests: [steps],
+  },
+  {
+    name: 'steps-pass-silent-owners',
+    promise: 'an update that its own node has refused meanwhile does not wait for a replica that is cut off',
+    file: 'src/replica/consensus/accept-batch.ts',
+    find: 'if (!isHeld) this.#pressOthers(at);',
+    replace: '',
+    tests: [steps],
+  },
+  {
+    name: 'steps-wait-in-line',
+    promise: 'a transaction on several busy keys runs before later ones',
+    file: keyLines,
+    find: 'if (!lines.every((other) => other === line || this.#firstOf(other, nowMs) === change)) break;',
+    replace:
+      'if (lines.some(({ hold }) => hold?.hasBegun)) {\n          line.waiting.push(...line.waiting.splice(0, 1));\n          if (line.waiting[0]?.records.length === 1) continue;\n          break;\n        }',
+    tests: ['src/replica/consensus/key-queues.test.ts'],
+  },
+  {
+    name: 'steps-have-versions-of-their-own',
+    promise: 'transactions that share a round each answer with the version of what they have written',
+    file: 'src/replica/consensus/decide.ts',
+    find: '(isStep && isChanged && state.dot) || dot',
+    replace: 'dot',
+    tests: [shared],
+  },
+  {
+    name: 'steps-are-found-again',
+    promise: 'a repeated request finds its own transaction, also one that shared its round',
+    file: 'src/replica/consensus/decide.ts',
+    find: 'for (const attempt of change.retryOf) {',
+    replace: 'for (const attempt of change.records.length > 1 ? [] : change.retryOf) {',
+    tests: [shared, steps],
+  },
+  {
+    name: 'steps-wait-for-backups',
+    promise: 'no transaction commits while the backups of all nodes finish',
+    file: 'src/replica/replica.ts',
+    find: 'if (arrived.records.some(isLedger))',
+    replace: 'if (false as boolean)',
+    tests: ['src/replica/transactions/ledger-freeze.test.ts'],
+  },
+];

@@ -1,0 +1,316 @@
+/**
+ * Store contract, consensus: a replica keeps its Paxos promises.
+ *
+ * The model holds one version and one promise. Random prepares, writes and repairs of one key, with restarts in between, must have
+ * the outcomes that the model predicts.
+ */
+
+import assert from 'node:assert/strict';
+import fc from 'fast-check';
+
+import { runOf } from '../core/entry-run-contract.ts';
+import type { ErrorCode } from '../../../src/core/errors.ts';
+import { crc32 } from '../../../src/core/crc32.ts';
+import { encodeOpenVersion } from '../../../src/core/record/write-intent.ts';
+import { limits } from '../../../src/core/limits.ts';
+import { partitionOf } from '../../../src/core/ring/token.ts';
+import { assertHeld, recordOf } from './store-contract-records.ts';
+import type { WithStore } from './with-store.ts';
+import type { MergeResult, Store } from '../../../src/storage/store.ts';
+import type { StoreError } from '../../../src/core/errors.ts';
+
+const kinds = ['claim', 'write', 'change', 'read', 'handoff'] as const;
+
+interface Step {
+  readonly kind: (typeof kinds)[number];
+  readonly wallMs: number;
+  readonly restart: 'none' | 'stop' | 'crash' | 'checkpoint';
+}
+
+const steps: fc.Arbitrary<readonly Step[]> = fc.array(
+  fc
+    .record({
+      kind: fc.constantFrom(...kinds),
+      wallMs: fc.integer({ min: 1, max: 12 }),
+      restart: fc.constantFrom('none', 'none', 'none', 'stop', 'crash', 'checkpoint'),
+    })
+    .filter(({ kind, wallMs }) => kind !== 'change' || isAgreed(wallMs)),
+  { maxLength: 12 },
+);
+
+/** A model acceptor. Ballots are numbers, and 0 means none. */
+class ModelOwner {
+  held = { stamp: 0, agreed: false };
+  claim = 0;
+
+  /** The refusal that a step must get, if any. */
+  judge({ kind, wallMs }: Step): ErrorCode | undefined {
+    const { held } = this;
+    const isStanding = this.claim > this.held.stamp;
+    if (kind === 'claim') {
+      if (wallMs <= held.stamp || wallMs < this.claim) return 'CLAIMED';
+      this.claim = wallMs;
+      return undefined;
+    }
+    const agreed = isAgreed(wallMs);
+    if (kind === 'write' && !agreed && (isStanding || held.agreed)) return 'AGREED';
+    const isHeld = wallMs === held.stamp;
+    if (
+      kind === 'change' &&
+      !isHeld &&
+      ((isStanding && wallMs !== this.claim) || held.stamp > baseOf(wallMs))
+    )
+      return 'CLAIMED';
+    if (kind !== 'write' && !agreed && held.agreed && wallMs > held.stamp) {
+      // A Paxos round rewrites both under a higher ballot.
+      this.claim = Math.max(this.claim, wallMs + 0.5);
+      return 'CLAIMED';
+    }
+    if (isStanding && wallMs < this.claim && !isHeld) return 'CLAIMED';
+    // A coordinator that counts this replica must not mistake a later version for its own.
+    if (kind !== 'handoff' && wallMs < held.stamp && (agreed || held.agreed)) return 'CLAIMED';
+    if (wallMs > held.stamp) this.held = { stamp: wallMs, agreed };
+    return undefined;
+  }
+}
+
+/** Each ballot identifies one version, and even ballots are consensus versions. */
+function isAgreed(wallMs: number): boolean {
+  return wallMs % 2 === 0;
+}
+
+/** The base version of a consensus version. */
+function baseOf(wallMs: number): number {
+  return wallMs - 2;
+}
+
+function carryOut(store: Store, key: string, { kind, wallMs }: Step): ReturnType<Store['mergeRun']> {
+  if (kind === 'claim') return store.claim([recordOf({ key, wallMs })]);
+  const from = { wallMs: baseOf(wallMs), counter: 0, actor: 'n1.test' };
+  const agreed = isAgreed(wallMs);
+  const record = recordOf({
+    key,
+    wallMs,
+    value: String(wallMs),
+    agreed,
+    ...(agreed && from.wallMs > 0 ? { from } : {}),
+  });
+  return store.mergeRun(runOf([record]), kind);
+}
+
+function codeOf(outcome: MergeResult | StoreError | undefined): ErrorCode | undefined {
+  return outcome !== undefined && 'code' in outcome ? outcome.code : undefined;
+}
+
+export function contractOfAgreement(withStore: WithStore): void {
+  withStore('a replica keeps its promises across any restart', async (first, harness) => {
+    let store: Store = first;
+    let round = 0;
+    await fc.assert(
+      fc.asyncProperty(steps, async (all) => {
+        const model = new ModelOwner();
+        const key = `a${round++}`;
+        for (const step of all) {
+          const [outcome] = await carryOut(store, key, step);
+          assert.equal(codeOf(outcome), model.judge(step), `${step.kind} ${step.wallMs}`);
+          // Promises that result from a refusal are written later.
+          await store.sync();
+          if (step.restart === 'stop') store = await harness.reopen();
+          if (step.restart === 'crash') store = await harness.crash();
+          if (step.restart === 'checkpoint') await store.checkpoint();
+          const { key: bytes, token } = recordOf({ key });
+          assert.equal((await store.get(bytes, token))?.wallMs ?? 0, model.held.stamp);
+          const claims = (await store.claims(1_000)).filter((claim) => claim.hasKey(bytes));
+          assert.deepEqual(
+            claims.map(({ wallMs }) => wallMs),
+            model.claim > model.held.stamp ? [Math.floor(model.claim)] : [],
+          );
+        }
+      }),
+      { numRuns: 60 },
+    );
+  });
+
+  withStore(
+    'an in-memory promise refuses lower ballots, until a version or stored promise follows',
+    async (store) => {
+      const held = recordOf({ key: 'a', wallMs: 5, agreed: true });
+      await store.merge(held);
+      const { dot } = held.version;
+      const stampOf = (wallMs: number): typeof dot => ({ ...dot, wallMs });
+      const codeFor = async (
+        path: 'write' | 'change' | 'handoff',
+        wallMs: number,
+      ): Promise<ErrorCode | undefined> => {
+        const record = recordOf({ key: 'a', wallMs, from: dot });
+        return codeOf((await store.mergeRun(runOf([record]), path))[0]);
+      };
+      assert.equal(store.isNewest(held, stampOf(4)), false, 'another version is held');
+      assert.equal(store.isNewest(held, undefined), false, 'the key is not empty');
+      assert.ok(store.isNewest(held, dot));
+      store.promise(held, stampOf(9));
+      for (const path of ['write', 'change', 'handoff'] as const)
+        assert.equal(await codeFor(path, 8), 'CLAIMED');
+      assert.equal(codeOf((await store.claim([recordOf({ key: 'a', wallMs: 8 })]))[0]), 'CLAIMED');
+      store.endPromise(held, stampOf(9), false);
+      await store.sync();
+      assert.deepEqual(
+        (await store.claims(10)).map(({ wallMs }) => wallMs),
+        [9],
+        'so that a round ends what may have been begun',
+      );
+      assert.equal(await codeFor('handoff', 8), 'CLAIMED');
+      assert.equal(store.isNewest(held, dot), false, 'a claim stands');
+      assert.equal(await codeFor('write', 10), undefined);
+      assert.ok(store.isNewest(held, stampOf(10)));
+      store.promise(held, stampOf(12));
+      const own = recordOf({ key: 'a', wallMs: 12, from: stampOf(10) });
+      assert.equal(codeOf((await store.mergeRun(runOf([own]), 'change'))[0]), undefined);
+      store.endPromise(held, stampOf(12), true);
+      assert.equal(await codeFor('write', 13), undefined);
+    },
+  );
+
+  withStore('a fast-path update replaces no version that it did not build on', async (store) => {
+    const held = recordOf({ key: 'a', wallMs: 5, agreed: true });
+    await store.merge(held);
+    const codeFrom = async (wallMs: number): Promise<ErrorCode | undefined> => {
+      const record = recordOf({ key: 'a', wallMs: 10, from: { ...held.version.dot, wallMs } });
+      return codeOf((await store.mergeRun(runOf([record]), 'change'))[0]);
+    };
+    assert.equal(await codeFrom(3), 'CLAIMED');
+    assert.equal(await codeFrom(5), undefined);
+  });
+
+  withStore('an update builds on a version that is not yet durable', async (store) => {
+    const first = recordOf({ key: 'a', wallMs: 5, agreed: true });
+    const writing = store.merge(first);
+    assert.equal(store.onItsWay(first)?.wallMs, 5);
+    assert.ok(store.isNewest(first, first.version.dot));
+    await writing;
+    assert.equal(store.onItsWay(first), undefined);
+  });
+
+  withStore(
+    'after a restart no version is accepted that may be below a lost promise',
+    async (store, harness) => {
+      const held = recordOf({ key: 'a', wallMs: 5, agreed: true });
+      await store.merge(held);
+      store.followPromises(20);
+      const from = held.version.dot;
+      for (const path of ['write', 'change', 'read', 'handoff'] as const) {
+        const record = recordOf({ key: 'a', wallMs: 10, from });
+        assert.equal(codeOf((await store.mergeRun(runOf([record]), path))[0]), 'CLAIMED', path);
+      }
+      assert.equal(codeOf((await store.claim([recordOf({ key: 'b', wallMs: 10 })]))[0]), 'CLAIMED');
+      const plain = recordOf({ key: 'b', wallMs: 10 });
+      for (const path of ['write', 'read', 'handoff'] as const)
+        assert.equal(
+          codeOf((await store.mergeRun(runOf([plain]), path))[0]),
+          undefined,
+          'plain keys stay plain',
+        );
+      await store.sync();
+      assert.equal(
+        (await store.claims(10)).length,
+        1,
+        'so that a round writes again what repair has brought',
+      );
+      // No ballot above the bound was promised.
+      const next = recordOf({ key: 'a', wallMs: 21, from });
+      assert.equal(codeOf((await store.mergeRun(runOf([next]), 'write'))[0]), undefined);
+      // A partition that is being rebuilt accepts everything.
+      const other = recordOf({ key: 'c', wallMs: 10, agreed: true });
+      store.setVouched(partitionOf(other.token, harness.partitions), false);
+      assert.equal(codeOf((await store.mergeRun(runOf([other])))[0]), undefined);
+    },
+  );
+
+  withStore('a key that keeps siblings accepts no atomic update', async (store) => {
+    const held = recordOf({ key: 'a', wallMs: 5, agreed: true });
+    await store.merge(held);
+    store.siblingKeys.follow([{ prefix: 'a', redis: 'newest' }]);
+    const [outcome] = await store.mergeRun(
+      runOf([recordOf({ key: 'a', wallMs: 10, from: held.version.dot })]),
+      'change',
+    );
+    assert.equal(codeOf(outcome), 'HOME_AWAY');
+  });
+
+  withStore('a prepare sees a large version that was not yet durable', async (store) => {
+    const long = recordOf({ key: 'a', wallMs: 5, value: 'v'.repeat(limits.batchBytesMax), agreed: true });
+    const written = store.mergeRun(runOf([long]), 'write');
+    const [outcome] = await store.claim([recordOf({ key: 'a', wallMs: 6 })]);
+    assert.equal(codeOf(outcome), undefined);
+    assert.equal((await store.get(long.key, long.token))?.wallMs, 5);
+    assert.equal(codeOf((await written)[0]), undefined);
+  });
+
+  withStore(
+    'a record that a promise refuses does not affect the other records of its run',
+    async (store, harness) => {
+      // The dots right after a consensus version are reserved for its proposer.
+      await store.merge(recordOf({ key: 'a', wallMs: 5, agreed: true }));
+      const others = ['b', 'c'].map((key) => recordOf({ key, wallMs: 5, value: key }));
+      const [first = recordOf({ key: '' }), last = first] = others;
+      const refused = recordOf({ key: 'a', wallMs: 5, counter: 1, actor: 'n2.test' });
+      const outcomes = await store.mergeRun(runOf([first, refused, last]));
+      assert.deepEqual(outcomes.map(codeOf), [undefined, 'CLAIMED', undefined]);
+      await assertHeld(store, ...others);
+      assert.equal(store.status().queuedBytes, 0);
+      assert.equal((await store.claims(10)).length, 1);
+      await assertHeld(await harness.crash(), ...others);
+    },
+  );
+
+  withStore(
+    'a late plain version never replaces a write intent, which is resolved first',
+    async (first, harness) => {
+      let store: Store = first;
+      const { key, version } = recordOf({ key: 'a', wallMs: 5 });
+      const open = encodeOpenVersion(
+        { key, dot: version.dot },
+        { ledger: key, before: undefined, behind: undefined },
+        crc32,
+      );
+      await store.merge(open);
+      for (const restart of [() => harness.reopen(), () => harness.crash()]) {
+        assert.equal((await store.claims(10)).length, 1, 'so that its owner ends it');
+        const [outcome] = await store.mergeRun(runOf([recordOf({ key: 'a', wallMs: 9_999 })]));
+        assert.equal(codeOf(outcome), 'CLAIMED');
+        await assertHeld(store, open);
+        store = await restart();
+      }
+      const next = recordOf({ key: 'a', wallMs: 5, counter: 1, agreed: true });
+      assert.equal(codeOf((await store.mergeRun(runOf([next]), 'write'))[0]), undefined);
+      assert.deepEqual(await store.claims(10), []);
+    },
+  );
+
+  withStore('a floor removes promises, but not the promise of a write intent', async (store, harness) => {
+    const { key, token, version } = recordOf({ key: 'a', wallMs: 5 });
+    const step = { ledger: key, before: undefined, behind: undefined };
+    await store.merge(encodeOpenVersion({ key, dot: version.dot }, step, crc32));
+    const other = recordOf({ key: 'b', wallMs: 5 });
+    await store.claim([other]);
+    const partitions = [token, other.token].map((each) => partitionOf(each, harness.partitions));
+    await store.raiseFloors([...new Set(partitions)].map((partition) => ({ partition, floorMs: 100 })));
+    assert.deepEqual(
+      (await store.claims(10)).map((claim) => claim.key),
+      [key],
+    );
+  });
+
+  withStore('a store that restarts without all of its data keeps no promises', async (store, harness) => {
+    const claim = recordOf({ key: 'a', wallMs: 5 });
+    await store.claim([claim]);
+    await store.stopVouching('lost');
+    assert.deepEqual(await store.claims(10), []);
+    // The record that it receives is below the promise.
+    const [outcome] = await store.mergeRun(runOf([recordOf({ key: 'a', wallMs: 4, agreed: true })]));
+    assert.equal(codeOf(outcome), undefined);
+    await store.claim([recordOf({ key: 'b', wallMs: 5 })]);
+    const restarted = await harness.reopen();
+    assert.deepEqual(await restarted.claims(10), []);
+  });
+}
