@@ -18,7 +18,7 @@ import { joinHere } from '../src/server/local-cluster/join-here.ts';
 import { processesOf } from '../src/server/local-cluster/local-cluster.ts';
 import { waitUntil } from '../src/program/wait-until.ts';
 import { errorMessageOf } from '../src/core/errors.ts';
-import { figuresSchema } from '../src/frontends/http/cluster-routes.ts';
+import { figuresSchema } from '../src/frontends/http/monitoring/cluster-routes.ts';
 import { countMs, latencies, percentilesOf } from './latencies.ts';
 import { Started, textOf } from './server-process.ts';
 import { redisClient, startStore } from './suite/store-cluster.ts';

@@ -21,7 +21,7 @@ import { defaultVnodes, partitionsFor } from '../src/core/config.ts';
 import { runOf } from '../src/core/record/entry-run.ts';
 import { encodeRecord } from '../src/core/record/record.ts';
 import { latestLevel } from '../src/core/ring/cluster-level.ts';
-import type { TreePage } from '../src/frontends/http/console-answers.ts';
+import type { TreePage } from '../src/frontends/http/console/console-schemas.ts';
 import { FileDisk } from '../src/platform/disk/file-disk.ts';
 import { SystemClock } from '../src/platform/system-clock.ts';
 import { SystemRandom } from '../src/platform/system-random.ts';

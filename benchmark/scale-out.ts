@@ -14,7 +14,7 @@ import { parseArgs } from 'node:util';
 import { placementOfRecord } from '../src/core/ring/cluster-record.ts';
 import { parseRecord } from '../src/core/ring/cluster-record-text.ts';
 import { partitionOf, tokenOf } from '../src/core/ring/token.ts';
-import { clusterSchema } from '../src/frontends/http/answers.ts';
+import { clusterSchema } from '../src/frontends/http/openapi/response-schemas.ts';
 import { Started, textOf } from './server-process.ts';
 import { cpuSecondsOf } from './suite/process-stats.ts';
 import { spreadOf } from './suite/spread.ts';

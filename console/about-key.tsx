@@ -1,7 +1,7 @@
 /** The right pane: the key's last writer, its replicas, its recent writes, and who else has it open. */
 
 import type { JSX } from 'preact';
-import type { ActivityPage } from '../src/frontends/http/console-answers.ts';
+import type { ActivityPage } from '../src/frontends/http/console/console-schemas.ts';
 import { base64Of, bytesOf } from './key-names.ts';
 import { ask } from './node.ts';
 import { useReading } from './reading.ts';

@@ -6,7 +6,7 @@ import type {
   ClusterFigures,
   RequestsPage,
   UserPage,
-} from '../src/frontends/http/console-answers.ts';
+} from '../src/frontends/http/console/console-schemas.ts';
 import { Absence, ask, Refusal } from './node.ts';
 import { rest } from './reading.ts';
 

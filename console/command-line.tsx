@@ -2,7 +2,7 @@
 
 import type { JSX } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
-import type { CommandsPage } from '../src/frontends/http/console-answers.ts';
+import type { CommandsPage } from '../src/frontends/http/console/console-schemas.ts';
 import { wordsOf } from './command-words.ts';
 import { ask, isError, messageOf, runAll, type Reply } from './node.ts';
 import { useReading } from './reading.ts';

@@ -1,6 +1,6 @@
 /** The props shared by the editors of all value types. */
 
-import type { AboutPage } from '../src/frontends/http/console-answers.ts';
+import type { AboutPage } from '../src/frontends/http/console/console-schemas.ts';
 
 export type AboutValue = AboutPage['keys'][number] & {
   /** The media type for a new text value. */

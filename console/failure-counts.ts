@@ -1,6 +1,6 @@
 /** The numbers of failed and slow requests. Nodes list only the latest ones, so the length of a list may be a lower bound. */
 
-import type { RequestsPage } from '../src/frontends/http/console-answers.ts';
+import type { RequestsPage } from '../src/frontends/http/console/console-schemas.ts';
 
 export interface RequestCount {
   readonly count: number;

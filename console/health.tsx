@@ -2,7 +2,7 @@
 
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import type { ClusterFigures } from '../src/frontends/http/console-answers.ts';
+import type { ClusterFigures } from '../src/frontends/http/console/console-schemas.ts';
 import type { Member, Seen } from './cluster.ts';
 import { failedCount } from './failure-counts.ts';
 import { Table } from './table.tsx';

@@ -3,7 +3,7 @@
  * share of all keys. So the key counts of branches are estimates until the scan is complete.
  */
 
-import type { TreePage } from '../src/frontends/http/console-answers.ts';
+import type { TreePage } from '../src/frontends/http/console/console-schemas.ts';
 import { escaped, nameOf } from './key-names.ts';
 import { ask, messageOf } from './node.ts';
 

@@ -2,7 +2,7 @@
 
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
-import type { AboutPage } from '../src/frontends/http/console-answers.ts';
+import type { AboutPage } from '../src/frontends/http/console/console-schemas.ts';
 import type { AboutValue } from './editor.ts';
 import { fieldsOfKey } from './key-names.ts';
 import { types } from './keys.tsx';

@@ -2,7 +2,7 @@
 
 import type { JSX } from 'preact';
 import { useEffect, useMemo, useReducer, useRef, useState } from 'preact/hooks';
-import type { AboutPage } from '../src/frontends/http/console-answers.ts';
+import type { AboutPage } from '../src/frontends/http/console/console-schemas.ts';
 import { KeyTree, type Row } from './key-tree.ts';
 import { fieldsOfKey, nameOf } from './key-names.ts';
 import { post } from './node.ts';

@@ -1,6 +1,6 @@
 /** Reads BullMQ queues directly from their keys (https://docs.bullmq.io). */
 
-import type { TreePage } from '../src/frontends/http/console-answers.ts';
+import type { TreePage } from '../src/frontends/http/console/console-schemas.ts';
 import { escaped, nameOf } from './key-names.ts';
 import { ask, checked, listOf, runAll, textOf, type Word } from './node.ts';
 

@@ -3,7 +3,7 @@
  * that is enough on its own, for a reader in a hurry.
  */
 
-import type { ClusterFigures, RequestsPage } from '../src/frontends/http/console-answers.ts';
+import type { ClusterFigures, RequestsPage } from '../src/frontends/http/console/console-schemas.ts';
 import type { Member, NotedRequest, Readiness, Seen } from './cluster.ts';
 import { failedCount } from './failure-counts.ts';
 import { nameOf } from './key-names.ts';

@@ -1,6 +1,6 @@
 /**
  * Bundles the pages that nodes serve: the console, and the playground with the simulator for a Web Worker. A node in a checkout
- * does it at the first request (src/frontends/http/page-files.ts).
+ * does it at the first request (src/frontends/http/console/page-files.ts).
  */
 
 import { mkdir, readFile, writeFile } from 'node:fs/promises';

@@ -5,7 +5,7 @@ import { promisify } from 'node:util';
 
 import { Redis, type RedisOptions } from 'ioredis';
 
-import { clusterSchema } from '../../src/frontends/http/answers.ts';
+import { clusterSchema } from '../../src/frontends/http/openapi/response-schemas.ts';
 import type { ClusterNode } from '../../src/config/cluster-node.ts';
 import { quorumFor } from '../../src/config/cluster-settings.ts';
 import { mainPath } from '../../src/program/program-process.ts';

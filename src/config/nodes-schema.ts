@@ -15,7 +15,7 @@ import { addressForm, parseAddress, type Address } from '../program/address.ts';
 import { durabilityForm, engines, parseDurability } from './cluster-settings.ts';
 import { problemsOf } from '../program/schema-problems.ts';
 import { cachesSchema } from '../frontends/caches-schema.ts';
-import { parseOrigin } from '../frontends/http/allowed-origins.ts';
+import { parseOrigin } from '../frontends/http/access/cors.ts';
 import { siblingsSchema } from '../frontends/siblings-schema.ts';
 import { userFields, usersSchema } from './users-schema.ts';
 import { problemWithNames } from '../core/groups/group-names.ts';

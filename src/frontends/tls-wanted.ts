@@ -1,8 +1,8 @@
 /** Refuses clients that connect without TLS or without a valid certificate, with an error in their own protocol. */
 
 import type { Socket } from 'node:net';
-import { lingeringClose } from './http/client-connection.ts';
-import type { ErrorReply } from './http/error-reply.ts';
+import { lingeringClose } from './http/connection/client-connection.ts';
+import type { ErrorReply } from './http/connection/error-reply.ts';
 import { clientLimits } from './client-limits.ts';
 import { startsRedis } from './redis/redis-server.ts';
 

@@ -8,7 +8,7 @@
 import { statfs } from 'node:fs/promises';
 import { monitorEventLoopDelay } from 'node:perf_hooks';
 import { Durations } from '../core/durations.ts';
-import type { ProcessFigures } from '../frontends/http/metric-table.ts';
+import type { ProcessFigures } from '../frontends/http/monitoring/metric-table.ts';
 import type { CancelTimer, Clock } from '../ports/clock.ts';
 
 /** Sampling interval of the monitor; the delays that it reports include this interval. Each sample wakes an idle node. */

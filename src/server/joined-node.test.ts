@@ -10,7 +10,7 @@ import { limits } from '../core/limits.ts';
 import { FileDisk } from '../platform/disk/file-disk.ts';
 import { ClusterFile } from '../storage/node-files/cluster-file.ts';
 import { newToken, tokenHashOf } from '../frontends/access/password-hash.ts';
-import type { JoinTerms } from '../frontends/http/members-routes.ts';
+import type { JoinTerms } from '../frontends/http/admin/members-routes.ts';
 import { serveSettings, type ServeOptions, type ServeSettings } from './serve-settings.ts';
 import { keepJoined, readJoined } from './joined-node.ts';
 

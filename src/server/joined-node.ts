@@ -17,7 +17,7 @@ import { StoreError } from '../core/errors.ts';
 import { latestLevel } from '../core/ring/cluster-level.ts';
 import type { ClusterRecord } from '../core/ring/cluster-record.ts';
 import { parseRecord, recordText } from '../core/ring/cluster-record-text.ts';
-import { clusterIdHeader, spokenLevelHeader } from '../frontends/http/joining-members.ts';
+import { clusterIdHeader, spokenLevelHeader } from '../frontends/http/admin/joining-members.ts';
 import { FileDisk } from '../platform/disk/file-disk.ts';
 import { ClusterFile, clusterFilePath, clusterIdIn } from '../storage/node-files/cluster-file.ts';
 import { nodeStatePath } from '../storage/node-files/node-state.ts';

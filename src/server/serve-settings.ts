@@ -10,7 +10,7 @@ import { join } from 'node:path';
 import { isNodeId, type Durability, type NodeConfig, type NodeId } from '../core/config.ts';
 import type { ClusterRecord } from '../core/ring/cluster-record.ts';
 import { programLimits } from '../program/program-limits.ts';
-import { isLoopbackName } from '../frontends/http/page-guard.ts';
+import { isLoopbackName } from '../frontends/http/access/cross-origin-guard.ts';
 import { firstAnswering } from '../program/api-client/node-choice.ts';
 import { formatAddress, localAddressOf, parseAddress, type Address } from '../program/address.ts';
 import {

@@ -9,7 +9,7 @@ import { countText, failedCount, slowCount } from '../../console/failure-counts.
 import { lineStyleOf, oneLineJson, prettyJson } from '../../console/json-text.ts';
 import { mergedText } from '../../console/merging.ts';
 import { msOfDuration } from '../../console/text.ts';
-import type { RequestsPage } from '../../src/frontends/http/console-answers.ts';
+import type { RequestsPage } from '../../src/frontends/http/console/console-schemas.ts';
 
 const seeded = { seed: 68, numRuns: 300 };
 

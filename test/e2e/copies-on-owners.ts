@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 
-import { clusterSchema, type ClusterPage } from '../../src/frontends/http/answers.ts';
+import { clusterSchema, type ClusterPage } from '../../src/frontends/http/openapi/response-schemas.ts';
 import { hasStatus, statusText, type KeyClient } from '../../src/program/api-client/key-client.ts';
 import { latestLevel } from '../../src/core/ring/cluster-level.ts';
 import { parseRecord } from '../../src/core/ring/cluster-record-text.ts';

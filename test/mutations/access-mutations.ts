@@ -3,7 +3,7 @@
 import type { Mutation } from './mutation.ts';
 
 const passwords = 'src/frontends/access/password-check.test.ts';
-const byHttp = 'src/frontends/http/request-admission.test.ts';
+const byHttp = 'src/frontends/http/access/request-admission.test.ts';
 const byRedis = 'src/frontends/redis/command-admission.test.ts';
 
 export const accessMutations: readonly Mutation[] = [
@@ -44,10 +44,10 @@ export const accessMutations: readonly Mutation[] = [
   {
     name: 'access-made-up-token',
     promise: 'a token in a URL lets a browser write by GET only if it was checked',
-    file: 'src/frontends/http/request-admission.ts',
+    file: 'src/frontends/http/access/request-admission.ts',
     find: '(user !== undefined && authorizationIn(target) !== undefined)',
     replace: 'authorizationIn(target) !== undefined',
-    tests: ['src/frontends/http/redis-routes.test.ts'],
+    tests: ['src/frontends/http/commands/redis-routes.test.ts'],
   },
   {
     name: 'access-keys-listed',
@@ -142,9 +142,9 @@ export const accessMutations: readonly Mutation[] = [
   {
     name: 'access-news-are-judged',
     promise: 'a user who is removed while it waits for news of a key gets none',
-    file: 'src/frontends/http/waiting-exchange.ts',
+    file: 'src/frontends/http/kv/long-poll-exchange.ts',
     find: 'access.users?.presentOf(user)?.mayRead(key) === true',
     replace: 'user.mayRead(key)',
-    tests: ['src/frontends/http/waiting-exchange.test.ts'],
+    tests: ['src/frontends/http/kv/long-poll-exchange.test.ts'],
   },
 ];

@@ -28,7 +28,7 @@ export const homeMutations: readonly Mutation[] = [
     file: 'src/frontends/http/http-server.ts',
     find: 'keys.handleHere(exchange, target)',
     replace: 'keys.handle(exchange, target)',
-    tests: ['src/frontends/http/home-exchange.test.ts'],
+    tests: ['src/frontends/http/kv/home-exchange.test.ts'],
   },
   {
     name: 'home-command-goes-no-further',

@@ -62,7 +62,7 @@ export const operatorMutations: readonly Mutation[] = [
   {
     name: 'one-job-at-a-time',
     promise: 'a second repair is refused while one is in flight',
-    file: 'src/frontends/http/maintenance-job.ts',
+    file: 'src/frontends/http/admin/maintenance-job.ts',
     find: `if (this.#state === 'running') {`,
     replace: 'if (this.#number < 0) {',
     tests: ['src/frontends/http/operator-routes.test.ts'],

@@ -6,7 +6,7 @@
 
 import { setTimeout as sleep } from 'node:timers/promises';
 
-import type { PlanPage } from '../../frontends/http/answers.ts';
+import type { PlanPage } from '../../frontends/http/openapi/response-schemas.ts';
 import {
   isEmptyPlan,
   clusterIdText,

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 
 import { errorMessageOf } from '../../core/errors.ts';
 import type { ClusterMember } from '../../core/ring/cluster-record.ts';
-import { isLoopbackName } from '../../frontends/http/page-guard.ts';
+import { isLoopbackName } from '../../frontends/http/access/cross-origin-guard.ts';
 import { parseAddress } from '../../program/address.ts';
 import { bringUp, defaultStartWaitMs, waitUntilConnected } from '../../server/local-cluster/bring-up.ts';
 import { nameOf, nodeOf } from '../../config/cluster-settings.ts';

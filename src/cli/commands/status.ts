@@ -13,8 +13,8 @@ import {
   healingRemarks,
   hintRemarks,
   loadRemarks,
-} from '../../frontends/http/status-figures.ts';
-import { requestRemarks } from '../../frontends/http/recent-json.ts';
+} from '../../frontends/http/monitoring/status-summary.ts';
+import { requestRemarks } from '../../frontends/http/monitoring/recent-json.ts';
 import { statusAdvice, type MemberState } from '../output/status-advice.ts';
 import { sameCluster } from '../options/client-command.ts';
 import { chooseNodes, inspectCommand, type InspectOptions } from '../options/inspect-command.ts';

@@ -9,7 +9,7 @@ import { formatAddress, type Address } from '../../program/address.ts';
 import type { ClusterNode } from '../../config/cluster-node.ts';
 import { nodesFromHere, type FileNodes } from '../../config/record-nodes.ts';
 import { CommandFailure } from '../../program/command-failure.ts';
-import type { ClusterPage } from '../../frontends/http/answers.ts';
+import type { ClusterPage } from '../../frontends/http/openapi/response-schemas.ts';
 import { tryToAsk } from '../../program/api-client/typed-request.ts';
 import type { AnswerTo, RouteName } from '../../program/api-client/routes.ts';
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
-import type { ClusterSettingsPage } from '../../frontends/http/answers.ts';
+import type { ClusterSettingsPage } from '../../frontends/http/openapi/response-schemas.ts';
 import { cachesText, agreedSettingsText, endedText, settingsText } from './settings-text.ts';
 
 const cart = pageOf(['cart/'], []);

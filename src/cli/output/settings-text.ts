@@ -2,7 +2,7 @@
 
 import { anyRegion } from '../../core/ring/prefix-homes.ts';
 import { roundedSize } from '../../core/size-text.ts';
-import type { ClusterSettingsPage } from '../../frontends/http/answers.ts';
+import type { ClusterSettingsPage } from '../../frontends/http/openapi/response-schemas.ts';
 import type { AnswerTo } from '../../program/api-client/routes.ts';
 
 type Prefix = ClusterSettingsPage['settings']['siblings'][number];

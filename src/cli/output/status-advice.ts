@@ -3,7 +3,7 @@
  * removes it. Advice follows from the fields of the debug pages, never from the wording of their messages.
  */
 
-import { certificateRemarks, type AntiEntropyPage } from '../../frontends/http/status-figures.ts';
+import { certificateRemarks, type AntiEntropyPage } from '../../frontends/http/monitoring/status-summary.ts';
 import type { AnswerTo } from '../../program/api-client/routes.ts';
 import type { SpareAnswer } from '../../program/api-client/spare-check.ts';
 

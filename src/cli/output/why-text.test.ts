@@ -3,8 +3,8 @@ import { test } from 'node:test';
 
 import type * as z from 'zod';
 
-import { verdictOf } from '../../frontends/http/why-sentences.ts';
-import type { whySchema } from '../../frontends/http/answers.ts';
+import { verdictOf } from '../../frontends/http/monitoring/why-sentences.ts';
+import type { whySchema } from '../../frontends/http/openapi/response-schemas.ts';
 import { whyText } from './why-text.ts';
 
 type Why = z.infer<typeof whySchema>;

@@ -3,8 +3,8 @@
 import type * as z from 'zod';
 
 import { joinedActor } from '../../core/siblings/sibling-record.ts';
-import type { whySchema } from '../../frontends/http/answers.ts';
-import { cameOf, verdictOf } from '../../frontends/http/why-sentences.ts';
+import type { whySchema } from '../../frontends/http/openapi/response-schemas.ts';
+import { cameOf, verdictOf } from '../../frontends/http/monitoring/why-sentences.ts';
 import { formatBytes, formatTable } from '../../program/terminal.ts';
 
 type Why = z.infer<typeof whySchema>;

@@ -3,7 +3,7 @@
  *
  * It does not listen. The owner of the port inspects the first bytes of a connection, puts them back by
  * `unshift`, and passes the socket to `accept`. The listener must have `allowHalfOpen: true`, as that
- * of `node:http` does. A connection starts on the fast path for ordinary requests (`plain-lane.ts`) and
+ * of `node:http` does. A connection starts on the fast path for ordinary requests (`fast-path.ts`) and
  * moves to `node:http` with the first other request.
  */
 
@@ -19,35 +19,35 @@ import { requestMemoryOf, type RequestMemory } from '../recent/request-memory.ts
 import type { Observer } from '../../ports/observer.ts';
 import type { Tracing } from '../../ports/tracing.ts';
 import type { NodeApi } from '../../replica/node-api.ts';
-import { corsHeadersFor, preflightHeadersFor } from './allowed-origins.ts';
-import type { CopiesOfStore } from './backup-routes.ts';
-import type { OtherMembers } from './cluster-routes.ts';
-import type { PipelineLimits } from './client-connection.ts';
-import type { ClientReply } from './client-reply.ts';
+import { corsHeadersFor, preflightHeadersFor } from './access/cors.ts';
+import type { CopiesOfStore } from './admin/backup-routes.ts';
+import type { OtherMembers } from './monitoring/cluster-routes.ts';
+import type { PipelineLimits } from './connection/client-connection.ts';
+import type { ClientReply } from './connection/client-reply.ts';
 import {
   createGuardedServer,
   defaultHttpTimeouts,
   unknownMethod,
   type HttpTimeouts,
-} from './guarded-server.ts';
-import { consoleRedirect, isConsolePath } from './console-routes.ts';
-import { errorReplyOf, refuseUndone } from './error-reply.ts';
-import { heapBudgetsFor } from './heap-budget.ts';
-import { isKeyPath, parseTarget, type RequestTarget } from './key-path.ts';
-import type { KeyExchange, FrontendLoad } from './key-exchange.ts';
-import { KeyHandler } from './kv-handler.ts';
-import type { ProcessFigures } from './metric-table.ts';
-import { NotedReplies } from './noted-replies.ts';
+} from './connection/guarded-server.ts';
+import { consoleRedirect, isConsolePath } from './console/console-routes.ts';
+import { errorReplyOf, refuseUndone } from './connection/error-reply.ts';
+import { heapBudgetsFor } from './connection/heap-budget.ts';
+import { isKeyPath, parseTarget, type RequestTarget } from './kv/key-path.ts';
+import type { KeyExchange, FrontendLoad } from './kv/key-exchange.ts';
+import { KeyHandler } from './kv/kv-handler.ts';
+import type { ProcessFigures } from './monitoring/metric-table.ts';
+import { NotedReplies } from './kv/recorded-replies.ts';
 import { OperatorRoutes, type OperatorOptions } from './operator-routes.ts';
-import type { JoinTerms } from './members-routes.ts';
-import { foreignPageFault } from './page-guard.ts';
-import { admitRequest } from './request-admission.ts';
-import { serveOtherRegions } from './home-exchange.ts';
-import { framingFault } from './request-framing.ts';
+import type { JoinTerms } from './admin/members-routes.ts';
+import { foreignPageFault } from './access/cross-origin-guard.ts';
+import { admitRequest } from './access/request-admission.ts';
+import { serveOtherRegions } from './kv/home-exchange.ts';
+import { framingFault } from './connection/request-framing.ts';
 import type { Route } from './route.ts';
-import { answerTogether } from './together-route.ts';
-import type { ClientTlsStatus, PeerTlsStatus, PersistencePaths } from './status-routes.ts';
-import { judgedWhenAnswered } from './waiting-exchange.ts';
+import { answerTogether } from './keys/transaction-route.ts';
+import type { ClientTlsStatus, PeerTlsStatus, PersistencePaths } from './monitoring/status-routes.ts';
+import { judgedWhenAnswered } from './kv/long-poll-exchange.ts';
 
 export interface HttpFrontendConfig {
   readonly valueBytesMax: number;

@@ -9,7 +9,7 @@ import {
   type Harness,
   type Reply,
 } from '../../../test/support/frontends/test-harness.ts';
-import type { PeerTlsStatus } from './status-routes.ts';
+import type { PeerTlsStatus } from './monitoring/status-routes.ts';
 
 const json = { Accept: 'application/json' };
 

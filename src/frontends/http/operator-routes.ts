@@ -11,42 +11,42 @@ import type { Store } from '../execute-operation.ts';
 import { clientLimits } from '../client-limits.ts';
 import type { Observer } from '../../ports/observer.ts';
 import type { NodeApi } from '../../replica/node-api.ts';
-import { backupRoutes, type CopiesOfStore } from './backup-routes.ts';
+import { backupRoutes, type CopiesOfStore } from './admin/backup-routes.ts';
 import { checkedInput } from './checked-input.ts';
-import type { FrontendLoad } from './key-exchange.ts';
-import type { ClientReply } from './client-reply.ts';
-import { clusterRoutes, type OtherMembers } from './cluster-routes.ts';
-import { consoleRoutes } from './console-routes.ts';
-import { errorReplyOf, httpStatusOf, refuseUndone, type ErrorReply } from './error-reply.ts';
-import { keyAboutRoute } from './key-about-route.ts';
-import { keyTreeRoute } from './key-tree-route.ts';
-import { commandsRoutes } from './commands-route.ts';
-import { recentRoutes } from './recent-routes.ts';
+import type { FrontendLoad } from './kv/key-exchange.ts';
+import type { ClientReply } from './connection/client-reply.ts';
+import { clusterRoutes, type OtherMembers } from './monitoring/cluster-routes.ts';
+import { consoleRoutes } from './console/console-routes.ts';
+import { errorReplyOf, httpStatusOf, refuseUndone, type ErrorReply } from './connection/error-reply.ts';
+import { keyAboutRoute } from './keys/key-about-route.ts';
+import { keyTreeRoute } from './keys/key-tree-route.ts';
+import { commandsRoutes } from './commands/commands-route.ts';
+import { recentRoutes } from './monitoring/recent-routes.ts';
 import type { CommandsByHttp } from '../calls-by-http.ts';
 import type { RequestMemory } from '../recent/request-memory.ts';
-import { EventStreams } from './event-streams.ts';
-import { heapCosts, type HeapBudgets } from './heap-budget.ts';
+import { EventStreams } from './connection/event-streams.ts';
+import { heapCosts, type HeapBudgets } from './connection/heap-budget.ts';
 import { jsonLimits, parseJson, surveyJson } from './json-body.ts';
-import { keyStreamRoutes } from './key-streams.ts';
-import { inspectionRoutes } from './inspection-routes.ts';
-import type { RequestTarget } from './key-path.ts';
-import { redisRoutes } from './redis-routes.ts';
-import { keysRoute } from './keys-route.ts';
-import { maintenanceRoutes } from './maintenance-routes.ts';
-import { membersRoutes, type JoinTerms } from './members-routes.ts';
-import { regionsRoutes } from './regions-routes.ts';
-import { messageRoutes, MessageStreams } from './message-routes.ts';
-import type { ProcessFigures } from './metric-table.ts';
-import { openApiRoutes } from './openapi.ts';
-import { RecentLoad } from './recent-load.ts';
-import { togetherRoute } from './together-route.ts';
+import { keyStreamRoutes } from './keys/key-streams.ts';
+import { inspectionRoutes } from './admin/inspection-routes.ts';
+import type { RequestTarget } from './kv/key-path.ts';
+import { redisRoutes } from './commands/redis-routes.ts';
+import { keysRoute } from './keys/keys-route.ts';
+import { maintenanceRoutes } from './admin/maintenance-routes.ts';
+import { membersRoutes, type JoinTerms } from './admin/members-routes.ts';
+import { regionsRoutes } from './admin/regions-routes.ts';
+import { messageRoutes, MessageStreams } from './pubsub-routes.ts';
+import type { ProcessFigures } from './monitoring/metric-table.ts';
+import { openApiRoutes } from './openapi/openapi.ts';
+import { RecentLoad } from './monitoring/recent-load.ts';
+import { togetherRoute } from './keys/transaction-route.ts';
 import type { Answer, Route } from './route.ts';
 import {
   statusRoutes,
   type ClientTlsStatus,
   type PeerTlsStatus,
   type PersistencePaths,
-} from './status-routes.ts';
+} from './monitoring/status-routes.ts';
 
 export interface OperatorOptions {
   readonly node: NodeApi;

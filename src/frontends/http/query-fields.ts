@@ -1,7 +1,7 @@
 /** The parameters of a query as bytes, since keys need not be text. */
 
 import { badRequest } from '../../core/errors.ts';
-import { percentDecode } from './key-path.ts';
+import { percentDecode } from './kv/key-path.ts';
 
 /** Throws `BAD_REQUEST` for a parameter that is not one of `names`, or is repeated. */
 export function queryFields<Name extends string>(

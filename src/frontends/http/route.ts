@@ -8,7 +8,7 @@
 import type { OutgoingHttpHeader } from 'node:http';
 import type * as z from 'zod';
 import type { Permission } from '../access/permission.ts';
-import type { ClientReply } from './client-reply.ts';
+import type { ClientReply } from './connection/client-reply.ts';
 
 /** The arguments of a handler. */
 interface RouteRequest<Body = undefined> {

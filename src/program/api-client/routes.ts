@@ -5,8 +5,8 @@ import * as z from 'zod';
 import { isNodeId } from '../../core/config.ts';
 import type { ClusterRecord } from '../../core/ring/cluster-record.ts';
 import { parseRecord } from '../../core/ring/cluster-record-text.ts';
-import { answerTable } from '../../frontends/http/answer-table.ts';
-import { clusterFiguresSchema } from '../../frontends/http/console-answers.ts';
+import { answerTable } from '../../frontends/http/openapi/response-table.ts';
+import { clusterFiguresSchema } from '../../frontends/http/console/console-schemas.ts';
 import { checkDiskPath } from '../../ports/disk-path.ts';
 
 const { id, quorum, members } = clusterFiguresSchema.shape;

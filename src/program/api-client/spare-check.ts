@@ -2,7 +2,7 @@
 
 import type * as z from 'zod';
 
-import { spareSchema } from '../../frontends/http/answers.ts';
+import { spareSchema } from '../../frontends/http/openapi/response-schemas.ts';
 import type { Address } from '../address.ts';
 import { requestNode } from './node-client.ts';
 import { parseReply } from './reply-fields.ts';

@@ -11,7 +11,7 @@ import { hasData, keepJoined, readJoined } from '../joined-node.ts';
 import { nameOf, nodeConfigOf, workersOfNode, type ClusterSettings } from '../../config/cluster-settings.ts';
 import type { ClusterNode } from '../../config/cluster-node.ts';
 import { CommandFailure } from '../../program/command-failure.ts';
-import { clusterSchema } from '../../frontends/http/answers.ts';
+import { clusterSchema } from '../../frontends/http/openapi/response-schemas.ts';
 import { hasStatus, KeyClient } from '../../program/api-client/key-client.ts';
 import { healthOf, readinessOf } from '../../program/api-client/health-check.ts';
 import { LoginFailure } from '../../program/api-client/reply-fields.ts';

@@ -1,6 +1,6 @@
 /**
  * Gives the backups of several nodes a consistent cut: a common moment at which no multi-key transaction commits
- * (frontends/http/common-moment.ts).
+ * (frontends/http/admin/consistent-cut.ts).
  *
  * Transactions wait from `hold` to `release`, which is two round trips on connections that are open already. A node releases the
  * hold automatically after a timeout, which is derived from the round-trip time and doubles after each failed attempt.
@@ -9,7 +9,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 
 import { clientLimits } from '../../frontends/client-limits.ts';
-import type { MomentRequest } from '../../frontends/http/common-moment.ts';
+import type { MomentRequest } from '../../frontends/http/admin/consistent-cut.ts';
 import { toldBy, tryToAsk } from '../../program/api-client/typed-request.ts';
 import type { InspectedNode } from '../../program/api-client/health-check.ts';
 import { keepAliveAgent } from '../../program/api-client/node-client.ts';

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
 
 import { keepAliveAgent, requestNode } from '../../../src/program/api-client/node-client.ts';
-import { clusterSchema, type ClusterPage } from '../../../src/frontends/http/answers.ts';
+import { clusterSchema, type ClusterPage } from '../../../src/frontends/http/openapi/response-schemas.ts';
 import { boundMs } from '../wait-bound.ts';
 import { admin, type Machines } from './machines.ts';
 import { eventually } from './manual.ts';

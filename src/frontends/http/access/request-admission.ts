@@ -1,0 +1,154 @@
+/**
+ * Authenticates an HTTP request and checks its user's permission.
+ *
+ *   Authorization: Basic <base64 of name:password>     people, browsers and most clients
+ *   Authorization: Bearer <token>                      programs; the token identifies the user
+ *   /redis/get/cart?_token=<token>                     the same for Upstash clients that send no headers
+ *
+ * A browser that gets a 401 prompts its user, and then sends the name and password with each request.
+ */
+
+import type { IncomingHttpHeaders } from 'node:http';
+import { isAllowed, type Access } from '../../access/access.ts';
+import { textOfSecret, type Credentials, type Login } from '../../access/password-check.ts';
+import type { Permission } from '../../access/permission.ts';
+import type { User, Users } from '../../access/users.ts';
+import { isRedisPath, refuseUndone, type ErrorReply } from '../connection/error-reply.ts';
+import type { KeyExchange } from '../kv/key-exchange.ts';
+import { isKeyPath, keyOfPath, type RequestTarget } from '../kv/key-path.ts';
+import { mayBeForged } from './cross-origin-guard.ts';
+
+/** The query parameter for a token. */
+export const tokenParameter = '_token';
+
+/** Calls `serve` with the user of a request, now or after a check of its password, or refuses the request. */
+export function admitRequest(
+  access: Access,
+  users: Users,
+  {
+    exchange,
+    target,
+    permission: needed,
+    serve,
+  }: {
+    readonly exchange: KeyExchange;
+    readonly target: RequestTarget;
+    /** Undefined if no route matches the method and path; the reply is then 404 or 405. */
+    readonly permission: Permission | undefined;
+    readonly serve: (user: User | undefined) => void;
+  },
+): void {
+  const { method = '', remoteAddress } = exchange;
+  // Any user may learn that there is no such route.
+  const permission = needed ?? 'user';
+  if (permission === 'none') return serve(undefined);
+
+  function judge(user: User | undefined): void {
+    if (user !== undefined && isAllowed(user, permission, keysOf(target))) return serve(user);
+    // These paths hold keys and values.
+    const path = isKeyPath(target.path) ? '/kv/' : isRedisPath(target.path) ? '/redis' : target.path;
+    const reason = `${method} ${needed === undefined ? 'of no page' : path} without permission`;
+    access.refused({ user: user?.name, address: remoteAddress, reason });
+    // An unauthenticated client gets 401, since it may have credentials with the permission.
+    if (user === undefined || user === users.anonymous) return refuseUndone(exchange, loginWanted);
+    refuseUndone(exchange, {
+      code: 'PERMISSION_DENIED',
+      message: `${user.name} ${lacks[permission]}`,
+    });
+  }
+  function receive(login: Login): void {
+    if (login.kind === 'known') judge(login.user);
+    else refuseUndone(exchange, refusalOf(login));
+  }
+
+  const authorization = authorizationOf(exchange, target);
+  if (authorization === undefined) return judge(users.anonymous);
+  const credentials = credentialsOf(authorization);
+  if (credentials === undefined) return judge(undefined);
+  const login = access.login(users, credentials, remoteAddress);
+  if (!(login instanceof Promise)) return receive(login);
+  login.then(receive, () =>
+    refuseUndone(exchange, { code: 'INTERNAL', message: 'the password could not be checked' }),
+  );
+}
+
+/**
+ * Whether an admitted request has a token that no cross-origin page can have supplied. A browser adds a name and password
+ * automatically, but never a `Bearer` header, which a page can send only after a preflight. Any page can put a token into a URL, so
+ * such a token counts only if the cluster has users and the token was verified.
+ */
+export function hasExplicitToken(
+  { requestHeaders, user }: Pick<KeyExchange, 'requestHeaders' | 'user'>,
+  target: RequestTarget,
+): boolean {
+  return hasBearer(requestHeaders) || (user !== undefined && authorizationIn(target) !== undefined);
+}
+
+function hasBearer({ authorization = '' }: IncomingHttpHeaders): boolean {
+  return /^bearer /i.test(authorization);
+}
+
+function authorizationOf({ method, requestHeaders }: KeyExchange, target: RequestTarget): string | undefined {
+  const inQuery = authorizationIn(target);
+  // Otherwise any `_token` would unlock the login that a browser has cached.
+  if (inQuery !== undefined && !hasBearer(requestHeaders) && mayBeForged(method, requestHeaders))
+    return inQuery;
+  return requestHeaders.authorization ?? inQuery;
+}
+
+const lacks: Readonly<Record<Permission, string>> = {
+  none: 'may not do this',
+  user: 'may not do this',
+  read: 'may not read this key',
+  write: 'may not write this key',
+  script: 'may not do this',
+  monitor: 'may not see node statistics, which need the monitor permission',
+  admin: 'may not do this, which needs the admin permission',
+};
+
+const loginWanted: ErrorReply = {
+  code: 'LOGIN_REQUIRED',
+  message: 'authentication required: send a name and password (Basic), or a token (Bearer)',
+};
+
+function refusalOf(login: Exclude<Login, { readonly kind: 'known' }>): ErrorReply {
+  switch (login.kind) {
+    case 'wrong':
+      return { code: 'LOGIN_REQUIRED', message: 'the name, password or token is wrong' };
+    case 'blocked':
+      return {
+        code: 'LOGIN_BLOCKED',
+        message:
+          'too many wrong passwords came from this address; ' +
+          `try again in ${Math.ceil(login.waitMs / 1_000)} seconds`,
+      };
+    case 'busy':
+      return { code: 'OVERLOADED', message: 'too many password checks are queued; try again' };
+  }
+}
+
+/** The key of a `/kv` request; empty for other paths, and for an invalid key, which the handler refuses. */
+function keysOf({ path }: RequestTarget): readonly Uint8Array[] {
+  if (!isKeyPath(path)) return [];
+  try {
+    return [keyOfPath(path)];
+  } catch {
+    return [];
+  }
+}
+
+function authorizationIn({ path, query }: RequestTarget): string | undefined {
+  if (!isRedisPath(path) || !query.includes(tokenParameter)) return undefined;
+  const token = new URLSearchParams(query).get(tokenParameter);
+  return token === null ? undefined : `Bearer ${token}`;
+}
+
+/** Parses an `Authorization` header; undefined if it is neither Basic nor Bearer. */
+function credentialsOf(authorization: string): Credentials | undefined {
+  const [, scheme = '', value = ''] = /^([A-Za-z]+) +(\S+) *$/.exec(authorization) ?? [];
+  if (scheme.toLowerCase() === 'bearer') return { name: undefined, secret: value };
+  if (scheme.toLowerCase() !== 'basic') return undefined;
+  const text = textOfSecret(Buffer.from(value, 'base64'));
+  const colon = text.indexOf(':');
+  return colon < 0 ? undefined : { name: text.slice(0, colon), secret: text.slice(colon + 1) };
+}

@@ -1,0 +1,81 @@
+/**
+ * Makes the backup copies of several nodes end at one consistent point. No multi-key transaction commits at that point, so a backup
+ * contains each transaction completely or not at all (replica/transactions/ledger-freeze.ts).
+ *
+ *   POST /debug/backup/moment  {"to":"meet"}     whether this node has copied all but the log's tail
+ *                              {"to":"hold"}     pauses transaction commits
+ *                              {"to":"mark"}     the copy ends here, unless a later mark follows
+ *                              {"to":"release"}  resumes commits; false if they had resumed already
+ *                              {"to":"finish"}   the copy may end at the last mark
+ *
+ * Each request goes to all nodes before the next request is sent. The pause expires after `?hold_ms=`, in case the backup command
+ * has died.
+ */
+
+import { StoreError } from '../../../core/errors.ts';
+import type { CopiesWithOthers } from '../../../replica/transactions/ledger-freeze.ts';
+import { clientLimits } from '../../client-limits.ts';
+
+export const momentRequests = ['meet', 'hold', 'mark', 'release', 'finish'] as const;
+export type MomentRequest = (typeof momentRequests)[number];
+
+export class CommonMoment {
+  readonly #operator: CopiesWithOthers;
+  #mark: (() => void) | undefined;
+  #finish: () => void = () => undefined;
+  /** Set by `finish`, which may arrive before this node's copy is ready. The copy then does not wait. */
+  #isOver = false;
+  #release: () => boolean = () => false;
+  /** Aborts the copy if the backup command stops sending requests. */
+  #silence: NodeJS.Timeout | undefined;
+
+  constructor(operator: CopiesWithOthers) {
+    this.#operator = operator;
+  }
+
+  /** Copies the store, and then waits for the other nodes. */
+  async copyTo(path: string): Promise<void> {
+    this.#isOver = false;
+    await this.#operator.backup(path, (mark) => this.#meet(mark));
+  }
+
+  /** Waits for `finish`. Rejects if the backup command stops sending requests. */
+  async #meet(mark: () => void): Promise<void> {
+    if (this.#isOver) return;
+    this.#mark = mark;
+    try {
+      await new Promise<void>((resolve, reject) => {
+        const gone = new StoreError(
+          'REQUEST_TIMEOUT',
+          'the backup command stopped responding before it finished the copy',
+        );
+        this.#silence = setTimeout(() => reject(gone), clientLimits.commonMomentMsMax).unref();
+        this.#finish = resolve;
+      });
+    } finally {
+      clearTimeout(this.#silence);
+      this.#silence = undefined;
+      this.#mark = undefined;
+    }
+  }
+
+  async take(request: MomentRequest, holdMs: number = clientLimits.ledgersHeldMsDefault): Promise<boolean> {
+    this.#silence?.refresh();
+    switch (request) {
+      case 'meet':
+        return this.#mark !== undefined;
+      case 'hold':
+        this.#release = await this.#operator.holdLedgers(Math.min(holdMs, clientLimits.ledgersHeldMsMax));
+        return true;
+      case 'mark':
+        this.#mark?.();
+        return this.#mark !== undefined;
+      case 'release':
+        return this.#release();
+      case 'finish':
+        this.#isOver = true;
+        this.#finish();
+        return true;
+    }
+  }
+}

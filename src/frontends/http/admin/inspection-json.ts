@@ -1,0 +1,36 @@
+/**
+ * Records as JSON, in the format of the Go demo from which this project grew. `ts` is the dot's wall milliseconds, `counter`
+ * orders versions within the same millisecond, and `writer_id` is the node that assigned the timestamp.
+ */
+
+import { nodeOfActor } from '../../../core/record/dot.ts';
+import type { StoredRecord, VersionDigest } from '../../../core/record/record.ts';
+import { encodeBase64, keyFieldsOf } from '../../values/json-key.ts';
+import { shapeOf } from '../../values/value-shape.ts';
+
+/** A version without its value. */
+export function digestJsonOf(digest: VersionDigest): Record<string, unknown> {
+  const { dot, tombstone, expiresAtMs, checksum } = digest;
+  return {
+    ts: dot.wallMs,
+    counter: dot.counter,
+    writer_id: nodeOfActor(dot.actor),
+    actor: dot.actor,
+    deleted: tombstone,
+    ...(expiresAtMs === 0 ? {} : { expires_at_ms: expiresAtMs }),
+    checksum: checksum.toString(16).padStart(8, '0'),
+  };
+}
+
+/** A whole record. */
+export function recordJsonOf(record: StoredRecord): Record<string, unknown> {
+  const { contentType, value, isTree } = record.version;
+  return {
+    ...keyFieldsOf(record.key),
+    value: encodeBase64(value),
+    ...digestJsonOf(record.version),
+    ...(contentType === '' ? {} : { content_type: contentType }),
+    // The value is then the root of a tree, and the rest of the collection is in separate pages.
+    ...(isTree === true ? { is_tree: true, collection: shapeOf(record.version) } : {}),
+  };
+}

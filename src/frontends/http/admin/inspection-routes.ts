@@ -1,0 +1,104 @@
+/**
+ * `POST /internal/get`, `/internal/put` and `/internal/keys`: the records on this node's own disk, as JSON.
+ *
+ * These routes never contact another node, so an operator can see which replica holds which record. A put merges a record with the
+ * caller's timestamp, like any other record, so it cannot replace a newer version. A timestamp too far ahead of the clock is
+ * refused, since it would hide later writes. A hint is stored only for a member of the cluster.
+ */
+
+import * as z from 'zod';
+import { badRequest, StoreError } from '../../../core/errors.ts';
+import { clientLimits } from '../../client-limits.ts';
+import type { InspectionRecord, LocalInspection } from '../../../replica/node-api.ts';
+import type { ScanCursor } from '../../../storage/store.ts';
+import { wholeNumber } from '../checked-input.ts';
+import { digestJsonOf, recordJsonOf } from './inspection-json.ts';
+import { decodeBase64, keyFields, keyNameOf, keyOfFields } from '../../values/json-key.ts';
+import { json, routeWithBody, type Route } from '../route.ts';
+
+const wallMs = wholeNumber(0, 2 ** 48 - 1);
+const recordBody = z.strictObject({
+  ...keyFields,
+  // Clients of the Go demo send null as the value of a deleted key.
+  value: z.string().nullable().exactOptional(),
+  ts: wallMs,
+  counter: wholeNumber(0, 0xffff).exactOptional(),
+  writer_id: z.string(),
+  deleted: z.boolean().exactOptional(),
+  content_type: z
+    .string()
+    .max(255)
+    .regex(/^[\x20-\x7e]*$/)
+    .exactOptional(),
+  expires_at_ms: wallMs.exactOptional(),
+});
+const putBody = z.strictObject({ record: recordBody, hint_for: z.string().exactOptional() });
+const keysBody = z
+  .strictObject({
+    after: z.string().exactOptional(),
+    limit: wholeNumber(1, clientLimits.keysPageMax).exactOptional(),
+  })
+  .nullable();
+
+export interface InspectionOptions {
+  readonly local: LocalInspection;
+  readonly valueBytesMax: number;
+}
+
+export function inspectionRoutes({ local, valueBytesMax }: InspectionOptions): readonly Route[] {
+  // Base64 encodes three bytes as four.
+  const putBytesMax = Math.ceil((valueBytesMax * 4) / 3) + clientLimits.inspectionBodyBytesMax;
+  return [
+    routeWithBody('POST /internal/get', 'admin', z.strictObject(keyFields), async ({ body }) => {
+      const record = await local.get(keyOfFields(body));
+      return json(record === undefined ? { found: false } : { found: true, record: recordJsonOf(record) });
+    }),
+    routeWithBody(
+      'POST /internal/put',
+      'admin',
+      putBody,
+      async ({ body }) => {
+        const { changed } = await local.put(inspectionRecordOf(body.record, valueBytesMax), body.hint_for);
+        return json({ ok: true, changed });
+      },
+      putBytesMax,
+    ),
+    routeWithBody('POST /internal/keys', 'admin', keysBody, async ({ body }) => {
+      const { after, limit = clientLimits.keysPageMax } = body ?? {};
+      const page = await local.keys({ after: after === undefined ? undefined : cursorOf(after), limit });
+      // An object without a prototype treats `__proto__` as a key like any other.
+      const keys = Object.create(null) as Record<string, unknown>;
+      for (const entry of page.entries) keys[keyNameOf(entry.key)] = digestJsonOf(entry.digest);
+      return json({ keys, next: page.next ?? null });
+    }),
+  ];
+}
+
+function inspectionRecordOf(fields: z.infer<typeof recordBody>, valueBytesMax: number): InspectionRecord {
+  const { ts, counter = 0, writer_id, deleted = false, content_type, expires_at_ms } = fields;
+  const value = decodeBase64(fields.value ?? '', 'record.value');
+  if (value.length > valueBytesMax) {
+    throw new StoreError(
+      'VALUE_TOO_LARGE',
+      `record.value has ${value.length} bytes; at most ${valueBytesMax} are allowed`,
+    );
+  }
+  if (deleted && value.length > 0) {
+    throw badRequest('record.value must be empty in a deleted record');
+  }
+  return {
+    key: keyOfFields(fields, 'record.'),
+    value,
+    wallMs: ts,
+    counter,
+    writerId: writer_id,
+    deleted,
+    ...(content_type === undefined ? {} : { contentType: content_type }),
+    ...(expires_at_ms === undefined ? {} : { expiresAtMs: expires_at_ms }),
+  };
+}
+
+/** The opaque cursor of the previous page; the store validates it. */
+function cursorOf(text: string): ScanCursor {
+  return text as ScanCursor;
+}

@@ -1,0 +1,96 @@
+/** Validates members that ask to join, and assigns their zones. */
+
+import { isNodeId, type NodeId } from '../../../core/config.ts';
+import { badRequest } from '../../../core/errors.ts';
+import type { ClusterMember, ClusterRecord } from '../../../core/ring/cluster-record.ts';
+
+/** Carries the highest compatibility level that a joining node supports. */
+export const spokenLevelHeader = 'x-mini-dynamo-level';
+
+/** Carries the cluster id of a member that rejoins to announce a new address. */
+export const clusterIdHeader = 'x-mini-dynamo-cluster';
+
+/** Throws `BAD_REQUEST` if the joining node belongs to another cluster. */
+export function checkCluster({ id }: ClusterRecord, claimed: string | readonly string[] | undefined): void {
+  if (claimed === undefined || claimed === id) return;
+  const here = id === undefined ? 'one that has no id yet' : `cluster ${id}`;
+  throw badRequest(
+    `its data directory belongs to cluster ${String(claimed)}, and this is ${here}: check the address after --join, or join ` +
+      'with an empty data directory',
+  );
+}
+
+/** A member as `POST /cluster/members` describes it. */
+export interface JoiningMember {
+  readonly id: string;
+  readonly address: string;
+  readonly clients?: string;
+  readonly zone?: string;
+  readonly weight?: number;
+  /** The node that this worker belongs to. */
+  readonly node?: string;
+}
+
+/** Throws `BAD_REQUEST` or `ID_IN_USE`. */
+export function joiningMembers(
+  record: ClusterRecord,
+  joining: readonly JoiningMember[],
+  isDown: (id: NodeId) => boolean,
+): readonly ClusterMember[] {
+  return joining.map((member) => {
+    const { id, address, clients = address, weight = 1, node } = member;
+    for (const text of [address, clients]) refuseAddress(record, member, text, isDown);
+    return {
+      id: nodeIdOf(id),
+      address,
+      clients,
+      weight,
+      disk: '',
+      zone: member.zone ?? zoneFor(record, joining, member),
+      ...(node === undefined ? {} : { node: nodeIdOf(node) }),
+    };
+  });
+}
+
+function nodeIdOf(id: string): NodeId {
+  if (isNodeId(id)) return id;
+  throw badRequest(`${JSON.stringify(id)} is not a valid node id: use 1 to 64 letters, digits, "_" or "-"`);
+}
+
+function refuseAddress(
+  { members }: ClusterRecord,
+  { id, node }: JoiningMember,
+  address: string,
+  isDown: (id: NodeId) => boolean,
+): void {
+  const port = Number(address.slice(address.lastIndexOf(':') + 1));
+  if (port < 1 || port > 65_535) throw badRequest(`${address} must have a port from 1 to 65535`);
+  const holder = members.find((member) => member.address === address || member.clients === address);
+  if (holder === undefined || holder.id === id || (node !== undefined && holder.node === node)) return;
+  // Members that restart may get each other's addresses.
+  if (isDown(holder.id) && members.some((member) => member.id === id)) return;
+  throw badRequest(`${address} is the address of ${holder.id}: give ${id} another address`);
+}
+
+/**
+ * Replicas of a key go to different zones. If each node is its own zone, so is the new node. If operators have named the zones,
+ * they must name the new node's zone too.
+ */
+function zoneFor(
+  { members }: ClusterRecord,
+  joining: readonly JoiningMember[],
+  { id, node = id }: JoiningMember,
+): string {
+  if (members.every((member) => member.zone === (member.node ?? member.id))) return node;
+  if (members.every(({ zone }) => zone !== '')) {
+    const zones = [...new Set(members.map(({ zone }) => zone))].toSorted().join(', ');
+    throw badRequest(
+      `the members of this cluster have zones (${zones}): give the zone of ${node} with --zone`,
+    );
+  }
+  if (joining.length === 1) return '';
+  throw badRequest(
+    `${node} has several workers, but the members of this cluster have no zones, which are needed to keep the replicas of a key ` +
+      'on different machines: give each member a zone first (mini-dynamo set <id> --zone <name>)',
+  );
+}

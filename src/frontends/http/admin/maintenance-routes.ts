@@ -1,0 +1,108 @@
+/**
+ * Maintenance on an operator's request. `POST /debug/repair`, `/debug/scrub` and `/debug/compact` start
+ * a task and answer at once; `GET` of the same path returns its progress and result.
+ *
+ * A repair compares records with every other replica that is up, in both directions, even where the sums
+ * already match. `{}` covers all partitions, `{"partition": 5}` or `{"key": "cart/1"}` one of them.
+ * Only one task of each kind runs at a time.
+ */
+
+import * as z from 'zod';
+import { badRequest } from '../../../core/errors.ts';
+import type { RepairReport } from '../../../replica/repair/anti-entropy-status.ts';
+import type { NodeApi } from '../../../replica/node-api.ts';
+import type { ScrubReport } from '../../../storage/store.ts';
+import { nothing, wholeNumber } from '../checked-input.ts';
+import { keyOfFields, keyFields } from '../../values/json-key.ts';
+import { MaintenanceJob } from './maintenance-job.ts';
+import { json, route, routeWithBody, type Route } from '../route.ts';
+import type { ScrubStatus } from '../../../replica/repair/scrub-loop.ts';
+
+const repairBody = z.strictObject({ partition: wholeNumber(0).exactOptional(), ...keyFields }).nullable();
+type RepairFields = NonNullable<z.infer<typeof repairBody>>;
+
+export function maintenanceRoutes(node: NodeApi): readonly Route[] {
+  const repair = new MaintenanceJob<RepairReport>('repair');
+  const scrub = new MaintenanceJob<ScrubReport>('scrub');
+  const compact = new MaintenanceJob<{ readonly logBytes: number }>('compaction');
+  const logBytes = ({ logBytes: bytes }: { readonly logBytes: number }) => ({ wal_bytes: bytes });
+  return [
+    route('GET /debug/repair', 'admin', () => json(jobJson(repair, repairJson))),
+    routeWithBody('POST /debug/repair', 'admin', repairBody, ({ body }) => {
+      const partition = partitionOf(node, body ?? {});
+      const partitions = partition === undefined ? undefined : [partition];
+      repair.begin((onProgress) => node.operator.repair({ partitions, onProgress }));
+      return json(jobJson(repair, repairJson), 202);
+    }),
+    route('GET /debug/scrub', 'admin', () => json(jobJson(scrub, scrubReportJson))),
+    routeWithBody('POST /debug/scrub', 'admin', nothing, () => {
+      scrub.begin((onProgress) => node.operator.scrub(onProgress));
+      return json(jobJson(scrub, scrubReportJson), 202);
+    }),
+    route('GET /debug/compact', 'admin', () => json(jobJson(compact, logBytes))),
+    routeWithBody('POST /debug/compact', 'admin', nothing, () => {
+      compact.begin(async () => {
+        await node.operator.compact();
+        return { logBytes: node.storage().logBytes };
+      });
+      return json(jobJson(compact, logBytes), 202);
+    }),
+  ];
+}
+
+function partitionOf(node: NodeApi, fields: RepairFields): number | undefined {
+  const { partition, ...key } = fields;
+  const namesKey = key.key !== undefined || key.key_base64 !== undefined;
+  if (namesKey && partition !== undefined) {
+    throw badRequest('give a partition or a key, not both');
+  }
+  if (namesKey) return node.placementOf(keyOfFields(key)).partition;
+  const { partitions } = node.ring();
+  if (partition !== undefined && partition >= partitions) {
+    throw badRequest(`partition must be below ${partitions}`);
+  }
+  return partition;
+}
+
+export function jobJson<Report>(
+  job: MaintenanceJob<Report>,
+  reportJson: (report: Report) => Record<string, unknown>,
+): Record<string, unknown> {
+  const { number, state, error, report } = job;
+  return { number, state, error, ...(report === undefined ? {} : reportJson(report)) };
+}
+
+/** The progress of a repair with each other replica. */
+function repairJson(report: RepairReport): Record<string, unknown> {
+  return {
+    ok: report.peers.every((peer) => peer.state === 'done'),
+    peers: report.peers.map(({ peer, partitions, state, fetched, sent, error }) => ({
+      id: peer,
+      partitions,
+      state,
+      pulled: fetched,
+      pushed: sent,
+      error,
+    })),
+  };
+}
+
+function scrubReportJson(report: ScrubReport): Record<string, unknown> {
+  const { records, bytes, corrupt, sumMismatches } = report;
+  return { records, bytes, corrupt, sum_mismatches: sumMismatches };
+}
+
+/** The scrub status in `/debug/persist`. */
+export function scrubJson({ periodMs, newest, completed }: ScrubStatus): Record<string, unknown> {
+  const base = { days: periodMs / 86_400_000, completed };
+  if (newest === undefined) return { ...base, state: 'idle' };
+  return {
+    ...base,
+    state: newest.state,
+    asked: newest.asked,
+    started_ms: newest.startedAtWallMs,
+    took_ms: Math.round(newest.tookMs),
+    error: newest.error,
+    ...scrubReportJson(newest.report),
+  };
+}

@@ -1,0 +1,25 @@
+/** `GET /ring`: where the replicas of each partition are, for clients that send a request to a replica of its key. */
+
+import type { Ring } from '../../../client/ring.ts';
+import type { MembersApi, NodeApi } from '../../../replica/node-api.ts';
+import { json, route, type Route } from '../route.ts';
+
+type RingSource = Pick<NodeApi, 'id'> & { readonly members: Pick<MembersApi, 'record' | 'settings'> };
+
+export function ringRoute(node: RingSource): Route {
+  return route('GET /ring', 'user', () => json(ringForClients(node)));
+}
+
+/** The workers of a node share one address. */
+export function ringForClients({ id, members }: RingSource): Ring {
+  const { record, settings } = members;
+  const addresses = [...new Set(record.members.map(({ clients }) => clients))];
+  const places = new Map(record.members.map((member) => [member.id, addresses.indexOf(member.clients)]));
+  return {
+    cluster_id: record.id ?? null,
+    self: places.get(id) ?? -1,
+    addresses,
+    replicas: record.owners.map((owners) => [...new Set(owners.flatMap((owner) => places.get(owner) ?? []))]),
+    groups: [...settings.groups],
+  };
+}

@@ -1,0 +1,56 @@
+/** Checks the Redis commands of a JSON body, and converts their arguments to bytes. Long lists yield to the event loop. */
+
+import { clientLimits } from '../../client-limits.ts';
+import { TimeSlices } from '../../time-slices.ts';
+
+/** The arguments of a command, or an error message if the command is invalid. */
+export type ParsedCommand = readonly Buffer[] | string;
+
+/** The arguments that a route takes. */
+export interface ArgumentForm {
+  /** Completes "must be …". */
+  readonly allowed: string;
+  /** The bytes of a value that is neither a string nor a number; undefined if it is not allowed. */
+  readonly otherBytes: (value: unknown) => Buffer | undefined;
+}
+
+/** An invalid command costs no more than a valid one, and does not affect the others. */
+export async function parseCommands(
+  commands: readonly unknown[],
+  form: ArgumentForm,
+): Promise<readonly ParsedCommand[]> {
+  const slices = new TimeSlices();
+  const parsed: ParsedCommand[] = [];
+  for (const command of commands) {
+    if (!Array.isArray(command) || command.length === 0)
+      parsed.push('a command must be an array with its name and arguments');
+    else if (command.length > clientLimits.redisArgumentsMax) parsed.push(tooMany);
+    else parsed.push(await parseArguments(command, form, slices));
+    if (slices.isOver) await slices.next();
+  }
+  return parsed;
+}
+
+const tooMany = `a command has at most ${clientLimits.redisArgumentsMax} arguments`;
+
+async function parseArguments(
+  command: readonly unknown[],
+  form: ArgumentForm,
+  slices: TimeSlices,
+): Promise<ParsedCommand> {
+  const words: Buffer[] = [];
+  for (const value of command) {
+    const word =
+      typeof value === 'string' || typeof value === 'number'
+        ? Buffer.from(String(value))
+        : form.otherBytes(value);
+    if (word === undefined) return `argument ${words.length} is ${kindOf(value)}; it must be ${form.allowed}`;
+    if (words.push(word) % 1_024 === 0 && slices.isOver) await slices.next();
+  }
+  return words;
+}
+
+function kindOf(value: unknown): string {
+  if (Array.isArray(value)) return 'an array';
+  return typeof value === 'object' && value !== null ? 'an object' : JSON.stringify(value);
+}

@@ -1,0 +1,226 @@
+/**
+ * `/redis`: the REST protocol of `@upstash/redis`, for edge functions and other clients that cannot open a Redis connection.
+ *
+ *   POST /redis                  ["SET","cart/1","apples"]        {"result":"OK"}
+ *   GET  /redis/set/cart%2F1/apples?EX=60                         the same; a body is one more argument, before the query's
+ *   POST /redis/pipeline         [["INCR","a"],["GET","b"]]       [{"result":1},{"result":null}]
+ *   POST /redis/multi-exec       the same as one transaction
+ *   GET  /redis/subscribe/news   server-sent events, each as `data: message,news,hello`
+ *
+ * Any web page can make a browser send a `GET` or `HEAD`, so from a browser these run only read commands unless they have a token.
+ *
+ * https://upstash.com/docs/redis/features/restapi
+ */
+
+import * as z from 'zod';
+
+import { badRequest, StoreError } from '../../../core/errors.ts';
+import type { CallsByHttp, CommandsByHttp } from '../../calls-by-http.ts';
+import { clientLimits } from '../../client-limits.ts';
+import type { ClientReply } from '../connection/client-reply.ts';
+import { parseCommands, type ArgumentForm, type ParsedCommand } from './command-arguments.ts';
+import { percentDecode } from '../kv/key-path.ts';
+import { clientsNotReading } from '../kv/key-replies.ts';
+import type { MessageStreams, StreamForm } from '../pubsub-routes.ts';
+import { mayBeForged } from '../access/cross-origin-guard.ts';
+import {
+  arrayJson,
+  base64Json,
+  bytesOfJson,
+  fieldJson,
+  ReplyReader,
+  textJson,
+  type JsonPieces,
+} from './redis-reply-json.ts';
+import { hasExplicitToken, tokenParameter } from '../access/request-admission.ts';
+import { jsonType, route, routeWithBytes, routeWithCommands, type Answer, type Route } from '../route.ts';
+
+type Words = readonly Buffer[];
+
+const command = z.array(z.union([z.string(), z.number(), z.boolean()])).min(1);
+const commands = z.array(command).min(1);
+
+const argumentForm: ArgumentForm = {
+  allowed: 'a string, a number or a boolean',
+  otherBytes: (value) => (typeof value === 'boolean' ? Buffer.from(String(value)) : undefined),
+};
+
+const bodyBytesMax = clientLimits.redisRequestBytesMax;
+
+export function redisRoutes(redis: CommandsByHttp, streams: MessageStreams): readonly Route[] {
+  const run = async (
+    reply: ClientReply,
+    calls: readonly Words[],
+    options: Partial<Pick<CallsByHttp, 'areTogether' | 'isReadOnly'>> = {},
+  ): Promise<Results> => {
+    if (!reply.mayQueue(0)) throw new StoreError(clientsNotReading.code, clientsNotReading.message);
+    const { user, remoteAddress: address, requestHeaders } = reply;
+    const replies = await redis.run({ calls, areTogether: false, user, address, client: 'REST', ...options });
+    return new Results(replies, requestHeaders['upstash-encoding'] === 'base64' ? base64Json : textJson);
+  };
+  const inPath = async ({ path, query, body, reply }: InPath): Promise<Answer> => {
+    const last =
+      body === undefined || body.length === 0 ? [] : [Buffer.from(body.buffer, body.byteOffset, body.length)];
+    const words = [...wordsOfPath(path, '/redis/'), ...last, ...wordsOfQuery(query)];
+    const isReadOnly =
+      mayBeForged(reply.method, reply.requestHeaders) && !hasExplicitToken(reply, { path, query });
+    return await answerOne(await run(reply, [words], { isReadOnly }));
+  };
+  const listen = (kind: 'channels' | 'patterns', { path, reply }: InPath): undefined => {
+    const names = wordsOfPath(path, kind === 'channels' ? '/redis/subscribe/' : '/redis/psubscribe/');
+    streams.open(reply, { channels: [], patterns: [], [kind]: names }, linesOf(kind, names));
+  };
+  return [
+    routeWithCommands('POST /redis', command, bodyBytesMax, async ({ body, reply }) => {
+      const calls = allValid(await parseCommands([listIn(body)], argumentForm));
+      return await answerOne(await run(reply, calls));
+    }),
+    routeWithCommands('POST /redis/pipeline', commands, bodyBytesMax, async ({ body, reply }) => {
+      const parsed = await parseCommands(listOfCommands(body), argumentForm);
+      const results = await run(
+        reply,
+        parsed.filter((words) => typeof words !== 'string'),
+      );
+      return await answerOf(200, arrayJson(results.each(parsed)));
+    }),
+    routeWithCommands('POST /redis/multi-exec', commands, bodyBytesMax, async ({ body, reply }) => {
+      const calls = allValid(await parseCommands(listOfCommands(body), argumentForm));
+      const results = await run(reply, calls, { areTogether: true });
+      // A transaction that is refused has one error for all.
+      if (results.isError) return await answerOne(results);
+      results.enterArray();
+      return await answerOf(200, arrayJson(results.each(calls)));
+    }),
+    route('GET /redis/*', 'user', inPath),
+    routeWithBytes('POST /redis/*', 'user', bodyBytesMax, inPath),
+    routeWithBytes('PUT /redis/*', 'user', bodyBytesMax, inPath),
+    ...(['GET', 'POST'] as const).flatMap((method) => [
+      route(`${method} /redis/subscribe/*`, 'user', (request) => listen('channels', request)),
+      route(`${method} /redis/psubscribe/*`, 'user', (request) => listen('patterns', request)),
+    ]),
+  ];
+}
+
+interface InPath {
+  readonly path: string;
+  readonly query: string;
+  readonly body: Uint8Array | undefined;
+  readonly reply: ClientReply;
+}
+
+function listIn(body: unknown): readonly unknown[] {
+  if (!Array.isArray(body)) throw badRequest('body: must be array');
+  if (body.length === 0) throw badRequest('body: must have a number of items >= 1');
+  return body;
+}
+
+/** An item that is not an array invalidates the whole request: the client may have sent one command instead of a list. */
+function listOfCommands(body: unknown): readonly unknown[] {
+  const list = listIn(body);
+  const wrong = list.findIndex((item) => !Array.isArray(item));
+  if (wrong >= 0) throw badRequest(`${wrong}: must be array`);
+  return list;
+}
+
+function allValid(parsed: readonly ParsedCommand[]): readonly Words[] {
+  return parsed.map((words, at) => {
+    if (typeof words === 'string') throw badRequest(parsed.length > 1 ? `command ${at}: ${words}` : words);
+    return words;
+  });
+}
+
+function wordsOfPath(path: string, prefix: string): Words {
+  const words = path
+    .slice(prefix.length)
+    .split('/')
+    .map((part) => Buffer.from(percentDecode(part)));
+  if (words[0]?.length === 0) throw badRequest(`name a command, such as ${prefix}get/cart`);
+  return words;
+}
+
+/** `?EX=60&NX` are the arguments `EX 60 NX`. */
+function wordsOfQuery(query: string): Words {
+  return query.split('&').flatMap((part) => {
+    const [name = '', ...rest] = part.split('=');
+    if (name === '' || name === tokenParameter) return [];
+    return [name, ...(rest.length === 0 ? [] : [rest.join('=')])].map((text) =>
+      // Forms and most libraries encode a space as a plus.
+      Buffer.from(percentDecode(text.replaceAll('+', ' '))),
+    );
+  });
+}
+
+let answers = 0;
+
+/** Clients echo the last `Upstash-Sync-Token` to read their own writes. Here reads do so anyway, and the token is only a counter. */
+async function answerOf(status: number, json: JsonPieces): Promise<Answer> {
+  return {
+    status,
+    type: jsonType,
+    body: await bytesOfJson(json),
+    headers: ['Upstash-Sync-Token', String(++answers)],
+  };
+}
+
+function answerOne(results: Results): Promise<Answer> {
+  return answerOf(results.isError ? 400 : 200, results.next());
+}
+
+const ok = Buffer.from('OK');
+
+/** Replies as `{"result":…}` or `{"error":"…"}`. */
+class Results {
+  readonly #reader: ReplyReader;
+  readonly #encode: (bytes: Buffer) => JsonPieces;
+
+  constructor(replies: Buffer, encode: (bytes: Buffer) => JsonPieces) {
+    this.#reader = new ReplyReader(replies);
+    this.#encode = encode;
+  }
+
+  /** Whether the next reply is an error. */
+  get isError(): boolean {
+    return this.#reader.nextType === '-';
+  }
+
+  /** The items of the next reply become the next replies. */
+  enterArray(): void {
+    this.#reader.line();
+  }
+
+  next(): JsonPieces {
+    if (this.isError) return fieldJson('error', textJson(this.#reader.line()));
+    const encode = this.#encode;
+    // A top-level `OK` is the only result that is never encoded.
+    const alone = (bytes: Buffer): JsonPieces => (bytes.equals(ok) ? textJson(bytes) : encode(bytes));
+    const string = this.#reader.nextType === '*' ? encode : alone;
+    return fieldJson('result', this.#reader.json({ string, error: encode }));
+  }
+
+  /** An invalid command gets an error in place of its reply. */
+  *each(parsed: readonly ParsedCommand[]): Iterable<JsonPieces> {
+    for (const words of parsed)
+      yield typeof words === 'string' ? [JSON.stringify({ error: `ERR ${words}` })] : this.next();
+  }
+}
+
+/** Formats events as Redis replies, with commas between their elements. */
+function linesOf(kind: 'channels' | 'patterns', names: Words): StreamForm {
+  const begun = kind === 'channels' ? 'subscribe' : 'psubscribe';
+  const beginning = names.map((name, index) => eventOf(begun, name, String(index + 1))).join('');
+  return { beginning, eventOf: messageEventOf };
+}
+
+const messageEventOf: StreamForm['eventOf'] = ({ channel, content }, pattern) =>
+  pattern === undefined
+    ? eventOf('message', channel, content)
+    : eventOf('pmessage', pattern, channel, content);
+
+/** Lines are converted piece by piece, since a message can have millions. */
+function eventOf(...words: readonly (string | Uint8Array)[]): Buffer {
+  const text = words.map((word) => Buffer.from(word).toString()).join(',');
+  const pieces = [Buffer.from('data: ')];
+  for (const [piece] of text.matchAll(/[^]{1,16384}(?:(?<=\r)\n)?/gu))
+    pieces.push(Buffer.from(piece.replaceAll(/\r\n?|\n/g, '\ndata: ')));
+  return Buffer.concat([...pieces, Buffer.from('\n\n')]);
+}

@@ -1,0 +1,164 @@
+/**
+ * Receives a request's body into one buffer, and checks every limit before it allocates memory.
+ *
+ * A declared length over the limit is refused unread; a chunked body is counted as it arrives. A budget
+ * limits the memory of all bodies together. It is charged for allocated memory (at most eight times the
+ * received bytes), not for announced lengths: otherwise thirty idle uploads could lock out all other clients.
+ *
+ * Chunks are copied into one growing buffer, because a million one-byte chunks would cost a hundred times their size as objects.
+ * The buffer grows to the declared length once an eighth of the body has arrived. Without a declared length it doubles.
+ */
+
+import type { IncomingMessage } from 'node:http';
+import { giveBack } from '../../../core/byte-pool.ts';
+import { StoreError } from '../../../core/errors.ts';
+import { sizeText } from '../../../core/size-text.ts';
+import type { BodyLimits, FrontendLoad } from '../kv/key-exchange.ts';
+
+/** A body that is being received. Its connection can make it fail. */
+export interface PendingBody {
+  /** The parser has the whole body, even if the reader has not seen the end yet. */
+  readonly complete: boolean;
+  fail(error: StoreError): void;
+}
+
+/** The reply to the request that the body belongs to. */
+export interface BodyReply {
+  /** The client sends its body only after a `100 Continue`. */
+  awaitsContinue: boolean;
+  writeContinue(): void;
+  /** Undefined for a request that has not been accepted. */
+  readonly clientConnection: { receiving(body: PendingBody | undefined): void } | undefined;
+}
+
+/** Every growth copies the body and clears new memory, by far the largest cost of a large body. */
+const announcedGrowthFactor = 8;
+const noBytes = new Uint8Array(0);
+
+/**
+ * Throws `VALUE_TOO_LARGE` for a body whose announced length is over the limit. Otherwise sends
+ * `100 Continue` to a client that waits for it.
+ */
+export function admitBody(request: IncomingMessage, reply: BodyReply, bodyBytesMax: number): void {
+  if (Number(request.headers['content-length'] ?? 0) > bodyBytesMax) throw tooLarge(bodyBytesMax);
+  if (reply.awaitsContinue) {
+    reply.awaitsContinue = false;
+    reply.writeContinue();
+  }
+}
+
+/** One body. Its bytes count toward `load.bodyBytes` until `release` is called, also after a failure. */
+export class BodyReader implements PendingBody {
+  readonly #request: IncomingMessage;
+  readonly #reply: BodyReply;
+  readonly #load: FrontendLoad;
+  readonly #limits: BodyLimits;
+  /** Bytes announced by the client; NaN for a chunked body. */
+  readonly #announcedBytes: number;
+  #buffer: Uint8Array = noBytes;
+  /** False while the buffer is the first chunk, which the parser allocated. */
+  #isOwnBuffer = false;
+  #length = 0;
+  #settled = false;
+  #resolve: (body: Uint8Array | undefined) => void = () => {};
+  #reject: (error: StoreError) => void = () => {};
+
+  constructor(request: IncomingMessage, reply: BodyReply, load: FrontendLoad, limits: BodyLimits) {
+    this.#request = request;
+    this.#reply = reply;
+    this.#load = load;
+    this.#limits = limits;
+    this.#announcedBytes = Number(request.headers['content-length'] ?? Number.NaN);
+  }
+
+  get complete(): boolean {
+    return this.#request.complete;
+  }
+
+  /**
+   * The whole body, or undefined when the client disconnected. Rejects with `VALUE_TOO_LARGE`,
+   * `OVERLOADED`, or the error with which the connection aborts the body (`REQUEST_TIMEOUT`, `BAD_REQUEST`).
+   */
+  read(): Promise<Uint8Array | undefined> {
+    return new Promise((resolve, reject) => {
+      this.#resolve = resolve;
+      this.#reject = reject;
+      this.#request.on('data', this.#onData).on('end', this.#onEnd).on('close', this.#onClose);
+      this.#reply.clientConnection?.receiving(this);
+    });
+  }
+
+  /** Returns the body's bytes to the budget. */
+  release(): void {
+    this.#load.bodyBytes -= this.#buffer.length;
+    this.#buffer = noBytes;
+  }
+
+  fail(error: StoreError): void {
+    this.#settle();
+    this.#reject(error);
+  }
+
+  readonly #onData = (chunk: Uint8Array): void => {
+    if (this.#settled) return;
+    const length = this.#length + chunk.length;
+    if (length > this.#limits.bodyBytesMax) return this.fail(tooLarge(this.#limits.bodyBytesMax));
+    if (this.#length === 0) {
+      // The parser never reuses a chunk, so the body of a small value needs no copy.
+      if (!this.#charge(chunk.length)) return this.fail(overloaded());
+      this.#buffer = chunk;
+    } else {
+      if (length > this.#buffer.length && !this.#grow(length)) return this.fail(overloaded());
+      this.#buffer.set(chunk, this.#length);
+    }
+    this.#length = length;
+  };
+
+  readonly #onEnd = (): void => {
+    if (this.#settled) return;
+    this.#settle();
+    const whole = this.#length === this.#buffer.length;
+    this.#resolve(whole ? this.#buffer : this.#buffer.subarray(0, this.#length));
+  };
+
+  readonly #onClose = (): void => {
+    if (this.#settled) return;
+    this.#settle();
+    this.#resolve(undefined);
+  };
+
+  /** The listeners stay attached: removing them costs more than one more call to each. */
+  #settle(): void {
+    this.#settled = true;
+    this.#reply.clientConnection?.receiving(undefined);
+  }
+
+  /** Grows the buffer to at least `length` bytes. Returns false if the budget is exhausted. */
+  #grow(length: number): boolean {
+    const isAnnounced = !Number.isNaN(this.#announcedBytes);
+    const end = isAnnounced ? this.#announcedBytes : this.#limits.bodyBytesMax;
+    const factor = isAnnounced ? announcedGrowthFactor : 2;
+    const capacity = Math.max(length, Math.min(factor * this.#buffer.length, end));
+    if (!this.#charge(capacity - this.#buffer.length)) return false;
+    const buffer = Buffer.allocUnsafeSlow(capacity);
+    buffer.set(this.#buffer.subarray(0, this.#length));
+    if (this.#isOwnBuffer) giveBack(this.#buffer);
+    this.#isOwnBuffer = true;
+    this.#buffer = buffer;
+    return true;
+  }
+
+  #charge(bytes: number): boolean {
+    if (this.#load.bodyBytes + bytes > this.#limits.bodyBytesInFlightMax) return false;
+    this.#load.bodyBytes += bytes;
+    return true;
+  }
+}
+
+function tooLarge(bodyBytesMax: number): StoreError {
+  return new StoreError('VALUE_TOO_LARGE', `the body is longer than the ${sizeText(bodyBytesMax)} allowed`);
+}
+
+function overloaded(): StoreError {
+  return new StoreError('OVERLOADED', 'this node is receiving too many bytes at once', { retryable: true });
+}

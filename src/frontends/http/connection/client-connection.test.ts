@@ -1,0 +1,347 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { clientLimits } from '../../client-limits.ts';
+import type { WriteOutcome } from '../../../replica/requests/request-outcomes.ts';
+import { found, holdReads, stored } from '../../../../test/support/frontends/held-operations.ts';
+import {
+  nothingLeft,
+  until,
+  requestText,
+  startHarness,
+} from '../../../../test/support/frontends/test-harness.ts';
+
+function gets(count: number, target = (index: number) => `/kv/k${index}`): Buffer {
+  return Buffer.concat(Array.from({ length: count }, (_, index) => requestText('GET', target(index))));
+}
+
+test('pipelined reads run concurrently and are answered in order', async (t) => {
+  const harness = await startHarness(t);
+  const reads = holdReads(harness.node);
+  const client = await harness.connect();
+  client.send(gets(3));
+  await until(() => reads.length === 3);
+  for (const read of reads.toReversed()) read.answer();
+  for (const key of ['k0', 'k1', 'k2']) assert.equal((await client.reply()).body.toString(), key);
+  await nothingLeft(harness);
+});
+
+test('a pipelined read sees the write before it', async (t) => {
+  const { connect, node } = await startHarness(t);
+  const order: string[] = [];
+  let finishWrite: (outcome: WriteOutcome) => void = () => assert.fail('no write has started');
+  node.write = () => {
+    order.push('write');
+    return new Promise((resolve) => (finishWrite = resolve));
+  };
+  node.read = async ({ key }) => {
+    order.push('read');
+    return found(key);
+  };
+  const client = await connect();
+  client.send(Buffer.concat([gets(1), requestText('PUT', '/kv/a', { body: 'x' }), gets(2)]));
+  await until(() => order.length >= 2);
+  assert.equal((await client.reply()).status, 200);
+  assert.deepEqual(order, ['read', 'write']);
+  finishWrite(stored);
+  assert.equal((await client.reply()).status, 204);
+  assert.equal((await client.reply()).status, 200);
+  assert.equal((await client.reply()).status, 200);
+  assert.deepEqual(order, ['read', 'write', 'read', 'read']);
+});
+
+test('a write waits for the reads before it', async (t) => {
+  const harness = await startHarness(t);
+  const reads = holdReads(harness.node);
+  const client = await harness.connect();
+  client.send(Buffer.concat([gets(2), requestText('DELETE', '/kv/a'), gets(1)]));
+  await until(() => reads.length === 2 && harness.frontend.load.requests === 4);
+  let written = false;
+  harness.node.write = async () => {
+    written = true;
+    return stored;
+  };
+  reads[0]?.answer();
+  assert.equal((await client.reply()).status, 200);
+  assert.equal(written, false);
+  reads[1]?.answer();
+  assert.equal((await client.reply()).status, 200);
+  assert.equal((await client.reply()).status, 204);
+  await until(() => reads.length === 3);
+  reads[2]?.answer();
+  assert.equal((await client.reply()).status, 200);
+});
+
+test('no more requests of one connection run than its pipeline limit', async (t) => {
+  const harness = await startHarness(t, { limits: { pipelineMax: 4, outputBytesMax: 1 << 30 } });
+  const reads = holdReads(harness.node);
+  const client = await harness.connect();
+  client.send(gets(20));
+  for (let answered = 0; answered < 20; answered++) {
+    await until(() => reads.length === Math.min(20, answered + 4));
+    reads[answered]?.answer();
+    assert.equal((await client.reply()).body.toString(), `k${answered}`);
+  }
+  await nothingLeft(harness);
+});
+
+test('reads start only while the output cap has space for a maximum-size value per read', async (t) => {
+  const harness = await startHarness(t, { valueBytesMax: 1000, limits: { outputBytesMax: 3000 } });
+  const reads = holdReads(harness.node);
+  const client = await harness.connect();
+  client.send(gets(10));
+  await until(() => harness.frontend.load.requests === 10 && reads.length > 0);
+  assert.equal(reads.length, 3);
+  for (let answered = 0; answered < 10; answered++) {
+    await until(() => reads.length > answered);
+    reads[answered]?.answer();
+    await client.reply();
+  }
+  await nothingLeft(harness);
+});
+
+test('thousands of pipelined requests in one packet are all served, while reading stops', async (t) => {
+  const harness = await startHarness(t);
+  await harness.request('PUT', '/kv/a', { body: 'v' });
+  const client = await harness.connect();
+  client.send(gets(3000, () => '/kv/a'));
+  for (let answered = 0; answered < 3000; answered++) assert.equal((await client.reply()).status, 200);
+  await nothingLeft(harness);
+});
+
+test('nothing more is read from a connection while its requests wait', async (t) => {
+  const harness = await startHarness(t, { limits: { pipelineMax: 1 } });
+  const reads = holdReads(harness.node);
+  const client = await harness.connect();
+  client.send(gets(10));
+  await until(() => harness.frontend.load.requests === 10);
+  client.send(gets(10));
+  // If the server had kept reading, it would have done so within this many round trips of another client.
+  for (let round = 0; round < 5; round++) {
+    assert.equal((await harness.request('PUT', '/kv/a', { body: 'x' })).status, 204);
+  }
+  assert.equal(harness.frontend.load.requests, 10);
+  for (let answered = 0; answered < 20; answered++) {
+    await until(() => reads.length > answered);
+    reads[answered]?.answer();
+    assert.equal((await client.reply()).status, 200);
+  }
+  await nothingLeft(harness);
+});
+
+test('a connection that exceeds the limit of held requests is closed', async (t) => {
+  const harness = await startHarness(t, { limits: { heldMax: 10 } });
+  const reads = holdReads(harness.node);
+  const client = await harness.connect();
+  client.send(
+    Buffer.concat([requestText('GET', '/kv/first'), ...Array(12).fill(requestText('DELETE', '/kv/a'))]),
+  );
+  await client.closed();
+  assert.equal(reads.length, 1);
+  assert.equal(harness.counts.get('http.disconnected.pipelined_too_many'), 1);
+  await nothingLeft(harness);
+});
+
+test('past the limit of requests in flight the reply is OVERLOADED, and earlier requests are served', async (t) => {
+  const harness = await startHarness(t, { limits: { requestsMax: 2 } });
+  const reads = holdReads(harness.node);
+  const [first, second] = [await harness.connect(), await harness.connect()];
+  first.send(gets(1));
+  second.send(gets(1));
+  await until(() => reads.length === 2);
+  const refused = await harness.request('GET', '/kv/k');
+  assert.equal(refused.status, 503);
+  assert.match(refused.body.toString(), /OVERLOADED/);
+  assert.equal(refused.headers['retry-after'], '1');
+  for (const read of reads) read.answer();
+  assert.equal((await first.reply()).status, 200);
+  assert.equal((await second.reply()).status, 200);
+  await nothingLeft(harness);
+});
+
+test('past the limit of requests in flight a pipelining connection is closed', async (t) => {
+  const harness = await startHarness(t, { limits: { requestsMax: 2 } });
+  const reads = holdReads(harness.node);
+  const client = await harness.connect();
+  client.send(Buffer.concat([gets(1), requestText('DELETE', '/kv/a'), requestText('DELETE', '/kv/b')]));
+  await client.closed();
+  assert.equal(reads.length, 1);
+  await nothingLeft(harness);
+});
+
+test('a client that pipelines and never reads is disconnected at the byte cap', async (t) => {
+  const valueBytes = 1 << 20;
+  const outputBytesMax = 8 << 20;
+  const harness = await startHarness(t, {
+    valueBytesMax: valueBytes,
+    limits: { outputBytesMax, readStallMs: 150 },
+  });
+  const value = new Uint8Array(valueBytes);
+  let running = 0;
+  let worst = 0;
+  harness.node.read = async () => {
+    running++;
+    await new Promise((resolve) => setImmediate(resolve));
+    worst = Math.max(worst, harness.frontend.load.outputBytes + running * valueBytes);
+    running--;
+    return found(value);
+  };
+  const client = await harness.connect();
+  client.socket.pause();
+  client.send(gets(1500));
+  await until(() => harness.node.gets.length > 8);
+  const other = await harness.connect();
+  while (harness.counts.get('http.disconnected.not_reading') === undefined) {
+    other.send(requestText('PUT', '/kv/a', { body: 'x' }));
+    assert.equal((await other.reply()).status, 204);
+  }
+  assert.ok(worst <= outputBytesMax + 8 * 1024, `${worst} bytes were queued or being fetched`);
+  // The bytes in the kernel's buffers plus the cap, not the requested 1.5 GB.
+  assert.ok(harness.node.gets.length < 100, `${harness.node.gets.length} values were fetched`);
+  await nothingLeft(harness);
+});
+
+test('a slow reader at the byte cap is served to the end', async (t) => {
+  const valueBytes = 256 * 1024;
+  const harness = await startHarness(t, {
+    valueBytesMax: valueBytes,
+    limits: { outputBytesMax: 2 * valueBytes, readStallMs: 5_000 },
+  });
+  const value = new Uint8Array(valueBytes);
+  harness.node.read = async () => found(value);
+  const client = await harness.connect();
+  client.send(gets(100));
+  for (let answered = 0; answered < 100; answered++) {
+    client.socket.resume();
+    assert.equal((await client.reply()).body.length, valueBytes);
+    client.socket.pause();
+  }
+  await nothingLeft(harness);
+});
+
+test('unread replies fill a shared budget, past which a read is refused', async (t) => {
+  const valueBytes = 8 << 20;
+  const harness = await startHarness(t, {
+    valueBytesMax: valueBytes,
+    limits: { outputBytesTotalMax: 2 * valueBytes + 1_500, stallMs: 60_000 },
+  });
+  const value = new Uint8Array(valueBytes);
+  harness.node.read = async () => found(value);
+  // The kernel takes some of the first values. Each client asks until one of its values is stuck.
+  for (let clients = 0; clients < 2; clients++) {
+    const client = await harness.connect();
+    client.socket.pause();
+    client.send(gets(1));
+    await until(() => harness.frontend.load.outputBytes > clients * valueBytes);
+  }
+  const refused = await harness.request('GET', '/kv/a');
+  assert.equal(refused.status, 503);
+  assert.match(refused.body.toString(), /OVERLOADED/);
+  assert.equal(harness.node.gets.length, 2, 'nothing is fetched for a client that cannot get it');
+  assert.equal((await harness.request('PUT', '/kv/a', { body: 'x' })).status, 204);
+});
+
+test('a value that no longer fits the common budget is not queued', async (t) => {
+  const valueBytes = 8 << 20;
+  const harness = await startHarness(t, {
+    valueBytesMax: valueBytes,
+    limits: { outputBytesTotalMax: 1.5 * valueBytes },
+  });
+  harness.node.read = async () => found(new Uint8Array(valueBytes));
+  const client = await harness.connect();
+  client.socket.pause();
+  client.send(gets(1));
+  await until(() => harness.frontend.load.outputBytes > valueBytes);
+  assert.equal((await harness.request('GET', '/kv/a')).status, 503);
+  assert.equal(harness.node.gets.length, 2);
+});
+
+test('a client that reads nothing of a reply is disconnected after a while', async (t) => {
+  const valueBytes = 16 << 20;
+  const harness = await startHarness(t, { valueBytesMax: valueBytes, limits: { stallMs: 100 } });
+  harness.node.read = async () => found(new Uint8Array(valueBytes));
+  const client = await harness.connect();
+  client.socket.pause();
+  client.send(gets(1));
+  await until(() => harness.counts.get('http.disconnected.not_reading') === 1);
+  await nothingLeft(harness);
+});
+
+test('a client that does not read the reply of an operator route is disconnected too', async (t) => {
+  const harness = await startHarness(t, { valueBytesMax: 16 << 20, limits: { stallMs: 200 } });
+  await harness.request('PUT', '/kv/a', { body: Buffer.alloc(16 << 20) });
+  const client = await harness.connect();
+  client.socket.pause();
+  client.send(requestText('POST', '/internal/get', { body: '{"key":"a"}' }));
+  await until(() => harness.counts.get('http.disconnected.not_reading') === 1);
+  await nothingLeft(harness);
+});
+
+test('a client is not disconnected while it waits for a slow coordinator', async (t) => {
+  const harness = await startHarness(t, { limits: { stallMs: 30 } });
+  harness.node.read = async ({ key }) => {
+    await new Promise((resolve) => setTimeout(resolve, 150));
+    return found(key);
+  };
+  assert.equal((await harness.request('GET', '/kv/a')).status, 200);
+});
+
+test('a client that disconnects leaves nothing behind, whatever was waiting or running', async (t) => {
+  const harness = await startHarness(t);
+  const reads = holdReads(harness.node);
+  let finishInspection: () => void = () => assert.fail('the test has not begun');
+  harness.node.inspection = new Promise((resolve) => (finishInspection = resolve));
+  const [waiting, running] = [await harness.connect(), await harness.connect()];
+  const inspecting = await harness.connect();
+  inspecting.send(requestText('POST', '/internal/get', { body: '{"key":"a"}' }));
+  waiting.send(Buffer.concat([gets(2), requestText('PUT', '/kv/a', { body: 'x' }), gets(5)]));
+  running.send(gets(1));
+  await until(() => reads.length === 3 && harness.frontend.load.requests === 10);
+  // A client that closes only its own side may still wait for the reply. A reset proves that it doesn't.
+  running.socket.resetAndDestroy();
+  inspecting.socket.resetAndDestroy();
+  await until(() => harness.frontend.load.requests === 8);
+  // A connection with held requests is not read, so its close is noticed only when those requests start.
+  waiting.close();
+  harness.node.read = undefined;
+  for (const read of reads) read.answer();
+  finishInspection();
+  await nothingLeft(harness);
+  assert.equal((await harness.request('GET', '/health')).status, 200);
+  await nothingLeft(harness);
+});
+
+test('a client that closes its side after its requests is answered', async (t) => {
+  const harness = await startHarness(t);
+  for (const requests of [gets(1), gets(3), requestText('GET', '/kv/k0', { headers: { 'X-Other': '1' } })]) {
+    const reads = holdReads(harness.node);
+    const client = await harness.connect({ halfOpen: true });
+    client.socket.end(requests);
+    await until(() => reads.length > 0 && harness.sockets.at(-1)?.readableEnded === true);
+    for (const read of reads) read.answer();
+    const replies = (await client.closed()).split('HTTP/1.1 ').slice(1);
+    assert.deepEqual(
+      replies.map((reply) => reply.slice(0, 3) + reply.slice(reply.indexOf('\r\n\r\n') + 4)),
+      reads.map(({ key }) => `200${key}`),
+    );
+    await nothingLeft(harness);
+  }
+});
+
+test('at the connection limit the longest idle clients are closed, but none that waits for a reply', async (t) => {
+  // Connections note the time of their last reply in whole seconds.
+  t.mock.timers.enable({ apis: ['Date'], now: Math.floor(Date.now() / 1_000) * 1_000 });
+  const harness = await startHarness(t);
+  const [plain, other, waiting] = [await harness.connect(), await harness.connect(), await harness.connect()];
+  plain.send(gets(1));
+  other.send(gets(2));
+  await Promise.all([plain.reply(), other.reply().then(() => other.reply())]);
+  const reads = holdReads(harness.node);
+  waiting.send(gets(1));
+  await until(() => reads.length === 1);
+  assert.equal(harness.frontend.closeIdle(), false, 'somebody between two requests is not idle yet');
+  t.mock.timers.tick(2 * clientLimits.idleMsMin);
+  assert.equal(harness.frontend.closeIdle(), true);
+  await Promise.all([plain.closed(), other.closed()]);
+  reads[0]?.answer();
+  assert.equal((await waiting.reply()).status, 200);
+});

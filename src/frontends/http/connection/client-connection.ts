@@ -1,0 +1,316 @@
+/**
+ * One client connection: decides which of its pipelined requests may run, and limits its queued replies.
+ *
+ * A client may send any number of requests without waiting (RFC 9112, §9.3.2). Reads run concurrently, but a write runs alone, so
+ * that a pipelined GET sees the PUT before it. One socket read can hold two thousand GETs of 8 MiB values. So a request starts only
+ * if the connection's output cap leaves space for a maximum-size value per running request, and the cap holds before any value is
+ * fetched. Other requests are held, and the socket is not read until they have started.
+ *
+ * A client that reaches the cap and reads nothing for `readStallMs` is disconnected.
+ */
+
+import type { Socket } from 'node:net';
+import { StoreError } from '../../../core/errors.ts';
+import type { Observer } from '../../../ports/observer.ts';
+import type { PendingBody } from './body-reader.ts';
+import type { ClientReply, ReplyConnection } from './client-reply.ts';
+import { refuseUndone, renderError, type ErrorReply } from './error-reply.ts';
+import type { FrontendLoad } from '../kv/key-exchange.ts';
+import { STATUS_CODES } from './node-http.ts';
+import type { NotedReplies } from '../kv/recorded-replies.ts';
+
+export interface PipelineLimits {
+  /** Requests of one connection that are running, or whose replies have not been flushed yet. */
+  readonly pipelineMax: number;
+  /** Held requests of one connection. */
+  readonly heldMax: number;
+  readonly outputBytesMax: number;
+  readonly outputBytesTotalMax: number;
+  /** Running and held requests of all connections. */
+  readonly requestsMax: number;
+  /** Maximum size of a reply body. */
+  readonly replyBytesMax: number;
+  readonly stallMs: number;
+  readonly readStallMs: number;
+  /** Time during which a refused client's input is still read and discarded before the connection closes. */
+  readonly lingerMs: number;
+}
+
+export interface ConnectionContext {
+  readonly limits: PipelineLimits;
+  readonly load: FrontendLoad;
+  readonly observer: Observer;
+  readonly notes: NotedReplies;
+  /** Whether the node's admission queue is so long that a connection should run only one request at a time. */
+  readonly isCrowded: () => boolean;
+  /** Serves a request that may start, and replies now or later. */
+  readonly serve: (reply: ClientReply) => void;
+}
+
+/** A queued reply costs its head and a few objects in addition to its body. */
+export const replyOverheadBytes = 1_024;
+
+export class ClientConnection implements ReplyConnection {
+  readonly #socket: Socket;
+  readonly #context: ConnectionContext;
+  #held: ClientReply[] = [];
+  #running = 0;
+  /** A request other than GET and HEAD is running, so nothing may run concurrently. */
+  #writing = false;
+  #answered = 0;
+  #queuedBytes = 0;
+  #body: PendingBody | undefined;
+  #failure: ErrorReply | undefined;
+  #pumping = false;
+  #paused = false;
+  #stalled = false;
+  #abandoned = false;
+  #gone = false;
+  #usedAtMs = Date.now();
+
+  constructor(socket: Socket, context: ConnectionContext) {
+    this.#socket = socket;
+    this.#context = context;
+    // The parser resumes the socket when a message ends or output drains, but
+    // held requests must keep it paused.
+    socket.on('resume', () => {
+      if (this.#paused) socket.pause();
+    });
+    socket.on('close', () => this.#settle());
+  }
+
+  /** An error was recorded: no further request can be read from this connection. */
+  get failed(): boolean {
+    return this.#failure !== undefined;
+  }
+
+  get idleSinceMs(): number | undefined {
+    return this.#running + this.#answered + this.#held.length === 0 ? this.#usedAtMs : undefined;
+  }
+
+  get lingerMs(): number {
+    return this.#context.limits.lingerMs;
+  }
+
+  get stopping(): boolean {
+    return this.#context.load.stopping;
+  }
+
+  /** Accepts a request from the parser, in order. */
+  accept(reply: ClientReply): void {
+    // The parser continues after a refusal that closes the connection, but no request it finds may run.
+    if (this.#abandoned || this.#failure !== undefined || this.#socket.destroyed) return;
+    const { limits, load } = this.#context;
+    reply.clientConnection = this;
+    reply.on('close', replyClosed);
+    load.requests++;
+    if (this.#held.length === 0 && this.#mayStart(reply)) return this.#begin(reply);
+    this.#held.push(reply);
+    if (this.#held.length > limits.heldMax || load.requests > limits.requestsMax) {
+      return this.#disconnect('pipelined_too_many');
+    }
+    this.#updateReading();
+  }
+
+  /** Whether this many more bytes fit into the output budget of all connections. */
+  mayQueue(bodyBytes: number): boolean {
+    const { limits, load } = this.#context;
+    return load.outputBytes + bodyBytes <= limits.outputBytesTotalMax;
+  }
+
+  /** A handler is about to write a reply with this body to the socket. */
+  answering(reply: ClientReply, bodyBytes: number): void {
+    if (this.#gone || reply.phase !== 'running') return;
+    reply.phase = 'answered';
+    this.#context.notes.note(reply, performance.now() - reply.beganAtMs, reply.failure);
+    reply.queuedBytes = bodyBytes + replyOverheadBytes;
+    this.#running--;
+    this.#writing = false;
+    this.#answered++;
+    this.#queuedBytes += reply.queuedBytes;
+    this.#context.load.requests--;
+    this.#context.load.outputBytes += reply.queuedBytes;
+  }
+
+  /** The reply has been flushed, or never will be. */
+  closed(reply: ClientReply): void {
+    if (this.#gone) return;
+    const { load } = this.#context;
+    if (reply.phase === 'answered') {
+      this.#answered--;
+      this.#queuedBytes -= reply.queuedBytes;
+      load.outputBytes -= reply.queuedBytes;
+    } else if (reply.phase !== 'closed') {
+      if (reply.phase === 'running') {
+        this.#running--;
+        this.#writing = false;
+      }
+      load.requests--;
+    }
+    reply.phase = 'closed';
+    this.pump();
+  }
+
+  /** Starts the held requests that may run now. Called after every reply. */
+  pump(): void {
+    if (this.#pumping) return;
+    this.#pumping = true;
+    for (;;) {
+      const next = this.#held[0];
+      if (next === undefined || !this.#mayStart(next)) break;
+      this.#held.shift();
+      this.#begin(next);
+    }
+    this.#pumping = false;
+    this.#updateReading();
+    if (this.#running + this.#answered + this.#held.length === 0) this.#idle();
+  }
+
+  /** Registers the body being received, so that it fails if the client's bytes are invalid or stop coming. */
+  receiving(body: PendingBody | undefined): void {
+    this.#body = body;
+    if (body !== undefined && this.#failure !== undefined) failIncomplete(body, this.#failure);
+  }
+
+  /** No further request can be read: sends the replies to earlier ones, then this error, and closes. */
+  fail(error: ErrorReply): void {
+    if (this.#failure !== undefined) return;
+    this.#failure = error;
+    if (this.#body !== undefined) failIncomplete(this.#body, error);
+    this.#updateReading();
+    if (this.#running + this.#answered + this.#held.length === 0) this.#idle();
+  }
+
+  /** A reply has announced that the connection closes: no later request may run. */
+  abandon(): void {
+    this.#abandoned = true;
+    this.#context.load.requests -= this.#held.length;
+    this.#held = [];
+    this.#updateReading();
+  }
+
+  /** The socket was idle in both directions until its timeout. */
+  timedOut(): void {
+    if (this.#body?.complete === false) {
+      this.fail({ code: 'REQUEST_TIMEOUT', message: 'the body did not arrive in time' });
+    } else if (this.#running > 0) {
+      // The client waits for this node, so the silence is not its fault.
+      this.#socket.setTimeout(this.#context.limits.stallMs);
+    } else if (this.#answered > 0) {
+      this.#disconnect('not_reading');
+    } else {
+      this.#socket.destroy();
+    }
+  }
+
+  /** The node is stopping: closes now if the connection is idle, otherwise after the last reply. */
+  stop(): void {
+    if (this.#running + this.#answered + this.#held.length === 0) this.#socket.destroySoon();
+  }
+
+  destroy(): void {
+    this.#socket.destroy();
+  }
+
+  #mayStart(reply: ClientReply): boolean {
+    const { limits } = this.#context;
+    if (this.#writing || this.#running + this.#answered >= limits.pipelineMax) return false;
+    if (this.#running > 0 && (!isRead(reply) || this.#context.isCrowded())) return false;
+    const reserved = (this.#running + 1) * limits.replyBytesMax;
+    return this.#queuedBytes + reserved <= limits.outputBytesMax || this.#running + this.#answered === 0;
+  }
+
+  #begin(reply: ClientReply): void {
+    const { limits, load, serve } = this.#context;
+    reply.phase = 'running';
+    reply.beganAtMs = performance.now();
+    this.#running++;
+    this.#writing = !isRead(reply);
+    if (load.stopping) {
+      refuseUndone(reply, { code: 'STOPPING', message: 'this node is stopping; use another node' });
+    } else if (load.requests > limits.requestsMax) {
+      refuseUndone(reply, { code: 'OVERLOADED', message: 'this node has too many requests in flight' });
+    } else {
+      serve(reply);
+    }
+  }
+
+  #updateReading(): void {
+    if (this.#socket.destroyed) return;
+    const mustPause = this.#held.length > 0 || this.#failure !== undefined;
+    if (mustPause !== this.#paused) {
+      this.#paused = mustPause;
+      if (mustPause) this.#socket.pause();
+      else this.#socket.resume();
+    }
+    // Requests are held although none is running: the client must first read its replies.
+    const stalled = this.#held.length > 0 && this.#running === 0;
+    if (stalled !== this.#stalled) {
+      this.#stalled = stalled;
+      const { limits } = this.#context;
+      this.#socket.setTimeout(stalled ? limits.readStallMs : limits.stallMs);
+    }
+  }
+
+  /** The socket is closed: removes this connection from the shared load. */
+  #settle(): void {
+    const { load } = this.#context;
+    this.#gone = true;
+    load.requests -= this.#running + this.#held.length;
+    load.outputBytes -= this.#queuedBytes;
+    this.#held = [];
+  }
+
+  #idle(): void {
+    this.#usedAtMs = Date.now();
+    if (this.#socket.destroyed) return;
+    if (this.#failure !== undefined) {
+      this.#paused = false;
+      lingeringClose(this.#socket, this.#failure, this.#context.limits.lingerMs);
+    } else if (this.#context.load.stopping) {
+      this.#socket.destroySoon();
+    }
+  }
+
+  #disconnect(reason: string): void {
+    this.#context.observer.count(`http.disconnected.${reason}`);
+    this.#socket.destroy();
+  }
+}
+
+function replyClosed(this: ClientReply): void {
+  this.clientConnection?.closed(this);
+}
+
+function isRead(reply: ClientReply): boolean {
+  const method = reply.req.method;
+  return method === 'GET' || method === 'HEAD';
+}
+
+function failIncomplete(body: PendingBody, error: ErrorReply): void {
+  if (!body.complete) body.fail(new StoreError(error.code, error.message));
+}
+
+/**
+ * Sends an error as a complete reply, or a raw text, and closes the connection without losing it. Later calls do nothing.
+ *
+ * Closing a socket with unread input makes the kernel send a reset, which can overtake the reply. So
+ * only the sending side is closed at first, and input is discarded until the client closes too, or
+ * `lingerMs` have passed. The parser still sees that input; the caller must take no request from it.
+ */
+export function lingeringClose(socket: Socket, error: ErrorReply | string, lingerMs: number): void {
+  if (socket.writableEnded || socket.destroyed) return;
+  const timer = setTimeout(() => socket.destroy(), lingerMs);
+  socket.once('close', () => clearTimeout(timer));
+  socket.resume();
+  socket.end(typeof error === 'string' ? error : wholeReply(error));
+}
+
+function wholeReply(error: ErrorReply): string {
+  const { status, headers, body } = renderError(error, undefined);
+  let reply = `HTTP/1.1 ${status} ${STATUS_CODES[status] ?? 'Error'}\r\n`;
+  for (let index = 0; index < headers.length; index += 2) {
+    reply += `${String(headers[index])}: ${String(headers[index + 1])}\r\n`;
+  }
+  return `${reply}Connection: close\r\n\r\n${body}`;
+}

@@ -1,0 +1,213 @@
+/**
+ * Renders an error for a client: JSON with a stable `code`, or one plain line,
+ * under the HTTP status of the code.
+ *
+ * A 4xx is a plain line unless the client's `Accept` names JSON. 503 and 507 are for programs that retry, so
+ * they are JSON unless the client prefers text. `docs/reference/errors.md` lists the meaning of each code.
+ */
+
+import type { IncomingHttpHeaders, OutgoingHttpHeader } from 'node:http';
+import { errorCodeOf, errorMessageOf, type ErrorCode } from '../../../core/errors.ts';
+import type { Silence } from '../../../replica/requests/request-outcomes.ts';
+
+/** Additional fields of the JSON form of an error. */
+export interface ErrorDetails {
+  /** Whether a failed write may have taken effect. */
+  readonly outcome?: 'not-applied' | 'unknown';
+  /** The replicas that stored a write or answered a read, and how many had to. */
+  readonly acknowledged?: number;
+  readonly answered?: number;
+  readonly required?: number;
+  readonly timed_out?: boolean;
+  /** The replicas that did not answer a write. */
+  readonly silent?: readonly string[];
+}
+
+export interface ErrorReply {
+  readonly code: ErrorCode;
+  /** One human-readable line. */
+  readonly message: string;
+  readonly details?: ErrorDetails;
+  /** Overrides the code's usual HTTP status. */
+  readonly status?: number;
+}
+
+/** A request that can be refused. */
+export interface RefusableRequest {
+  readonly method: string | undefined;
+  readonly requestHeaders: IncomingHttpHeaders;
+  refuse(error: ErrorReply, further?: readonly OutgoingHttpHeader[]): void;
+}
+
+export interface RenderedReply {
+  readonly status: number;
+  /** A flat list (name, value, name, value, …), fresh for each reply, so the caller may add to it. */
+  readonly headers: OutgoingHttpHeader[];
+  readonly body: string;
+}
+
+export interface HttpStatus {
+  readonly status: number;
+  /** Seconds for `Retry-After`; undefined when the same request can only succeed after a change. */
+  readonly retryAfterSeconds?: number;
+}
+
+/** Whether a path belongs to the REST protocol of Redis commands (`redis-routes.ts`), which has its own form of errors. */
+export function isRedisPath(path: string): boolean {
+  return /^\/redis(?:[/?]|$)/.test(path);
+}
+
+/** The reply to an error for a client that sent this `Accept` header to this path. */
+export function renderError(error: ErrorReply, accept: string | undefined, path = ''): RenderedReply {
+  const { status: usualStatus, retryAfterSeconds } = httpStatusOf(error.code);
+  const { status = usualStatus } = error;
+  const isForRedis = isRedisPath(path);
+  const json = isForRedis || prefersJson(accept, status === 503 || status === 507);
+  const fields = isForRedis
+    ? { error: `${error.code} ${error.message}` }
+    : { code: error.code, message: error.message, ...error.details };
+  const body = json ? `${JSON.stringify(fields)}\n` : `${error.message}\n`;
+  const headers: OutgoingHttpHeader[] = [
+    'Content-Type',
+    json ? 'application/json; charset=utf-8' : 'text/plain; charset=utf-8',
+    'Content-Length',
+    Buffer.byteLength(body),
+    // Without this a proxy may keep a 404 or 405 for as long as it likes (RFC 9111, §4.2.2).
+    'Cache-Control',
+    'no-store',
+  ];
+  // This header makes browsers prompt for a name and password (RFC 7617).
+  if (error.code === 'LOGIN_REQUIRED') {
+    headers.push('WWW-Authenticate', 'Basic realm="mini-dynamo", charset="UTF-8"');
+  }
+  // The content codings that a request may have (RFC 9110, §15.5.16).
+  if (error.code === 'UNSUPPORTED_MEDIA_TYPE') headers.push('Accept-Encoding', 'identity');
+  if (retryAfterSeconds !== undefined) headers.push('Retry-After', retryAfterSeconds);
+  return { status, headers, body };
+}
+
+/** The HTTP status of an error code. */
+export function httpStatusOf(code: ErrorCode): HttpStatus {
+  return statuses[code];
+}
+
+/** The details that explain why a write missed its quorum. */
+export function silenceDetails(silence: Silence | undefined): ErrorDetails {
+  return silence === undefined ? {} : { timed_out: silence.isTimeout, silent: silence.replicas };
+}
+
+/** The error reply for any thrown value. */
+export function errorReplyOf(error: unknown): ErrorReply {
+  return { code: errorCodeOf(error), message: errorMessageOf(error) };
+}
+
+/**
+ * Refuses a request before any of it was executed. A write gets the outcome `not-applied`, or `unknown` if it names earlier
+ * attempts in `X-Retry-Of`, since those attempts may have taken effect.
+ */
+export function refuseUndone(reply: RefusableRequest, error: ErrorReply): void {
+  const { method, requestHeaders } = reply;
+  if (method === 'GET' || method === 'HEAD') return reply.refuse(error);
+  const retryOf = requestHeaders['x-retry-of'];
+  if (retryOf === undefined) return reply.refuse({ ...error, details: { outcome: 'not-applied' } });
+  reply.refuse({ ...error, details: { outcome: 'unknown' } }, ['X-Retry-Of', String(retryOf)]);
+}
+
+/** Whether a client that sent this `Accept` header gets JSON, where `otherwise` is the default. */
+export function prefersJson(accept: string | undefined, otherwise: boolean): boolean {
+  if (accept === undefined || accept === '*/*') return otherwise;
+  const json = qualityOf(accept, ['application/json', 'application/*', '*/json']);
+  const text = qualityOf(accept, ['text/plain', 'text/*']);
+  if (json === 0 && text === 0) return otherwise;
+  return json >= text;
+}
+
+/** The highest quality value that an `Accept` header gives to any of these types, 0 to 1. */
+export function qualityOf(accept: string, names: readonly string[]): number {
+  let quality = 0;
+  for (const range of accept.toLowerCase().split(',')) {
+    const [type = '', ...parameters] = range.split(';');
+    if (names.includes(type.trim())) quality = Math.max(quality, weightOf(parameters));
+  }
+  return quality;
+}
+
+function weightOf(parameters: readonly string[]): number {
+  for (const parameter of parameters) {
+    const [name, value] = parameter.split('=');
+    if (name?.trim() !== 'q') continue;
+    const quality = Number(value);
+    return quality >= 0 && quality <= 1 ? quality : 0;
+  }
+  return 1;
+}
+
+/** One second: enough to route around a dead node, and short enough for a waiting user. */
+const soon = 1;
+/** Compaction or an operator frees space, which takes more than a second. */
+const later = 10;
+
+/**
+ * The one table from error code to HTTP status.
+ *
+ * 4xx: the request itself is at fault, so repeating it changes nothing. 503: this node or its quorum
+ * cannot serve it now. 507: the disk has no space.
+ */
+const statuses: Readonly<Record<ErrorCode, HttpStatus>> = {
+  BAD_REQUEST: { status: 400 },
+  MISSING_KEY: { status: 400 },
+  KEY_TOO_LARGE: { status: 414 },
+  VALUE_TOO_LARGE: { status: 413 },
+  METHOD_NOT_ALLOWED: { status: 405 },
+  FOREIGN_PAGE: { status: 403 },
+  LOGIN_REQUIRED: { status: 401 },
+  LOGIN_BLOCKED: { status: 429, retryAfterSeconds: later },
+  PERMISSION_DENIED: { status: 403 },
+  TLS_REQUIRED: { status: 400 },
+  CERTIFICATE_REFUSED: { status: 403 },
+  NOT_FOUND: { status: 404 },
+  CONDITION_FAILED: { status: 412 },
+  NOT_A_NUMBER: { status: 409 },
+  SIBLINGS: { status: 300 },
+  NOT_SUPPORTED: { status: 501 },
+  UNSUPPORTED_MEDIA_TYPE: { status: 415 },
+  REQUEST_TIMEOUT: { status: 408 },
+  HEADERS_TOO_LARGE: { status: 431 },
+  EXPECTATION_FAILED: { status: 417 },
+  HTTP_VERSION_NOT_SUPPORTED: { status: 505 },
+  QUORUM_NOT_MET: { status: 503, retryAfterSeconds: soon },
+  NO_MAJORITY: { status: 503, retryAfterSeconds: soon },
+  HOME_AWAY: { status: 503, retryAfterSeconds: soon },
+  NO_HOME: { status: 400 },
+  CLOCK_SKEW: { status: 400 },
+  CLOCK_AHEAD: { status: 503, retryAfterSeconds: soon },
+  CLOCK_BEHIND: { status: 503, retryAfterSeconds: soon },
+  STALE_VERSION: { status: 503 },
+  CLAIMED: { status: 503, retryAfterSeconds: soon },
+  AGREED: { status: 503, retryAfterSeconds: soon },
+  NOT_READY: { status: 503, retryAfterSeconds: soon },
+  OVERLOADED: { status: 503, retryAfterSeconds: soon },
+  STOPPING: { status: 503, retryAfterSeconds: soon },
+  NOT_OWNER: { status: 503, retryAfterSeconds: soon },
+  UNKNOWN_NODE: { status: 400 },
+  RECORD_INVALID: { status: 400 },
+  RECORD_CORRUPT: { status: 503 },
+  FORMAT_UNSUPPORTED: { status: 500 },
+  FRAME_INVALID: { status: 500 },
+  FRAME_TOO_LARGE: { status: 413 },
+  LIMIT_EXCEEDED: { status: 400 },
+  DISK_FULL: { status: 507, retryAfterSeconds: later },
+  DISK_READ_FAILED: { status: 503 },
+  DISK_WRITE_FAILED: { status: 503 },
+  DISK_SYNC_FAILED: { status: 503 },
+  DISK_NOT_FOUND: { status: 503 },
+  LOG_CORRUPT: { status: 503 },
+  DIRECTORY_LOCKED: { status: 500 },
+  STORE_CLOSED: { status: 503, retryAfterSeconds: soon },
+  HINTS_FULL: { status: 503, retryAfterSeconds: later },
+  CONFIG_INVALID: { status: 500 },
+  PLACEMENT_MISMATCH: { status: 503, retryAfterSeconds: soon },
+  ROLLED_BACK: { status: 503, retryAfterSeconds: soon },
+  ID_IN_USE: { status: 500 },
+  INTERNAL: { status: 500 },
+};

@@ -1,0 +1,126 @@
+/**
+ * Parses ordinary requests: one complete `/kv` request in one packet, whose headers do not affect its framing. Almost all client
+ * traffic has this form.
+ *
+ * This is not a general HTTP parser and must not become one. It declines anything that it is not certain about: a body in several
+ * packets, a transfer coding, an unusual header, a pipelined request, malformed input. `node:http` then parses the packet, so
+ * strict rules here refuse no client. The two parsers cannot disagree about where a request ends: a request accepted here has at
+ * most one `Content-Length` and ends with the packet (RFC 9112, §6.3).
+ *
+ * Clients repeat their headers from request to request, so a header block is parsed once and then compared.
+ */
+
+import type { IncomingHttpHeaders } from 'node:http';
+import { clientLimits } from '../../client-limits.ts';
+import { mayBeBrowser } from '../access/cross-origin-guard.ts';
+import { isHost } from './request-framing.ts';
+
+export interface PlainRequest {
+  readonly method: 'GET' | 'PUT' | 'POST' | 'DELETE';
+  /** The target as in the request line; it begins with `/kv/`. */
+  readonly target: string;
+  readonly headers: IncomingHttpHeaders;
+  /** A view into the packet. */
+  readonly body: Uint8Array;
+}
+
+const headEnd = Buffer.from('\r\n\r\n', 'latin1');
+const versionSuffix = ' HTTP/1.1';
+const plainTarget = /^[\x21-\x7e]+$/;
+const plainLine = /^([A-Za-z0-9-]+):[ \t]*([\x20-\x7e]*?)[ \t]*$/;
+const plainLength = /^\d{1,9}$/;
+
+/**
+ * Headers that affect neither the framing nor the lifetime of the connection; `connection`,
+ * `content-length` and `host` are checked separately.
+ */
+const plainNames: ReadonlySet<string> = new Set([
+  'accept',
+  'accept-encoding',
+  'accept-language',
+  'authorization',
+  'cache-control',
+  'connection',
+  'content-encoding',
+  'content-length',
+  'content-range',
+  'content-type',
+  'cookie',
+  'host',
+  'if-match',
+  'if-none-match',
+  'pragma',
+  'priority',
+  'referer',
+  'sec-fetch-mode',
+  'traceparent',
+  'tracestate',
+  'user-agent',
+  'x-causal-context',
+  'x-counts-until',
+  'x-retry-of',
+  'x-unless-newer-than',
+]);
+
+const methods = [
+  ['GET /kv/', 'GET'],
+  ['PUT /kv/', 'PUT'],
+  ['DELETE /kv/', 'DELETE'],
+  ['POST /kv/', 'POST'],
+] as const;
+
+/** One reader per connection, since it caches the last header block. */
+export class PlainRequestReader {
+  #block = '';
+  #headers: IncomingHttpHeaders = {};
+  #bodyBytes = 0;
+  #known = false;
+
+  /** Reads the packet as one ordinary request; undefined when it is anything else. */
+  read(packet: Buffer): PlainRequest | undefined {
+    const end = packet.indexOf(headEnd);
+    if (end < 0 || end > clientLimits.httpHeaderBytesMax) return undefined;
+    const head = packet.toString('latin1', 0, end + 2);
+    const lineEnd = head.indexOf('\r\n');
+    const method = methodOf(head);
+    if (method === undefined || !head.startsWith(versionSuffix, lineEnd - versionSuffix.length))
+      return undefined;
+    const target = head.slice(method.length + 1, lineEnd - versionSuffix.length);
+    if (!plainTarget.test(target)) return undefined;
+    const block = head.slice(lineEnd + 2);
+    if (!(this.#known && block === this.#block) && !this.#learn(block)) return undefined;
+    const bodyStart = end + headEnd.length;
+    if (packet.length - bodyStart !== this.#bodyBytes) return undefined;
+    if (method !== 'PUT' && this.#bodyBytes > 0) return undefined;
+    return { method, target, headers: this.#headers, body: packet.subarray(bodyStart) };
+  }
+
+  /**
+   * Parses and caches a header block. Returns false, and caches nothing, if any line is unusual.
+   */
+  #learn(block: string): boolean {
+    this.#known = false;
+    const headers: Record<string, string> = {};
+    for (const line of block.slice(0, -2).split('\r\n')) {
+      const match = plainLine.exec(line);
+      const name = match?.[1]?.toLowerCase();
+      if (name === undefined || !plainNames.has(name) || Object.hasOwn(headers, name)) return false;
+      headers[name] = match?.[2] ?? '';
+    }
+    // Browser requests need the origin check in `http-server.ts`.
+    if (mayBeBrowser(headers)) return false;
+    const { host, connection, 'content-length': length = '0' } = headers;
+    if (host === undefined || !isHost(host) || !plainLength.test(length)) return false;
+    if (connection !== undefined && connection.toLowerCase() !== 'keep-alive') return false;
+    this.#block = block;
+    this.#headers = headers;
+    this.#bodyBytes = Number(length);
+    this.#known = true;
+    return true;
+  }
+}
+
+function methodOf(head: string): PlainRequest['method'] | undefined {
+  for (const [start, method] of methods) if (head.startsWith(start)) return method;
+  return undefined;
+}

@@ -1,0 +1,196 @@
+/**
+ * An HTTP server with limits per connection: header size, request time and idle time. Handles connections that exceed a limit or
+ * send invalid input.
+ *
+ * A request that cannot be parsed is answered once, after all earlier ones, and the connection is
+ * closed. A socket error is counted and closes that connection only. The server never listens itself, so
+ * nothing here relies on it to accept sockets.
+ */
+
+import type { IncomingMessage, Server } from 'node:http';
+import type { Socket } from 'node:net';
+import { clientLimits } from '../../client-limits.ts';
+import { closeLongestIdle } from '../../idle-connections.ts';
+import { ClientConnection, type ConnectionContext } from './client-connection.ts';
+import { ClientReply } from './client-reply.ts';
+import type { ErrorReply } from './error-reply.ts';
+import { createServer } from './node-http.ts';
+import { PlainLane, type PlainLaneOptions } from './fast-path.ts';
+import { sizeText } from '../../../core/size-text.ts';
+
+export interface HttpTimeouts {
+  readonly headersMs: number;
+  readonly requestMs: number;
+  readonly keepAliveMs: number;
+  /** Interval at which `headersMs` and `requestMs` are checked. */
+  readonly checkMs: number;
+  /** How long idle connections are kept when the node stops. */
+  readonly lateRequestMs: number;
+}
+
+export const defaultHttpTimeouts: HttpTimeouts = {
+  headersMs: clientLimits.httpHeadersTimeoutMs,
+  requestMs: clientLimits.httpRequestTimeoutMs,
+  keepAliveMs: clientLimits.httpKeepAliveMs,
+  checkMs: clientLimits.httpTimeoutCheckMs,
+  // Busy clients send their next request within this time.
+  lateRequestMs: 250,
+};
+
+/** The fields that `node:http` adds to a parser error. */
+interface ParseError extends NodeJS.ErrnoException {
+  readonly rawPacket?: Buffer;
+  readonly bytesParsed?: number;
+}
+
+export interface GuardedServer {
+  readonly server: Server;
+  /** Takes over a connection from which nothing has been read. */
+  readonly accept: (socket: Socket) => void;
+  /** Closes connections that have been idle longest; false when none is idle. */
+  readonly closeIdle: () => boolean;
+  /** Closes connections as they finish, and idle ones after `lateRequestMs`; destroys the rest after the grace period. */
+  readonly close: (graceMs: number) => Promise<void>;
+}
+
+/**
+ * Creates a server that enforces the limits. Ordinary requests go to `plain.serve`. The first other request moves its connection to
+ * `node:http` permanently, and from then on its requests go to `context.serve`, in order.
+ */
+export function createGuardedServer(
+  context: ConnectionContext,
+  timeouts: HttpTimeouts,
+  plain: Pick<PlainLaneOptions, 'serve' | 'bodyBytesMax' | 'bodyBytesInFlightMax'>,
+): GuardedServer {
+  const server: Server = createServer({
+    ServerResponse: ClientReply,
+    maxHeaderSize: clientLimits.httpHeaderBytesMax,
+    headersTimeout: timeouts.headersMs,
+    requestTimeout: timeouts.requestMs,
+    keepAliveTimeout: timeouts.keepAliveMs,
+    connectionsCheckingInterval: timeouts.checkMs,
+    // `request-framing.ts` refuses missing and repeated Host headers together.
+    requireHostHeader: false,
+  });
+  // A client that has closed its side may still wait for replies. `node:http` has
+  // only a property for this, no option.
+  Object.assign(server, { httpAllowHalfOpen: true });
+  server.timeout = context.limits.stallMs;
+  // The size of the headers is limited; a limit on their number would silently drop the rest.
+  server.maxHeadersCount = 0;
+  const connections = new Set<ClientConnection | PlainLane>();
+  let onEmpty: (() => void) | undefined;
+  let closed = false;
+  const bySocket = new WeakMap<object, ClientConnection>();
+
+  server.on('connection', (socket: Socket) => {
+    if (closed) return socket.destroy();
+    const connection = new ClientConnection(socket, context);
+    bySocket.set(socket, connection);
+    connections.add(connection);
+    socket.setNoDelay(true);
+    socket.on('close', () => forget(connection));
+  });
+  function forget(connection: ClientConnection | PlainLane): void {
+    connections.delete(connection);
+    if (connections.size === 0) onEmpty?.();
+  }
+  function acceptSocket(socket: Socket): void {
+    if (closed) {
+      socket.destroy();
+      return;
+    }
+    const lane = new PlainLane(socket, {
+      ...plain,
+      context,
+      keepAliveMs: timeouts.keepAliveMs,
+      onLeave: () => {
+        server.emit('connection', socket);
+        forget(lane);
+      },
+    });
+    connections.add(lane);
+    socket.on('close', () => forget(lane));
+  }
+  const accept = (request: IncomingMessage, reply: ClientReply): void => {
+    bySocket.get(request.socket)?.accept(reply);
+  };
+  server.on('request', accept);
+  server.on('checkContinue', (request: IncomingMessage, reply: ClientReply) => {
+    reply.awaitsContinue = true;
+    accept(request, reply);
+  });
+  server.on('checkExpectation', (request: IncomingMessage, reply: ClientReply) => {
+    reply.expectsUnknown = true;
+    accept(request, reply);
+  });
+  server.on('connect', (request) => {
+    bySocket.get(request.socket)?.fail({ code: 'NOT_SUPPORTED', message: 'this is not a proxy' });
+  });
+  server.on('timeout', (socket: Socket) => bySocket.get(socket)?.timedOut());
+  server.on('clientError', (error: NodeJS.ErrnoException, socket) => {
+    const fault = parseFaultOf(error);
+    if (fault !== undefined) {
+      context.observer.count('http.unreadable_requests');
+      bySocket.get(socket)?.fail(fault);
+    } else {
+      context.observer.count('http.socket_errors');
+      socket.destroy();
+    }
+  });
+  // `node:http` checks headersTimeout and requestTimeout only after this event, which no other code emits.
+  server.emit('listening');
+
+  async function close(graceMs: number): Promise<void> {
+    // A request may be in flight on a connection that looks idle. Waiting lets the node reply that nothing was applied, which the
+    // client could not conclude from a closed connection.
+    const ending = setTimeout(() => {
+      for (const connection of connections) connection.stop();
+    }, timeouts.lateRequestMs);
+    const bound = setTimeout(() => {
+      for (const connection of connections) connection.destroy();
+    }, graceMs);
+    if (connections.size > 0) await new Promise<void>((resolve) => (onEmpty = resolve));
+    clearTimeout(ending);
+    clearTimeout(bound);
+    closed = true;
+    // Stops the timeout check. The callback ignores the error that the server never listened.
+    server.close(() => {});
+  }
+
+  const closeIdle = (): boolean => closeLongestIdle(connections, Date.now());
+
+  return { server, accept: acceptSocket, closeIdle, close };
+}
+
+export function unknownMethod(method: string): ErrorReply {
+  return { code: 'NOT_SUPPORTED', message: `the method ${method.slice(0, 64)} is not known here` };
+}
+
+/** The unknown method at which the parser stopped, if the request line is otherwise well-formed. */
+function methodOf(error: ParseError): string | undefined {
+  const { rawPacket, bytesParsed = 0 } = error;
+  if (rawPacket === undefined) return undefined;
+  const lineStart = rawPacket.lastIndexOf('\n', Math.max(bytesParsed - 1, 0)) + 1;
+  const line = rawPacket.toString('latin1', lineStart, lineStart + clientLimits.httpHeaderBytesMax);
+  return /^([\w!#$%&'*+.^`|~-]+) \S+ HTTP\/1\.[01]\r?\n/.exec(line)?.[1];
+}
+
+/** The reply to a client whose bytes are not a valid request; undefined for a socket error. */
+function parseFaultOf(error: ParseError): ErrorReply | undefined {
+  const code = error.code ?? '';
+  if (code === 'HPE_HEADER_OVERFLOW') {
+    const message = `request line and headers may have ${sizeText(clientLimits.httpHeaderBytesMax)} together`;
+    return { code: 'HEADERS_TOO_LARGE', message };
+  }
+  if (code === 'ERR_HTTP_REQUEST_TIMEOUT') {
+    return { code: 'REQUEST_TIMEOUT', message: 'the request did not arrive in time' };
+  }
+  if (code === 'HPE_INVALID_VERSION' || code === 'HPE_PAUSED_H2_UPGRADE') {
+    return { code: 'HTTP_VERSION_NOT_SUPPORTED', message: 'this node speaks HTTP/1.1 and 1.0' };
+  }
+  const method = code === 'HPE_INVALID_METHOD' ? methodOf(error) : undefined;
+  if (method !== undefined) return unknownMethod(method);
+  if (code.startsWith('HPE_')) return { code: 'BAD_REQUEST', message: 'the request is not valid HTTP/1.1' };
+  return undefined;
+}

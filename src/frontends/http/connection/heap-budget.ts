@@ -1,0 +1,86 @@
+/**
+ * Admission control for the JavaScript heap, since a process that exhausts it aborts.
+ *
+ * A short request can take much heap: parsed JSON is up to a hundred times its text, and a stream keeps its subscriptions. So
+ * each is charged an estimate before it is built. The budgets are shares of the heap limit, and grow with it.
+ */
+
+import { getHeapStatistics } from 'node:v8';
+import { StoreError } from '../../../core/errors.ts';
+import { sizeText } from '../../../core/size-text.ts';
+
+const mebibyte = 2 ** 20;
+
+/** Estimates in bytes. */
+export const heapCosts = {
+  /** The text and the strings parsed from it, some with two bytes for a character. */
+  jsonByte: 3,
+  /** The parsed value, and its share of a command and its reply. */
+  jsonValue: 320,
+  stream: 16_384,
+  /** A key or channel of a stream, in addition to its bytes. */
+  streamName: 1_024,
+  /** A prefix or pattern. It is charged more than it takes, since every change or message is compared with it. */
+  streamPattern: 4_096,
+  /** The pending RPCs for a watched key, to its replicas and from other nodes. */
+  watchedKey: 6_144,
+} as const;
+
+export class HeapBudget {
+  readonly #bytesMax: number;
+  readonly #holders: string;
+  #bytes = 0;
+
+  /** `holders` names what is charged, in the plural. */
+  constructor(bytesMax: number, holders: string) {
+    this.#bytesMax = bytesMax;
+    this.#holders = holders;
+  }
+
+  /**
+   * Returns the function that releases the bytes; only its first call counts. Throws `VALUE_TOO_LARGE` if they can never fit, and
+   * `OVERLOADED` if they do not fit now.
+   */
+  charge(bytes: number): () => void {
+    if (bytes > this.#bytesMax) {
+      const [needed, all] = [bytes, this.#bytesMax].map((size) =>
+        sizeText(Math.ceil(size / mebibyte) * mebibyte),
+      );
+      const message = `this request needs about ${needed} of heap, and this node has ${all} for ${this.#holders}; split the request`;
+      throw new StoreError('VALUE_TOO_LARGE', message);
+    }
+    if (this.#bytes + bytes > this.#bytesMax) {
+      const message = `this node has no memory for more ${this.#holders}; retry, or use another node`;
+      throw new StoreError('OVERLOADED', message, { retryable: true });
+    }
+    let held = bytes;
+    this.#bytes += held;
+    return () => {
+      this.#bytes -= held;
+      held = 0;
+    };
+  }
+}
+
+export interface HeapBudgets {
+  readonly json: HeapBudget;
+  readonly streams: HeapBudget;
+  /** The limit of `NodeApi.watchedKeys` for HTTP clients. */
+  readonly watchedKeysMax: number;
+}
+
+/** Divides a heap among its uses. */
+export function heapBudgetsFor(heapBytes: number = heapLimitBytes()): HeapBudgets {
+  return {
+    json: new HeapBudget(heapBytes / 2, 'JSON requests'),
+    streams: new HeapBudget(heapBytes / 8, 'event streams'),
+    watchedKeysMax: Math.floor(heapBytes / 4 / heapCosts.watchedKey),
+  };
+}
+
+/** V8's own limit includes the young generation, which can be larger than a small `--max-old-space-size`. */
+function heapLimitBytes(): number {
+  const flags = [process.env['NODE_OPTIONS'] ?? '', ...process.execArgv].join(' ');
+  const mebibytes = Number([...flags.matchAll(/--max[-_]old[-_]space[-_]size=(\d+)/g)].at(-1)?.[1]);
+  return mebibytes > 0 ? mebibytes * mebibyte : getHeapStatistics().heap_size_limit;
+}

@@ -1,0 +1,67 @@
+/**
+ * Serves the static files of the console at `/ui`, and of the playground at `/ui/playground/`. They contain no stored data.
+ *
+ * Cross-origin requests to the store are refused (`cross-origin-guard.ts`), but any site may link to the console. Its Content Security
+ * Policy allows scripts and requests only from and to this node, and forbids framing.
+ */
+
+import type { OutgoingHttpHeader } from 'node:http';
+import { pageFile, type Page } from './page-files.ts';
+import { route, type Answer, type Route } from '../route.ts';
+
+const html = 'text/html; charset=utf-8';
+const script = 'text/javascript; charset=utf-8';
+const style = 'text/css; charset=utf-8';
+const picture = 'image/svg+xml';
+const text = 'text/plain; charset=utf-8';
+const files: readonly (readonly [path: `/${string}`, page: Page, file: string, type: string])[] = [
+  ['/ui', 'console', 'index.html', html],
+  ['/ui/console.css', 'console', 'console.css', style],
+  ['/ui/console.js', 'console', 'console.js', script],
+  ['/ui/icon.svg', 'console', 'icon.svg', picture],
+  ['/ui/playground/', 'playground', 'index.html', html],
+  ['/ui/playground/playground.css', 'playground', 'playground.css', style],
+  ['/ui/playground/icon.svg', 'playground', 'icon.svg', picture],
+  ['/ui/playground/playground.js', 'playground', 'playground.js', script],
+  ['/ui/playground/worker.js', 'playground', 'worker.js', script],
+  ['/ui/playground/README.txt', 'playground', 'README.txt', text],
+];
+
+const policy = [
+  "default-src 'none'",
+  ...["script-src 'self'", "style-src 'self'", "img-src 'self'", "connect-src 'self'"],
+  ...["base-uri 'none'", "form-action 'none'", "frame-ancestors 'none'"],
+].join('; ');
+
+export function consoleRoutes(): readonly Route[] {
+  return [
+    ...files.map(([path, page, file, type]) =>
+      route(`GET ${path}`, 'user', async () => guarded(type, await pageFile(page, file))),
+    ),
+    // The playground's URLs are relative and need the trailing slash. Browsers keep the fragment, which encodes the run.
+    route('GET /ui/playground', 'user', () => ({ status: 302, headers: ['Location', 'playground/'] })),
+  ];
+}
+
+function guarded(type: string, body: string | Uint8Array): Answer {
+  const headers = [
+    ...['Content-Security-Policy', policy],
+    ...['Referrer-Policy', 'no-referrer'],
+    ...['X-Content-Type-Options', 'nosniff'],
+  ];
+  return { type, body, headers };
+}
+
+/** Whether a path belongs to the console. */
+export function isConsolePath(path: string): boolean {
+  return path === '/' || path === '/ui' || path.startsWith('/ui/');
+}
+
+/**
+ * The redirect for a browser that opens `/` or `/ui/`; undefined for other paths, and for clients that do not accept HTML.
+ */
+export function consoleRedirect(path: string, accept: string | undefined): OutgoingHttpHeader[] | undefined {
+  if ((path !== '/' && path !== '/ui/') || accept?.includes('text/html') !== true) return undefined;
+  // Relative, since a proxy may serve the node under a path prefix.
+  return ['Location', path === '/' ? 'ui' : '../ui', 'Vary', 'Accept', 'Cache-Control', 'no-store'];
+}

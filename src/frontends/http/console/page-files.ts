@@ -1,0 +1,37 @@
+/**
+ * The bundled files of the console and the playground (scripts/pages-bundle.mjs). The npm package ships them. In a checkout they
+ * are bundled on the first request, in well under a second, and cached.
+ */
+
+import { existsSync } from 'node:fs';
+import { readFile } from 'node:fs/promises';
+import { StoreError } from '../../../core/errors.ts';
+
+export type Page = 'console' | 'playground';
+type Files = ReadonlyMap<string, Uint8Array>;
+
+/** This folder exists only in `dist`, not in a checkout's sources. */
+const built = new URL('../../../static/', import.meta.url);
+const bundler = new URL('../../../../scripts/pages-bundle.mjs', import.meta.url);
+
+const bundled = new Map<Page, Promise<Files>>();
+
+export async function pageFile(page: Page, name: string): Promise<Uint8Array> {
+  if (existsSync(built)) return await readFile(new URL(`${page}/${name}`, built));
+  const files = bundled.get(page) ?? bundle(page);
+  bundled.set(page, files);
+  try {
+    const file = (await files).get(name);
+    if (file !== undefined) return file;
+  } catch (error) {
+    // After `npm ci` the next request may succeed.
+    bundled.delete(page);
+    throw new StoreError('NOT_READY', `the ${page} could not be bundled: run "npm ci"`, { cause: error });
+  }
+  throw new StoreError('NOT_FOUND', `the ${page} has no ${name}`);
+}
+
+async function bundle(page: Page): Promise<Files> {
+  const script = (await import(String(bundler))) as { readonly bundlePage: (page: Page) => Promise<Files> };
+  return await script.bundlePage(page);
+}

@@ -1,0 +1,84 @@
+/** `POST /keys/about`: the type, version, expiry, size and sibling count of the given keys, without their values. */
+
+import * as z from 'zod';
+import { StoreError } from '../../../core/errors.ts';
+import { formatDot } from '../../../core/record/dot.ts';
+import { keyBytes } from '../../../core/record/key-bytes.ts';
+import type { NodeApi } from '../../../replica/node-api.ts';
+import { clientLimits } from '../../client-limits.ts';
+import { keyFields, keyFieldsOf, keyOfFields } from '../../values/json-key.ts';
+import { kindOf } from '../../values/key-value.ts';
+import { shapeOf } from '../../values/value-shape.ts';
+import type { AboutPage, ShownType } from '../console/console-schemas.ts';
+import { json, routeWithBody, type Route } from '../route.ts';
+
+interface AboutKey {
+  readonly type: ShownType;
+  /** Differs after each change. */
+  readonly version: string;
+  readonly expiresAtMs: number;
+  readonly values: number;
+  /** The size of the value on one replica. */
+  readonly bytes: number;
+  /** Undefined for a text. */
+  readonly elements: number | undefined;
+}
+
+const body = z.strictObject({ keys: z.array(z.strictObject(keyFields)).max(200) });
+
+export function keyAboutRoute(node: NodeApi): Route {
+  return routeWithBody('POST /keys/about', 'user', body, async ({ body: { keys }, reply: { user } }) => {
+    const asked = keys.map((fields) => keyOfFields(fields));
+    const describe = async (key: Uint8Array): Promise<AboutPage['keys'][number]> => {
+      const found = user?.mayRead(key) === false ? undefined : await typeOfKey(node, key);
+      if (found === undefined) return { ...keyFieldsOf(key), type: null };
+      const { type, version, expiresAtMs, values, bytes, elements = null } = found;
+      const expiresAt = expiresAtMs === 0 ? null : expiresAtMs;
+      return { ...keyFieldsOf(key), type, version, values, bytes, elements, expires_at: expiresAt };
+    };
+    const about: AboutPage['keys'] = [];
+    // Each read brings a whole value into memory.
+    while (asked.length > 0)
+      about.push(...(await Promise.all(asked.splice(0, clientLimits.redisKeysAtOnceMax).map(describe))));
+    return json({ keys: about } satisfies AboutPage);
+  });
+}
+
+/** Undefined for a missing key. */
+export async function typeOfKey(node: NodeApi, key: Uint8Array): Promise<AboutKey | undefined> {
+  if (node.siblings.keys.has(keyBytes(key))) {
+    const read = await node.siblings.read({ key });
+    if (read.kind === 'unavailable') throw new StoreError(read.code, read.message);
+    if (read.kind === 'missing') return undefined;
+    const [first] = read.siblings;
+    const contentType = first?.contentType ?? '';
+    return {
+      bytes: read.siblings.reduce((sum, { value }) => sum + value.length, 0),
+      elements: undefined,
+      type: textTypeOf(contentType),
+      version: read.siblings.map(({ dot }) => formatDot(dot)).join(),
+      expiresAtMs: first?.expiresAtMs ?? 0,
+      values: read.siblings.length,
+    };
+  }
+  const read = await node.get({ key });
+  if (read.kind === 'unavailable') throw new StoreError(read.code, read.message);
+  if (read.kind === 'missing') return undefined;
+  const { version } = read;
+  const kind = kindOf(version);
+  const type = kind === 'string' ? textTypeOf(version.contentType) : kind;
+  const shape = kind === 'string' ? undefined : shapeOf(version, node.pagesOf(read), node.wallNow());
+  const { bytes = version.value.length, elements } = shape ?? {};
+  return {
+    type,
+    version: formatDot(version.dot),
+    expiresAtMs: version.expiresAtMs,
+    values: 1,
+    bytes,
+    elements,
+  };
+}
+
+function textTypeOf(contentType: string): ShownType {
+  return /^application\/(?:[\w.+-]+\+)?json\b/.test(contentType) ? 'json' : 'text';
+}

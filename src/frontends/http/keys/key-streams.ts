@@ -1,0 +1,169 @@
+/**
+ * Event streams about keys: change notifications and advisory locks.
+ *
+ *   POST /keys/watch  {"keys":[{"key":"stock/1"}],"prefixes":["cart/"]}    an event for each key that may have changed
+ *   POST /keys/turn   {"keys":[{"key":"stock/1"}]}                         an event when the client gets the lock on the keys
+ *
+ * A `watch` event names its key as `POST /keys` does. The event `{}` means that any key may have changed: it is sent first, and
+ * whenever a change may have been missed, and the client should then read its keys again. The empty prefix matches all keys that
+ * the user may read.
+ *
+ * The locks are only an optimization: clients that update a key concurrently would conflict and have to retry. A lock is released
+ * when its stream closes, or after a timeout (client/update-queues.ts).
+ */
+
+import * as z from 'zod';
+
+import { UpdateTurns } from '../../../client/update-queues.ts';
+import { equalRanges } from '../../../core/bytes.ts';
+import { badRequest, StoreError } from '../../../core/errors.ts';
+import { keyBytes, keyText } from '../../../core/record/key-bytes.ts';
+import type { KeyNewsListener } from '../../../replica/pubsub/key-notifications.ts';
+import type { NodeApi } from '../../../replica/node-api.ts';
+import type { Access } from '../../access/access.ts';
+import type { User } from '../../access/users.ts';
+import { keyFields, keyFieldsOf, keyOfFields } from '../../values/json-key.ts';
+import type { ClientReply } from '../connection/client-reply.ts';
+import type { EventStreams } from '../connection/event-streams.ts';
+import type { HeapBudgets } from '../connection/heap-budget.ts';
+import { routeWithBody, type Route } from '../route.ts';
+
+const keysMax = 1_000;
+/** Enough for `keysMax` keys of typical length. */
+const bodyBytesMax = 1 << 20;
+/** Events are coalesced for this long, because several replicas report the same change. */
+const gatheringMs = 10;
+
+const keys = z.array(z.strictObject(keyFields)).max(keysMax);
+const watchBody = z.strictObject({
+  keys: keys.default([]),
+  prefixes: z.array(z.string()).max(keysMax).default([]),
+});
+const turnBody = z.strictObject({ keys: keys.min(1) });
+
+interface KeyStreamsOptions {
+  readonly node: NodeApi;
+  readonly access: Access;
+  readonly streams: EventStreams;
+  readonly heap: HeapBudgets;
+}
+
+export function keyStreamRoutes({ node, access, streams, heap }: KeyStreamsOptions): readonly Route[] {
+  const turns = new UpdateTurns((delayMs, callback) => {
+    const timer = setTimeout(callback, delayMs);
+    return () => clearTimeout(timer);
+  });
+  return [
+    routeWithBody(
+      'POST /keys/watch',
+      'user',
+      watchBody,
+      async ({ body, reply }) => {
+        const names = body.keys.map((fields, index) => keyOfFields(fields, `keys.${index}.`));
+        const prefixes = body.prefixes.map((prefix) => Buffer.from(prefix));
+        if (names.length + prefixes.length === 0) throw badRequest('name some keys, or prefixes of keys');
+        const isReadable = (key: Uint8Array): boolean => {
+          const { users } = access;
+          const user = reply.user && users?.presentOf(reply.user);
+          return users === undefined || (user !== undefined && (key.length === 0 || user.mayRead(key)));
+        };
+        const mayRead = (): boolean => [...names, ...prefixes].every(isReadable);
+        if (!mayRead()) throw forbidden;
+        if (names.length > 0 && node.watchedKeys() + names.length > heap.watchedKeysMax) {
+          const message = `this node watches at most ${heap.watchedKeysMax} keys; retry later, or watch a prefix`;
+          throw new StoreError('OVERLOADED', message, { retryable: true });
+        }
+        const watch = new WatchStream(isReadable, (events) => {
+          if (mayRead()) streams.send(reply, events);
+          else reply.destroy();
+        });
+        streams.open(reply, { names, patterns: prefixes }, ': watching\n\n', () => () => watch.end());
+        await watch.begin(node, names, prefixes);
+        return undefined;
+      },
+      bodyBytesMax,
+    ),
+    routeWithBody(
+      'POST /keys/turn',
+      'user',
+      turnBody,
+      ({ body, reply }) => {
+        const names = body.keys.map((fields, index) => keyOfFields(fields, `keys.${index}.`));
+        checkMayWrite(reply.user, names);
+        takeTurn(turns, streams, { reply, names });
+        return undefined;
+      },
+      bodyBytesMax,
+    ),
+  ];
+}
+
+const forbidden = new StoreError('PERMISSION_DENIED', 'this user may not read all of these keys');
+
+function checkMayWrite(user: User | undefined, names: readonly Uint8Array[]): void {
+  if (names.every((key) => user?.mayWrite(key) !== false)) return;
+  throw new StoreError('PERMISSION_DENIED', 'this user may not write all of these keys');
+}
+
+function takeTurn(
+  turns: UpdateTurns,
+  streams: EventStreams,
+  { reply, names }: { readonly reply: ClientReply; readonly names: readonly Uint8Array[] },
+): void {
+  streams.open(reply, { names }, ': in line\n\n', () => {
+    const turn = turns.take(names.map((name) => keyText(keyBytes(name))));
+    void turn.begun.then(() => streams.send(reply, 'data: {}\n\n'));
+    return turn.end;
+  });
+}
+
+/** One client's subscription to key changes. */
+class WatchStream implements KeyNewsListener {
+  readonly #isReadable: (key: Uint8Array) => boolean;
+  readonly #send: (events: string) => void;
+  readonly #endings: (() => void)[] = [];
+  #prefixes: readonly Uint8Array[] = [];
+  readonly #due = new Set<string>();
+  #timer: NodeJS.Timeout | undefined;
+
+  constructor(isReadable: (key: Uint8Array) => boolean, send: (events: string) => void) {
+    this.#isReadable = isReadable;
+    this.#send = send;
+  }
+
+  async begin(node: NodeApi, names: readonly Uint8Array[], prefixes: readonly Uint8Array[]): Promise<void> {
+    for (const key of names)
+      this.#endings.push(node.watch(key, undefined, () => this.#tell(keyFieldsOf(key))));
+    if (prefixes.length > 0) {
+      this.#prefixes = prefixes;
+      const { keyNews } = node.messages;
+      this.#endings.push(() => keyNews.end(this));
+      await keyNews.listen(this);
+    }
+    this.onGap();
+  }
+
+  end(): void {
+    clearTimeout(this.#timer);
+    for (const end of this.#endings) end();
+  }
+
+  onChange(key: Uint8Array): void {
+    const begins = (prefix: Uint8Array): boolean =>
+      prefix.length <= key.length && equalRanges(key, 0, prefix, 0, prefix.length);
+    if (this.#prefixes.some(begins) && this.#isReadable(key)) this.#tell(keyFieldsOf(key));
+  }
+
+  onGap(): void {
+    this.#tell({});
+  }
+
+  #tell(fields: object): void {
+    this.#due.add(JSON.stringify(fields));
+    this.#timer ??= setTimeout(() => {
+      this.#timer = undefined;
+      this.#send([...this.#due].map((text) => `data: ${text}\n\n`).join(''));
+      this.#due.clear();
+    }, gatheringMs);
+  }
+}

@@ -1,0 +1,183 @@
+/**
+ * `GET /keys/tree`: browses the keys under a prefix, as branches split at `/` and `:`, or filtered by pattern and type.
+ *
+ * Keys are listed in the order of their hashes, so any range of them is a fair sample. A page scans a few thousand keys and reports
+ * which `share` of all keys it covered. Its count for a branch, divided by that share, estimates the size of the branch. So the
+ * first page shows the structure of a million keys, and a client that wants more continues with the cursor.
+ *
+ * A sample misses small branches. The index knows all first-level branches, so the first page lists them too.
+ */
+
+import { equalBytes } from '../../../core/bytes.ts';
+import { badRequest, StoreError } from '../../../core/errors.ts';
+import { literalStartOf, matchesGlob } from '../../../core/glob.ts';
+import { segmentEnd, type BranchList } from '../../../core/key-branch.ts';
+import { keyBytes } from '../../../core/record/key-bytes.ts';
+import { readsAsDeleted } from '../../../core/record/record.ts';
+import type { NodeApi } from '../../../replica/node-api.ts';
+import { sumOfBranches } from '../../../replica/requests/coordinate-branches.ts';
+import type {
+  KeyEntry,
+  ScanOutcome,
+  ScanPlace,
+  ScanRequest,
+} from '../../../replica/requests/request-outcomes.ts';
+import { scanReadable } from '../../readable-keys.ts';
+import { keyFieldsOf, keyNameOf } from '../../values/json-key.ts';
+import { knownTypes, type ShownType, type TreePage } from '../console/console-schemas.ts';
+import { typeOfKey } from './key-about-route.ts';
+import { cursorOf, placeOfCursor } from './keys-route.ts';
+import { queryFields } from '../query-fields.ts';
+import { json, route, type Route } from '../route.ts';
+
+/** A page stops after `lookedMax` keys or `pageMs`. */
+const lookedMax = 5_000;
+const pageMs = 150;
+/** Enough listed keys for a screen. */
+const namedMax = 200;
+const stepMax = 1_000;
+const readAtOnce = 50;
+/** Maximum number of first-level branches that a page lists in addition to the branches of its sample. */
+const branchesMax = 1_000;
+const spaceOfTokens = 2 ** 32;
+
+interface TreeQuery {
+  readonly from: ScanPlace;
+  readonly isFirst: boolean;
+  readonly prefix: Uint8Array;
+  readonly pattern: Uint8Array | undefined;
+  readonly type: ShownType | undefined;
+}
+
+interface FoundKeys {
+  readonly keys: Uint8Array[];
+  /** How many keys were seen in each branch, by the branch's name in JSON. */
+  readonly branches: Map<string, { readonly branch: Uint8Array; seen: number; about?: number }>;
+}
+
+export function keyTreeRoute(node: NodeApi): Route {
+  return route('GET /keys/tree', 'user', async ({ query, reply: { user } }) => {
+    const asked = treeQueryOf(query);
+    const { from, prefix, pattern, type } = asked;
+    const isShown = ({ key, digest }: KeyEntry): boolean =>
+      !readsAsDeleted(digest, node.wallNow()) &&
+      equalBytes(key.subarray(0, prefix.length), prefix) &&
+      (pattern === undefined || matchesGlob(pattern, key)) &&
+      user?.mayRead(key) !== false;
+    const wanted = prefix.length > 0 || pattern === undefined ? prefix : literalStartOf(pattern);
+    const page: FoundKeys = { keys: [], branches: new Map() };
+    const endMs = performance.now() + pageMs;
+    let next: ScanPlace | undefined = from;
+    for (
+      let looked = 0;
+      next !== undefined && looked < lookedMax && page.keys.length < namedMax;
+      looked += stepMax
+    ) {
+      const request: ScanRequest & { isShown: typeof isShown } = {
+        from: next,
+        limit: stepMax,
+        prefix: wanted,
+        isShown,
+      };
+      const found: ScanOutcome =
+        user?.mayReadAll === false
+          ? await scanReadable(node, request)
+          : await node.scan({ from: next, limit: stepMax, prefix: wanted, cutsGroups: true });
+      if (found.kind !== 'page') throw new StoreError(found.code, found.message);
+      await addKeys(node, page, found.entries.filter(isShown), asked);
+      next = found.next;
+      if (performance.now() > endMs) break;
+    }
+    const share = ((next?.high ?? spaceOfTokens) - from.high) / spaceOfTokens;
+    const isFirstLevel = asked.isFirst && prefix.length === 0 && pattern === undefined && type === undefined;
+    const mayRead = (name: Uint8Array): boolean => user?.mayRead(name) !== false;
+    const more =
+      isFirstLevel && next !== undefined ? addFirstLevel(page, await node.branches(), mayRead) : {};
+    return json({
+      keys: page.keys.map(keyFieldsOf),
+      branches: Array.from(page.branches.values(), ({ branch, seen, about }) => ({
+        ...keyFieldsOf(branch),
+        seen,
+        about: about ?? (share > 0 ? Math.round(seen / share) : seen),
+      })),
+      ...more,
+      share,
+      cursor: next === undefined ? null : cursorOf(next),
+      ...(type === undefined ? {} : { type }),
+    } satisfies TreePage);
+  });
+}
+
+/** Adds the largest first-level branches with their counts. */
+function addFirstLevel(
+  page: FoundKeys,
+  { branches, isComplete }: BranchList,
+  mayRead: (name: Uint8Array) => boolean,
+): Pick<TreePage, 'more_branches'> {
+  // The index has the branches of each database, which is itself a branch here.
+  const readable = branches
+    .filter(({ name }) => mayRead(name))
+    .map(({ name, keys }) => ({ name: name.subarray(0, segmentEnd(keyBytes(name), 0)), keys }));
+  const all = sumOfBranches([{ branches: readable, isComplete }]).branches;
+  for (const { name: branch, keys } of all
+    .toSorted((left, right) => right.keys - left.keys)
+    .slice(0, branchesMax)) {
+    const seen = page.branches.get(keyNameOf(branch))?.seen ?? 0;
+    // An incomplete list may count only a part of a branch, so the sample is then the better estimate.
+    if (isComplete || seen === 0)
+      page.branches.set(keyNameOf(branch), { branch, seen, about: Math.max(keys, seen) });
+  }
+  return { more_branches: !isComplete || all.length > branchesMax };
+}
+
+/** Sorts keys into branches, or lists all that a search has found. */
+async function addKeys(
+  node: NodeApi,
+  { keys, branches }: FoundKeys,
+  entries: readonly KeyEntry[],
+  { prefix, pattern, type }: TreeQuery,
+): Promise<void> {
+  if (type !== undefined) {
+    for (let start = 0; start < entries.length; start += readAtOnce) {
+      const some = entries.slice(start, start + readAtOnce).map(({ key }) => key);
+      const types = await Promise.all(some.map((key) => typeOfKey(node, key)));
+      keys.push(...some.filter((_, index) => types[index]?.type === type));
+    }
+    return;
+  }
+  for (const { key } of entries) {
+    const end = pattern === undefined ? branchEndOf(key, prefix.length) : undefined;
+    if (end === undefined) {
+      keys.push(key);
+      continue;
+    }
+    const branch = key.subarray(0, end);
+    const name = keyNameOf(branch);
+    const known = branches.get(name) ?? { branch, seen: 0 };
+    known.seen++;
+    branches.set(name, known);
+  }
+}
+
+/** The position after the first separator that follows the prefix; undefined if the key ends there or has none. */
+function branchEndOf(key: Uint8Array, from: number): number | undefined {
+  const end = segmentEnd(keyBytes(key), from);
+  return end > 0 && end < key.length ? end : undefined;
+}
+
+function treeQueryOf(query: string): TreeQuery {
+  const { cursor, prefix, match, type } = queryFields(query, ['cursor', 'prefix', 'match', 'type']);
+  const from = cursor === undefined ? { high: 0, low: 0 } : placeOfCursor(Buffer.from(cursor).toString());
+  if (from === undefined) throw badRequest('the cursor is invalid: pass the cursor of the previous page');
+  const name = type && Buffer.from(type).toString();
+  const wanted = knownTypes.find((known) => known === name);
+  if (name !== undefined && wanted === undefined)
+    throw badRequest(`unknown type ${JSON.stringify(name)}; the types are ${knownTypes.join(', ')}`);
+  return {
+    from,
+    isFirst: cursor === undefined,
+    prefix: prefix ?? new Uint8Array(0),
+    pattern: match,
+    type: wanted,
+  };
+}

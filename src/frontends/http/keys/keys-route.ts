@@ -1,0 +1,92 @@
+/**
+ * `GET /keys`: the keys of the cluster, a page at a time, in no useful order.
+ *
+ * Like a read, a page needs R replicas of its partitions. Its `cursor` is the token at which the next page begins, and within a key
+ * group the last listed key, so it is valid on every node and never expires. A key that exists throughout the scan is listed once.
+ * With a prefix, many pages may be empty. For a user who may read only some keys, a page ends at a readable key; see
+ * `readable-keys.ts`.
+ */
+
+import { equalBytes } from '../../../core/bytes.ts';
+import { badRequest, StoreError } from '../../../core/errors.ts';
+import { clientLimits } from '../../client-limits.ts';
+import { scanReadable } from '../../readable-keys.ts';
+import { readsAsDeleted } from '../../../core/record/record.ts';
+import { textOfToken } from '../../../core/ring/token.ts';
+import type { NodeApi } from '../../../replica/node-api.ts';
+import type { KeyEntry, ScanPlace } from '../../../replica/requests/request-outcomes.ts';
+import { keyFieldsOf } from '../../values/json-key.ts';
+import { percentDecode } from '../kv/key-path.ts';
+import { json, route, type Route } from '../route.ts';
+
+interface KeysQuery {
+  readonly from: ScanPlace;
+  readonly limit: number;
+  readonly prefix: Uint8Array;
+}
+
+export function keysRoute(node: NodeApi): Route {
+  return route('GET /keys', 'user', async ({ query, reply: { user } }) => {
+    const { from, limit, prefix } = keysQueryOf(query);
+    const nowMs = node.wallNow();
+    const isShown = ({ key, digest }: KeyEntry): boolean =>
+      !readsAsDeleted(digest, nowMs) &&
+      equalBytes(key.subarray(0, prefix.length), prefix) &&
+      user?.mayRead(key) !== false;
+    const page =
+      user?.mayReadAll === false
+        ? await scanReadable(node, { from, limit, prefix, isShown })
+        : await node.scan({ from, limit, prefix, cutsGroups: true });
+    if (page.kind !== 'page') throw new StoreError(page.code, page.message);
+    return json({
+      keys: page.entries.filter(isShown).map(({ key }) => keyFieldsOf(key)),
+      cursor: page.next === undefined ? null : cursorOf(page.next),
+      // Without this flag, a tool that copies keys would assume that it has seen all keys.
+      ...(user?.mayRead(prefix) === false ? { partial: true } : {}),
+    });
+  });
+}
+
+export function cursorOf(place: ScanPlace): string {
+  const { behind } = place;
+  return textOfToken(place) + (behind === undefined ? '' : `.${Buffer.from(behind).toString('hex')}`);
+}
+
+/** Undefined for an invalid cursor. */
+export function placeOfCursor(cursor: string): ScanPlace | undefined {
+  if (!/^[0-9a-f]{16}(?:\.(?:[0-9a-f]{2})+)?$/i.test(cursor)) return undefined;
+  const [token = '', key] = cursor.split('.');
+  const place = { high: Number.parseInt(token.slice(0, 8), 16), low: Number.parseInt(token.slice(8), 16) };
+  return key === undefined ? place : { ...place, behind: Buffer.from(key, 'hex') };
+}
+
+/** Reads the raw query, because a prefix need not be text. Throws `BAD_REQUEST` naming the parameter. */
+function keysQueryOf(query: string): KeysQuery {
+  let from: ScanPlace = { high: 0, low: 0 };
+  let limit: number = clientLimits.keysPageMax;
+  let prefix: Uint8Array = new Uint8Array(0);
+  for (const part of query.split('&')) {
+    if (part === '') continue;
+    const [name = '', ...rest] = part.split('=');
+    const value = rest.join('=');
+    const place = name === 'cursor' ? placeOfCursor(value) : undefined;
+    if (place !== undefined) {
+      from = place;
+    } else if (
+      name === 'limit' &&
+      /^[1-9]\d{0,5}$/.test(value) &&
+      Number(value) <= clientLimits.keysPageMax
+    ) {
+      limit = Number(value);
+    } else if (name === 'prefix') {
+      // Forms and most libraries encode a space as a plus.
+      prefix = percentDecode(value.replaceAll('+', ' '));
+    } else {
+      throw badRequest(
+        `"${part.slice(0, 64)}" is not understood; ` +
+          `the parameters are prefix, limit (1 to ${clientLimits.keysPageMax}) and cursor (from the previous page)`,
+      );
+    }
+  }
+  return { from, limit, prefix };
+}

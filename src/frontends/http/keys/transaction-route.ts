@@ -1,0 +1,182 @@
+/**
+ * `POST /keys`: a multi-key transaction, which commits only if all its conditions hold.
+ *
+ *   {"changes":[{"key":"{shop}stock","value":"11","if_match":"1797…"},{"key":"{shop}cart","delete":true}]}
+ *
+ * Replies and retries work as for a conditional write (`atomic-writes.ts`). All keys get the same version.
+ */
+
+import * as z from 'zod';
+
+import { badRequest, StoreError } from '../../../core/errors.ts';
+import { wallMsMax } from '../../../core/hybrid-logical-clock.ts';
+import { keyBytes, keyText } from '../../../core/record/key-bytes.ts';
+import { ttlStartMs, type TimeBounds } from '../../../core/time-bounds.ts';
+import type { NodeApi } from '../../../replica/node-api.ts';
+import type { Change, HeldValue, KeyChange } from '../../../replica/requests/change-request.ts';
+import type { User } from '../../access/users.ts';
+import type { Store } from '../../execute-operation.ts';
+import { clientLimits } from '../../client-limits.ts';
+import { agree, attemptsIn, type Asker } from '../kv/atomic-writes.ts';
+import { checkedInput, wholeNumber } from '../checked-input.ts';
+import { dotsOfEntityTags, entityTagOf } from '../kv/entity-tag.ts';
+import { errorReplyOf } from '../connection/error-reply.ts';
+import { homeAwayOf } from '../../forwarded-content.ts';
+import { sendHome } from '../kv/home-exchange.ts';
+import type { KeyExchange } from '../kv/key-exchange.ts';
+import { decodeBase64, keyOfFields } from '../../values/json-key.ts';
+import { checkWriteHeaders, versionHeaders } from '../kv/key-headers.ts';
+import { checkedExpiry } from '../kv/request-options.ts';
+import { routeWithBody, type Route } from '../route.ts';
+
+const keysMax = 1_000;
+
+const change = z.strictObject({
+  key: z.string().exactOptional(),
+  key_base64: z.string().exactOptional(),
+  value: z.string().exactOptional(),
+  value_base64: z.string().exactOptional(),
+  content_type: z.string().exactOptional(),
+  ttl: wholeNumber(1, clientLimits.ttlMsMax).exactOptional(),
+  expires_at: wholeNumber(1, wallMsMax).exactOptional(),
+  delete: z.literal(true).exactOptional(),
+  if_match: z.string().exactOptional(),
+  if_absent: z.literal(true).exactOptional(),
+});
+const body = z.strictObject({ changes: z.array(change).min(1).max(keysMax) });
+type ChangeFields = z.infer<typeof change>;
+
+type Exchange = Asker & Pick<KeyExchange, 'requestHeaders' | 'send'>;
+
+const target = { path: '/keys', query: '' };
+const noKey = new Uint8Array(0);
+
+interface Step extends KeyChange {
+  readonly isMet: (held: HeldValue | undefined) => boolean;
+  readonly hasCondition: boolean;
+  /** Counts from the attempt that applies the update. */
+  readonly ttlMs: number | undefined;
+}
+
+export function togetherRoute(store: Store, valueBytesMax: number): Route {
+  const { node } = store;
+  return routeWithBody(
+    'POST /keys',
+    'user',
+    body,
+    async ({ body: { changes }, reply }) => {
+      const steps = stepsOf(node, reply, changes);
+      checkRights(reply.user, steps);
+      const region = homeAwayOf(
+        node,
+        steps.map(({ key }) => key),
+      );
+      if (region === undefined) await changeAll(store, reply, steps);
+      else {
+        const asked = steps.map(({ key, change: { kind } }) => ({ key, isGone: kind === 'delete' }));
+        await sendHome(store, reply, {
+          region,
+          target,
+          changes: asked,
+          body: Buffer.from(JSON.stringify({ changes })),
+        });
+      }
+      return undefined;
+    },
+    valueBytesMax,
+  );
+}
+
+/** Serves a `POST /keys` that another region has forwarded. Never rejects. */
+export async function answerTogether(store: Store, exchange: KeyExchange): Promise<void> {
+  try {
+    const { changes } = checkedInput(body, JSON.parse(Buffer.from(exchange.wholeBody ?? noKey).toString()));
+    await changeAll(store, exchange, stepsOf(store.node, exchange, changes));
+  } catch (error) {
+    exchange.refuse(errorReplyOf(error));
+  }
+}
+
+/** Throws `BAD_REQUEST`, or the errors of `checkWriteHeaders`. */
+function stepsOf(node: NodeApi, reply: Exchange, changes: readonly ChangeFields[]): readonly Step[] {
+  checkWriteHeaders(reply.requestHeaders);
+  const steps = changes.map((fields, index) => stepOf(fields, `changes.${index}.`, node.wallNow()));
+  const names = new Set(steps.map(({ key }) => keyText(keyBytes(key))));
+  if (names.size < steps.length) throw badRequest('a key appears twice');
+  return steps;
+}
+
+async function changeAll(store: Store, reply: Exchange, steps: readonly Step[]): Promise<void> {
+  const outcome = await agree(store, reply, {
+    key: steps[0]?.key ?? noKey,
+    keys: steps.map(({ key }) => key),
+    retryOf: attemptsIn(reply.requestHeaders),
+    decide: (held, time) => {
+      const unmet = steps.find(({ key, isMet }) => !isMet(held(key)));
+      return {
+        changes: unmet === undefined ? steps.map((step) => withExpiry(step, time)) : [],
+        answer: unmet?.key,
+      };
+    },
+  });
+  if (outcome === undefined) return;
+  if (outcome.kind === 'repeated') return reply.send(204, ['ETag', entityTagOf(outcome.attempt)]);
+  if (outcome.answer === undefined) return reply.send(204, versionHeaders(outcome.dot, outcome));
+  const name = JSON.stringify(Buffer.from(outcome.answer).toString());
+  const message = `the condition of ${name} does not hold, so nothing was changed`;
+  reply.sendError({ code: 'CONDITION_FAILED', message, details: { outcome: 'not-applied' } });
+}
+
+function withExpiry({ key, change, ttlMs }: Step, time: TimeBounds): KeyChange {
+  if (change.kind !== 'put' || ttlMs === undefined) return { key, change };
+  return { key, change: { ...change, expiresAtMs: ttlStartMs(time) + ttlMs } };
+}
+
+function checkRights(user: User | undefined, steps: readonly Step[]): void {
+  const mayDo = ({ key, change: { kind }, hasCondition }: Step): boolean =>
+    (kind === 'keep' || user?.mayWrite(key) !== false) &&
+    ((kind !== 'keep' && !hasCondition) || user?.mayRead(key) !== false);
+  if (!steps.every(mayDo))
+    throw new StoreError('PERMISSION_DENIED', 'this user may not read or write all of these keys');
+}
+
+/** Throws `BAD_REQUEST` naming the field. */
+function stepOf(fields: ChangeFields, within: string, nowMs: number): Step {
+  const { if_match: wanted, if_absent: isNew = false } = fields;
+  const dots = wanted === undefined ? undefined : dotsOfEntityTags(wanted);
+  if (wanted !== undefined && dots === undefined)
+    throw badRequest(`${within}if_match must be an ETag returned for this key`);
+  return {
+    key: keyOfFields(fields, within),
+    change: changeOf(fields, within, nowMs),
+    ttlMs: fields.ttl,
+    hasCondition: isNew || dots !== undefined,
+    isMet: (held) =>
+      (!isNew || held === undefined) &&
+      (dots === undefined || (held !== undefined && dots.some(held.isVersion))),
+  };
+}
+
+function changeOf(fields: ChangeFields, within: string, nowMs: number): Change {
+  const { value, value_base64: encoded, delete: isDelete, content_type: contentType, ttl } = fields;
+  const { expires_at: expiresAt } = fields;
+  if ([value, encoded, isDelete].filter((field) => field !== undefined).length > 1)
+    throw badRequest(`${within}value: give only one of value, value_base64 and delete`);
+  if (ttl !== undefined && expiresAt !== undefined)
+    throw badRequest(`${within}ttl: give either ttl or expires_at`);
+  if (isDelete === true) return { kind: 'delete' };
+  const bytes = encoded === undefined ? value : decodeBase64(encoded, `${within}value_base64`);
+  if (bytes === undefined) {
+    const [name] = Object.entries({ content_type: contentType, ttl, expires_at: expiresAt }).flatMap(
+      ([field, given]) => (given === undefined ? [] : [field]),
+    );
+    if (name !== undefined) throw badRequest(`${within}${name} needs a value beside it`);
+    return { kind: 'keep' };
+  }
+  return {
+    kind: 'put',
+    value: typeof bytes === 'string' ? Buffer.from(bytes) : bytes,
+    contentType,
+    expiresAtMs: expiresAt && checkedExpiry(expiresAt, nowMs),
+  };
+}

@@ -1,0 +1,200 @@
+/**
+ * Atomic updates over HTTP: writes with `If-Match` or `If-None-Match` (compare-and-set), and `?add=`. Each runs under consensus, so
+ * no other write comes between reading the value and writing it.
+ *
+ * A reply with an unknown outcome lists its attempts in `X-Retry-Of`. A retry with that header checks whether one of the attempts
+ * took effect, and is applied only if none did.
+ */
+
+import type { IncomingHttpHeaders, OutgoingHttpHeader } from 'node:http';
+import { badRequest, StoreError } from '../../../core/errors.ts';
+import { formatDot, type Dot } from '../../../core/record/dot.ts';
+import { ttlStartMs, type TimeBounds } from '../../../core/time-bounds.ts';
+import type { PutRequest } from '../../../replica/requests/request-outcomes.ts';
+import type { ChangeOutcome, Decision, HeldValue } from '../../../replica/requests/change-request.ts';
+import { carryOut, type Store, type Work } from '../../execute-operation.ts';
+import { dotsOfEntityTags, entityTagOf } from './entity-tag.ts';
+import { silenceDetails } from '../connection/error-reply.ts';
+import type { KeyExchange } from './key-exchange.ts';
+import { versionHeaders, type Replicas } from './key-headers.ts';
+import type { KeyRequestOptions } from './request-options.ts';
+import { fits64Bits, integerIn, type WholeNumber } from '../../values/whole-number.ts';
+
+/** A request's condition on the current value. */
+interface Agreement {
+  readonly isMet: (held: HeldValue | undefined) => boolean;
+  /** Earlier attempts of the same request whose outcome is unknown. */
+  readonly retryOf: readonly Dot[];
+}
+
+/** A write, and its condition if it has one. */
+export type AgreedWrite = Partial<Agreement> & {
+  readonly request: PutRequest & Pick<KeyRequestOptions, 'ttlMs'>;
+} & (
+    | { readonly kind: 'put' | 'delete' }
+    /** The request's expiry applies only if the key is new. A sum below `least` is refused. */
+    | { readonly kind: 'add'; readonly by: WholeNumber; readonly least: WholeNumber | undefined }
+  );
+
+interface Answer {
+  readonly isMet: boolean;
+  readonly isThere: boolean;
+  /** The number that an addition leaves, as text. */
+  readonly sum?: string;
+  /** Why the condition failed, if the version alone does not explain it. */
+  readonly reason?: string;
+}
+
+const numberType = 'application/json';
+const encoder = new TextEncoder();
+
+/** The condition in the headers of a write; undefined for a plain write. Throws `BAD_REQUEST`. */
+export function agreementOf(headers: IncomingHttpHeaders): Agreement | undefined {
+  const { 'if-match': ifMatch, 'if-none-match': ifNoneMatch, 'x-retry-of': retryOf } = headers;
+  if (ifMatch === undefined && ifNoneMatch === undefined && retryOf === undefined) return undefined;
+  const wanted = ifMatch === undefined ? undefined : matcherOf('If-Match', ifMatch);
+  const unwanted = ifNoneMatch === undefined ? undefined : matcherOf('If-None-Match', ifNoneMatch);
+  return {
+    isMet: (held) => wanted?.(held) !== false && unwanted?.(held) !== true,
+    retryOf: attemptsIn(headers),
+  };
+}
+
+/** The earlier attempts that a request names. Throws `BAD_REQUEST`. */
+export function attemptsIn({ 'x-retry-of': header }: IncomingHttpHeaders): readonly Dot[] {
+  const dots = header === undefined ? [] : dotsOfEntityTags(String(header));
+  if (dots === undefined)
+    throw badRequest('X-Retry-Of must repeat the X-Retry-Of header of an earlier reply to this request');
+  return dots;
+}
+
+/** Throws `BAD_REQUEST` for options that apply only to plain writes. */
+export function checkAgreedOptions({ r, w, quorumMode, context, writtenAs }: PutRequest): void {
+  const isQuorum = r !== undefined || w !== undefined || quorumMode === 'sloppy';
+  if (!isQuorum && context === undefined && writtenAs === undefined) return;
+  const header = context === undefined ? 'X-Unless-Newer-Than' : 'X-Causal-Context';
+  const what = isQuorum ? '?r=, ?w= and ?mode=sloppy are' : `${header} is`;
+  throw badRequest(
+    `${what} for plain writes only: this atomic update always uses a majority and the key's latest version`,
+  );
+}
+
+/** The client of an atomic update. */
+export type Asker = Pick<KeyExchange, 'isGone' | 'waitsUntilMs' | 'sendError'>;
+
+/** Runs an atomic update under consensus. On failure, sends the error to the client and resolves to undefined. */
+export async function agree<Result>(
+  store: Store,
+  client: Asker,
+  work: Omit<Work<Result>, 'way' | 'client'>,
+): Promise<Extract<ChangeOutcome<Result>, { readonly kind: 'done' | 'repeated' }> | undefined> {
+  const outcome = await carryOut(store, { ...work, way: 'change', client });
+  if (outcome.kind === 'done' || outcome.kind === 'repeated') return outcome;
+  const { kind, code, message, silence } = outcome;
+  const attempts = kind === 'unknown' ? outcome.attempts.map(entityTagOf) : [];
+  const details = { outcome: kind === 'unknown' ? kind : 'not-applied', ...silenceDetails(silence) } as const;
+  client.sendError(
+    { code, message, details },
+    attempts.length === 0 ? [] : ['X-Retry-Of', attempts.join(', ')],
+  );
+  return undefined;
+}
+
+/** Builds the `Work` for a single-key request. */
+export function workOnKey<Result>(
+  { key, timeoutMs }: PutRequest,
+  decideOn: (held: HeldValue | undefined, time: TimeBounds) => Decision<Result>,
+): Omit<Work<Result>, 'way' | 'client'> {
+  const decide: Work<Result>['decide'] = (held, time) => {
+    const { change, answer } = decideOn(held(key), time);
+    return { changes: [{ key, change }], answer };
+  };
+  return { key, timeoutMs, decide };
+}
+
+/** Runs an atomic update and sends the reply. */
+export async function writeAgreed(store: Store, reply: KeyExchange, write: AgreedWrite): Promise<void> {
+  const work = workOnKey(write.request, (held, time) => decisionOf(write, held, time));
+  const outcome = await agree(store, reply, { ...work, retryOf: write.retryOf });
+  if (outcome?.kind === 'done') {
+    const { answer, dot } = outcome;
+    if (!answer.isMet) return sendConflict(reply, answer.isThere ? dot : undefined, outcome, answer.reason);
+    const headers = versionHeaders(dot, outcome);
+    return answer.sum === undefined ? reply.send(204, headers) : sendNumber(reply, answer.sum, headers);
+  }
+  if (outcome === undefined) return;
+  const { attempt, held } = outcome;
+  if (write.kind !== 'add') return reply.send(204, ['ETag', entityTagOf(versionOf(attempt, held, write))]);
+  const version = held === undefined ? [] : ['ETag', entityTagOf(held.dot)];
+  sendNumber(reply, String((held && integerIn(held.value)) ?? 0), version);
+}
+
+function decisionOf(write: AgreedWrite, held: HeldValue | undefined, time: TimeBounds): Decision<Answer> {
+  const answer = { isMet: write.isMet?.(held) ?? true, isThere: held !== undefined };
+  if (!answer.isMet) return { change: { kind: 'keep' }, answer };
+  if (write.kind === 'delete') return { change: { kind: 'delete' }, answer };
+  const { value, contentType, ttlMs } = write.request;
+  const expiresAtMs = ttlMs === undefined ? (write.request.expiresAtMs ?? 0) : ttlStartMs(time) + ttlMs;
+  if (write.kind !== 'add') return { change: { kind: 'put', value, contentType, expiresAtMs }, answer };
+  const sum = sumOf(held, write.by);
+  if (write.least !== undefined && BigInt(sum) < BigInt(write.least)) {
+    const reason = `adding ${write.by} would leave ${sum}, which is below the minimum ${write.least}`;
+    return { change: { kind: 'keep' }, answer: { ...answer, isMet: false, reason } };
+  }
+  const kept = held ?? { contentType: numberType, expiresAtMs };
+  return {
+    change: {
+      kind: 'put',
+      value: encoder.encode(sum),
+      contentType: kept.contentType,
+      expiresAtMs: kept.expiresAtMs,
+    },
+    answer: { ...answer, sum },
+  };
+}
+
+/** Throws `NOT_A_NUMBER` or `LIMIT_EXCEEDED`. */
+function sumOf(held: HeldValue | undefined, by: WholeNumber): string {
+  const number = held === undefined ? 0 : integerIn(held.value);
+  if (number === undefined) {
+    throw new StoreError('NOT_A_NUMBER', 'cannot add to the value: it is not a 64-bit integer');
+  }
+  const sum = BigInt(number) + BigInt(by);
+  if (!fits64Bits(sum)) throw new StoreError('LIMIT_EXCEEDED', `${sum} has more than 64 bits`);
+  return String(sum);
+}
+
+/**
+ * The version that an earlier attempt created. Updates in one batch share the dot of their attempt, and the last update keeps it.
+ * Any other update gets a lower dot, which matches no stored value.
+ */
+function versionOf(attempt: Dot, held: HeldValue | undefined, { kind, request }: AgreedWrite): Dot {
+  if (held === undefined || !held.isVersion(attempt)) return attempt;
+  const isOwn = kind === 'put' && Buffer.compare(held.value, request.value) === 0;
+  return isOwn ? attempt : { ...attempt, counter: attempt.counter - 1 };
+}
+
+function sendNumber(reply: KeyExchange, text: string, headers: readonly OutgoingHttpHeader[]): void {
+  const ofBody = ['Content-Type', numberType, 'Content-Length', text.length, 'Cache-Control', 'no-store'];
+  reply.send(200, [...headers, ...ofBody], text);
+}
+
+export function sendConflict(
+  reply: KeyExchange,
+  dot: Dot | undefined,
+  replicas: Replicas,
+  reason = `the key has ${dot === undefined ? 'no value' : `the version ${formatDot(dot)}`}`,
+): void {
+  const message = `the condition does not hold: ${reason}`;
+  const details = { outcome: 'not-applied' } as const;
+  reply.sendError({ code: 'CONDITION_FAILED', message, details }, versionHeaders(dot, replicas));
+}
+
+/** Returns a test of whether a value matches the header's tags. Throws `BAD_REQUEST`. */
+function matcherOf(name: string, header: string): (held: HeldValue | undefined) => boolean {
+  if (header.trim() === '*') return (held) => held !== undefined;
+  const dots = dotsOfEntityTags(header);
+  // A tag that this store never issued is a mistake: a condition with it would always hold, or never.
+  if (dots === undefined) throw badRequest(`${name} must be * or a list of ETags returned for this key`);
+  return (held) => held !== undefined && dots.some(held.isVersion);
+}

@@ -1,0 +1,43 @@
+/** Delays the reply to a write with `?regions=2` until W replicas in another region have the write too. */
+
+import type { OutgoingHttpHeader } from 'node:http';
+import type { NodeApi } from '../../../replica/node-api.ts';
+import { refusalOf } from '../../../replica/requests/version-check.ts';
+import { refuseUndone } from '../connection/error-reply.ts';
+import type { KeyExchange } from './key-exchange.ts';
+import { keyIn, type RequestTarget } from './key-path.ts';
+import { SameExchange } from './delegating-exchange.ts';
+
+/** Wraps the exchange if the write has `?regions=2`. If there is no other region, refuses the write and returns undefined. */
+export function reachingExchange(
+  exchange: KeyExchange,
+  { path, query }: RequestTarget,
+  node: Pick<NodeApi, 'reachRegion' | 'members'>,
+): KeyExchange | undefined {
+  const { method } = exchange;
+  const key = method !== 'GET' && method !== 'HEAD' && /(?:^|&)regions=2(?:&|$)/.test(query) && keyIn(path);
+  if (key === undefined || key === false) return exchange;
+  if (node.members.regions.regions === undefined) {
+    refuseUndone(exchange, { code: 'BAD_REQUEST', message: 'there is no other region' });
+    return undefined;
+  }
+  const sendWhenReached = async (
+    ...[status, headers, body]: Parameters<KeyExchange['send']>
+  ): Promise<void> => {
+    const problem = await node.reachRegion({ key }).catch(refusalOf);
+    if (problem === undefined) return exchange.send(status, headers, body);
+    const message = `the write is stored in this region, but may not have reached the other region: ${problem.message}`;
+    exchange.sendError(
+      { code: problem.code, message, details: { outcome: 'unknown' } },
+      aboutVersion(headers),
+    );
+  };
+  return new SameExchange(exchange, {
+    send: (...answer) => (answer[0] >= 300 ? exchange.send(...answer) : void sendWhenReached(...answer)),
+  });
+}
+
+/** Keeps the headers about the version and replicas, and drops the headers of a successful reply. */
+function aboutVersion(headers: readonly OutgoingHttpHeader[]): readonly OutgoingHttpHeader[] {
+  return headers.filter((_, index) => /^(?:etag|x-replicas-)/i.test(String(headers[index - (index % 2)])));
+}

@@ -1,0 +1,62 @@
+/**
+ * Converts a version's dot to an HTTP entity tag (RFC 9110, §8.8.3) and back.
+ *
+ * The tag is strong: one dot names one version, and a version's bytes never change. A client returns a
+ * tag as `X-Causal-Context` to make its next write win over the version it saw.
+ *
+ * Compressing proxies change the tags: nginx makes them weak (`W/"…"`); Apache, Caddy, Jetty
+ * and lighttpd append the coding (`"…-gzip"`). A client returns the tag that it received, so
+ * both forms still name the version.
+ */
+
+import { compareDots, formatDot, parseDot, type Dot } from '../../../core/record/dot.ts';
+
+/** One member of a list: weak or strong, with quotes, or without them, as people type it. */
+const listMember = /[ \t]*(?:W\/)?(?:"([^"]*)"[ \t]*|([^ \t",][^",]*)?)(?:,|$)/iy;
+const codingSuffix = /--?(?:gzip|x-gzip|br|zstd|deflate|compress|bzip2)$/;
+
+/** The quoted form, e.g. `"1764000000000-0-n1.k3f9xa"`. */
+export function entityTagOf(dot: Dot): string {
+  return `"${formatDot(dot)}"`;
+}
+
+/** The versions that a list of tags names; undefined if the list is empty or has an invalid tag. */
+export function dotsOfEntityTags(header: string): readonly Dot[] | undefined {
+  const dots: Dot[] = [];
+  for (const text of opaqueTagsOf(header) ?? []) {
+    const dot = parseDot(text.replace(codingSuffix, ''));
+    if (dot === undefined) return undefined;
+    dots.push(dot);
+  }
+  return dots.length === 0 ? undefined : dots;
+}
+
+/** The latest version that a list of tags names. */
+export function latestOfEntityTags(header: string): Dot | undefined {
+  return dotsOfEntityTags(header)?.reduce((latest, dot) => (compareDots(dot, latest) > 0 ? dot : latest));
+}
+
+/**
+ * Whether a read's conditional header matches the version. Weak tags match too, since proxies weaken strong tags.
+ */
+export function namesVersion(header: string, dot: Dot): boolean {
+  if (header.trim() === '*') return true;
+  const tag = formatDot(dot);
+  return (
+    opaqueTagsOf(header)?.some((text) => text === tag || text.replace(codingSuffix, '') === tag) ?? false
+  );
+}
+
+/** The text between the quotes of each tag in a list; undefined when the header is not a list of tags. */
+function opaqueTagsOf(header: string): readonly string[] | undefined {
+  const tags: string[] = [];
+  listMember.lastIndex = 0;
+  while (listMember.lastIndex < header.length) {
+    const match = listMember.exec(header);
+    if (match === null) return undefined;
+    const text = match[1] ?? match[2]?.trimEnd();
+    // Empty list members are ignored (RFC 9110, §5.6.1.2).
+    if (text !== undefined) tags.push(text);
+  }
+  return tags;
+}

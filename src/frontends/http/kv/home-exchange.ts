@@ -1,0 +1,195 @@
+/**
+ * Forwards HTTP requests to the key's home region, and relays the reply unchanged. The home region serves them like requests from
+ * its own clients.
+ */
+
+import type { IncomingHttpHeaders, OutgoingHttpHeader } from 'node:http';
+import { assert, isErrorCode } from '../../../core/errors.ts';
+import type { NodeApi } from '../../../replica/node-api.ts';
+import type { DistantClient } from '../../../replica/regions/home-requests.ts';
+import type { Store } from '../../execute-operation.ts';
+import { homeAwayOf, packed, unpacked } from '../../forwarded-content.ts';
+import { untilShownHere, type ChangedKey } from '../../shown-here.ts';
+import { latestOfEntityTags } from './entity-tag.ts';
+import { refuseUndone, renderError, type ErrorReply } from '../connection/error-reply.ts';
+import type { BodyRoom, IncomingBody, KeyExchange } from './key-exchange.ts';
+import { hasBody, waitsUntilMsOf } from './key-headers.ts';
+import { answerWrite } from './key-replies.ts';
+import { keyIn, keyOfPath, type RequestTarget } from './key-path.ts';
+
+const service = 'http';
+const noBody = new Uint8Array(0);
+
+/** Headers that are not forwarded: they describe the client's connection, or its user, whom this region authenticates. */
+const leftHere = new Set(
+  'authorization connection content-length cookie expect host keep-alive te transfer-encoding'.split(' '),
+);
+
+interface RequestHead {
+  readonly method: string;
+  readonly target: RequestTarget;
+  readonly headers: IncomingHttpHeaders;
+}
+
+interface ReplyHead {
+  readonly status: number;
+  readonly headers: OutgoingHttpHeader[];
+  /** An error reply in structured form, with its extra headers. Older releases neither send nor read this field. */
+  readonly failure?: Failure | undefined;
+}
+
+interface Failure {
+  readonly error: ErrorReply;
+  readonly further: readonly OutgoingHttpHeader[];
+}
+
+type Exchange = Pick<KeyExchange, 'method' | 'requestHeaders' | 'send' | 'refuse'>;
+
+/** The region to forward a request to; undefined if the request is served locally. */
+export function homeOfRequest(
+  node: NodeApi,
+  { method }: Pick<KeyExchange, 'method'>,
+  { path, query }: RequestTarget,
+): string | undefined {
+  if (!node.members.regions.home.isAway) return undefined;
+  const isRead = method === 'GET' || method === 'HEAD';
+  const isForHome = isRead ? /(?:^|&)read=home(?:&|$)/.test(query) : method !== 'OPTIONS';
+  const key = isForHome ? keyIn(path) : undefined;
+  return key && homeAwayOf(node, [key]);
+}
+
+/** Forwards a `/kv` request to the home region. Never rejects. */
+export function sendKeyRequestHome(
+  store: Store & BodyRoom,
+  reply: KeyExchange,
+  home: HomeTarget,
+): Promise<void> {
+  return answerWrite(reply, hasBody(reply.requestHeaders) ? store : undefined, (body) => {
+    const change = { key: keyOfPath(home.target.path), isGone: reply.method === 'DELETE' };
+    return sendHome(store, reply, { ...home, changes: [change], body });
+  });
+}
+
+interface HomeTarget {
+  readonly region: string;
+  readonly target: RequestTarget;
+}
+
+interface HomeRequest extends HomeTarget {
+  readonly changes: readonly Omit<ChangedKey, 'dot'>[];
+  readonly body: Uint8Array;
+}
+
+/** Forwards a request to the home region and relays the reply. Rejects if the reply is malformed. */
+export async function sendHome(
+  { node, after }: Store,
+  reply: Exchange,
+  { region, target, changes, body }: HomeRequest,
+): Promise<void> {
+  const { method = '', requestHeaders } = reply;
+  const headers = Object.fromEntries(Object.entries(requestHeaders).filter(([name]) => !leftHere.has(name)));
+  if (body.length > 0) headers['content-length'] = String(body.length);
+  const head: RequestHead = { method, target, headers };
+  const content = packed({ head, parts: [body] });
+  const { key } = changes[0] ?? { key: noBody };
+  const answer = await node.members.regions.home.send(region, {
+    service,
+    key: node.groupOf(key) ?? key,
+    content,
+  });
+  switch (answer.kind) {
+    case 'answered': {
+      const { head: replied, parts } = unpacked<ReplyHead>(answer.content);
+      if (method !== 'GET' && method !== 'HEAD') {
+        const dot = latestOfEntityTags(String(replied.headers[replied.headers.indexOf('ETag') + 1]));
+        const changed = dot === undefined ? [] : changes.map((change) => ({ ...change, dot }));
+        await untilShownHere({ node, after }, changed);
+      }
+      const { failure } = replied;
+      if (failure !== undefined && isErrorCode(failure.error.code))
+        return reply.refuse(failure.error, failure.further);
+      return reply.send(replied.status, replied.headers, parts[0]);
+    }
+    case 'refused':
+      return refuseUndone(reply, answer);
+    case 'unknown': {
+      const { 'x-retry-of': retryOf } = requestHeaders;
+      const error: ErrorReply = {
+        code: 'QUORUM_NOT_MET',
+        message: answer.message,
+        details: { outcome: 'unknown' },
+      };
+      return reply.refuse(error, retryOf === undefined ? [] : ['X-Retry-Of', String(retryOf)]);
+    }
+  }
+}
+
+/** Serves requests that other regions forward. */
+export function serveOtherRegions(
+  node: NodeApi,
+  handle: (exchange: KeyExchange, target: RequestTarget) => void,
+): void {
+  node.members.regions.home.serve(service, (content, client) => {
+    const { head, parts } = unpacked<RequestHead>(content);
+    return new Promise((resolve) => {
+      handle(new DistantExchange({ ...head, body: parts[0] ?? noBody, client, resolve }), head.target);
+    });
+  });
+}
+
+/** A request forwarded from another region. Its body and its reply are each sent in one piece. */
+class DistantExchange implements KeyExchange {
+  readonly method: string;
+  readonly requestHeaders: IncomingHttpHeaders;
+  readonly wholeBody: Uint8Array;
+  readonly remoteAddress = '';
+  readonly #client: DistantClient;
+  readonly #resolve: (content: Uint8Array) => void;
+  #failure: Failure | undefined;
+
+  constructor(request: {
+    readonly method: string;
+    readonly headers: IncomingHttpHeaders;
+    readonly body: Uint8Array;
+    readonly client: DistantClient;
+    readonly resolve: (content: Uint8Array) => void;
+  }) {
+    this.method = request.method;
+    this.requestHeaders = request.headers;
+    this.wholeBody = request.body;
+    this.#client = request.client;
+    this.#resolve = request.resolve;
+  }
+
+  get isGone(): boolean {
+    return this.#client.isGone;
+  }
+
+  get waitsUntilMs(): number | undefined {
+    return waitsUntilMsOf(this.requestHeaders);
+  }
+
+  receiveBody(): IncomingBody {
+    assert(false, 'the body has come with its request');
+  }
+
+  mayQueue(): boolean {
+    return true;
+  }
+
+  send(status: number, headers: OutgoingHttpHeader[], body: Uint8Array | string = noBody): void {
+    const bytes = typeof body === 'string' ? Buffer.from(body) : body;
+    const head: ReplyHead = { status, headers, failure: this.#failure };
+    this.#resolve(packed({ head, parts: [bytes] }));
+  }
+
+  sendError(error: ErrorReply, further: readonly OutgoingHttpHeader[] = []): void {
+    const { status, headers, body } = renderError(error, this.requestHeaders.accept);
+    this.#failure = { error, further };
+    this.send(status, [...headers, ...further], body);
+  }
+
+  refuse(error: ErrorReply, further?: readonly OutgoingHttpHeader[]): void {
+    this.sendError(error, further);
+  }
+}

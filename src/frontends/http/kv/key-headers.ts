@@ -1,0 +1,84 @@
+/**
+ * Parses the headers of a `/kv` request, and builds the reply headers about versions and replicas.
+ *
+ * Headers that the store cannot honour are refused instead of ignored. A `Content-Encoding` is not stored, so
+ * a later reply without it would mislabel the bytes.
+ */
+
+import type { IncomingHttpHeaders, OutgoingHttpHeader } from 'node:http';
+import type { Dot } from '../../../core/record/dot.ts';
+import { badRequest, StoreError } from '../../../core/errors.ts';
+import { entityTagOf, latestOfEntityTags } from './entity-tag.ts';
+
+const contentTypeBytesMax = 255;
+const printable = /^[\x20-\x7e]*$/;
+
+/** Throws `UNSUPPORTED_MEDIA_TYPE` or `BAD_REQUEST` for headers that a write cannot honour. */
+export function checkWriteHeaders(headers: IncomingHttpHeaders): void {
+  if (Number.isNaN(waitsUntilMsOf(headers))) {
+    throw badRequest('X-Counts-Until must be a time in milliseconds since 1970');
+  }
+  const coding = headers['content-encoding'];
+  if (coding !== undefined && coding !== '' && coding.toLowerCase() !== 'identity') {
+    throw new StoreError(
+      'UNSUPPORTED_MEDIA_TYPE',
+      'Content-Encoding is not stored; send the encoded bytes without it, under a Content-Type that says so',
+    );
+  }
+  if (headers['content-range'] !== undefined) {
+    throw badRequest('PUT writes a whole value and does not accept Content-Range');
+  }
+}
+
+/** Whether a request announces a body. */
+export function hasBody(headers: IncomingHttpHeaders): boolean {
+  return headers['transfer-encoding'] !== undefined || Number(headers['content-length'] ?? 0) > 0;
+}
+
+/** The deadline in `X-Counts-Until`; NaN if the header is not a valid time. */
+export function waitsUntilMsOf(headers: IncomingHttpHeaders): number | undefined {
+  const header = headers['x-counts-until'];
+  if (header === undefined) return undefined;
+  return typeof header === 'string' && /^\d{1,15}$/.test(header) ? Number(header) : Number.NaN;
+}
+
+/** The media type to store with a value; undefined when the client gave none. */
+export function contentTypeOf(headers: IncomingHttpHeaders): string | undefined {
+  const contentType = headers['content-type'];
+  if (contentType === undefined || contentType === '') return undefined;
+  if (contentType.length > contentTypeBytesMax || !printable.test(contentType)) {
+    throw badRequest(`Content-Type must be printable ASCII of at most ${contentTypeBytesMax} bytes`);
+  }
+  return contentType;
+}
+
+/** The latest version that the client has seen. */
+export function causalContextOf(headers: IncomingHttpHeaders): Dot | undefined {
+  const header = headers['x-causal-context'];
+  if (header === undefined) return undefined;
+  const dot = latestOfEntityTags(String(header));
+  if (dot === undefined) {
+    // Keep `X-Causal-Context` in this message: released clients search for it to report `NO_SIBLINGS`.
+    throw badRequest(
+      'X-Causal-Context must be the ETag of a reply for this key: ' +
+        'it keeps no siblings ("mini-dynamo settings" shows which keys do)',
+    );
+  }
+  return dot;
+}
+
+/** How many replicas had responded when the reply was sent, and how many were required. */
+export type Replicas =
+  | { readonly answered: number; readonly required: number }
+  | { readonly acknowledged: number; readonly required: number };
+
+export function replicaHeaders(replicas: Replicas): OutgoingHttpHeader[] {
+  const answered = 'answered' in replicas ? replicas.answered : replicas.acknowledged;
+  return ['X-Replicas-Answered', answered, 'X-Replicas-Required', replicas.required];
+}
+
+/** The headers about replicas, and the `ETag` of the version if there is one. */
+export function versionHeaders(dot: Dot | undefined, replicas: Replicas): OutgoingHttpHeader[] {
+  const headers = replicaHeaders(replicas);
+  return dot === undefined ? headers : [...headers, 'ETag', entityTagOf(dot)];
+}

@@ -1,0 +1,97 @@
+/**
+ * Converts the request target `/kv/<key>` to the bytes of the key.
+ *
+ * Keys are any bytes: the path is percent-decoded byte by byte and never read as text, so `%ff` and
+ * `%fe` are two keys. Everything after `/kv/` belongs to the key, slashes included. A path segment `.`
+ * or `..` must be percent-encoded (`%2e%2e` is a key). In plain form it is refused, because proxies and
+ * clients rewrite such paths to name another key (RFC 3986, §5.2.4).
+ */
+
+import { badRequest, StoreError } from '../../../core/errors.ts';
+import { checkKeyLength } from '../../values/json-key.ts';
+
+export interface RequestTarget {
+  /** Raw path, still percent-encoded, without the query. */
+  readonly path: string;
+  /** Raw query without the question mark; empty when there is none. */
+  readonly query: string;
+}
+
+const slash = 0x2f;
+const dotSegment = /\/\.\.?(?:\/|$)/;
+const absoluteForm = /^https?:\/\/[^/?#]+/i;
+const prefix = '/kv/';
+
+/**
+ * Splits a request target into path and query. Accepts the absolute form that proxies send (RFC 9112,
+ * §3.2.2). Throws `BAD_REQUEST` for any other form and for dot segments.
+ */
+export function parseTarget(url: string): RequestTarget {
+  const target = url.charCodeAt(0) === slash ? url : originForm(url);
+  if (target.includes('#')) {
+    throw badRequest('the request target holds a "#"; encode it as %23');
+  }
+  const mark = target.indexOf('?');
+  const path = mark < 0 ? target : target.slice(0, mark);
+  if (dotSegment.test(path)) {
+    throw badRequest('the path holds a "." or ".." segment; encode its dots as %2e if they belong to a key');
+  }
+  return { path, query: mark < 0 ? '' : target.slice(mark + 1) };
+}
+
+/** Whether a path addresses a key, or is `/kv` without one. */
+export function isKeyPath(path: string): boolean {
+  return path.startsWith(prefix) || path === '/kv';
+}
+
+/** The key of a `/kv/` path. Throws `MISSING_KEY`, `KEY_TOO_LARGE` or `BAD_REQUEST`. */
+export function keyOfPath(path: string): Uint8Array {
+  if (path.length <= prefix.length) throw new StoreError('MISSING_KEY', 'missing key');
+  return checkKeyLength(percentDecode(path.slice(prefix.length)));
+}
+
+/** The key of a path; undefined if the path has no valid key. */
+export function keyIn(path: string): Uint8Array | undefined {
+  try {
+    return keyOfPath(path);
+  } catch {
+    return undefined;
+  }
+}
+
+/** Decodes percent-escapes to bytes; `+` stays a plus. Throws `BAD_REQUEST` for a broken escape. */
+export function percentDecode(text: string): Uint8Array {
+  if (!text.includes('%')) return Buffer.from(text, 'latin1');
+  const bytes = new Uint8Array(text.length);
+  let length = 0;
+  for (let index = 0; index < text.length; index++) {
+    let code = text.charCodeAt(index);
+    if (code === 0x25) {
+      code = (hexDigit(text.charCodeAt(index + 1)) << 4) | hexDigit(text.charCodeAt(index + 2));
+      if (code < 0) {
+        throw badRequest(
+          `"${text.slice(index, index + 3)}" is not a valid percent-escape; write a literal % as %25`,
+        );
+      }
+      index += 2;
+    }
+    bytes[length++] = code;
+  }
+  return bytes.subarray(0, length);
+}
+
+function originForm(url: string): string {
+  const authority = absoluteForm.exec(url);
+  if (authority === null) {
+    throw badRequest('the request target must be a path such as /kv/mykey');
+  }
+  const rest = url.slice(authority[0].length);
+  return rest.charCodeAt(0) === slash ? rest : `/${rest}`;
+}
+
+/** Negative for a character that is not a hexadecimal digit, and past the end of the text. */
+function hexDigit(code: number): number {
+  if (code >= 0x30 && code <= 0x39) return code - 0x30;
+  const letter = code | 0x20;
+  return letter >= 0x61 && letter <= 0x66 ? letter - 0x57 : -1;
+}

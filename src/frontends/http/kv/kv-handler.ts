@@ -1,0 +1,341 @@
+/**
+ * `/kv/<key>`: the client API. It uses no framework, which would cost a third of its throughput.
+ *
+ *   PUT     204                      stored durably on W replicas
+ *   GET     200 or 404               R replicas answered; 304 when `If-None-Match` names the version
+ *   HEAD    like GET, without a body
+ *   DELETE  204                      also for a key that never existed
+ *   POST    200                      the sum after `?add=`; 204 for items (`range-exchange.ts`)
+ *
+ * Every outcome carries `ETag` (the version's dot), `X-Replicas-Answered` and `X-Replicas-Required`. A
+ * proxy may keep a value, but must revalidate it before each use. A client that returns an `ETag` as
+ * `X-Causal-Context` makes its next write win over that version.
+ *
+ * A write that missed its quorum is answered with 503 or 507 and `outcome: "unknown"`, because some
+ * replicas may have it; only `outcome: "not-applied"` guarantees that none has. Conditional writes are in
+ * `atomic-writes.ts`, and keys that keep siblings in `sibling-exchange.ts`.
+ */
+
+import { holdsSiblings } from '../../../core/siblings/sibling-record.ts';
+import { badRequest } from '../../../core/errors.ts';
+import { isValueOf } from '../../../core/record/history.ts';
+import { tokenOf, type Token } from '../../../core/ring/token.ts';
+import type { Version } from '../../../core/record/record.ts';
+import { isExpiringHash } from '../../values/collection-codec.ts';
+import { checkFieldExpiry } from '../../values/field-expiry.ts';
+import { withWholeValue, type ShownRead } from '../../values/whole-value.ts';
+import type { Span, Tracing } from '../../../ports/tracing.ts';
+import type { NodeApi } from '../../../replica/node-api.ts';
+import type {
+  PutRequest,
+  ReadOutcome,
+  RequestOptions,
+  WriteOutcome,
+} from '../../../replica/requests/request-outcomes.ts';
+import { agreementOf, checkAgreedOptions, sendConflict, writeAgreed } from './atomic-writes.ts';
+import { dotsOfEntityTags, namesVersion } from './entity-tag.ts';
+import { errorReplyOf } from '../connection/error-reply.ts';
+import { homeOfRequest, sendKeyRequestHome } from './home-exchange.ts';
+import { formerVersionOf, writeFormer } from './unless-newer.ts';
+import type { BodyRoom, KeyExchange } from './key-exchange.ts';
+import { keyOfPath, type RequestTarget } from './key-path.ts';
+import {
+  causalContextOf,
+  checkWriteHeaders,
+  contentTypeOf,
+  hasBody,
+  replicaHeaders,
+  versionHeaders,
+} from './key-headers.ts';
+import {
+  answerWrite,
+  clientsNotReading,
+  refuseWrite,
+  sendNoValue,
+  sendValue,
+  sendWritten,
+} from './key-replies.ts';
+import { firstItemOf, PartExchange } from './range-exchange.ts';
+import { readNews, waitMsOf, type Look } from './long-poll.ts';
+import { reachingExchange } from './cross-region-exchange.ts';
+import type { Store } from '../../execute-operation.ts';
+import type { GatheredRead, GatheredWrite } from '../../request-gathering.ts';
+import { parseRequestOptions, type KeyRequestOptions } from './request-options.ts';
+import { SiblingExchange } from './sibling-exchange.ts';
+import { isAboutStored, writerOfFormer } from './stored-siblings.ts';
+import { tracedExchange } from './traced-exchange.ts';
+
+export interface KeyHandlerOptions extends Store, BodyRoom {
+  /** Collects spans of requests; none by default. */
+  readonly tracing?: Tracing | undefined;
+}
+
+type Mutable<Type> = { -readonly [Field in keyof Type]: Type[Field] };
+
+/** The methods that read or write a key. */
+const keyMethods: readonly string[] = ['GET', 'HEAD', 'PUT', 'POST', 'DELETE'];
+const allowed = [...keyMethods, 'OPTIONS'].join(', ');
+const noValue = new Uint8Array(0);
+
+export class KeyHandler {
+  readonly #options: KeyHandlerOptions;
+  readonly #node: NodeApi;
+  readonly #replicas: number;
+  readonly #siblings: SiblingExchange;
+  readonly #parts: PartExchange;
+
+  constructor(options: KeyHandlerOptions) {
+    this.#options = options;
+    this.#node = options.node;
+    this.#replicas = options.node.ring().quorum.n;
+    this.#parts = new PartExchange(options);
+    const readPlain = (reply: KeyExchange, target: RequestTarget): void => this.#get(reply, target);
+    this.#siblings = new SiblingExchange({ ...options, readPlain, replicas: this.#replicas });
+  }
+
+  /** Serves a `/kv` request, or forwards it to the key's home region. Never throws or rejects. */
+  handle(exchange: KeyExchange, target: RequestTarget): void {
+    const region = homeOfRequest(this.#node, exchange, target);
+    if (region === undefined) return this.handleHere(exchange, target);
+    void sendKeyRequestHome(this.#options, exchange, { region, target });
+  }
+
+  /** Serves a request in this region. A request from another region is never forwarded again. */
+  handleHere(exchange: KeyExchange, target: RequestTarget): void {
+    const { tracing } = this.#options;
+    const traced = tracing === undefined ? exchange : tracedExchange(exchange, tracing);
+    const reply = target.query === '' ? traced : reachingExchange(traced, target, this.#node);
+    if (reply === undefined || this.#siblings.takes(reply, target)) return;
+    switch (reply.method) {
+      case 'GET':
+      case 'HEAD':
+        return this.#get(reply, target);
+      case 'PUT':
+      case 'DELETE':
+      case 'POST':
+        return this.#write(reply, target);
+      case 'OPTIONS':
+        return reply.send(204, ['Allow', allowed]);
+      default:
+        reply.refuse({ code: 'METHOD_NOT_ALLOWED', message: `allowed are ${allowed}` }, ['Allow', allowed]);
+    }
+  }
+
+  #get(reply: KeyExchange, target: RequestTarget): void {
+    try {
+      const request = this.#requestOf(reply, target);
+      if (!reply.mayQueue(0)) return reply.refuse(clientsNotReading);
+      const waitMs = waitMsOf(reply.requestHeaders);
+      if (waitMs > 0) return void this.#getNews(reply, request, waitMs);
+      const first = firstItemOf(reply.requestHeaders);
+      if (first !== undefined) return void this.#getPart(reply, request, first);
+      this.#options.gathering.read(new GatheredRequest(this.#node, reply, request));
+    } catch (error) {
+      reply.refuse(errorReplyOf(error));
+    }
+  }
+
+  async #getNews(reply: KeyExchange, request: PutRequest, waitMs: number): Promise<void> {
+    const { 'if-none-match': known } = reply.requestHeaders;
+    const look = async (): Promise<Look<ReadOutcome>> => {
+      // One write may wake thousands of clients, so their reads are batched.
+      const outcome = await this.#options.gathering.get(request);
+      switch (outcome.kind) {
+        case 'found': {
+          const { version } = outcome;
+          const isNews = known === undefined || !isNamed(outcome, known);
+          return { outcome, isNews, version, expiresAtMs: version.expiresAtMs };
+        }
+        case 'missing':
+          return { outcome, isNews: known !== undefined, version: outcome.digest };
+        case 'unavailable':
+          return { outcome, isNews: true };
+      }
+    };
+    try {
+      const news = await readNews(this.#node, request, { waitMs, load: this.#options.load, look });
+      await sendWhole(reply, this.#node, news);
+    } catch (error) {
+      reply.refuse(errorReplyOf(error));
+    }
+  }
+
+  /** Replies with a range of a large collection, or with the whole value of any other key. */
+  async #getPart(reply: KeyExchange, request: PutRequest, first: number): Promise<void> {
+    const { key } = request;
+    const { 'if-match': wanted, 'if-none-match': known } = reply.requestHeaders;
+    try {
+      const found = this.#parts.copyOf(reply, key) ?? (await this.#node.get(request));
+      const isPart = found.kind === 'found' && found.version.isTree === true;
+      if (!isPart || (wanted !== undefined && !isNamed(found, wanted))) return sendRead(reply, found);
+      if (known !== undefined && isNamed(found, known)) return sendRead(reply, found);
+      await this.#parts.send(reply, key, { found, first });
+    } catch (error) {
+      reply.refuse(errorReplyOf(error));
+    }
+  }
+
+  #write(reply: KeyExchange, target: RequestTarget): void {
+    try {
+      const request = this.#requestOf(reply, target);
+      const { method, requestHeaders: headers } = reply;
+      if (method === 'POST') return this.#add(reply, request);
+      const kind = method === 'DELETE' ? 'delete' : 'put';
+      checkWriteHeaders(headers);
+      const contentType = kind === 'put' ? contentTypeOf(headers) : undefined;
+      if (contentType !== undefined) request.contentType = contentType;
+      const agreement = agreementOf(headers);
+      if (agreement !== undefined) checkAgreedOptions(request);
+      const body = kind === 'put' ? reply.wholeBody : noValue;
+      if (body !== undefined && agreement === undefined && request.writtenAs === undefined) {
+        request.value = this.#checked(body, contentType);
+        return this.#options.gathering.write(new GatheredRequest(this.#node, reply, request));
+      }
+      void answerWrite(reply, kind === 'put' ? this.#options : undefined, async (value) => {
+        if (kind === 'put') request.value = this.#checked(value, contentType);
+        if (agreement !== undefined)
+          return await writeAgreed(this.#options, reply, { kind, request, ...agreement });
+        const { writtenAs } = request;
+        if (writtenAs === undefined) return sendWritten(reply, await this.#node.put(request));
+        const writer = writerOfFormer(this.#node, request);
+        const outcome = await writeFormer(writer, request, { writtenAs, isDelete: kind === 'delete' });
+        if (outcome.kind === 'same') reply.send(204, versionHeaders(outcome.dot, outcome));
+        else if (outcome.kind === 'newer') sendConflict(reply, outcome.dot, outcome);
+        else sendWritten(reply, outcome);
+      });
+    } catch (error) {
+      refuseWrite(reply, error, false);
+    }
+  }
+
+  /** Returns the value, or throws `NOT_SUPPORTED` if a member with an older release could not read it. */
+  #checked(value: Uint8Array, contentType = ''): Uint8Array {
+    if (isExpiringHash({ value, contentType })) checkFieldExpiry(this.#node);
+    return value;
+  }
+
+  /** Increments a number, or appends items to a collection. Throws for an invalid request. */
+  #add(
+    reply: KeyExchange,
+    { add, least, ...request }: PutRequest & Pick<KeyRequestOptions, 'add' | 'least' | 'ttlMs'>,
+  ): void {
+    const { requestHeaders: headers } = reply;
+    if (headers['content-range'] !== undefined) {
+      const contentType = contentTypeOf(headers);
+      return void answerWrite(reply, this.#options, (value) =>
+        this.#parts.add(reply, { ...request, value: this.#checked(value, contentType), contentType }),
+      );
+    }
+    checkWriteHeaders(headers);
+    if (add === undefined || hasBody(headers))
+      throw badRequest('POST increments a number: pass the amount as ?add=5, without a body');
+    checkAgreedOptions(request);
+    const write = { kind: 'add', request, by: add, least, ...agreementOf(headers) } as const;
+    void answerWrite(reply, undefined, () => writeAgreed(this.#options, reply, write));
+  }
+
+  /** A put fills in the value; reads and deletes don't use it. */
+  #requestOf(
+    reply: KeyExchange,
+    target: RequestTarget,
+  ): Mutable<PutRequest> & Pick<KeyRequestOptions, 'add' | 'least' | 'ttlMs'> {
+    const request: Mutable<PutRequest> = { key: keyOfPath(target.path), value: noValue, client: reply };
+    if (target.query !== '') {
+      const rules = { replicas: this.#replicas, method: reply.method, wallNow: this.#options.wallNow };
+      Object.assign(request, parseRequestOptions(target.query, rules));
+    }
+    const context = causalContextOf(reply.requestHeaders);
+    if (context !== undefined) request.context = context;
+    const writtenAs = formerVersionOf(reply.requestHeaders);
+    if (writtenAs !== undefined) request.writtenAs = writtenAs;
+    return request;
+  }
+}
+
+/** A plain read or write that is passed to the node in a batch. */
+class GatheredRequest implements GatheredRead, GatheredWrite {
+  readonly source: Uint8Array;
+  readonly keyStart = 0;
+  readonly keyLength: number;
+  readonly token: Token;
+  readonly client: KeyExchange;
+  readonly span: Span | undefined;
+  readonly options: RequestOptions;
+  readonly value: Uint8Array;
+  readonly contentType: string | undefined;
+  readonly expiresAtMs: number | undefined;
+  readonly tombstone: boolean;
+  readonly #node: NodeApi;
+  #hasOutcome = false;
+
+  constructor(node: NodeApi, reply: KeyExchange, request: PutRequest) {
+    this.#node = node;
+    this.options = request;
+    this.source = request.key;
+    this.keyLength = request.key.length;
+    this.token = reply.token = tokenOf(request.key);
+    this.client = reply;
+    this.span = reply.span;
+    this.value = request.value;
+    this.contentType = request.contentType;
+    this.expiresAtMs = request.expiresAtMs;
+    this.tombstone = reply.method === 'DELETE';
+  }
+
+  onOutcome(outcome: ReadOutcome | WriteOutcome): void {
+    const { client } = this;
+    this.#hasOutcome = true;
+    try {
+      if (!('answered' in outcome)) sendWritten(client, outcome);
+      else if (outcome.kind !== 'found' || isShownAsStored(outcome.version)) sendRead(client, outcome);
+      else sendWhole(client, this.#node, outcome).catch((error: unknown) => this.#refuse(error));
+    } catch (error) {
+      this.#refuse(error);
+    }
+  }
+
+  onThrown(error: unknown): void {
+    if (!this.#hasOutcome) this.#refuse(error);
+  }
+
+  #refuse(error: unknown): void {
+    const { client } = this;
+    if (client.method === 'GET' || client.method === 'HEAD') client.refuse(errorReplyOf(error));
+    else refuseWrite(client, error, true);
+  }
+}
+
+/** Sends the result of a read. A large collection is loaded in full, unless the reply is 304. */
+async function sendWhole(
+  reply: KeyExchange,
+  node: Pick<NodeApi, 'pagesOf' | 'wallNow'>,
+  outcome: ReadOutcome,
+): Promise<void> {
+  const { accept, 'if-none-match': known } = reply.requestHeaders;
+  const isKnown = outcome.kind === 'found' && known !== undefined && isNamed(outcome, known);
+  sendRead(reply, isKnown ? outcome : await withWholeValue(node, outcome, accept, node.wallNow()));
+}
+
+function isShownAsStored(version: Version): boolean {
+  return version.isTree !== true && !isExpiringHash(version);
+}
+
+function sendRead(reply: KeyExchange, outcome: ShownRead): void {
+  if (outcome.kind === 'unavailable') return sendNoValue(reply, outcome);
+  if (outcome.kind === 'missing') return sendNoValue(reply, outcome, outcome.digest?.dot);
+  const { record } = outcome;
+  const isWhole = record !== undefined && holdsSiblings(record) && isAboutStored(reply);
+  const version = isWhole ? record.version : outcome.version;
+  const { 'if-match': wanted } = reply.requestHeaders;
+  if (wanted !== undefined && !isNamed(outcome, wanted)) {
+    const message = 'the key has another version';
+    return reply.sendError({ code: 'CONDITION_FAILED', message }, versionHeaders(version.dot, outcome));
+  }
+  sendValue(reply, version, replicaHeaders(outcome), (tags) => isNamed(outcome, tags));
+}
+
+/** Whether a list of tags matches the value, including the dot that the value had before a consensus rewrite. */
+function isNamed({ version, record }: Extract<ReadOutcome, { kind: 'found' }>, header: string): boolean {
+  if (namesVersion(header, version.dot)) return true;
+  return record !== undefined && dotsOfEntityTags(header)?.some((dot) => isValueOf(record, dot)) === true;
+}

@@ -1,0 +1,74 @@
+/**
+ * Long polling. A `GET` with `Prefer: wait=2` (RFC 7240) that would return 304 or 404 waits until the key changes, for at most that
+ * many seconds. So a client that watches a key learns of each change at once, through any node.
+ */
+
+import type { IncomingHttpHeaders } from 'node:http';
+import type { VersionDigest } from '../../../core/record/record.ts';
+import type { NodeApi } from '../../../replica/node-api.ts';
+import type { KeyRequest } from '../../../replica/requests/client-request.ts';
+import { clientLimits } from '../../client-limits.ts';
+import { heapBudgetsFor } from '../connection/heap-budget.ts';
+import type { FrontendLoad } from './key-exchange.ts';
+
+const { watchedKeysMax } = heapBudgetsFor();
+
+/** The wait that a request asks for, capped at the limit; 0 if it asks for none. */
+export function waitMsOf({ prefer }: IncomingHttpHeaders): number {
+  if (prefer === undefined) return 0;
+  const text = Array.isArray(prefer) ? prefer.join() : prefer;
+  const [, seconds] = /(?:^|,)\s*wait\s*=\s*"?(\d{1,9})"?\s*(?:[,;]|$)/i.exec(text) ?? [];
+  return Math.min(Number(seconds ?? 0) * 1_000, clientLimits.newsWaitMsMax);
+}
+
+/** The result of one read of the key, with the data needed to detect the next change. */
+export interface Look<Outcome> {
+  readonly outcome: Outcome;
+  readonly isNews: boolean;
+  /** The version to watch from. Without it, the watch starts with one more read. */
+  readonly version?: VersionDigest | undefined;
+  /** When the value expires; 0 for never. Expiry writes no version, so it needs a timer. */
+  readonly expiresAtMs?: number | undefined;
+}
+
+interface NewsWanted<Outcome> {
+  readonly waitMs: number;
+  readonly load: Pick<FrontendLoad, 'requests'>;
+  readonly look: () => Promise<Look<Outcome>>;
+}
+
+/** Reads the key until it has changed, the wait times out, or the client disconnects. */
+export async function readNews<Outcome>(
+  node: Pick<NodeApi, 'watch' | 'watchedKeys' | 'wallNow'>,
+  { key, client }: KeyRequest,
+  { waitMs, load, look }: NewsWanted<Outcome>,
+): Promise<Outcome> {
+  let [isOver, isDue] = [false, false];
+  let wake = (): void => undefined;
+  const lookAgain = (): void => {
+    isDue = true;
+    wake();
+  };
+  const timers = [setTimeout(() => ((isOver = true), wake()), waitMs)];
+  let endWatch: (() => void) | undefined;
+  try {
+    for (;;) {
+      isDue = false;
+      const { outcome, isNews, version, expiresAtMs = 0 } = await look();
+      if (isNews || isOver || client?.isGone === true) return outcome;
+      const expiresInMs = expiresAtMs - node.wallNow();
+      if (expiresInMs > 0 && expiresInMs < waitMs) timers.push(setTimeout(lookAgain, expiresInMs));
+      if (node.watchedKeys() < watchedKeysMax) endWatch ??= node.watch(key, version, lookAgain);
+      if (isDue) continue;
+      // Waiting clients do not count toward the request limit, so they cannot lock out other requests.
+      load.requests--;
+      await new Promise<void>((resolve) => (wake = resolve));
+      load.requests++;
+      // A watch misses no change, so the last read is still current. If the watch limit was reached, read again instead.
+      if (!isDue && endWatch !== undefined) return outcome;
+    }
+  } finally {
+    for (const timer of timers) clearTimeout(timer);
+    endWatch?.();
+  }
+}

@@ -1,0 +1,170 @@
+/**
+ * Transfers large collections in parts, for exports and imports (range requests, RFC 9110, §14, with the unit `items`):
+ *
+ *   GET   Range: items=5000-                   206, with one part that starts at this item
+ *   POST  Content-Range: items 5000-9999/*     204 once the items are appended to the existing 5,000
+ *
+ * All requests that send the first part's `ETag` in `If-Match` read the same version, even if the key changes meanwhile: the node
+ * caches the root pages of that version. If it can no longer read that version, the reply is 412.
+ *
+ * Appending is idempotent: a part that is sent again is not added twice.
+ */
+
+import type { IncomingHttpHeaders } from 'node:http';
+import { compareWritten, writtenTime } from '../../../core/record/former-dot.ts';
+import { badRequest } from '../../../core/errors.ts';
+import { formatDot, type Dot } from '../../../core/record/dot.ts';
+import type { PutRequest, ReadOutcome } from '../../../replica/requests/request-outcomes.ts';
+import { withPages } from '../../../replica/pages/tree-pages.ts';
+import type { Change, Decision, HeldValue } from '../../../replica/requests/change-request.ts';
+import type { Store } from '../../execute-operation.ts';
+import { decodeCollection, type Collection } from '../../values/collection-codec.ts';
+import { expiryWithPart, partFrom, withPart, type CollectionPart } from '../../values/collection-parts.ts';
+import { longValueOf, storedOf, valueIn } from '../../values/key-value.ts';
+import { agree, sendConflict, workOnKey } from './atomic-writes.ts';
+import { dotsOfEntityTags, entityTagOf } from './entity-tag.ts';
+import type { KeyExchange } from './key-exchange.ts';
+import { replicaHeaders, versionHeaders } from './key-headers.ts';
+import { clientsNotReading } from './key-replies.ts';
+import { outOfReach } from '../../values/whole-value.ts';
+
+type Found = Extract<ReadOutcome, { readonly kind: 'found' }>;
+
+/** The outcome of an append. `there`: already appended. `other`: the key does not hold the preceding items. */
+type Added = 'added' | 'there' | 'other';
+
+/** Items that a client adds. */
+interface SentPart {
+  readonly part: Collection;
+  readonly place: { readonly start: number; readonly end: number };
+  readonly writtenAs: Dot | undefined;
+}
+
+/** The maximum number of cached versions that are being read in parts; each takes a few kilobytes. */
+const copiesMax = 256;
+const range = /^items=(\d{1,12})-$/;
+const contentRange = /^items (\d{1,12})-(\d{1,12})\/(?:\*|\d{1,12})$/;
+
+/** The first position in the `Range` header; undefined if the client wants the whole value. */
+export function firstItemOf({ range: header }: IncomingHttpHeaders): number | undefined {
+  const [, first] = header === undefined ? [] : (range.exec(header) ?? []);
+  return first === undefined ? undefined : Number(first);
+}
+
+/** Where the items of a body belong. Throws `BAD_REQUEST`. */
+function placeOf({ 'content-range': header }: IncomingHttpHeaders): SentPart['place'] {
+  const [, first, last] = contentRange.exec(String(header)) ?? [];
+  if (first !== undefined && last !== undefined) return { start: Number(first), end: Number(last) + 1 };
+  throw badRequest('Content-Range must be like "items 5000-9999/*"');
+}
+
+export class PartExchange {
+  readonly #store: Store;
+  /** The cached versions by key and tag, oldest first. */
+  readonly #copies = new Map<string, Found>();
+
+  constructor(store: Store) {
+    this.#store = store;
+  }
+
+  /** The cached version that `If-Match` names, if any. */
+  copyOf({ requestHeaders }: KeyExchange, key: Uint8Array): Found | undefined {
+    const { 'if-match': tag } = requestHeaders;
+    const dots = (tag === undefined ? undefined : dotsOfEntityTags(tag)) ?? [];
+    return dots.map((dot) => this.#copies.get(nameOf(key, dot))).find((copy) => copy !== undefined);
+  }
+
+  /** Sends the items from a position on. Rejects with `QUORUM_NOT_MET` if they cannot be fetched. */
+  async send(
+    reply: KeyExchange,
+    key: Uint8Array,
+    { found, first }: { found: Found; first: number },
+  ): Promise<void> {
+    const { dot, contentType, expiresAtMs } = found.version;
+    const pages = this.#store.node.pagesOf(found);
+    const read = await withPages(pages, () => {
+      const value = longValueOf({ trees: pages?.trees ?? [], contentType });
+      const size = value.kind === 'string' ? 0 : value.size;
+      return { part: value.kind === 'string' || first >= size ? undefined : partFrom(value, first), size };
+    });
+    const tag = entityTagOf(dot);
+    const name = nameOf(key, dot);
+    if (read === undefined) {
+      this.#copies.delete(name);
+      throw outOfReach();
+    }
+    const { part, size } = read.result;
+    if (part === undefined) {
+      const error = { code: 'BAD_REQUEST', status: 416, message: `there is no item ${first}` } as const;
+      return reply.sendError(error, ['Content-Range', `items */${size}`]);
+    }
+    if (part.end === size) this.#copies.delete(name);
+    else this.#keep(name, found);
+    if (!reply.mayQueue(part.value.length)) return reply.sendError(clientsNotReading);
+    const headers = [...replicaHeaders(found), 'ETag', tag, 'Cache-Control', 'no-store'];
+    if (expiresAtMs !== 0) headers.push('X-Expires-At', expiresAtMs);
+    headers.push('Content-Range', rangeText(part, size));
+    headers.push('Content-Type', part.contentType, 'Content-Length', part.value.length);
+    reply.send(206, headers, part.value);
+  }
+
+  #keep(name: string, found: Found): void {
+    const [oldest] = this.#copies.size < copiesMax ? [] : this.#copies.keys();
+    if (oldest !== undefined && !this.#copies.has(name)) this.#copies.delete(oldest);
+    this.#copies.set(name, found);
+  }
+
+  /** Appends the items in the body to the collection. */
+  async add(reply: KeyExchange, request: PutRequest): Promise<void> {
+    const { value, contentType = '', writtenAs } = request;
+    const place = placeOf(reply.requestHeaders);
+    const part = decodeCollection({ value, contentType });
+    if (part === undefined || part.size !== place.end - place.start) {
+      throw badRequest(
+        'the body must have the items of Content-Range, in the format that a range GET returns',
+      );
+    }
+    const work = workOnKey(request, (held) => this.#added(held, { part, place, writtenAs }));
+    const outcome = await agree(this.#store, reply, work);
+    if (outcome?.kind !== 'done') return;
+    const { answer, dot } = outcome;
+    // A client that retries after a lost reply gets 204 without an `ETag`.
+    if (answer !== 'other')
+      return reply.send(204, versionHeaders(answer === 'added' ? dot : undefined, outcome));
+    sendConflict(
+      reply,
+      dot,
+      outcome,
+      `the key does not hold the ${place.start} items that precede this range`,
+    );
+  }
+
+  #added(held: HeldValue | undefined, { part, place, writtenAs }: SentPart): Decision<Added> {
+    const refused = { change: { kind: 'keep' }, answer: 'other' } as const;
+    if (held === undefined) return refused;
+    const [{ dot }, expiresAtMs] = [held, expiryWithPart(held.expiresAtMs, part)];
+    const value = valueIn(held);
+    if (value.kind !== part.kind) return refused;
+    const isSame =
+      writtenAs === undefined || (held.isFrom?.(writtenAs) ?? compareWritten(dot, writtenAs) === 0);
+    const { size } = value;
+    if (!isSame || size < place.start) return refused;
+    if (size >= place.end) return { ...refused, answer: 'there' };
+    if (size > place.start) return refused;
+    const stored = storedOf(withPart(value, part), this.#store.node.treesFromBytes);
+    const written = writtenAs && writtenTime(writtenAs);
+    const change: Change =
+      'value' in stored
+        ? { kind: 'put', ...stored, expiresAtMs, written }
+        : { kind: 'put-trees', contentType: stored.contentType, trees: stored.trees, expiresAtMs, written };
+    return { change, answer: 'added' };
+  }
+}
+
+function rangeText({ start, end }: CollectionPart, size: number): string {
+  return `items ${start}-${end - 1}/${size}`;
+}
+
+function nameOf(key: Uint8Array, dot: Dot): string {
+  return `${formatDot(dot)} ${Buffer.from(key).toString('latin1')}`;
+}

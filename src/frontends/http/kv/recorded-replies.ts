@@ -1,0 +1,131 @@
+/** Records failed and slow requests for keys, and the writer of each key, when their replies are sent. */
+
+import type { IncomingHttpHeaders } from 'node:http';
+import { tokenOf, type Token } from '../../../core/ring/token.ts';
+import type { User } from '../../access/users.ts';
+import type { KeyActivity } from '../../recent/key-activity.ts';
+import {
+  isFaultOfStore,
+  type EndedRequest,
+  type Failure,
+  type RecentRequests,
+} from '../../recent/recent-requests.ts';
+import type { ErrorReply } from '../connection/error-reply.ts';
+import { isKeyPath, keyIn } from './key-path.ts';
+
+/** A request that is about to be answered. */
+export interface AnsweredRequest {
+  readonly method: string | undefined;
+  readonly url: string;
+  readonly requestHeaders: IncomingHttpHeaders;
+  readonly remoteAddress: string;
+  readonly user?: User | undefined;
+  readonly token?: Token | undefined;
+}
+
+const wordBytesMax = 200;
+/** Other parameters may hold a prefix, a key, or a misplaced token. */
+const shownOption = /^(?:r|w|mode|timeout|ttl|expires_at|add|least|read|regions|limit)=[\w-]{1,20}$/;
+
+export class NotedReplies {
+  readonly #recent: RecentRequests;
+  readonly #activity: KeyActivity;
+  /** Client names, cached by the headers object, which a connection reuses between requests. */
+  readonly #names = new WeakMap<IncomingHttpHeaders, string>();
+
+  constructor({ recent, activity }: { readonly recent: RecentRequests; readonly activity: KeyActivity }) {
+    this.#recent = recent;
+    this.#activity = activity;
+  }
+
+  /** `failure` is the error that the client gets. */
+  note(request: AnsweredRequest, tookMs: number, failure: ErrorReply | undefined): void {
+    const isStored = failure === undefined || (failure.details?.acknowledged ?? 0) > 0;
+    if (!isRead(request) && isStored) this.#noteWrite(request);
+    if (failure !== undefined && isFaultOfStore(failure.code) && isOfClient(request.url)) {
+      this.#recent.noteFailed(failureOf(request, failure), () => this.#described(request, tookMs));
+    } else if (tookMs > this.#recent.slowerThanMs && !isWaiting(request)) {
+      const described = this.#described(request, tookMs);
+      // "Not found" is the result of a read.
+      const isDone = failure === undefined || failure.code === 'NOT_FOUND';
+      if (described.keys.length > 0)
+        this.#recent.noteSlow(described, isDone ? undefined : failureOf(request, failure));
+    }
+  }
+
+  #noteWrite(request: AnsweredRequest): void {
+    const { token, url, method = '' } = request;
+    const { isWatching } = this.#activity;
+    const key = token === undefined || isWatching ? keyOfUrl(url) : undefined;
+    const written = token ?? (key && tokenOf(key));
+    if (written === undefined) return;
+    const client = this.#nameOf(request);
+    this.#activity.noteWriter(written, client);
+    if (isWatching && key !== undefined) this.#activity.noteChange(key, client, () => [method]);
+  }
+
+  #described(request: AnsweredRequest, tookMs: number): EndedRequest {
+    const { method = '', url, remoteAddress } = request;
+    const key = keyOfUrl(url);
+    const [path = '', ...queries] = url.split('?');
+    const options = queries
+      .join('?')
+      .split('&')
+      .filter((part) => shownOption.test(part));
+    const target =
+      (key === undefined ? path : Buffer.from(key).toString()) +
+      (options.length === 0 ? '' : `?${options.join('&')}`);
+    return {
+      tookMs,
+      address: remoteAddress,
+      client: this.#nameOf(request),
+      name: '',
+      words: [method, target].map((word) => Buffer.from(word.slice(0, wordBytesMax))),
+      keys: key === undefined ? [] : [key],
+    };
+  }
+
+  /** The user's name, or else the program in `User-Agent`, or else the client's address. */
+  #nameOf({ user, requestHeaders, remoteAddress }: AnsweredRequest): string {
+    if (user?.isForStrangers === false) return user.name;
+    let name = this.#names.get(requestHeaders);
+    if (name === undefined) {
+      const { 'user-agent': agent = '' } = requestHeaders;
+      name = agent.startsWith('Mozilla/') ? 'a browser' : (agent.split(/[ /]/, 1)[0] ?? '');
+      // Too many programs run on Node for this name to identify a client.
+      if (/^(?:|node|undici)$/.test(name)) name = remoteAddress;
+      this.#names.set(requestHeaders, name);
+    }
+    return name;
+  }
+}
+
+function isRead({ method }: AnsweredRequest): boolean {
+  return method === 'GET' || method === 'HEAD';
+}
+
+function failureOf(request: AnsweredRequest, { code, message, details = {} }: ErrorReply): Failure {
+  if (isRead(request) || /^\/keys\/(?:watch|turn)\b/.test(request.url))
+    return { code, message, outcome: 'not-read' };
+  const { outcome = isFaultOfStore(code) ? 'unknown' : 'not-applied', acknowledged, required } = details;
+  return { code, message, outcome, acknowledged, required };
+}
+
+/**
+ * Whether a request is a client's request for keys. The console's polling is excluded, since its failures would crowd out the
+ * clients' failures.
+ */
+function isOfClient(url: string): boolean {
+  return url.startsWith('/k') && !/^\/keys\/(?:tree|about|activity)\b/.test(url);
+}
+
+/** Whether the request is a long poll. */
+function isWaiting({ requestHeaders }: AnsweredRequest): boolean {
+  return requestHeaders['prefer'] !== undefined;
+}
+
+function keyOfUrl(url: string): Uint8Array | undefined {
+  const query = url.indexOf('?');
+  const path = query < 0 ? url : url.slice(0, query);
+  return isKeyPath(path) ? keyIn(path) : undefined;
+}

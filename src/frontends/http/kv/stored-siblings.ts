@@ -1,0 +1,78 @@
+/**
+ * Reads and writes siblings in their stored form, one value that includes the key's causal context, for exports, backups and
+ * restores. Merging that value again is idempotent, and resurrects no replaced sibling.
+ */
+
+import { equalBytes } from '../../../core/bytes.ts';
+import { badRequest } from '../../../core/errors.ts';
+import { keyBytes } from '../../../core/record/key-bytes.ts';
+import type { StoredRecord } from '../../../core/record/record.ts';
+import { latestSeen } from '../../../core/siblings/seen.ts';
+import { decodeSiblings, encodeSiblings, siblingsType } from '../../../core/siblings/sibling-bytes.ts';
+import { siblingsOf } from '../../../core/siblings/sibling-record.ts';
+import { joinStates } from '../../../core/siblings/sibling-state.ts';
+import type { NodeApi } from '../../../replica/node-api.ts';
+import type { PutRequest } from '../../../replica/requests/request-outcomes.ts';
+import type { FormerWriter } from './unless-newer.ts';
+import type { KeyExchange } from './key-exchange.ts';
+
+/** Whether a request asks for the stored form, which all keys have. */
+export function isAboutStored({ method, requestHeaders }: KeyExchange): boolean {
+  const { accept, 'x-unless-newer-than': former } = requestHeaders;
+  return method === 'GET' || method === 'HEAD'
+    ? accept?.includes(siblingsType) === true
+    : former !== undefined;
+}
+
+/** The writer for a restored version: the node itself, or an adapter that converts between plain values and siblings. */
+export function writerOfFormer(node: NodeApi, { key, value, contentType }: PutRequest): FormerWriter {
+  const { siblings } = node;
+  if (!siblings.keys.has(keyBytes(key))) {
+    return contentType === siblingsType ? plainWriterOfSiblings(node) : node;
+  }
+  return {
+    get: (request) => node.get(request),
+    ...(contentType === siblingsType ? { isKnownTo: (held) => isKnownTo(held, value) } : {}),
+    put: (request) => {
+      if (contentType === siblingsType) return node.put(withContext(request));
+      // A plain value must become a sibling like any other write, or this node's next write would replace it without having seen
+      // it.
+      const { context: _context, writtenAs: _writtenAs, ...write } = request;
+      return siblings.write(write);
+    },
+    delete: ({ context: _context, writtenAs: _writtenAs, ...request }) => siblings.delete(request),
+  };
+}
+
+/** Whether merging the siblings would change nothing. */
+function isKnownTo(held: StoredRecord, value: Uint8Array): boolean {
+  const arriving = decodeSiblings(value);
+  if (arriving === undefined) return false;
+  const state = siblingsOf(held);
+  return equalBytes(encodeSiblings(joinStates(state, arriving)), encodeSiblings(state));
+}
+
+/** Restores stored siblings to a plain key: one sibling becomes the value, none deletes the key, and several are refused. */
+function plainWriterOfSiblings(node: NodeApi): FormerWriter {
+  return {
+    get: (request) => node.get(request),
+    put: async (request) => {
+      const siblings = decodeSiblings(request.value)?.siblings ?? [];
+      const [only] = siblings;
+      if (only === undefined) return await node.delete(request);
+      const { value, contentType, expiresAtMs } = only;
+      if (siblings.length === 1) return await node.put({ ...request, value, contentType, expiresAtMs });
+      throw badRequest(
+        `the value has ${siblings.length} siblings, but this key keeps none: enable siblings for its prefix ("mini-dynamo settings")`,
+      );
+    },
+    delete: (request) => node.delete(request),
+  };
+}
+
+/** The node refuses a context from the future, which would hide later writes. */
+function withContext(request: PutRequest): PutRequest {
+  const latest = latestSeen(decodeSiblings(request.value)?.seen ?? new Map());
+  if (latest === undefined) throw badRequest(`the value is not of the type ${siblingsType}`);
+  return { ...request, context: { ...latest, actor: '' } };
+}

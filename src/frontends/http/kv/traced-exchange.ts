@@ -1,0 +1,39 @@
+/** Tracing of `/kv` requests: one span per sampled request, which ends with the reply. */
+
+import type { Tracing } from '../../../ports/tracing.ts';
+import { httpStatusOf } from '../connection/error-reply.ts';
+import type { KeyExchange } from './key-exchange.ts';
+import { SameExchange } from './delegating-exchange.ts';
+
+/** Wraps an exchange, and ends its span with the reply. */
+export function tracedExchange(exchange: KeyExchange, tracing: Tracing): KeyExchange {
+  const { method = '', requestHeaders } = exchange;
+  const { traceparent } = requestHeaders;
+  // Keys may be secret, so none is named.
+  const route = '/kv/{key}';
+  const span = tracing.answer(`${method} ${route}`, {
+    of: typeof traceparent === 'string' ? traceparent : undefined,
+    fields: { 'http.request.method': method, 'http.route': route },
+  });
+  if (span === undefined) return exchange;
+  const failing =
+    (send: 'sendError' | 'refuse'): KeyExchange['refuse'] =>
+    (error, further) => {
+      exchange[send](error, further);
+      const { code, message } = error;
+      const { status } = httpStatusOf(code);
+      // By OpenTelemetry's conventions, only a 5xx status marks a server span as failed.
+      const problem = status < 500 ? undefined : `${code}: ${message}`;
+      span.end({ fields: { 'http.response.status_code': status, 'error.type': code }, problem });
+    };
+  const send: KeyExchange['send'] = (status, headers, body) => {
+    exchange.send(status, headers, body);
+    span.end({ fields: { 'http.response.status_code': status } });
+  };
+  return new SameExchange(exchange, {
+    span,
+    send,
+    sendError: failing('sendError'),
+    refuse: failing('refuse'),
+  });
+}

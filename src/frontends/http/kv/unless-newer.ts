@@ -1,0 +1,82 @@
+/**
+ * Writes with `X-Unless-Newer-Than`: restores a version from a backup or export, unless the key has a newer version. A delete
+ * counts as a version.
+ *
+ * The key is read first. Then the version is written with a timestamp a few seconds in the past, so that it loses to any write that
+ * comes in between. Its dot encodes its original age (core/record/former-dot.ts), so the newer version of two imports wins in
+ * either order. Unlike a conditional write under consensus, this does not slow down later writes to the key.
+ */
+
+import type { IncomingHttpHeaders } from 'node:http';
+import { equalBytes } from '../../../core/bytes.ts';
+import { compareDots, type Dot } from '../../../core/record/dot.ts';
+import { compareWritten } from '../../../core/record/former-dot.ts';
+import { badRequest } from '../../../core/errors.ts';
+import type { StoredRecord } from '../../../core/record/record.ts';
+import type { NodeApi } from '../../../replica/node-api.ts';
+import {
+  newestOf,
+  type PutRequest,
+  type ReadOutcome,
+  type WriteOutcome,
+} from '../../../replica/requests/request-outcomes.ts';
+import { latestOfEntityTags } from './entity-tag.ts';
+import type { Replicas } from './key-headers.ts';
+
+export type FormerOutcome =
+  | WriteOutcome
+  /** Nothing was written: the key has a newer version, or this version was already restored. */
+  | ({ readonly kind: 'newer'; readonly dot: Dot } & Replicas)
+  /** The key has exactly this version, or a delete found no value. */
+  | ({ readonly kind: 'same'; readonly dot: Dot | undefined } & Replicas);
+
+export interface FormerWriter extends Pick<NodeApi, 'get' | 'put' | 'delete'> {
+  /** Whether the key has the value already. Without it, the later time wins. */
+  readonly isKnownTo?: (held: StoredRecord) => boolean;
+}
+
+/** Parses `X-Unless-Newer-Than`: the original version of the restored value. Throws `BAD_REQUEST`. */
+export function formerVersionOf(headers: IncomingHttpHeaders): Dot | undefined {
+  const header = headers['x-unless-newer-than'];
+  if (header === undefined) return undefined;
+  const dot = latestOfEntityTags(String(header));
+  if (dot !== undefined) return dot;
+  throw badRequest('X-Unless-Newer-Than must be the ETag under which the value was written');
+}
+
+/** Restores a value whose original version was `writtenAs`. */
+export async function writeFormer(
+  node: FormerWriter,
+  request: PutRequest,
+  { writtenAs, isDelete }: { readonly writtenAs: Dot; readonly isDelete: boolean },
+): Promise<FormerOutcome> {
+  const { key, client, timeoutMs } = request;
+  const read = await node.get({ key, client, timeoutMs });
+  const { answered, required } = read;
+  if (read.kind === 'unavailable') return { kind: 'refused', code: read.code, message: read.message };
+  const dot = newestOf(read)?.dot;
+  if (dot !== undefined) {
+    if (compareDots(dot, writtenAs) === 0) return { kind: 'same', dot, answered, required };
+    const isKnown = read.record && node.isKnownTo?.(read.record);
+    const order =
+      isKnown === undefined ? compareWritten(firstDotOf(read) ?? dot, writtenAs) : isKnown ? 1 : -1;
+    // Among versions with the same timestamp, the later import wins.
+    const isHeld = order === 0 && !isDelete && holds(read, request);
+    if (order > 0 || isHeld) return { kind: 'newer', dot, answered, required };
+  }
+  if (isDelete && read.kind === 'missing') return { kind: 'same', dot: undefined, answered, required };
+  const write = { ...request, writtenAs, context: dot ?? request.context };
+  return isDelete ? node.delete(write) : node.put(write);
+}
+
+/** For a consensus version: a dot with the timestamp at which the value was first written. */
+function firstDotOf({ record }: Exclude<ReadOutcome, { kind: 'unavailable' }>): Dot | undefined {
+  const time = record?.history?.written;
+  return time && { ...time, actor: '' };
+}
+
+function holds(read: ReadOutcome, { value, contentType = '' }: PutRequest): boolean {
+  if (read.kind !== 'found' || read.version.contentType !== contentType) return false;
+  // Equal timestamps are enough to treat a large collection as unchanged; comparing all of it would be slow.
+  return read.version.isTree === true || equalBytes(read.version.value, value);
+}

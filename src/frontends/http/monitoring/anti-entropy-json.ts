@@ -1,0 +1,88 @@
+/**
+ * `/debug/ae`: anti-entropy status. The fields of the Go demo come first, then the state of each other replica, and whether this
+ * node vouches for its partitions.
+ */
+
+import { textOfToken } from '../../../core/ring/token.ts';
+import type { AntiEntropyStatus, OwnerStatus } from '../../../replica/repair/anti-entropy-status.ts';
+import type { User } from '../../access/users.ts';
+import { keyFieldsOf } from '../../values/json-key.ts';
+
+const unreadableShownMax = 100;
+
+/** Lists only the keys that `user` may read; all keys if there is no user. */
+export function antiEntropyJson(status: AntiEntropyStatus, user?: User): Record<string, unknown> {
+  const { isEnabled, intervalMs, doubted, lastRound, owners, hygiene, unreadable } = status;
+  const named =
+    user === undefined || user.mayReadAll
+      ? unreadable
+      : unreadable.filter(({ key }) => key !== undefined && user.mayRead(key));
+  const total = (count: (owner: OwnerStatus) => number): number =>
+    owners.reduce((sum, owner) => sum + count(owner), 0);
+  return {
+    enabled: isEnabled,
+    interval_ms: intervalMs,
+    // Counts partitions: keys are compared one by one only where a partition differs.
+    last_compared: lastRound?.compared ?? 0,
+    last_dur_ms: Math.round(lastRound?.tookMs ?? 0),
+    last_error: lastRound?.error ?? '',
+    last_peer: lastRound?.peer ?? '',
+    last_pulled: lastRound?.fetched ?? 0,
+    last_run_unix: Math.floor((lastRound?.atWallMs ?? 0) / 1_000),
+    // There is no limit per tick: all differing records are fetched, as fast as the client load allows.
+    max_per_tick: 0,
+    total_errors: total((owner) => owner.errors),
+    total_pulled: total((owner) => owner.fetched),
+    level: owners.every((owner) => owner.isEqual),
+    evidence: {
+      complete: doubted === undefined,
+      cause: doubted?.cause ?? null,
+      incomplete_partitions: doubted?.partitions ?? 0,
+    },
+    owners: owners.map(ownerJson),
+    foreign: {
+      partitions: hygiene.foreignPartitions,
+      records: hygiene.foreignRecords,
+      hints: hygiene.strandedHints,
+      handed_over: hygiene.handedOver,
+      last_error: hygiene.lastError,
+    },
+    unreadable: {
+      count: unreadable.length,
+      keys: named.slice(0, unreadableShownMax).map(({ key, token, partition, wallMs, reason }) => ({
+        ...(key === undefined ? {} : keyFieldsOf(key)),
+        token: textOfToken(token),
+        partition,
+        ts: wallMs,
+        reason,
+      })),
+    },
+  };
+}
+
+function ownerJson(owner: OwnerStatus): Record<string, unknown> {
+  return {
+    id: owner.peer,
+    partitions: owner.partitions,
+    level: owner.isEqual,
+    last_compared_ms: rounded(owner.lastComparedMs),
+    unfinished: owner.unfinished,
+    ahead: owner.ahead,
+    rounds: owner.rounds,
+    errors: owner.errors,
+    last_error: owner.lastError,
+    pulled: owner.fetched,
+    refused: owner.refused,
+    sent_bytes: owner.sentBytes,
+    received_bytes: owner.receivedBytes,
+    different: owner.different.map(({ partition, state, lastComparedMs }) => ({
+      partition,
+      state,
+      last_compared_ms: rounded(lastComparedMs),
+    })),
+  };
+}
+
+function rounded(milliseconds: number | undefined): number | null {
+  return milliseconds === undefined ? null : Math.round(milliseconds);
+}

@@ -1,0 +1,407 @@
+/**
+ * The metrics of `/metrics`: the name, type and meaning of each metric, and where its value comes from.
+ *
+ * `docs/operations/monitoring.md#metrics` explains them, too. The names are stable: dashboards and alerts depend on them.
+ */
+
+import type { Durations } from '../../../core/durations.ts';
+import type { CacheStatus } from '../../../replica/caches/caches-api.ts';
+import type { RegionLag } from '../../../protocol/messages.ts';
+import type { NodeApi } from '../../../replica/node-api.ts';
+
+/** Statistics of the process and its machine. */
+export interface ProcessFigures {
+  readonly version: string;
+  readonly runtimeVersion: string;
+  readonly startedWallMs: number;
+  readonly cpuSeconds: number;
+  readonly residentBytes: number;
+  readonly heapBytes: number;
+  readonly externalBytes: number;
+  /** The longest delay of the event loop in each second. */
+  readonly eventLoopDelays: Durations;
+  /** The file system of the data; undefined if it cannot be queried. */
+  readonly disk: { readonly sizeBytes: number; readonly freeBytes: number } | undefined;
+  /** Open connections, those of peers included. */
+  readonly connections: number;
+  /** When the last cluster-wide backup that included this node finished. */
+  readonly lastBackupWallMs?: number | undefined;
+}
+
+export interface MetricsSources {
+  readonly node: NodeApi;
+  /** Counters of the parts outside the node, such as its transport. */
+  readonly partsCounters: Readonly<Record<string, number>>;
+  /** Wall time from which peers refuse this node's certificate; undefined without one. */
+  readonly certificateExpiresMs: number | undefined;
+  /** Wall time from which clients refuse the certificate that they are shown; undefined without one. */
+  readonly clientCertificateExpiresMs: number | undefined;
+  /** Undefined if the process is not measured. */
+  readonly process: ProcessFigures | undefined;
+}
+
+/** A value with its labels. */
+export type Sample = readonly [labels: Readonly<Record<string, string>>, value: number | Durations];
+
+export interface Metric {
+  readonly name: string;
+  readonly type: 'counter' | 'gauge' | 'histogram';
+  /** One sentence. */
+  readonly help: string;
+  /** A single value has no labels; undefined leaves the metric out. */
+  readonly read: (sources: MetricsSources) => readonly Sample[] | number | Durations | undefined;
+}
+
+const seconds = (ms: number | undefined): number | undefined => (ms === undefined ? undefined : ms / 1_000);
+
+const load: readonly Metric[] = [
+  {
+    name: 'mini_dynamo_request_duration_seconds',
+    type: 'histogram',
+    help: 'Latency of client requests by operation (read, write, change) and outcome. Samples about 1 in 7 reads and writes, and all atomic updates.',
+    read: ({ node }) =>
+      Object.entries(node.durations).flatMap(([operation, outcomes]) =>
+        Object.entries(outcomes).map(([outcome, durations]) => [{ operation, outcome }, durations] as const),
+      ),
+  },
+  {
+    name: 'mini_dynamo_quorum_misses_total',
+    type: 'counter',
+    help: 'Client requests, by operation, that too few replicas answered in time.',
+    read: (sources) => [
+      [{ operation: 'read' }, counted(sources, 'gets.unavailable')],
+      [{ operation: 'write' }, counted(sources, 'puts.unknown')],
+      [{ operation: 'change' }, counted(sources, 'changes.unavailable')],
+    ],
+  },
+  {
+    name: 'mini_dynamo_overload_refusals_total',
+    type: 'counter',
+    help: 'Client requests refused by admission control because the node was overloaded.',
+    read: (sources) => counted(sources, 'admission.refused.late', 'admission.refused.full'),
+  },
+  {
+    name: 'mini_dynamo_admission_limit',
+    type: 'gauge',
+    help: 'Current limit on client requests in flight.',
+    read: ({ node }) => node.admission().limit,
+  },
+  {
+    name: 'mini_dynamo_admission_in_flight',
+    type: 'gauge',
+    help: 'Client requests in flight.',
+    read: ({ node }) => node.admission().inFlight,
+  },
+  {
+    name: 'mini_dynamo_admission_queued',
+    type: 'gauge',
+    help: 'Client requests queued for admission.',
+    read: ({ node }) => node.admission().queued,
+  },
+  {
+    name: 'mini_dynamo_admission_queue_age_seconds',
+    type: 'gauge',
+    help: 'How long the oldest queued request has waited.',
+    read: ({ node }) => seconds(node.admission().oldestMs),
+  },
+  {
+    name: 'mini_dynamo_admission_latency_seconds',
+    type: 'gauge',
+    help: 'Average latency of client requests in the latest window.',
+    read: ({ node }) => seconds(node.admission().averageMs),
+  },
+  {
+    name: 'mini_dynamo_connections',
+    type: 'gauge',
+    help: 'Open connections, those of peers included.',
+    read: ({ process }) => process?.connections,
+  },
+  {
+    name: 'mini_dynamo_connections_dropped_total',
+    type: 'counter',
+    help: 'Connections closed at once because the node had too many.',
+    read: (sources) => counted(sources, 'connections.dropped'),
+  },
+];
+
+const replication: readonly Metric[] = [
+  {
+    name: 'mini_dynamo_healthy',
+    type: 'gauge',
+    help: '1 if /health answers "ok", else 0.',
+    read: ({ node }) => Number(node.health().ok),
+  },
+  {
+    name: 'mini_dynamo_ready',
+    type: 'gauge',
+    help: '1 if a read or write, by operation, would find its quorum for any key, else 0.',
+    read: ({ node }) => {
+      const { read, write } = node.readiness();
+      return [
+        [{ operation: 'read' }, Number(read)],
+        [{ operation: 'write' }, Number(write)],
+      ];
+    },
+  },
+  {
+    name: 'mini_dynamo_members',
+    type: 'gauge',
+    help: 'Members of the cluster, this node included.',
+    read: ({ node }) => node.peers().length + 1,
+  },
+  {
+    name: 'mini_dynamo_peers_up',
+    type: 'gauge',
+    help: 'Other members that this node considers up.',
+    read: ({ node }) => node.peers().filter(({ up }) => up).length,
+  },
+  {
+    name: 'mini_dynamo_hints',
+    type: 'gauge',
+    help: 'Hints that this node keeps, by target; absent for a target without any.',
+    read: ({ node }) => node.hints().targets.map(({ target, count }) => [{ target }, count]),
+  },
+  {
+    name: 'mini_dynamo_hint_bytes',
+    type: 'gauge',
+    help: 'Bytes of stored hints, by target.',
+    read: ({ node }) => node.hints().targets.map(({ target, bytes }) => [{ target }, bytes]),
+  },
+  {
+    name: 'mini_dynamo_hint_age_seconds',
+    type: 'gauge',
+    help: 'Age of the oldest stored hint, by target.',
+    read: ({ node }) =>
+      node
+        .hints()
+        .oldest.map(({ target, wallMs }) => [{ target }, Math.max(0, node.wallNow() - wallMs) / 1_000]),
+  },
+  {
+    name: 'mini_dynamo_owners_different',
+    type: 'gauge',
+    help: 'Other replicas that are out of sync with this node, not counting writes in flight.',
+    read: ({ node }) => node.antiEntropy().owners.filter(({ lacksVersions }) => lacksVersions).length,
+  },
+  {
+    name: 'mini_dynamo_unreadable_keys',
+    type: 'gauge',
+    help: 'Keys that are corrupt on this node and that no other replica could restore.',
+    read: ({ node }) => node.antiEntropy().unreadable.length,
+  },
+  {
+    name: 'mini_dynamo_floor_lag_seconds',
+    type: 'gauge',
+    help: 'Age of the oldest tombstone floor among the partitions. A partition without a floor counts from the start of the node.',
+    read: floorLag,
+  },
+  {
+    name: 'mini_dynamo_messages_published_total',
+    type: 'counter',
+    help: 'Messages that clients of this node published.',
+    read: (sources) => counted(sources, 'messages.published'),
+  },
+  {
+    name: 'mini_dynamo_messages_delivered_total',
+    type: 'counter',
+    help: 'Deliveries of messages to subscribers at this node.',
+    read: (sources) => counted(sources, 'messages.delivered'),
+  },
+  {
+    name: 'mini_dynamo_subscribers_cut_off_total',
+    type: 'counter',
+    help: 'Subscribers that were disconnected because they did not read.',
+    read: (sources) =>
+      counted(sources, 'redis.disconnected.messages_not_read', 'http.disconnected.messages_not_read'),
+  },
+  {
+    name: 'mini_dynamo_key_queue_timeouts_total',
+    type: 'counter',
+    help: 'Requests that timed out behind other updates of the same key or key group.',
+    read: (sources) => counted(sources, 'key-queue.timeouts'),
+  },
+  {
+    name: 'mini_dynamo_agreement_rounds_total',
+    type: 'counter',
+    help: 'Consensus rounds of this node that needed a prepare phase.',
+    read: (sources) => counted(sources, 'agreement.rounds'),
+  },
+  {
+    name: 'mini_dynamo_agreement_claims_refused_total',
+    type: 'counter',
+    help: 'Consensus rounds that failed because too few replicas promised in time.',
+    read: (sources) => counted(sources, 'agreement.claims-refused'),
+  },
+  {
+    name: 'mini_dynamo_peer_certificate_expires_timestamp_seconds',
+    type: 'gauge',
+    help: "When this node's peer certificate or its CA expires; absent without TLS.",
+    read: ({ certificateExpiresMs }) => seconds(certificateExpiresMs),
+  },
+  {
+    name: 'mini_dynamo_client_certificate_expires_timestamp_seconds',
+    type: 'gauge',
+    help: "When this node's certificate for clients or its CA expires; absent without TLS.",
+    read: ({ clientCertificateExpiresMs }) => seconds(clientCertificateExpiresMs),
+  },
+];
+
+const regions: readonly Metric[] = [
+  {
+    name: 'mini_dynamo_region_reached',
+    type: 'gauge',
+    help: '1 while this node exchanges records with the other region, else 0; absent without another region.',
+    read: ({ node }) =>
+      node.members.regions
+        .status()
+        .map(({ name, up, problem }) => [{ region: name }, Number(up.length > 0 && problem === '')]),
+  },
+  {
+    name: 'mini_dynamo_region_behind_seconds',
+    type: 'gauge',
+    help: 'Upper bound of the replication lag of each region; +Inf during its initial sync.',
+    read: ({ node }) => lagsOf(node).map(([region, { ms }]) => [{ region }, ms / 1_000]),
+  },
+  {
+    name: 'mini_dynamo_region_behind_partitions',
+    type: 'gauge',
+    help: 'Partitions whose replication lag is more than a few seconds, by region.',
+    read: ({ node }) => lagsOf(node).map(([region, { partitions }]) => [{ region }, partitions]),
+  },
+];
+
+const machine: readonly Metric[] = [
+  {
+    name: 'mini_dynamo_log_commit_duration_seconds',
+    type: 'histogram',
+    help: 'Time to write a batch to the log and fsync it (without fsync if durability is not "always").',
+    read: ({ node }) => node.storage().commits,
+  },
+  {
+    name: 'mini_dynamo_data_bytes',
+    type: 'gauge',
+    help: 'Disk space that log and snapshot of this node use.',
+    read: ({ node }) => node.storage().logBytes + node.storage().snapshotBytes,
+  },
+  {
+    name: 'mini_dynamo_last_backup_timestamp_seconds',
+    type: 'gauge',
+    help: 'When the last backup of the whole cluster was finished; 0 if this node was in none.',
+    read: ({ process }) => process && seconds(process.lastBackupWallMs ?? 0),
+  },
+  {
+    name: 'mini_dynamo_cache_limit_bytes',
+    type: 'gauge',
+    help: 'Size limit for the keys and values of each cache, by key prefix; the same at all nodes.',
+    read: ({ node }) => cachesIn(node).map(({ prefix, bytes }) => [{ prefix }, bytes]),
+  },
+  {
+    name: 'mini_dynamo_cache_used_bytes',
+    type: 'gauge',
+    help: 'Cluster-wide size of each cache, counting each key once; the same at all nodes.',
+    read: ({ node }) =>
+      cachesIn(node).flatMap(({ prefix, usedBytes }) =>
+        usedBytes === undefined ? [] : [[{ prefix }, usedBytes] as const],
+      ),
+  },
+  {
+    name: 'mini_dynamo_evicted_keys_total',
+    type: 'counter',
+    help: 'Keys evicted from caches; each is counted at one node.',
+    read: ({ node }) => node.caches?.status().ownGoneKeys ?? 0,
+  },
+  {
+    name: 'mini_dynamo_disk_free_bytes',
+    type: 'gauge',
+    help: 'Free space on the file system of the data.',
+    read: ({ process }) => process?.disk?.freeBytes,
+  },
+  {
+    name: 'mini_dynamo_disk_size_bytes',
+    type: 'gauge',
+    help: 'Size of the file system of the data.',
+    read: ({ process }) => process?.disk?.sizeBytes,
+  },
+  {
+    name: 'mini_dynamo_event_loop_delay_seconds',
+    type: 'histogram',
+    help: 'The longest delay of the event loop in each second.',
+    read: ({ process }) => process?.eventLoopDelays,
+  },
+  {
+    name: 'mini_dynamo_build_info',
+    type: 'gauge',
+    help: 'Always 1; its labels are the version of the store and of Node.js.',
+    read: ({ process }) =>
+      process === undefined
+        ? undefined
+        : [[{ version: process.version, node_version: process.runtimeVersion }, 1]],
+  },
+  {
+    name: 'process_resident_memory_bytes',
+    type: 'gauge',
+    help: 'Memory that the process uses.',
+    read: ({ process }) => process?.residentBytes,
+  },
+  {
+    name: 'nodejs_heap_size_used_bytes',
+    type: 'gauge',
+    help: 'Used size of the JavaScript heap.',
+    read: ({ process }) => process?.heapBytes,
+  },
+  {
+    name: 'nodejs_external_memory_bytes',
+    type: 'gauge',
+    help: 'Memory outside the JavaScript heap, such as the index of all keys.',
+    read: ({ process }) => process?.externalBytes,
+  },
+  {
+    name: 'process_cpu_seconds_total',
+    type: 'counter',
+    help: 'CPU time used.',
+    read: ({ process }) => process?.cpuSeconds,
+  },
+  {
+    name: 'process_start_time_seconds',
+    type: 'gauge',
+    help: 'When the process started, in Unix time.',
+    read: ({ process }) => seconds(process?.startedWallMs),
+  },
+];
+
+const events: Metric = {
+  name: 'mini_dynamo_events_total',
+  type: 'counter',
+  help: 'Internal events since the start, by name; an event appears after its first occurrence.',
+  read: ({ node, partsCounters }) =>
+    Object.entries({ ...partsCounters, ...node.counters() })
+      .sort(([left], [right]) => (left < right ? -1 : 1))
+      .map(([event, value]) => [{ event }, value]),
+};
+
+export const metrics: readonly Metric[] = [...load, ...replication, ...regions, ...machine, events];
+
+/** The replication lag of each region, as far as its nodes have reported it. */
+function lagsOf({ members }: NodeApi): readonly (readonly [region: string, lag: RegionLag])[] {
+  const { here = '' } = members.regions.regions ?? {};
+  return members.regions
+    .status()
+    .flatMap(({ name, ownLag, lag }) => [
+      ...(ownLag === undefined ? [] : [[here, ownLag] as const]),
+      ...(lag === undefined ? [] : [[name, lag] as const]),
+    ]);
+}
+
+function cachesIn(node: NodeApi): readonly CacheStatus[] {
+  return node.caches?.status().caches ?? [];
+}
+
+function counted({ node, partsCounters }: MetricsSources, ...names: readonly string[]): number {
+  const counters = { ...partsCounters, ...node.counters() };
+  return names.reduce((sum, name) => sum + (counters[name] ?? 0), 0);
+}
+
+function floorLag({ node, process }: MetricsSources): number | undefined {
+  const floorsMs = node.floor().partitions.map(({ floorMs }) => floorMs || process?.startedWallMs);
+  const known = floorsMs.filter((floorMs) => floorMs !== undefined);
+  return known.length === 0 ? undefined : Math.max(0, node.wallNow() - Math.min(...known)) / 1_000;
+}

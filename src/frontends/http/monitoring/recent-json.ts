@@ -1,0 +1,113 @@
+/** Formats failed and slow requests: as JSON for `GET /debug/requests`, and as remarks for `mini-dynamo status`. */
+
+import type { NodeApi } from '../../../replica/node-api.ts';
+import type { User } from '../../access/users.ts';
+import {
+  recentMs,
+  withoutTokens,
+  wordsFor,
+  type Failure,
+  type NotedRequest,
+} from '../../recent/recent-requests.ts';
+import type { RequestMemory } from '../../recent/request-memory.ts';
+import { encodeBase64, keyFieldsOf, utf8TextOf } from '../../values/json-key.ts';
+import type { RequestsPage } from '../console/console-schemas.ts';
+
+const shownMax = 200;
+
+/** One node's recent requests, limited to keys that the user may read. */
+export function requestsPage(node: NodeApi, { recent }: RequestMemory, user: User | undefined): RequestsPage {
+  const nowMs = node.wallNow();
+  const isShown = ({ keys, hasMoreKeys }: NotedRequest): boolean => {
+    if (user === undefined) return true;
+    if (keys.length === 0) return user.isMonitor;
+    return hasMoreKeys ? user.mayReadAll : keys.every((key) => user.mayRead(key));
+  };
+  const failed = recent.failed.filter(isShown);
+  const shown = (requests: readonly NotedRequest[]): RequestsPage['slow'] =>
+    requests.slice(0, shownMax).map((request) => requestJson(node.id, request, user));
+  return {
+    failed_last_minute:
+      user?.mayReadAll === false
+        ? failed.filter(({ beganAtMs }) => beganAtMs > nowMs - 60_000).length
+        : recent.failedWithin(60),
+    failed: shown(failed),
+    slow: shown(recent.slow.filter(isShown).filter(({ beganAtMs }) => beganAtMs > nowMs - recentMs)),
+  };
+}
+
+function requestJson(
+  node: string,
+  request: NotedRequest,
+  viewer: User | undefined,
+): RequestsPage['slow'][number] {
+  const { beganAtMs, tookMs, client, address, keys, failure, cause } = request;
+  const { code = '', outcome = 'done', acknowledged, required } = failure ?? {};
+  return {
+    node,
+    at: Math.round(beganAtMs),
+    took_ms: Number(tookMs.toFixed(1)),
+    client,
+    address,
+    request: wordsFor(request, viewer).map(shownWord).join(' '),
+    ...(keys[0] === undefined ? {} : keyFieldsOf(withoutTokens(keys[0]))),
+    code,
+    ...(acknowledged === undefined ? { result: outcome } : { result: outcome, acknowledged, required }),
+    outcome: outcomeText(failure),
+    cause,
+  };
+}
+
+const outcomeTexts: Readonly<Record<Failure['outcome'], string>> = {
+  'not-read': 'Not read',
+  'not-applied': 'Not applied',
+  unknown: 'Unknown: read the key',
+  failed: 'Failed: its other commands may have been applied',
+};
+
+function outcomeText(failure: Failure | undefined): string {
+  if (failure === undefined) return 'Done';
+  const { outcome, acknowledged = 0, required } = failure;
+  if (outcome !== 'unknown' || acknowledged === 0) return outcomeTexts[outcome];
+  return `Unknown. Stored, on ${acknowledged} ${acknowledged === 1 ? 'node' : 'nodes'} instead of ${required}`;
+}
+
+/** Formats an argument as a user would type it. */
+function shownWord(word: Uint8Array): string {
+  const text = utf8TextOf(word) ?? `base64:${encodeBase64(word)}`;
+  return text === '' || /[\s"]/.test(text) ? JSON.stringify(text) : text;
+}
+
+/** Merges the recent requests of several nodes. */
+export function joinedRequests(pages: readonly RequestsPage[]): RequestsPage {
+  const latest = (requests: RequestsPage['slow']): RequestsPage['slow'] =>
+    requests.sort((left, right) => right.at - left.at).slice(0, shownMax);
+  return {
+    failed_last_minute: pages.reduce((sum, page) => sum + page.failed_last_minute, 0),
+    failed: latest(pages.flatMap(({ failed }) => failed)),
+    slow: latest(pages.flatMap(({ slow }) => slow)),
+  };
+}
+
+/** Remarks on a node's recent failed and slow requests, for `status`. */
+export function requestRemarks(node: string, page: RequestsPage | undefined): readonly string[] {
+  if (page === undefined) return [];
+  const { failed_last_minute: count, failed, slow } = page;
+  const [last] = failed;
+  const slowest = slow.toSorted((left, right) => right.took_ms - left.took_ms)[0];
+  const requests = (number: number): string => `${number} ${number === 1 ? 'request' : 'requests'}`;
+  return [
+    ...(count === 0 || last === undefined
+      ? []
+      : [
+          `${node}: ${requests(count)} failed in the last minute. The latest, from ${last.client}: ${last.request} ` +
+            `(${last.code}, ${last.cause}). ${last.outcome}.`,
+        ]),
+    ...(slowest === undefined
+      ? []
+      : [
+          `${node}: ${requests(slow.length)} ${slow.length === 1 ? 'was' : 'were'} slow in the last 10 minutes. The slowest, from ${slowest.client}: ` +
+            `${slowest.request}, ${Math.round(slowest.took_ms)} ms.`,
+        ]),
+  ];
+}

@@ -1,0 +1,267 @@
+/** Tests the record of recent requests over both protocols, and what it hides from each user. */
+
+import assert from 'node:assert/strict';
+import { test, type TestContext } from 'node:test';
+import { accessWith } from '../../../../test/support/access/known-users.ts';
+import { startHarness, type Reply } from '../../../../test/support/frontends/test-harness.ts';
+import { startRedisHarness } from '../../../../test/support/redis/test-harness.ts';
+import { MemoryNode } from '../../../../test/support/frontends/memory-node.ts';
+import { requestMemoryOf } from '../../recent/request-memory.ts';
+import type { ActivityPage, RequestsPage } from '../console/console-schemas.ts';
+import { requestRemarks } from './recent-json.ts';
+
+const as = (name: string): { headers: Record<string, string> } => ({
+  headers: { Authorization: `Bearer ${name}-token` },
+});
+
+async function openDoors(context: TestContext, { hasRedisUsers = false } = {}) {
+  const node = new MemoryNode();
+  const memory = requestMemoryOf(node);
+  const { access } = accessWith({
+    ops: { isAdmin: true },
+    watcher: { isMonitor: true, read: [''] },
+    alice: { channels: [''], read: ['shared/'], write: ['cart/'] },
+  });
+  const redis = await startRedisHarness(context, { node, memory, ...(hasRedisUsers && { access }) });
+  const http = await startHarness(context, {
+    node,
+    memory,
+    access,
+    redis: redis.frontend.byHttp,
+  });
+  const read = async <Page>(path: string, name = 'ops'): Promise<Page> =>
+    JSON.parse(String((await http.request('GET', path, as(name))).body)) as Page;
+  const command = async (name: string, body: object): Promise<Reply> =>
+    await http.request('POST', '/commands', { ...as(name), body: JSON.stringify(body) });
+  return { node, memory, http, redis, read, command };
+}
+
+test('a failed request is listed with its client, cause and outcome, for users who may read its key', async (context) => {
+  const { node, http, redis, read } = await openDoors(context);
+  node.peers = () => [
+    {
+      id: 'n2' as never,
+      up: false,
+      suspect: false,
+      latencyMs: 1,
+      incarnation: 2,
+      silentMs: 9_000,
+      hintsPending: 0,
+    },
+  ];
+  const message = '1 of the required 2 replicas acknowledged the write';
+  const dot = { wallMs: 5, counter: 0, actor: 'n1.a' };
+  node.write = async () => ({
+    kind: 'unknown',
+    code: 'QUORUM_NOT_MET',
+    dot,
+    acknowledged: 1,
+    required: 2,
+    message,
+  });
+  await http.request('PUT', '/kv/cart/1?w=2', { ...as('alice'), body: 'x' });
+  const client = await redis.connect();
+  for (const words of ['CLIENT SETNAME shop', 'SET stock/1 5']) {
+    client.send(`${words}\r\n`);
+    await client.reply();
+  }
+  // The polling of an open console would push client requests out of the list.
+  node.scan = async () => ({
+    kind: 'unavailable',
+    code: 'QUORUM_NOT_MET',
+    message,
+    answered: 1,
+    required: 2,
+  });
+  assert.equal((await http.request('GET', '/keys/tree', as('alice'))).status, 503);
+  // Client errors are not failures of the store.
+  assert.equal((await http.request('GET', '/kv/cart/2', as('alice'))).status, 404);
+
+  const { failed, failed_last_minute: count } = await read<RequestsPage>('/debug/requests');
+  assert.deepEqual(
+    // The test's clock is frozen, so only the durations show which request began later.
+    failed
+      .toSorted((left, right) => right.client.localeCompare(left.client))
+      .map((entry) => [
+        entry['client'],
+        entry['request'],
+        entry['key'],
+        entry['code'],
+        entry['outcome'],
+        entry['cause'],
+      ]),
+    [
+      ['shop', 'SET stock/1 5', 'stock/1', 'UNKNOWN', 'Unknown: read the key', 'n2 is down'],
+      [
+        'alice',
+        'PUT cart/1?w=2',
+        'cart/1',
+        'QUORUM_NOT_MET',
+        'Unknown. Stored, on 1 node instead of 2',
+        'n2 is down',
+      ],
+    ],
+  );
+  assert.equal(count, 2);
+  const seen = await read<RequestsPage>('/debug/requests', 'alice');
+  assert.deepEqual(
+    seen.failed.map(({ key }) => key),
+    ['cart/1'],
+  );
+  assert.equal(seen.failed_last_minute, 1);
+  // The remark of `mini-dynamo status`.
+  assert.equal(
+    requestRemarks('n1', seen)[0],
+    'n1: 1 request failed in the last minute. The latest, from alice: PUT cart/1?w=2 (QUORUM_NOT_MET, n2 is down). ' +
+      'Unknown. Stored, on 1 node instead of 2.',
+  );
+});
+
+test('a slow request of either protocol is in SLOWLOG and in /debug/requests', async (context) => {
+  const { node, memory, http, redis, read } = await openDoors(context);
+  memory.recent.slowerThanMicros = 20_000;
+  node.read = async () => {
+    await new Promise((resolve) => setTimeout(resolve, 30));
+    return { kind: 'missing', digest: undefined, answered: 2, required: 2 };
+  };
+  await http.request('GET', '/kv/slow', as('ops'));
+  await redis.ask('GET', 'slow');
+  const { slow } = await read<RequestsPage>('/debug/requests');
+  assert.deepEqual(
+    slow.map(({ request }) => request),
+    ['GET slow', 'GET slow'],
+  );
+  assert.match(await redis.ask('SLOWLOG', 'LEN'), /:2/);
+});
+
+test('a viewer of a key sees its last writer, its changes and its other viewers', async (context) => {
+  const { http, redis, read } = await openDoors(context);
+  await http.request('PUT', '/kv/cart/1', { ...as('alice'), body: 'x' });
+  const path = '/keys/activity?key=cart/1&window=';
+  const first = await read<ActivityPage>(`${path}w1&changed=yes`, 'alice');
+  assert.equal(first.writer?.client, 'alice');
+  assert.deepEqual([first.changes, first.may_write], [[], true]);
+  const client = await redis.connect();
+  for (const words of ['CLIENT SETNAME shop', 'SET cart/1 5', 'HSET cart/2 a 1']) {
+    client.send(`${words}\r\n`);
+    await client.reply();
+  }
+  const second = await read<ActivityPage>(`${path}w2`);
+  assert.equal(second.writer?.client, 'shop');
+  assert.deepEqual(
+    second.changes.map(({ client, request }) => [client, request]),
+    [['shop', 'SET 5']],
+  );
+  assert.deepEqual(second.viewers, [
+    { window: 'w1', name: 'alice', has_changed: true },
+    { window: 'w2', name: 'ops', has_changed: false },
+  ]);
+  assert.equal((await http.request('GET', '/keys/activity?key=other', as('alice'))).status, 403);
+});
+
+test('commands by HTTP are answered as JSON, with the permissions of their user', async (context) => {
+  const { command } = await openDoors(context);
+  const replies = async (name: string, body: object): Promise<unknown> =>
+    JSON.parse(String((await command(name, body)).body)).replies;
+  const hash = [
+    ['HSET', 'cart/1', 'name', 'Ada', 'raw', { base64: '/w==' }],
+    ['HGETALL', 'cart/1'],
+    ['GET', 'none'],
+    ['GET', 'cart/1'],
+  ];
+  assert.deepEqual(await replies('ops', { commands: hash }), [
+    2,
+    ['name', 'Ada', 'raw', { base64: '/w==' }],
+    null,
+    { error: 'WRONGTYPE Operation against a key holding the wrong kind of value' },
+  ]);
+  const together = {
+    commands: [
+      ['INCR', 'cart/n'],
+      ['INCRBY', 'cart/n', 2],
+    ],
+    together: true,
+  };
+  assert.deepEqual(await replies('ops', together), [[1, 3]]);
+  // Commands do not block, and connection commands are not available.
+  const [none, monitor] = (await replies('ops', { commands: [['BLPOP', 'queue', 0], ['MONITOR']] })) as [
+    null,
+    { error: string },
+  ];
+  assert.equal(none, null);
+  assert.match(monitor.error, /needs a Redis connection/);
+  assert.equal((await command('ops', { commands: [[]] })).status, 400);
+});
+
+test('only its sender sees the arguments of a request, and nobody sees a misplaced token', async (context) => {
+  const { node, memory, http, redis, read, command } = await openDoors(context, { hasRedisUsers: true });
+  memory.recent.slowerThanMs = -1;
+  const token = `mdt_${'a'.repeat(43)}`;
+  await command('alice', {
+    commands: [
+      ['PUBLISH', 'news', 'secret'],
+      ['KEYS', 'secret*'],
+      ['EVAL', 'return 1', 1, 'cart/1', 'secret'],
+      ['ECHO', token],
+    ],
+  });
+  node.scan = async () => ({
+    kind: 'unavailable',
+    code: 'QUORUM_NOT_MET',
+    message: '',
+    answered: 1,
+    required: 2,
+  });
+  for (const path of ['/kv/cart/1?r=1&_token=secret', '/kv/cart/1&_token=secret', '/keys?prefix=secret'])
+    await http.request('GET', path, as('alice'));
+  const client = await redis.connect();
+  client.send('AUTH ops ops-token\r\nSLOWLOG GET 100\r\n');
+  await client.reply();
+  const pages = await Promise.all(
+    ['watcher', 'ops'].map((name) => read<RequestsPage>('/debug/requests', name)),
+  );
+  for (const shown of [await client.reply(), ...pages.map((page) => JSON.stringify(page))]) {
+    assert.match(shown, /PUBLISH/);
+    assert.doesNotMatch(shown, /secret|mdt_/);
+  }
+  const requests = async (name: string): Promise<readonly string[]> =>
+    (await read<RequestsPage>('/debug/requests', name)).slow.map(({ request }) => request);
+  assert.ok((await requests('ops')).includes('EVAL cart/1 (redacted)'));
+  assert.ok((await requests('alice')).includes('EVAL "return 1" 1 cart/1 secret'));
+});
+
+test('the recorded outcome of a request matches the reply to its client', async (context) => {
+  const { node, memory, http, redis, read, command } = await openDoors(context);
+  const results = async (list: 'failed' | 'slow'): Promise<readonly string[]> =>
+    (await read<RequestsPage>('/debug/requests'))[list]
+      .map(({ request, result }) => `${request}: ${result}`)
+      .toSorted();
+  memory.recent.slowerThanMs = -1;
+  await http.request('PUT', '/kv/a', { headers: { ...as('ops').headers, 'If-Match': '*' }, body: 'x' });
+  await command('ops', {
+    commands: [
+      ['SET', 'b', 'x'],
+      ['INCR', 'b'],
+    ],
+  });
+  assert.deepEqual(await results('slow'), ['INCR b: not-applied', 'PUT a: not-applied', 'SET b x: done']);
+
+  const failure = {
+    code: 'QUORUM_NOT_MET',
+    message: '1 of the required 2 replicas acknowledged it',
+  } as const;
+  const silence = { isTimeout: true, replicas: ['n2' as never] };
+  node.changeTogether = async () => ({ kind: 'refused', ...failure, silence });
+  const refused = JSON.parse(String((await http.request('POST', '/kv/c?add=1', as('ops'))).body)) as unknown;
+  assert.deepEqual(refused, { ...failure, outcome: 'not-applied', timed_out: true, silent: ['n2'] });
+  await redis.ask('INCR', 'c');
+  node.changeTogether = async () => ({ kind: 'unknown', code: 'NOT_READY', message: '', attempts: [] });
+  await http.request('POST', '/kv/d?add=1', as('ops'));
+  await command('ops', { commands: [['INCR', 'd']], together: true });
+  assert.deepEqual(await results('failed'), [
+    'EXEC: unknown',
+    'INCR c: not-applied',
+    'POST c?add=1: not-applied',
+    'POST d?add=1: unknown',
+  ]);
+});

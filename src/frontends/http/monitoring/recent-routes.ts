@@ -1,0 +1,148 @@
+/**
+ * Troubleshooting routes: recent failed and slow requests, and recent activity on one key.
+ *
+ * Clients may use any node, so each route collects the data of all nodes. `of=node` limits it to this node.
+ */
+
+import type * as z from 'zod';
+import { badRequest, StoreError } from '../../../core/errors.ts';
+import { tokenOf } from '../../../core/ring/token.ts';
+import type { NodeApi } from '../../../replica/node-api.ts';
+import type { RequestMemory } from '../../recent/request-memory.ts';
+import { checkKeyLength, decodeBase64, encodeBase64 } from '../../values/json-key.ts';
+import type { OtherMembers } from './cluster-routes.ts';
+import {
+  activitySchema,
+  requestsSchema,
+  type ActivityPage,
+  type UserPage,
+} from '../console/console-schemas.ts';
+import { joinedRequests, requestsPage } from './recent-json.ts';
+import { queryFields } from '../query-fields.ts';
+import { json, route, type Route } from '../route.ts';
+
+interface RecentOptions {
+  readonly node: NodeApi;
+  readonly memory: RequestMemory;
+  readonly others: OtherMembers;
+}
+
+export function recentRoutes({ node, memory, others }: RecentOptions): readonly Route[] {
+  /** Fetches a path from all other members that are up, and returns the valid responses. */
+  async function pagesOfOthers<Schema extends z.ZodType>(
+    path: string,
+    authorization: string | undefined,
+    schema: Schema,
+  ): Promise<readonly z.infer<Schema>[]> {
+    const up = node.peers().filter((peer) => peer.up);
+    const pages = await Promise.all(
+      up.map(({ id }) => others.pageOf(id, path, authorization).catch(() => undefined)),
+    );
+    return pages.flatMap((page) => schema.safeParse(page).data ?? []);
+  }
+
+  return [
+    route('GET /debug/requests', 'user', async ({ query, reply: { user, requestHeaders } }) => {
+      const isAlone = isOfNode(queryFields(query, ['of']).of);
+      const own = requestsPage(node, memory, user);
+      if (isAlone) return json(own);
+      const pages = await pagesOfOthers(
+        '/debug/requests?of=node',
+        requestHeaders.authorization,
+        requestsSchema,
+      );
+      return json(joinedRequests([own, ...pages]));
+    }),
+    route('GET /keys/activity', 'user', async ({ query, reply }) => {
+      const { user, requestHeaders, remoteAddress } = reply;
+      const fields = queryFields(query, ['of', 'key', 'key_base64', 'window', 'name', 'changed']);
+      const key = keyOfQuery(fields);
+      if (user?.mayRead(key) === false)
+        throw new StoreError('PERMISSION_DENIED', `${user.name} may not read this key`);
+      const { window = 'none', name = remoteAddress, changed = '' } = textsOf(fields);
+      const viewer = { window, name: user?.name ?? name, hasChanged: changed === 'yes' };
+      const own = activityPage(node.id, memory, key, viewer);
+      if (isOfNode(fields.of)) return json(own);
+      const asked = new URLSearchParams({
+        of: 'node',
+        key_base64: encodeBase64(key),
+        window,
+        name: viewer.name,
+        changed,
+      });
+      const path = `/keys/activity?${asked.toString().replaceAll('+', '%20')}`;
+      const pages = await pagesOfOthers(path, requestHeaders.authorization, activitySchema);
+      return json({ ...joinedActivity([own, ...pages]), may_write: user?.mayWrite(key) !== false });
+    }),
+    route('GET /user', 'user', ({ reply: { user } }) =>
+      json({
+        name: user?.name ?? null,
+        admin: user?.isAdmin !== false,
+        monitor: user?.isMonitor !== false,
+        reads_all: user?.mayReadAll !== false,
+        writes: user?.mayWriteSome !== false,
+      } satisfies UserPage),
+    ),
+  ];
+}
+
+function activityPage(
+  node: string,
+  { activity }: RequestMemory,
+  key: Uint8Array,
+  viewer: Parameters<RequestMemory['activity']['look']>[1],
+): ActivityPage {
+  const { changes, viewers } = activity.look(key, viewer);
+  const writer = activity.writerOf(tokenOf(key));
+  return {
+    writer: writer === undefined ? null : { node, at: writer.atMs, client: writer.client, request: '' },
+    changes: changes.map(({ client, atMs, words }) => ({ node, at: atMs, client, request: words.join(' ') })),
+    viewers: viewers.map(({ window, name, hasChanged }) => ({ window, name, has_changed: hasChanged })),
+  };
+}
+
+function joinedActivity(pages: readonly ActivityPage[]): ActivityPage {
+  const latest = (changes: ActivityPage['changes']): ActivityPage['changes'] =>
+    changes.sort((left, right) => right.at - left.at);
+  const viewers = new Map(pages.flatMap((page) => page.viewers).map((viewer) => [viewer.window, viewer]));
+  return {
+    writer: latest(pages.flatMap(({ writer }) => writer ?? []))[0] ?? null,
+    changes: latest(pages.flatMap(({ changes }) => changes)).slice(0, 20),
+    viewers: [...viewers.values()],
+  };
+}
+
+function keyOfQuery({
+  key,
+  key_base64: encoded,
+}: Partial<Record<'key' | 'key_base64', Uint8Array>>): Uint8Array {
+  if ((key === undefined) === (encoded === undefined))
+    throw badRequest('name the key as key or as key_base64');
+  const bytes =
+    key ??
+    decodeBase64(
+      Buffer.from(encoded ?? [])
+        .toString('latin1')
+        .replaceAll(' ', '+'),
+      'key_base64',
+    );
+  if (bytes.length === 0) throw new StoreError('MISSING_KEY', 'missing key');
+  return checkKeyLength(bytes);
+}
+
+function isOfNode(of: Uint8Array | undefined): boolean {
+  if (of === undefined) return false;
+  if (Buffer.from(of).toString() !== 'node')
+    throw badRequest('query parameter "of" can only be node; omit it for all nodes');
+  return true;
+}
+
+/** Decodes query fields as text. They are truncated, since they are kept in memory for a while. */
+function textsOf<Name extends string>(
+  fields: Partial<Readonly<Record<Name, Uint8Array>>>,
+): Partial<Record<Name, string>> {
+  const texts = Object.entries<Uint8Array | undefined>(fields).flatMap(([name, bytes]) =>
+    bytes === undefined ? [] : [[name, Buffer.from(bytes).toString().slice(0, 100)]],
+  );
+  return Object.fromEntries(texts) as Partial<Record<Name, string>>;
+}

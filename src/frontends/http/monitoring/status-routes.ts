@@ -1,0 +1,264 @@
+/**
+ * Status routes for operators, load balancers and monitors: `/health`, `/ready`, `/metrics` and `/debug/*`.
+ *
+ * Routes that the Go demo also has keep its names. Each route shows this node's own view at the time of the request. Only
+ * `/debug/why` and `/spare` query other members too.
+ */
+
+import type { NodeId } from '../../../core/config.ts';
+import { badRequest, StoreError } from '../../../core/errors.ts';
+import { limits } from '../../../core/limits.ts';
+import type { FloorStatus, NodeApi } from '../../../replica/node-api.ts';
+import type { StoreStatus } from '../../../storage/store.ts';
+import { cachesJson } from '../admin/cache-settings.ts';
+import { scrubJson } from '../admin/maintenance-routes.ts';
+import { antiEntropyJson } from './anti-entropy-json.ts';
+import { prefersJson } from '../connection/error-reply.ts';
+import { decodeBase64, keyFieldsOf, checkKeyLength } from '../../values/json-key.ts';
+import { percentDecode } from '../kv/key-path.ts';
+import type { ProcessFigures } from './metric-table.ts';
+import { metricsContentType, metricsText } from './metrics-text.ts';
+import { ringRoute } from '../admin/ring-route.ts';
+import { json, route, type Answer, type Route } from '../route.ts';
+import { shapeOf } from '../../values/value-shape.ts';
+import { whyJson } from './why-json.ts';
+
+/** The places where this node keeps its data, for `/debug/persist` and `/debug/hints`. */
+export interface PersistencePaths {
+  readonly log: string;
+  readonly snapshot: string;
+  readonly hints: string;
+}
+
+/** The encryption between this node and its peers, for `/debug/peers`. */
+export interface PeerTlsStatus {
+  readonly mode: 'required' | 'optional';
+  /** Wall time from which peers refuse this node's certificate. */
+  readonly certificateExpiresMs: number;
+  readonly isEncrypted: (peer: NodeId) => boolean;
+}
+
+/** The encryption between this node and clients. */
+export interface ClientTlsStatus {
+  /** Wall time from which clients refuse the certificate that they are shown. */
+  readonly certificateExpiresMs: number;
+}
+
+export interface StatusOptions {
+  readonly node: NodeApi;
+  readonly paths: PersistencePaths;
+  /** Undefined when peers connect without TLS. */
+  readonly peerTls: (() => PeerTlsStatus) | undefined;
+  /** Undefined when clients connect without TLS. */
+  readonly clientTls: ClientTlsStatus | undefined;
+  /** Counters of the parts outside the node, such as its transport. */
+  readonly partsCounters: () => Readonly<Record<string, number>>;
+  /** Undefined if the process is not measured. */
+  readonly processFigures: (() => Promise<ProcessFigures>) | undefined;
+}
+
+export function statusRoutes(options: StatusOptions): readonly Route[] {
+  const { node, paths, peerTls, clientTls, partsCounters, processFigures } = options;
+  return [
+    route('GET /health', 'none', ({ reply }) => healthAnswer(node, reply.requestHeaders.accept)),
+    route('GET /ready', 'none', () => {
+      const readiness = node.readiness();
+      return json(readiness, readiness.ready ? 200 : 503);
+    }),
+    ringRoute(node),
+    route('GET /spare', 'none', async () => {
+      const { spare, possible, waitingFor } = await node.operator.spare();
+      return json({ spare, possible, waiting_for: waitingFor }, spare ? 200 : 503);
+    }),
+    route('GET /metrics', 'monitor', async () => {
+      const process = await processFigures?.();
+      const body = metricsText({
+        node,
+        partsCounters: partsCounters(),
+        certificateExpiresMs: peerTls?.().certificateExpiresMs,
+        clientCertificateExpiresMs: clientTls?.certificateExpiresMs,
+        process,
+      });
+      return { type: metricsContentType, body };
+    }),
+    route('GET /debug/load', 'monitor', () => json(loadJson(node))),
+    route('GET /debug/hints', 'monitor', () => json(hintsJson(node, paths))),
+    route('GET /debug/ae', 'monitor', ({ reply }) => json(antiEntropyJson(node.antiEntropy(), reply.user))),
+    route('GET /debug/floor', 'monitor', () => json(floorJson(node.floor()))),
+    route('GET /debug/persist', 'monitor', () =>
+      json({
+        ...persistenceJson(node.storage(), paths),
+        scrub: scrubJson(node.operator.scrubbing()),
+        ...cachesJson(node),
+      }),
+    ),
+    route('GET /debug/why', 'admin', async ({ query }) => {
+      const key = keyOfQuery(query);
+      if (key === undefined) throw new StoreError('MISSING_KEY', 'missing key: /debug/why?key=…');
+      const group = node.groupOf(key);
+      const [trace, read] = await Promise.all([node.operator.why(group ?? key), node.get({ key })]);
+      const shape = read.kind === 'found' ? shapeOf(read.version, node.pagesOf(read)) : undefined;
+      return json(whyJson(key, trace, { group, shape }));
+    }),
+    route('GET /debug/ring', 'monitor', ({ query }) => json(ringJson(node, keyOfQuery(query)))),
+    route('GET /debug/peers', 'monitor', () => json(peersJson(node, peerTls?.(), clientTls))),
+  ];
+}
+
+function healthAnswer(node: NodeApi, accept: string | undefined): Answer {
+  const health = node.health();
+  const status = health.ok ? 200 : 503;
+  if (prefersJson(accept, false)) return json(health, status);
+  return { status, body: health.ok ? 'ok' : `${health.code}: ${health.message}\n` };
+}
+
+/** The numbers of client requests that are running, waiting, allowed and refused. */
+export function loadJson(node: NodeApi): Record<string, unknown> {
+  const { limit, inFlight, queued, oldestMs, averageMs, usualMs, targetMs } = node.admission();
+  const counters = node.counters();
+  const counted = (name: string): number => counters[name] ?? 0;
+  return {
+    limit,
+    in_flight: inFlight,
+    queued,
+    oldest_ms: rounded(oldestMs),
+    crowded: node.isCrowded,
+    average_ms: rounded(averageMs),
+    usual_ms: rounded(usualMs),
+    target_ms: rounded(targetMs),
+    queued_total: counted('admission.queued'),
+    refused_late: counted('admission.refused.late'),
+    refused_full: counted('admission.refused.full'),
+    dropped: counted('admission.dropped'),
+    expired: counted('requests.expired'),
+  };
+}
+
+function hintsJson(node: NodeApi, paths: PersistencePaths): Record<string, unknown> {
+  const { count, bytes, targets, written, delivered, refused, lastError, ...others } = node.hints();
+  return {
+    count,
+    bytes,
+    targets: Object.fromEntries(targets.map((hint) => [hint.target, hint.count])),
+    target_bytes: Object.fromEntries(targets.map((hint) => [hint.target, hint.bytes])),
+    wal: paths.hints,
+    written,
+    delivered,
+    refused,
+    cancelled: others.cancelled,
+    stale: others.stale,
+    left_out: others.leftOut,
+    full: others.full,
+    bytes_max: limits.hintBytesMax,
+    target_bytes_max: limits.hintBytesPerTargetMax,
+    last_error: lastError,
+  };
+}
+
+function persistenceJson(status: StoreStatus, paths: PersistencePaths): Record<string, unknown> {
+  return {
+    kv_snapshot: paths.snapshot,
+    kv_wal: paths.log,
+    // Snapshots follow the growth of the log, so there is no tick.
+    snapshot_tick: 0,
+    wal_bytes: status.logBytes,
+    wal_ops: status.logEntries,
+    engine: 'log',
+    state: status.state,
+    reason: status.reason,
+    keys: status.keys,
+    live_bytes: status.liveBytes,
+    segments: status.segments,
+    operations: status.operations,
+    queued_bytes: status.queuedBytes,
+    last_sync_ms: status.lastSyncWallMs ?? null,
+    last_snapshot_ms: status.lastSnapshotWallMs ?? null,
+    snapshot_bytes: status.snapshotBytes,
+    compactions: status.compactions,
+    compacted_bytes: status.compactedBytes,
+    collected_keys: status.collectedKeys,
+    collected_bytes: status.collectedBytes,
+    floor_min_ms: status.floorMinMs,
+    floor_max_ms: status.floorMaxMs,
+    quarantined: status.quarantined,
+    evidence_lost: status.doubt !== false,
+    evidence_lost_cause: status.doubt === false ? null : status.doubt,
+  };
+}
+
+/** The tombstone floor of each partition. */
+export function floorJson(status: FloorStatus): Record<string, unknown> {
+  return {
+    promise_ms: status.promiseMs,
+    strays_refused: status.straysRefused,
+    strays_dropped: status.straysDropped,
+    late_writes_refused: status.lateWritesRefused,
+    collected_keys: status.collectedKeys,
+    collected_bytes: status.collectedBytes,
+    partitions: status.partitions.map(({ partition, floorMs, leader, reason }) => ({
+      partition,
+      floor_ms: floorMs,
+      leader: leader ?? null,
+      reason,
+    })),
+  };
+}
+
+function ringJson(node: NodeApi, key: Uint8Array | undefined): Record<string, unknown> {
+  const { epoch, partitions, quorum, partitionsPerNode, firstOwners } = node.ring();
+  return {
+    epoch,
+    partitions,
+    quorum,
+    founding: node.members.record.founding,
+    cluster_id: node.members.record.id ?? null,
+    removed: node.members.record.removed?.map(({ id }) => id) ?? [],
+    partitions_per_node: Object.fromEntries(partitionsPerNode.map((row) => [row.id, row.partitions])),
+    first_owners: firstOwners,
+    ...(key === undefined ? {} : { key: { ...keyFieldsOf(key), ...node.placementOf(key) } }),
+  };
+}
+
+function peersJson(
+  node: NodeApi,
+  tls: PeerTlsStatus | undefined,
+  clientTls: ClientTlsStatus | undefined,
+): Record<string, unknown> {
+  return {
+    id: node.id,
+    incarnation: node.incarnation,
+    tls: tls === undefined ? null : { mode: tls.mode, certificate_expires_ms: tls.certificateExpiresMs },
+    client_tls: clientTls === undefined ? null : { certificate_expires_ms: clientTls.certificateExpiresMs },
+    peers: node.peers().map((peer) => ({
+      id: peer.id,
+      up: peer.up,
+      encrypted: tls?.isEncrypted(peer.id) ?? false,
+      suspect: peer.suspect,
+      latency_ms: rounded(peer.latencyMs),
+      incarnation: peer.incarnation ?? null,
+      silent_ms: rounded(peer.silentMs),
+      hints_pending: peer.hintsPending,
+    })),
+  };
+}
+
+/** The key of `?key=` or `?key_base64=`, read from the raw query because keys need not be text. */
+function keyOfQuery(query: string): Uint8Array | undefined {
+  if (query === '') return undefined;
+  const equals = query.indexOf('=');
+  const name = query.slice(0, Math.max(equals, 0));
+  const text = query.slice(equals + 1);
+  // Forms and most libraries encode a space as a plus, but in base64 a plus is a digit.
+  const value = percentDecode(name === 'key' ? text.replaceAll('+', ' ') : text);
+  if ((name !== 'key' && name !== 'key_base64') || query.includes('&')) {
+    throw badRequest('give exactly one query parameter: key or key_base64');
+  }
+  const key = name === 'key' ? value : decodeBase64(Buffer.from(value).toString('latin1'), 'key_base64');
+  if (key.length === 0) throw new StoreError('MISSING_KEY', 'missing key');
+  return checkKeyLength(key);
+}
+
+/** Milliseconds with three decimals. */
+function rounded(ms: number | undefined): number | null {
+  return ms === undefined ? null : Number(ms.toFixed(3));
+}

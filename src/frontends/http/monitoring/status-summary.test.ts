@@ -1,0 +1,147 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+
+import {
+  certificateRemarks,
+  floorCell,
+  healingRemarks,
+  hintRemarks,
+  equalCell,
+  loadRemarks,
+  peersCell,
+  vouchesCell,
+  type AntiEntropyPage,
+  type FloorPage,
+  type PeersPage,
+} from './status-summary.ts';
+
+const owner = { id: 'n2', level: true, last_compared_ms: 10, unfinished: 0, ahead: 0, last_error: '' };
+const well: AntiEntropyPage = {
+  enabled: true,
+  level: true,
+  owners: [owner, { ...owner, id: 'n3' }],
+  evidence: { complete: true, cause: null, incomplete_partitions: 0 },
+};
+const floor: FloorPage = {
+  partitions: [
+    { partition: 1, floor_ms: 90_000, reason: '' },
+    { partition: 2, floor_ms: 60_000, reason: '' },
+  ],
+};
+
+test('a healthy node is in sync, vouches for all it owns, and has no remarks', () => {
+  assert.equal(equalCell(well), 'yes');
+  assert.equal(vouchesCell(well), 'yes');
+  assert.equal(floorCell(floor, 100_000), '40s');
+  assert.deepEqual(healingRemarks('n1', well, floor), []);
+});
+
+test('a node that does not answer shows nothing', () => {
+  for (const cell of [equalCell(undefined), vouchesCell(undefined), floorCell(undefined, 5)]) {
+    assert.equal(cell, '-');
+  }
+});
+
+test('each replica that differs has a remark with the age of the comparison', () => {
+  const page: AntiEntropyPage = {
+    ...well,
+    level: false,
+    owners: [
+      { ...owner, level: false, unfinished: 1, last_compared_ms: 61_000, last_error: 'n2 has restarted' },
+      { ...owner, id: 'n3', level: false, ahead: 2, last_compared_ms: null },
+    ],
+  };
+  assert.equal(equalCell(page), 'no (2)');
+  assert.deepEqual(healingRemarks('n1', page, undefined), [
+    'n1: differs from n2: 1 partition to fetch, compared 1m 1s ago; n2 has restarted',
+    'n1: differs from n3: that replica is behind in 2 partitions, never compared',
+  ]);
+});
+
+test('a node that lost data has a remark with the number of partitions for which it does not vouch', () => {
+  const evidence = { complete: false, cause: 'rolled-back', incomplete_partitions: 12 };
+  assert.equal(vouchesCell({ ...well, evidence }), 'no (rolled-back)');
+  assert.deepEqual(healingRemarks('n1', { ...well, evidence }, undefined), [
+    'n1: does not vouch yet for 12 partitions (rolled-back)',
+  ]);
+});
+
+test('partitions whose tombstone floor is stalled for the same reason share one remark', () => {
+  const reason = 'blocked by n3: down 4 h';
+  const blocked = { partitions: floor.partitions.map((row) => ({ ...row, floor_ms: 0, reason })) };
+  assert.equal(floorCell(blocked, 100_000), 'none');
+  assert.deepEqual(healingRemarks('n1', well, blocked), [
+    `n1: the tombstone floor of 2 partitions is stalled: ${reason}`,
+  ]);
+});
+
+test('refused hints have a remark, and hints for an absent target have none', () => {
+  const refusing = 'n3 keeps refusing its hints: CLOCK_SKEW';
+  assert.deepEqual(hintRemarks('n1', { count: 4, last_error: refusing }), [`n1: ${refusing}`]);
+  assert.deepEqual(hintRemarks('n1', { count: 4, last_error: '' }), []);
+});
+
+test('unreadable keys, and records that wait for their owners, have a remark', () => {
+  const page: AntiEntropyPage = {
+    ...well,
+    foreign: { records: 2, hints: 1, last_error: 'an owner of partition 5 is down (n2, n3)' },
+    unreadable: { count: 3, keys: [{ key: 'cart/1', reason: 'no other owner has it intact' }] },
+  };
+  assert.deepEqual(healingRemarks('n1', page, floor), [
+    'n1: 2 records and 1 hints wait for the nodes that own them now: ' +
+      'an owner of partition 5 is down (n2, n3)',
+    'n1: 3 keys cannot be read, such as "cart/1": no other owner has it intact. ' +
+      'Write or delete keys that stay unreadable; /debug/ae has the list',
+  ]);
+});
+
+const dayMs = 86_400_000;
+
+function peersPage(tls: PeersPage['tls'], ...encrypted: readonly boolean[]): PeersPage {
+  return {
+    id: 'n1',
+    tls,
+    peers: encrypted.map((is, index) => ({ id: `n${index + 2}`, up: true, encrypted: is })),
+  };
+}
+
+function expiring(certificate_expires_ms: number): NonNullable<PeersPage['tls']> {
+  return { mode: 'required', certificate_expires_ms };
+}
+
+test('the cell of peers shows TLS or plain, and the number of plain peers if TLS is optional', () => {
+  const tls = expiring(dayMs);
+  assert.equal(peersCell(undefined), '-');
+  assert.equal(peersCell(peersPage(null)), '-', 'a node alone has no peers');
+  assert.equal(peersCell(peersPage(null, false, false)), 'plain');
+  assert.equal(peersCell(peersPage(tls, true, true)), 'TLS');
+  assert.equal(peersCell(peersPage(tls, true, false)), 'TLS (1 plain)');
+  const page = peersPage(tls, true, false);
+  const down = page.peers.map((peer) => ({ ...peer, up: peer.encrypted }));
+  assert.equal(peersCell({ ...page, peers: down }), 'TLS', 'a peer that is down does not speak plainly');
+});
+
+test('a certificate that expires within three weeks, or has expired, has a remark', () => {
+  assert.deepEqual(certificateRemarks('n1', undefined, 0), []);
+  assert.deepEqual(certificateRemarks('n1', peersPage(null, false), 0), []);
+  assert.deepEqual(certificateRemarks('n1', peersPage(expiring(22 * dayMs), true), 0), []);
+  assert.deepEqual(certificateRemarks('n1', peersPage(expiring(5 * dayMs), true), 0), [
+    'n1: its certificate for peers, or its CA, expires in 5d 0h: replace the files',
+  ]);
+  const both = { ...peersPage(expiring(dayMs), true), client_tls: { certificate_expires_ms: 2 * dayMs } };
+  assert.deepEqual(certificateRemarks('n1', both, dayMs), [
+    'n1: its certificate for peers, or its CA, has expired: they refuse new connections',
+    'n1: its certificate for clients, or its CA, expires in 1d 0h: replace the files',
+  ]);
+});
+
+const load = { limit: 120, queued: 0, oldest_ms: 0, refused_late: 5, refused_full: 2 };
+
+test('a node has a remark only while requests wait', () => {
+  assert.deepEqual(loadRemarks('n1', undefined), []);
+  assert.deepEqual(loadRemarks('n1', load), []);
+  assert.deepEqual(loadRemarks('n1', { ...load, queued: 30, oldest_ms: 81.6 }), [
+    'n1: 30 requests are queued, the oldest for 82 ms; 120 may be in flight at once, ' +
+      'and 7 were refused since the start',
+  ]);
+});

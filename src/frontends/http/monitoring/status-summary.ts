@@ -1,0 +1,183 @@
+/**
+ * Builds the table cells and remarks of `mini-dynamo status` from a node's debug routes: repair, tombstone floor, peers and load.
+ */
+
+import * as z from 'zod';
+
+import { formatDuration } from '../../../core/duration-text.ts';
+
+export const antiEntropySchema = z.object({
+  enabled: z.boolean(),
+  level: z.boolean(),
+  evidence: z.object({
+    complete: z.boolean(),
+    cause: z.string().nullable(),
+    incomplete_partitions: z.number(),
+  }),
+  owners: z.array(
+    z.object({
+      id: z.string(),
+      level: z.boolean(),
+      last_compared_ms: z.number().nullable(),
+      unfinished: z.number(),
+      ahead: z.number(),
+      last_error: z.string(),
+    }),
+  ),
+  foreign: z.object({ records: z.number(), hints: z.number().default(0), last_error: z.string() }).optional(),
+  unreadable: z
+    .object({
+      count: z.number(),
+      keys: z.array(z.object({ key: z.string().optional(), reason: z.string() })),
+    })
+    .optional(),
+});
+export type AntiEntropyPage = z.infer<typeof antiEntropySchema>;
+
+export const floorSchema = z.object({
+  partitions: z.array(z.object({ partition: z.number(), floor_ms: z.number(), reason: z.string() })),
+});
+export type FloorPage = z.infer<typeof floorSchema>;
+
+export const hintsSchema = z.object({ count: z.number(), last_error: z.string() });
+
+export const nothing = '-';
+
+/** `yes`, or `no` with the number of replicas that differ from this node or may differ. */
+export function equalCell(page: AntiEntropyPage | undefined): string {
+  if (page === undefined) return nothing;
+  const different = page.owners.filter(({ level }) => !level).length;
+  return different === 0 ? 'yes' : `no (${different})`;
+}
+
+/** The age of the oldest tombstone floor among the partitions; `none` if a partition has no floor. */
+export function floorCell(page: FloorPage | undefined, nowWallMs: number): string {
+  if (page === undefined || page.partitions.length === 0) return nothing;
+  const oldest = Math.min(...page.partitions.map((row) => row.floor_ms));
+  return oldest === 0 ? 'none' : formatDuration(nowWallMs - oldest);
+}
+
+/** `yes` if this node vouches for all that it owns, else `no` with the reason. */
+export function vouchesCell(page: AntiEntropyPage | undefined): string {
+  if (page === undefined) return nothing;
+  return page.evidence.complete ? 'yes' : `no (${page.evidence.cause ?? 'unknown'})`;
+}
+
+/** A remark if hints cannot be delivered although their target is up. */
+export function hintRemarks(name: string, page: z.infer<typeof hintsSchema> | undefined): readonly string[] {
+  if (page === undefined || page.count === 0 || page.last_error === '') return [];
+  return [`${name}: ${page.last_error}`];
+}
+
+/** A remark for each problem with repair or the tombstone floor. */
+export function healingRemarks(
+  name: string,
+  ae: AntiEntropyPage | undefined,
+  floor: FloorPage | undefined,
+): readonly string[] {
+  const remarks: string[] = [];
+  if (ae !== undefined && !ae.evidence.complete) {
+    const { incomplete_partitions: count } = ae.evidence;
+    const cause = ae.evidence.cause ?? 'unknown';
+    remarks.push(`${name}: does not vouch yet for ${partitionsText(count)} (${cause})`);
+  }
+  for (const owner of ae?.owners ?? []) {
+    if (owner.level) continue;
+    const lag =
+      owner.unfinished > 0
+        ? `${partitionsText(owner.unfinished)} to fetch`
+        : owner.ahead > 0
+          ? `that replica is behind in ${partitionsText(owner.ahead)}`
+          : 'some records differ';
+    const since =
+      owner.last_compared_ms === null
+        ? 'never compared'
+        : `compared ${formatDuration(owner.last_compared_ms)} ago`;
+    const error = owner.last_error === '' ? '' : `; ${owner.last_error}`;
+    remarks.push(`${name}: differs from ${owner.id}: ${lag}, ${since}${error}`);
+  }
+  const { foreign, unreadable } = ae ?? {};
+  if (foreign !== undefined && foreign.last_error !== '' && foreign.records + foreign.hints > 0) {
+    const waiting = `${foreign.records} records and ${foreign.hints} hints`;
+    remarks.push(`${name}: ${waiting} wait for the nodes that own them now: ${foreign.last_error}`);
+  }
+  if (unreadable !== undefined && unreadable.count > 0) {
+    const [first] = unreadable.keys;
+    const example = first?.key === undefined ? '' : `, such as ${JSON.stringify(first.key)}`;
+    const count = unreadable.count === 1 ? '1 key' : `${unreadable.count} keys`;
+    remarks.push(
+      `${name}: ${count} cannot be read${example}: ${first?.reason ?? 'unknown'}. ` +
+        'Write or delete keys that stay unreadable; /debug/ae has the list',
+    );
+  }
+  const reasons = new Map<string, number>();
+  for (const { reason } of floor?.partitions ?? []) {
+    if (reason !== '') reasons.set(reason, (reasons.get(reason) ?? 0) + 1);
+  }
+  for (const [reason, count] of reasons) {
+    remarks.push(`${name}: the tombstone floor of ${partitionsText(count)} is stalled: ${reason}`);
+  }
+  return remarks;
+}
+
+export const peersSchema = z.object({
+  id: z.string(),
+  tls: z.object({ mode: z.string(), certificate_expires_ms: z.number() }).nullable(),
+  client_tls: z.object({ certificate_expires_ms: z.number() }).nullish(),
+  peers: z.array(z.object({ id: z.string(), up: z.boolean(), encrypted: z.boolean() })),
+});
+export type PeersPage = z.infer<typeof peersSchema>;
+
+/** Enough time to create new certificates and copy them to all nodes. */
+const renewBeforeMs = 21 * 86_400_000;
+
+/** `TLS` or `plain`; if some peers connect without TLS, also their number. */
+export function peersCell(page: PeersPage | undefined): string {
+  if (page === undefined || page.peers.length === 0) return nothing;
+  const up = page.peers.filter((peer) => peer.up);
+  const plain = up.filter((peer) => !peer.encrypted).length;
+  if (page.tls === null) return 'plain';
+  return plain === 0 ? 'TLS' : `TLS (${plain} plain)`;
+}
+
+/** A remark for each certificate, peer or client, that expires soon. */
+export function certificateRemarks(
+  name: string,
+  page: PeersPage | undefined,
+  nowMs: number,
+): readonly string[] {
+  const certificates = [
+    { readers: 'peers', expiresMs: page?.tls?.certificate_expires_ms },
+    { readers: 'clients', expiresMs: page?.client_tls?.certificate_expires_ms },
+  ];
+  return certificates.flatMap(({ readers, expiresMs = Infinity }) => {
+    const leftMs = expiresMs - nowMs;
+    if (leftMs > renewBeforeMs) return [];
+    const certificate = `${name}: its certificate for ${readers}, or its CA,`;
+    if (leftMs <= 0) return [`${certificate} has expired: they refuse new connections`];
+    return [`${certificate} expires in ${formatDuration(leftMs)}: replace the files`];
+  });
+}
+
+export const loadSchema = z.object({
+  limit: z.number(),
+  queued: z.number(),
+  oldest_ms: z.number(),
+  refused_late: z.number(),
+  refused_full: z.number(),
+});
+export type LoadPage = z.infer<typeof loadSchema>;
+
+/** A remark if requests are queued for admission. */
+export function loadRemarks(name: string, page: LoadPage | undefined): readonly string[] {
+  if (page === undefined || page.queued === 0) return [];
+  const refused = page.refused_late + page.refused_full;
+  return [
+    `${name}: ${page.queued} requests are queued, the oldest for ${Math.round(page.oldest_ms)} ms` +
+      `; ${page.limit} may be in flight at once, and ${refused} were refused since the start`,
+  ];
+}
+
+function partitionsText(count: number): string {
+  return `${count} ${count === 1 ? 'partition' : 'partitions'}`;
+}

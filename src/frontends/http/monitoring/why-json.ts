@@ -1,0 +1,95 @@
+/**
+ * `/debug/why`: every member's copy of one key, the pending hints, and the path by which each copy arrived.
+ */
+
+import type { KeyTrace, TracedNode } from '../../../replica/operator/key-trace.ts';
+import type { TracedCopy } from '../../../protocol/key-trace-messages.ts';
+import { compareVersions } from '../../../core/record/merge.ts';
+import { readsAsDeleted, type VersionDigest } from '../../../core/record/record.ts';
+import { textOfToken } from '../../../core/ring/token.ts';
+import type { ValueShape } from '../../values/value-shape.ts';
+import { digestJsonOf } from '../admin/inspection-json.ts';
+import { keyFieldsOf, keyNameOf } from '../../values/json-key.ts';
+import { cameOf, verdictOf, type WhyFields } from './why-sentences.ts';
+
+/** A key in a key group is stored in the group's record, so the trace describes that record. */
+export function whyJson(
+  key: Uint8Array,
+  trace: KeyTrace,
+  { group, shape }: { readonly group: Uint8Array | undefined; readonly shape: ValueShape | undefined },
+): Record<string, unknown> {
+  const { token, partition, nodes, newest, isLevel, wallMs } = trace;
+  const page = {
+    ...keyFieldsOf(key),
+    group: group === undefined ? null : keyNameOf(group),
+    token: textOfToken(token),
+    partition,
+    level: isLevel,
+    newest: newest === undefined ? null : versionJson(newest, wallMs),
+    collection: shape ?? null,
+    owners: nodes.filter(({ role }) => role === 'owner').map(({ id }) => id),
+    fallbacks: nodes.filter(({ role }) => role === 'fallback').map(({ id }) => id),
+    nodes: nodes.map((node) => nodeJson(node, { newest, nowWallMs: wallMs })),
+    hints: nodes.flatMap(({ id, answer }) =>
+      (answer?.hints ?? []).map(({ target, copy }) => ({
+        holder: id,
+        target,
+        ...copyJson(id, copy, { newest, nowWallMs: wallMs }),
+      })),
+    ),
+  };
+  return { ...page, verdict: verdictOf(page) };
+}
+
+/** The version and time that copies are compared with. */
+interface Now {
+  readonly newest: VersionDigest | undefined;
+  readonly nowWallMs: number;
+}
+
+/** A version as JSON, with `expired` if it has an expiry. */
+function versionJson(digest: VersionDigest, nowWallMs: number): Record<string, unknown> {
+  const { expiresAtMs, tombstone } = digest;
+  const expiry = expiresAtMs === 0 || tombstone ? {} : { expired: readsAsDeleted(digest, nowWallMs) };
+  return { ...digestJsonOf(digest), ...expiry };
+}
+
+type NodeFields = WhyFields['nodes'][number] & { readonly witness: boolean | null };
+
+function nodeJson({ id, role, state, message, answer }: TracedNode, now: Now): NodeFields {
+  return {
+    id,
+    role,
+    state,
+    message,
+    witness: answer?.vouches ?? null,
+    failure: answer?.failure ?? null,
+    copy: answer?.copy === undefined ? null : copyJson(id, answer.copy, now),
+  };
+}
+
+function copyJson(
+  holder: string,
+  { digest, valueBytes, arrival, siblings = [] }: Partial<TracedCopy> & Omit<TracedCopy, 'siblings'>,
+  { newest, nowWallMs }: Now,
+): Record<string, unknown> & { readonly newest: boolean } {
+  // Null when the copy was on disk before the node started, or arrived too long ago to be remembered.
+  const arrived =
+    arrival === undefined
+      ? null
+      : {
+          path: arrival.path,
+          from: arrival.from,
+          ago_ms: Math.max(0, Math.round(nowWallMs - arrival.atWallMs)),
+        };
+  return {
+    ...versionJson(digest, nowWallMs),
+    bytes: valueBytes,
+    newest: newest !== undefined && compareVersions(digest, newest) === 0,
+    arrived,
+    came: cameOf(holder, { arrived }),
+    ...(siblings.length === 0
+      ? {}
+      : { siblings: siblings.map((sibling) => copyJson(holder, sibling, { newest: undefined, nowWallMs })) }),
+  };
+}

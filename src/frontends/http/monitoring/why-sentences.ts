@@ -1,0 +1,92 @@
+/** Explains the result of `/debug/why` in sentences, for the `why` command and the console. */
+
+import { formatDuration } from '../../../core/duration-text.ts';
+
+interface CopyFields {
+  /** Whether it is the newest version. */
+  readonly newest: boolean;
+  /** Null if not remembered. */
+  readonly arrived: { readonly path: string; readonly from: string; readonly ago_ms: number } | null;
+}
+
+/** The fields of the response that the sentences need. */
+export interface WhyFields {
+  /** The group of the key, if it is in one. */
+  readonly group?: string | null | undefined;
+  readonly level: boolean;
+  readonly newest: Readonly<Record<string, unknown>> | null;
+  readonly nodes: readonly {
+    readonly id: string;
+    readonly role: string;
+    readonly state: string;
+    readonly message: string;
+    readonly failure: string | null;
+    readonly copy: Pick<CopyFields, 'newest'> | null;
+  }[];
+  readonly hints: readonly {
+    readonly target: string;
+    readonly newest: boolean;
+    /** Present if the key keeps siblings. Each hint then has a sibling that its target lacks. */
+    readonly siblings?: readonly object[] | undefined;
+  }[];
+}
+
+/** Says whether all replicas are up to date, and how each stale replica will be repaired. */
+export function verdictOf(why: WhyFields): string {
+  const { group } = why;
+  const verdict = verdictOfCopies(why);
+  if (typeof group !== 'string') return verdict;
+  return `The key is in the group ${group}, so this report describes the record of the whole group.\n${verdict}`;
+}
+
+function verdictOfCopies({ level, newest, nodes, hints }: WhyFields): string {
+  if (newest === null && level) return 'No node holds anything under this key.';
+  if (level)
+    return `All replicas hold the newest version${newest?.['expired'] === true ? ', which has expired' : ''}.`;
+  const lacking = nodes.filter(({ role, copy }) => role === 'owner' && copy?.newest !== true);
+  const isIntact = hints.length > 0 || nodes.some(({ copy }) => copy !== null);
+  const silent = nodes.filter(({ state }) => state !== 'answered').map(({ id }) => id);
+  const remedy =
+    silent.length === 0
+      ? 'No node has an intact copy: write the key again, or delete it.'
+      : `Only ${silent.join(' or ')} may have an intact copy: start it.`;
+  return lacking
+    .map((node) => {
+      const isHinted = hints.some(
+        (hint) => hint.target === node.id && (hint.newest || hint.siblings !== undefined),
+      );
+      const way = isHinted ? 'a hint is pending' : 'read repair or anti-entropy will update it';
+      const isKnown = node.state === 'answered';
+      if (isKnown && !isIntact)
+        return `${node.id} ${node.failure === null ? 'holds nothing' : `can't read its copy (${node.failure})`}.`;
+      if (node.state !== 'answered') {
+        const hint = isHinted ? way : 'no hint is kept for it';
+        return `${node.id} is ${node.state} (${node.message}); ${hint}.`;
+      }
+      if (node.failure !== null)
+        return `${node.id} can't read its copy (${node.failure}); the other replicas will repair it.`;
+      return `${node.id} holds ${node.copy === null ? 'nothing' : 'an older version'}; ${way}.`;
+    })
+    .concat(isIntact ? [] : [remedy])
+    .join('\n');
+}
+
+/** Describes how a version came to the node. */
+export function cameOf(id: string, { arrived }: Pick<CopyFields, 'arrived'>): string {
+  if (arrived === null) return 'from its disk, or too long ago to be remembered';
+  const { path, from } = arrived;
+  const ago = `${formatDuration(arrived.ago_ms)} ago`;
+  const isOwn = from === id;
+  switch (path) {
+    case 'write':
+      return isOwn ? `client write coordinated here, ${ago}` : `client write from ${from}, ${ago}`;
+    case 'read':
+      return `read repair by ${isOwn ? 'this node' : from}, ${ago}`;
+    case 'handoff':
+      return `handed over by ${from}, ${ago}`;
+    case 'anti-entropy':
+      return `fetched from ${from} by anti-entropy, ${ago}`;
+    default:
+      return `${path} at ${from}, ${ago}`;
+  }
+}

@@ -1,0 +1,162 @@
+/**
+ * Schemas of JSON responses. The CLI parses responses with them, and `/openapi.json` publishes them.
+ *
+ * A field that older releases omit has a default.
+ */
+
+import * as z from 'zod';
+
+import { firstLevel } from '../../../core/ring/cluster-level.ts';
+
+const wishSchema = z
+  .object({
+    go: z.enum(['leave', 'remove']).optional(),
+    replaced_by: z.string().optional(),
+    weight: z.number().optional(),
+    zone: z.string().optional(),
+  })
+  .nullable();
+
+const memberSchema = z.object({
+  id: z.string(),
+  /** The id of the node that this worker belongs to, or the member's own id. */
+  node: z.string(),
+  clients: z.string(),
+  zone: z.string(),
+  weight: z.number(),
+  wish: wishSchema,
+  owns: z.number(),
+  will_own: z.number(),
+  up: z.boolean(),
+  silent_ms: z.number().nullable(),
+  heard_by: z.array(z.string()),
+  to_fetch: z.number(),
+  gains: z.number(),
+  /** Its release, and the highest compatibility level that it supports. Null if unknown, as for nodes that are down. */
+  program: z.string().nullable().default(null),
+  speaks: z.number().nullable().default(null),
+});
+
+const removedSchema = z.object({
+  id: z.string(),
+  node: z.string(),
+  up: z.boolean(),
+  silent_ms: z.number().nullable(),
+  to_hand_over: z.number().nullable(),
+});
+
+/** The cluster-wide settings. Older releases omit them. */
+const settingsFields = {
+  settings: z
+    .object({
+      siblings: z.array(z.union([z.string(), z.object({ prefix: z.string(), redis: z.string() })])),
+      groups: z.array(z.string()).default([]),
+    })
+    .default({ siblings: [], groups: [] }),
+  /** The names of the settings that are stored in the cluster record. */
+  settings_agreed: z.array(z.string()).default([]),
+  /** Key prefixes that have their own home region. */
+  homes: z.array(z.object({ prefix: z.string(), home: z.string(), is_open: z.boolean() })).default([]),
+  /** Key groups whose older keys may still be stored outside the group. */
+  groups_taking_in: z.array(z.string()).default([]),
+};
+export const clusterSettingsSchema = z.object(settingsFields);
+export type ClusterSettingsPage = z.infer<typeof clusterSettingsSchema>;
+
+export const clusterSchema = z.object({
+  ...settingsFields,
+  version: z.number(),
+  /** Null until the cluster has an id. */
+  cluster_id: z.string().nullable().default(null),
+  level: z.number().default(firstLevel),
+  changing: z.boolean(),
+  members: z.array(memberSchema),
+  /** Removed members that may return. Older releases omit the field. */
+  removed: z.array(removedSchema).default([]),
+  record: z.unknown(),
+});
+export type ClusterPage = z.infer<typeof clusterSchema>;
+
+export const planSchema = z.object({
+  version: z.number(),
+  changing: z.boolean(),
+  moving: z.number(),
+  copies: z.number(),
+  bytes: z.number().nullable(),
+  members: z.array(
+    z.object({
+      id: z.string(),
+      node: z.string(),
+      owns: z.number(),
+      will_own: z.number(),
+      wish: wishSchema,
+    }),
+  ),
+  endangered: z.array(z.number()),
+  crowded: z.number(),
+});
+export type PlanPage = z.infer<typeof planSchema>;
+
+export const versionSchema = z.object({ version: z.number() });
+export const levelSchema = z.object({ level: z.number() });
+
+/** A page of keys. */
+export const keysSchema = z.object({
+  keys: z.array(z.union([z.object({ key: z.string() }), z.object({ key_base64: z.string() })])),
+  cursor: z.string().nullable(),
+  /** The user may not read all of these keys. */
+  partial: z.literal(true).optional(),
+});
+
+/** Whether the cluster can tolerate stopping this node now. */
+export const spareSchema = z.object({
+  spare: z.boolean(),
+  /** False if waiting does not help. */
+  possible: z.boolean(),
+  waiting_for: z.array(z.string()),
+});
+
+/** A long-running maintenance task. */
+export const jobSchema = z.object({ number: z.int(), state: z.string(), error: z.string() });
+
+const heldSchema = z.looseObject({
+  ts: z.number(),
+  counter: z.number(),
+  writer_id: z.string(),
+  actor: z.string(),
+  deleted: z.boolean(),
+  expires_at_ms: z.number().optional(),
+  expired: z.boolean().optional(),
+  checksum: z.string(),
+  bytes: z.number(),
+  newest: z.boolean(),
+  arrived: z.object({ path: z.string(), from: z.string(), ago_ms: z.number() }).nullable(),
+});
+const copySchema = heldSchema.extend({ siblings: z.array(heldSchema).optional() });
+
+export const whySchema = z.looseObject({
+  /** Older releases have no key groups. */
+  group: z.string().nullish(),
+  token: z.string(),
+  partition: z.number(),
+  level: z.boolean(),
+  newest: z
+    .looseObject({ ts: z.number(), counter: z.number(), actor: z.string(), writer_id: z.string() })
+    .nullable(),
+  /** The collection's type and size; older releases omit it. */
+  collection: z.object({ type: z.string(), elements: z.number(), bytes: z.number() }).nullish(),
+  owners: z.array(z.string()),
+  fallbacks: z.array(z.string()),
+  nodes: z.array(
+    z.looseObject({
+      id: z.string(),
+      role: z.string(),
+      state: z.string(),
+      message: z.string(),
+      witness: z.boolean().nullable(),
+      failure: z.string().nullable(),
+      copy: copySchema.nullable(),
+    }),
+  ),
+  hints: z.array(copySchema.extend({ holder: z.string(), target: z.string() })),
+});

@@ -1,0 +1,135 @@
+/**
+ * The response schema of each route. `/openapi.json` publishes the schemas, and the CLI parses responses with them.
+ *
+ * A schema names the fields that programs may rely on; a debug route returns more. A field that older releases omit has a default.
+ */
+
+import * as z from 'zod';
+
+import {
+  clusterSchema,
+  clusterSettingsSchema,
+  jobSchema,
+  keysSchema,
+  levelSchema,
+  planSchema,
+  spareSchema,
+  versionSchema,
+  whySchema,
+} from './response-schemas.ts';
+import {
+  aboutSchema,
+  activitySchema,
+  cachesSchema,
+  clusterFiguresSchema,
+  commandsSchema,
+  figuresSchema,
+  requestsSchema,
+  treeSchema,
+  userSchema,
+} from '../console/console-schemas.ts';
+import { offerFields } from '../admin/regions-routes.ts';
+import {
+  antiEntropySchema,
+  floorSchema,
+  hintsSchema,
+  loadSchema,
+  peersSchema,
+} from '../monitoring/status-summary.ts';
+
+/** Null until a region has reported the value. */
+const figure = z.number().nullable();
+const regionsSchema = z.object({
+  here: z.string().nullable(),
+  home: z.string().nullable(),
+  others: z.array(
+    z.object({
+      name: z.string(),
+      nodes: z.array(z.string()),
+      up: z.array(z.string()),
+      silent_ms: z.number().nullable(),
+      problem: z.string(),
+      has_all: z.boolean(),
+      behind_ms: figure,
+      behind_partitions: figure,
+      lag_ms: figure,
+      lag_partitions: figure,
+      clock_ahead_ms: z.number(),
+    }),
+  ),
+  offer: z.object(offerFields),
+});
+
+const runningJob = z.looseObject(jobSchema.shape);
+
+export const answerTable = {
+  'GET /ready': z.object({ ready: z.boolean(), read: z.boolean(), write: z.boolean(), message: z.string() }),
+  'GET /spare': spareSchema,
+  'GET /user': userSchema,
+  'GET /ring': z.object({
+    cluster_id: z.string().nullable(),
+    self: z.number(),
+    addresses: z.array(z.string()),
+    replicas: z.array(z.array(z.number())),
+    groups: z.array(z.string()),
+  }),
+  'GET /keys': keysSchema,
+  'GET /keys/tree': treeSchema,
+  'POST /keys/about': aboutSchema,
+  'GET /keys/activity': activitySchema,
+  'GET /commands': commandsSchema,
+  'GET /cluster': clusterSchema,
+  'GET /cluster/plan': planSchema,
+  'GET /cluster/regions': regionsSchema,
+  'POST /cluster/apply': versionSchema,
+  'POST /cluster/cancel': versionSchema,
+  'POST /cluster/give-up': versionSchema,
+  'POST /cluster/members': z.object({
+    settings: z.record(z.string(), z.unknown()),
+    record: z.unknown(),
+    needs_nodes_file: z.boolean(),
+  }),
+  'POST /cluster/regions': versionSchema,
+  'POST /cluster/regions/remove': versionSchema,
+  'POST /cluster/settings': clusterSettingsSchema.extend(cachesSchema.shape),
+  'POST /cluster/upgrade': levelSchema,
+  'POST /cluster/wishes': versionSchema,
+  'GET /debug/ae': antiEntropySchema.extend({
+    total_pulled: z.number(),
+    owners: z.array(
+      antiEntropySchema.shape.owners.element.extend({ sent_bytes: z.number(), received_bytes: z.number() }),
+    ),
+  }),
+  'GET /debug/backup': runningJob,
+  'POST /debug/backup': jobSchema,
+  'POST /debug/backup/moment': z.object({ is: z.boolean() }),
+  'GET /debug/cluster': clusterFiguresSchema,
+  'GET /debug/figures': figuresSchema,
+  'GET /debug/compact': runningJob,
+  'POST /debug/compact': jobSchema,
+  'GET /debug/floor': floorSchema,
+  'GET /debug/hints': hintsSchema,
+  'GET /debug/load': loadSchema,
+  'GET /debug/peers': peersSchema,
+  'GET /debug/persist': cachesSchema.extend({ keys: z.number(), wal_bytes: z.number() }),
+  'GET /debug/repair': runningJob,
+  'POST /debug/repair': jobSchema,
+  'GET /debug/requests': requestsSchema,
+  'GET /debug/ring': z.object({
+    epoch: z.number(),
+    founding: z.number(),
+    cluster_id: z.string().nullable().default(null),
+    partitions_per_node: z.record(z.string(), z.number()),
+    /** Removed members that may return, to hand over records that only they have. */
+    removed: z.array(z.string()).default([]),
+    /** The placement of the key in the query. */
+    key: z.object({ owners: z.array(z.string()), fallbacks: z.array(z.string()) }).optional(),
+  }),
+  'GET /debug/scrub': runningJob,
+  'POST /debug/scrub': jobSchema,
+  'GET /debug/why': whySchema,
+  'POST /internal/get': z.discriminatedUnion('found', [
+    z.object({ found: z.literal(false) }),
+    z.object({ found: z.literal(true), record: z.object({ value: z.string(), deleted: z.boolean() }) }),
+  ]),
+} as const;

@@ -1,0 +1,295 @@
+/** The purpose and query of each route, for `/openapi.json`. docs/reference/http-api.md says more. */
+
+import * as z from 'zod';
+
+import { knownTypes } from '../console/console-schemas.ts';
+
+/** The formats of a body: a schema for JSON, or another media type. The default format comes first. */
+export type Content = z.ZodType | string | readonly (z.ZodType | string)[];
+
+export interface Description {
+  readonly summary: string;
+  readonly query?: z.ZodObject;
+  readonly headers?: z.ZodObject;
+  /** The response format, unless `response-table.ts` defines it. */
+  readonly answer?: Content;
+  readonly status?: number;
+  /** Other responses that are not errors, by status. */
+  readonly others?: Readonly<Record<number, { readonly description: string; readonly answer?: Content }>>;
+  /** The route returns 503 with the same body as 200. */
+  readonly isProbe?: true;
+  /** A request body that is not JSON. */
+  readonly body?: Content;
+  readonly isBodyOptional?: true;
+}
+
+const text = z.string().optional();
+const number = z.int().optional();
+/** Generators need a concrete type to read or send bytes. */
+const bytes = 'application/octet-stream';
+const anything = [bytes, '*/*'];
+const events = 'text/event-stream';
+/** A diagnostic response, whose fields may change. */
+const page = z.looseObject({});
+const key = z.object({ key: text, key_base64: text });
+const ofNode = { of: z.literal('node').optional().describe('only data from this node') };
+const result = z.object({ result: z.unknown() });
+const results = z.array(z.union([result, z.object({ error: z.string() })]));
+
+const siblings = z.object({
+  siblings: z.array(
+    z.object({
+      value: text,
+      value_base64: text,
+      content_type: z.string(),
+      stored_type: text,
+      written_at: z.int(),
+      etag: z.string(),
+      expires_at: number,
+    }),
+  ),
+});
+
+const ofWrite = {
+  regions: number.describe('2 waits until the write has reached another region'),
+  w: number.describe('replicas that must have the write on disk'),
+  mode: z.enum(['strict', 'sloppy']).optional(),
+  timeout: number.describe('milliseconds'),
+};
+const conditions = z.object({
+  'If-Match': text.describe('only if the key has this version, or with * any value'),
+  'If-None-Match': text.describe('with *, only if the key has no value'),
+  'X-Causal-Context': text.describe('the context or ETag of the version that this write replaces'),
+  'X-Retry-Of': text.describe(
+    'copied from a reply with an unknown outcome, so that the retry applies at most once',
+  ),
+  'X-Counts-Until': text.describe('milliseconds since 1970, after which the write is refused'),
+});
+
+/** The `/kv` paths, which are not in the route table. */
+export const keyPaths: Readonly<Record<string, Readonly<Record<string, Description>>>> = {
+  '/kv/{key}': {
+    get: {
+      summary: 'The value of a key.',
+      query: z.object({
+        r: number.describe('replicas that must answer'),
+        mode: ofWrite.mode,
+        timeout: ofWrite.timeout,
+        read: z.enum(['home']).optional().describe('reads from the home region of the key'),
+      }),
+      headers: z.object({
+        'If-None-Match': text.describe('the ETag of a version: 304 if it is still current'),
+        'If-Match': text.describe('the ETag of a version: 412 if it is not current'),
+        Prefer: text.describe('wait=2 waits up to 2 seconds for a change before it returns 304 or 404'),
+        Range: text.describe('items=0- reads a large collection in parts'),
+      }),
+      answer: anything,
+      others: {
+        206: { description: 'A part of a large collection.', answer: anything },
+        300: {
+          description: 'The values of a key that keeps siblings.',
+          answer: [siblings, 'multipart/mixed'],
+        },
+        304: { description: 'The key still has this version.' },
+      },
+    },
+    put: {
+      summary: 'Writes a value, which keeps its Content-Type.',
+      query: z.object({
+        ...ofWrite,
+        ttl: number.describe('milliseconds until it expires'),
+        expires_at: number.describe('when it expires, in milliseconds since 1970'),
+      }),
+      headers: conditions,
+      body: bytes,
+      status: 204,
+    },
+    delete: {
+      summary: 'Deletes a key. Succeeds even if the key does not exist.',
+      query: z.object(ofWrite),
+      headers: conditions,
+      status: 204,
+    },
+    post: {
+      summary: 'Atomically adds to an integer, and returns the sum.',
+      query: z.object({
+        add: z.string(),
+        least: text.describe('the minimum: a lower sum is refused with 412'),
+        ttl: number,
+        timeout: ofWrite.timeout,
+      }),
+      headers: conditions,
+      answer: z.unknown().meta({ type: 'integer', format: 'int64' }),
+      others: { 204: { description: 'The items of a request with Content-Range were appended.' } },
+    },
+  },
+};
+
+export const descriptions: Readonly<Partial<Record<string, Description>>> = {
+  'GET /openapi.json': { summary: 'This document.', answer: page },
+  'GET /openapi': { summary: 'This document as a page.', answer: 'text/html' },
+  'GET /health': {
+    summary: 'Whether this node is healthy.',
+    answer: ['text/plain', z.looseObject({ ok: z.boolean() })],
+    isProbe: true,
+  },
+  'GET /ready': {
+    summary: 'Whether reads and writes find their quorum through this node now.',
+    isProbe: true,
+  },
+  'GET /spare': { summary: 'Whether the cluster can tolerate stopping this node now.', isProbe: true },
+  'GET /metrics': { summary: 'Metrics for Prometheus.', answer: 'text/plain' },
+  'GET /keys': {
+    summary: 'A page of all keys, in no useful order.',
+    query: z.object({
+      prefix: text,
+      limit: number,
+      cursor: text.describe('the cursor of the previous page'),
+    }),
+  },
+  'POST /keys': {
+    summary: 'Updates several keys in one transaction, if all conditions hold.',
+    headers: conditions.pick({ 'X-Retry-Of': true, 'X-Counts-Until': true }),
+    status: 204,
+  },
+  'GET /keys/tree': {
+    summary: 'The keys below a prefix, and its branches.',
+    query: z.object({
+      prefix: text,
+      cursor: text.describe('the cursor of the previous page'),
+      match: text.describe('a pattern such as *cart*'),
+      type: z.enum(knownTypes).optional(),
+    }),
+  },
+  'POST /keys/about': { summary: 'The types of keys, and when they expire.' },
+  'GET /keys/activity': {
+    summary: 'The recent writers of a key, and its viewers in the console.',
+    query: key.extend({
+      ...ofNode,
+      window: text.describe('distinguishes browser windows of the same user'),
+      changed: z.enum(['yes', 'no']).optional().describe('whether this viewer has unsaved changes'),
+    }),
+  },
+  'POST /keys/watch': { summary: 'Events for keys that change.', answer: events },
+  'POST /keys/turn': {
+    summary: 'Takes an advisory lock on keys, and sends an event when it is granted.',
+    answer: events,
+  },
+  'POST /commands': { summary: 'Runs Redis commands.', answer: z.object({ replies: z.array(z.unknown()) }) },
+  'GET /commands': { summary: 'The supported Redis commands.' },
+  'GET /ring': { summary: 'The addresses of the replicas of each partition, for clients.' },
+  'GET /user': { summary: 'The authenticated user and its permissions.' },
+  'POST /messages': {
+    summary: 'Publishes a message to a pub/sub channel.',
+    query: z.object({ channel: z.string() }),
+    body: bytes,
+    answer: z.object({ delivered: z.int() }),
+  },
+  'GET /messages': {
+    summary: 'Subscribes to pub/sub channels, as server-sent events.',
+    query: z.object({ channel: text, pattern: text }),
+    answer: events,
+  },
+  'POST /redis': { summary: 'Runs a Redis command, as @upstash/redis sends it.', answer: result },
+  'POST /redis/pipeline': { summary: 'Runs several Redis commands.', answer: results },
+  'POST /redis/multi-exec': { summary: 'Runs several Redis commands in one transaction.', answer: results },
+  'GET /redis/*': { summary: 'Runs the Redis command in the path.', answer: result },
+  'POST /redis/*': {
+    summary: 'Runs the Redis command in the path, with the body as its last argument.',
+    body: bytes,
+    isBodyOptional: true,
+    answer: result,
+  },
+  'PUT /redis/*': {
+    summary: 'Runs the Redis command in the path, with the body as its last argument.',
+    body: bytes,
+    isBodyOptional: true,
+    answer: result,
+  },
+  'GET /redis/subscribe/*': {
+    summary: 'The messages of channels, as @upstash/redis reads them.',
+    answer: events,
+  },
+  'POST /redis/subscribe/*': {
+    summary: 'The messages of channels, as @upstash/redis reads them.',
+    answer: events,
+  },
+  'GET /redis/psubscribe/*': {
+    summary: 'The messages of channels that match patterns, as @upstash/redis reads them.',
+    answer: events,
+  },
+  'POST /redis/psubscribe/*': {
+    summary: 'The messages of channels that match patterns, as @upstash/redis reads them.',
+    answer: events,
+  },
+  'GET /cluster': { summary: 'The members and their status.' },
+  'GET /cluster/plan': { summary: 'The partitions that the staged membership changes would move.' },
+  'POST /cluster/members': {
+    summary: 'Adds members, which own no partitions until a plan is applied.',
+    status: 202,
+  },
+  'POST /cluster/wishes': {
+    summary: 'Stages membership changes: leave, remove, replace, weight or zone.',
+    status: 202,
+  },
+  'POST /cluster/apply': { summary: 'Applies the plan, and starts moving partitions.', status: 202 },
+  'POST /cluster/give-up': {
+    summary: 'Gives up lost members, so that the cluster continues without them.',
+    status: 202,
+  },
+  'POST /cluster/cancel': {
+    summary: 'Discards the staged changes, and reverts a change in progress.',
+    status: 202,
+  },
+  'POST /cluster/settings': { summary: 'Changes settings that all nodes share.', status: 202 },
+  'POST /cluster/upgrade': { summary: 'Raises the compatibility level of the cluster.', status: 202 },
+  'GET /cluster/regions': { summary: 'The regions and their replication lag.' },
+  'POST /cluster/regions': { summary: 'Links this cluster to another region.', status: 202 },
+  'POST /cluster/regions/remove': { summary: 'Removes a region.', status: 202 },
+  'POST /internal/get': { summary: 'This node’s own record of a key.' },
+  'POST /internal/put': { summary: 'Merges a record into this node’s store.', answer: page },
+  'POST /internal/keys': { summary: 'A page of this node’s own keys with their versions.', answer: page },
+  'GET /debug/why': {
+    summary: 'The copy of a key on each node, and how it arrived.',
+    query: key,
+  },
+  'GET /debug/ring': { summary: 'The partitions per node, and the replicas of a given key.', query: key },
+  'GET /debug/load': { summary: 'Running and queued requests.' },
+  'GET /debug/hints': { summary: 'Hints that this node stores for other nodes.' },
+  'GET /debug/ae': { summary: 'Anti-entropy status: differences between replicas.' },
+  'GET /debug/floor': { summary: 'The tombstone floor of each partition.' },
+  'GET /debug/persist': { summary: 'Storage statistics.' },
+  'GET /debug/peers': { summary: 'The other nodes as this one sees them.' },
+  'GET /debug/figures': { summary: 'Statistics of this node for the console.' },
+  'GET /debug/cluster': { summary: 'Statistics of all nodes for the console.' },
+  'GET /debug/requests': { summary: 'Recent failed and slow requests.', query: z.object(ofNode) },
+  'GET /debug/repair': { summary: 'The progress of a repair.' },
+  'POST /debug/repair': {
+    summary: 'Starts a repair with the other replicas.',
+    status: 202,
+  },
+  'GET /debug/scrub': { summary: 'The progress of a scrub.' },
+  'POST /debug/scrub': { summary: 'Starts a scrub, which verifies all stored data.', status: 202 },
+  'GET /debug/compact': { summary: 'The progress of a compaction.' },
+  'POST /debug/compact': { summary: 'Starts a compaction, which frees superseded versions.', status: 202 },
+  'GET /debug/backup': { summary: 'The progress of a backup copy.' },
+  'POST /debug/backup': {
+    summary: 'Copies the store.',
+    query: z.object({ moment: text }),
+    status: 202,
+  },
+  'DELETE /debug/backup': { summary: 'Removes a copy.', query: z.object({ copy: z.string() }), status: 204 },
+  'POST /debug/backup/moment': {
+    summary: 'Coordinates a consistent end point for the backup copies of all nodes.',
+    query: z.object({ hold_ms: text }),
+  },
+  'POST /debug/backup/done': {
+    summary: 'Notes that a backup of the whole cluster is finished.',
+    status: 204,
+  },
+  'GET /debug/backup/file': {
+    summary: 'A chunk of a file of a backup copy.',
+    query: z.object({ copy: z.string(), path: z.string(), from: z.string() }),
+    answer: bytes,
+  },
+};

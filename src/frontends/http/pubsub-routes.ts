@@ -1,0 +1,177 @@
+/**
+ * `/messages`: pub/sub over HTTP, on the same channels as Redis' `PUBLISH` and `SUBSCRIBE`.
+ *
+ *   POST /messages?channel=news                       the body is the message; answers {"delivered":2}
+ *   GET  /messages?channel=news&pattern=chat/*        server-sent events, each with the JSON of one message
+ *
+ * A stream starts with a comment once its subscriptions are active.
+ */
+
+import { badRequest, StoreError } from '../../core/errors.ts';
+import type { ChannelMessage } from '../../protocol/channel-messages.ts';
+import type { MessagesApi } from '../../replica/pubsub/message-exchange.ts';
+import type { Subscriber } from '../../replica/pubsub/subscriptions.ts';
+import type { Access } from '../access/access.ts';
+import type { ClientReply } from './connection/client-reply.ts';
+import type { EventStreams } from './connection/event-streams.ts';
+import { encodeBase64, utf8TextOf } from '../values/json-key.ts';
+import { percentDecode } from './kv/key-path.ts';
+import { json, route, routeWithBytes, type Route } from './route.ts';
+
+const forbidden = new StoreError('PERMISSION_DENIED', 'this user may not use this channel');
+
+interface MessageRoutesOptions {
+  readonly messages: MessagesApi;
+  readonly streams: EventStreams;
+  readonly access: Access;
+  readonly valueBytesMax: number;
+}
+
+/** The channels and patterns in a query. Both may be any bytes. */
+interface Names {
+  readonly channels: readonly Uint8Array[];
+  readonly patterns: readonly Uint8Array[];
+}
+
+export function messageRoutes(
+  streams: MessageStreams,
+  { messages, valueBytesMax }: MessageRoutesOptions,
+): readonly Route[] {
+  return [
+    routeWithBytes('POST /messages', 'user', valueBytesMax, async ({ query, body, reply: { user } }) => {
+      const { channels, patterns } = namesIn(query);
+      const [channel, ...others] = channels;
+      if (channel === undefined || others.length > 0 || patterns.length > 0) {
+        throw badRequest('name the channel of the message, such as ?channel=news');
+      }
+      if (user?.mayUseChannel(channel) === false) throw forbidden;
+      return json({ delivered: await messages.publish({ channel, content: body, isSharded: false }) });
+    }),
+    route('GET /messages', 'user', ({ query, reply }) => {
+      const names = namesIn(query);
+      if (names.channels.length + names.patterns.length === 0) {
+        throw badRequest(
+          'name a channel or pattern to subscribe to, such as ?channel=news or ?pattern=chat/*',
+        );
+      }
+      streams.open(reply, names);
+      return undefined;
+    }),
+  ];
+}
+
+/** How a stream formats pub/sub messages. */
+export interface StreamForm {
+  /** The first bytes of the stream, sent once its subscriptions are active. */
+  readonly beginning: string;
+  /** Streams that have the same function share its result. */
+  readonly eventOf: (message: ChannelMessage, pattern: Uint8Array | undefined) => Uint8Array;
+}
+
+const asJson: StreamForm = { beginning: ': subscribed\n\n', eventOf };
+
+interface EncodedEvent {
+  readonly form: StreamForm['eventOf'];
+  readonly pattern: Uint8Array | undefined;
+  readonly bytes: Uint8Array;
+}
+
+export class MessageStreams {
+  readonly #options: MessageRoutesOptions;
+  /** The events of messages that are being delivered, so that each is encoded once for all its subscribers. */
+  readonly #events = new WeakMap<ChannelMessage, EncodedEvent[]>();
+
+  constructor(options: MessageRoutesOptions) {
+    this.#options = options;
+  }
+
+  /** Throws `PERMISSION_DENIED` or `OVERLOADED`. */
+  open(reply: ClientReply, names: Names, { beginning, eventOf: shown }: StreamForm = asJson): void {
+    if (!this.#areAllowed(reply, names)) throw forbidden;
+    const { messages, streams } = this.#options;
+    const { channels, patterns } = names;
+    const subscriber: Subscriber = {
+      receive: (message, pattern) => {
+        if (this.#areAllowed(reply, names)) streams.send(reply, this.#eventOf(shown, message, pattern));
+        else reply.destroy();
+      },
+    };
+    const unsubscribe = (): void => {
+      for (const channel of channels) messages.unsubscribe('channels', channel, subscriber);
+      for (const pattern of patterns) messages.unsubscribe('patterns', pattern, subscriber);
+    };
+    streams.open(reply, { names: channels, patterns }, beginning, () => {
+      try {
+        for (const channel of channels) messages.subscribe('channels', channel, subscriber);
+        for (const pattern of patterns) messages.subscribe('patterns', pattern, subscriber);
+      } catch (error) {
+        unsubscribe();
+        throw error;
+      }
+      // The response headers confirm the subscriptions, so they are held back until the subscriptions are active.
+      const subscribed = messages.whenSubscribed();
+      if (subscribed !== undefined) reply.req.socket.cork();
+      void subscribed?.then(() => reply.req.socket.uncork());
+      return unsubscribe;
+    });
+  }
+
+  #eventOf(
+    form: StreamForm['eventOf'],
+    message: ChannelMessage,
+    pattern: Uint8Array | undefined,
+  ): Uint8Array {
+    // A message is delivered pattern by pattern, so only the current pattern's events are cached.
+    const events = this.#events.get(message)?.filter((event) => event.pattern === pattern) ?? [];
+    const known = events.find((event) => event.form === form);
+    const bytes = known?.bytes ?? form(message, pattern);
+    if (known === undefined) this.#events.set(message, [...events, { form, pattern, bytes }]);
+    return bytes;
+  }
+
+  /** Whether the client may subscribe to these channels and patterns, by its current permissions. */
+  #areAllowed(reply: ClientReply, { channels, patterns }: Names): boolean {
+    const { users } = this.#options.access;
+    if (users === undefined) return true;
+    const user = reply.user && users.presentOf(reply.user);
+    return (
+      user !== undefined &&
+      channels.every((channel) => user.mayUseChannel(channel)) &&
+      patterns.every((pattern) => user.mayUsePattern(pattern))
+    );
+  }
+}
+
+function eventOf({ channel, content }: ChannelMessage, pattern: Uint8Array | undefined): Uint8Array {
+  const fields = {
+    ...fieldOf('channel', channel),
+    ...(pattern === undefined ? {} : fieldOf('pattern', pattern)),
+    ...fieldOf('message', content),
+  };
+  return Buffer.from(`data: ${JSON.stringify(fields)}\n\n`);
+}
+
+/** A field with the bytes as text, or as `<name>_base64` if they are not UTF-8. */
+function fieldOf(name: string, bytes: Uint8Array): Record<string, string> {
+  const text = utf8TextOf(bytes);
+  return text === undefined ? { [`${name}_base64`]: encodeBase64(bytes) } : { [name]: text };
+}
+
+/** Throws `BAD_REQUEST`. */
+function namesIn(query: string): Names {
+  const channels: Uint8Array[] = [];
+  const patterns: Uint8Array[] = [];
+  for (const part of query.split('&')) {
+    const equals = part.indexOf('=');
+    const [name, value] = [part.slice(0, Math.max(equals, 0)), part.slice(equals + 1)];
+    // Forms and libraries encode a space as a plus.
+    const bytes = percentDecode(value.replaceAll('+', ' '));
+    if (name === 'channel') channels.push(bytes);
+    else if (name === 'pattern') patterns.push(bytes);
+    else if (part !== '') {
+      const text = `"${part.slice(0, 64)}" is not understood; allowed are channel and pattern`;
+      throw badRequest(text);
+    }
+  }
+  return { channels, patterns };
+}
