@@ -403,11 +403,11 @@ export class Failover {
 
   /** Updates the estimate of the nodes' clocks from the timestamp of a write that was just acknowledged. */
   #learnTime(tag: string | null): void {
-    const stampMs = Number(/^(?:W\/)?"?(\d+)-/.exec(tag ?? '')?.[1] ?? NaN);
-    if (Number.isNaN(stampMs)) return;
+    const timestampMs = Number(/^(?:W\/)?"?(\d+)-/.exec(tag ?? '')?.[1] ?? NaN);
+    if (Number.isNaN(timestampMs)) return;
     const { now, wallNow = now } = this.#environment;
-    this.#nodesAheadMs = stampMs - now();
-    this.#nodesAheadOfWallMs = stampMs - wallNow();
+    this.#nodesAheadMs = timestampMs - now();
+    this.#nodesAheadOfWallMs = timestampMs - wallNow();
   }
 
   /** Sleeps for `delayMs`, or until `until` resolves. If the signal aborts, rejects with its reason. */

@@ -28,16 +28,16 @@ async function start(): Promise<{ store: LogStore; replica: Replica; counters: C
   const store = await openTestStore(new SimDisk());
   const counters = silentCounters();
   const promise = {
-    check: (stamp: number): void => {
-      if (stamp <= promisedMs) throw new StoreError('STALE_VERSION', 'promised away');
+    check: (timestamp: number): void => {
+      if (timestamp <= promisedMs) throw new StoreError('STALE_VERSION', 'promised away');
     },
   };
   return { store, replica: replicaOn(store, { observer: counters, promise }), counters };
 }
 
-function recordAt(stamp: number): StoredRecord {
-  const key = new TextEncoder().encode(`stamped ${stamp}`);
-  return encodeRecord({ key, dot: { wallMs: stamp, counter: 0, actor: 'n2.test' } }, crc32);
+function recordAt(timestamp: number): StoredRecord {
+  const key = new TextEncoder().encode(`stamped ${timestamp}`);
+  return encodeRecord({ key, dot: { wallMs: timestamp, counter: 0, actor: 'n2.test' } }, crc32);
 }
 
 const fresh = { origin: 0, ageMsMax: 2_000 };

@@ -104,8 +104,8 @@ export const agreementMutations: readonly Mutation[] = [
     name: 'agreement-conditions-are-written',
     promise: 'a failed condition is confirmed by a rewrite before its client gets the reply',
     file: 'src/replica/consensus/round.ts',
-    find: "if (result === 'held') return this.#settle(decided, stamp);",
-    replace: "if (result === 'held' || made.length === 0) return this.#settle(decided, stamp);",
+    find: "if (result === 'held') return this.#settle(decided, ballot);",
+    replace: "if (result === 'held' || made.length === 0) return this.#settle(decided, ballot);",
     tests: [line],
   },
   {
@@ -241,7 +241,7 @@ export const agreementMutations: readonly Mutation[] = [
     promise: 'an update that got no reply is looked up in the history before it is retried',
     file: 'src/replica/consensus/round.ts',
     find: 'change.attempts.push(attempt);',
-    replace: "if (stamp.restsOn === 'claim') change.attempts.push(attempt);",
+    replace: "if (ballot.mode === 'prepared') change.attempts.push(attempt);",
     tests: [runs],
   },
   {

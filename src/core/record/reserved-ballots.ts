@@ -9,10 +9,10 @@ import { compareDots, type Dot } from './dot.ts';
 /** Number of ballots that a version reserves. */
 export const dotsClaimed = 1_024;
 
-/** The last ballot that a consensus version reserves, if `stamp` is another proposer's ballot in the reserved range. */
-export function claimAgainst(stamp: Dot, { wallMs, counter, actor }: Dot): Dot | undefined {
-  const isWithin = stamp.wallMs === wallMs && stamp.counter <= counter + dotsClaimed;
-  if (!isWithin || stamp.actor === actor || compareDots(stamp, { wallMs, counter, actor }) < 0)
+/** The last ballot that a consensus version reserves, if `ballot` is another proposer's ballot in the reserved range. */
+export function claimAgainst(ballot: Dot, { wallMs, counter, actor }: Dot): Dot | undefined {
+  const isWithin = ballot.wallMs === wallMs && ballot.counter <= counter + dotsClaimed;
+  if (!isWithin || ballot.actor === actor || compareDots(ballot, { wallMs, counter, actor }) < 0)
     return undefined;
   return { wallMs, counter: Math.min(hlcCounterMax, counter + dotsClaimed), actor };
 }

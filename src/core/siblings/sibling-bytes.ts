@@ -74,12 +74,12 @@ const sibling: Field<Sibling> = {
     writer.ascii(dot.actor).ascii(contentType).bytes(value);
   },
   read: (reader) => {
-    const stamp = time.read(reader);
+    const timestamp = time.read(reader);
     const expiresAtMs = reader.uint48();
     const [actorLength, typeLength, valueBytes] = [reader.uint8(), reader.uint8(), reader.uint32()];
     const actor = reader.text(actorTexts, actorLength);
     const contentType = reader.text(contentTypes, typeLength);
-    return { dot: { ...stamp, actor }, contentType, expiresAtMs, value: reader.bytes(valueBytes) };
+    return { dot: { ...timestamp, actor }, contentType, expiresAtMs, value: reader.bytes(valueBytes) };
   },
 };
 

@@ -67,7 +67,7 @@ export interface ChangeRunOptions {
 export class ChangeRun {
   readonly #options: ChangeRunOptions;
   readonly #run: EntryRun;
-  readonly #stampMs: number;
+  readonly #timestampMs: number;
   readonly #sentAtMs: number;
   readonly #tallies: OwnerTallies;
   /** For each version, the number of asked replicas that have refused it. On the fast path this node is not asked. */
@@ -90,7 +90,7 @@ export class ChangeRun {
     const pages = changes.flatMap((change) => change.pages);
     const records = changes.map(({ record }) => record);
     this.#run = runOf(records, nodeContext.checksum, pages);
-    this.#stampMs = records.reduce((earliest, { wallMs }) => Math.min(earliest, wallMs), Infinity);
+    this.#timestampMs = records.reduce((earliest, { wallMs }) => Math.min(earliest, wallMs), Infinity);
     this.#sentAtMs = nodeContext.clock.monotonicNow();
     this.#asked = holders.owners.filter((owner) => path === 'write' || owner !== nodeContext.config.id);
     this.#awaited = new Set(this.#asked);
@@ -106,7 +106,7 @@ export class ChangeRun {
     const { requestTimeoutMs: timeoutMs } = config.timing;
     const run = this.#run;
     // The stability floor must stay below the versions while their RPCs are in flight.
-    writesUnderWay.begin(this.#stampMs);
+    writesUnderWay.begin(this.#timestampMs);
     this.#waiting = this.#asked.length + 1;
     // The prepare phase may already have used one timeout since the ballots were minted.
     const ageMsMax = path === 'write' ? 2 * timeoutMs : timeoutMs;
@@ -242,7 +242,7 @@ export class ChangeRun {
     if (--this.#waiting > 0) return;
     const { nodeContext, changes } = this.#options;
     for (let at = 0; at < changes.length; at++) if (this.#isSettled[at] === false) this.#giveUp(at);
-    const end = (): void => nodeContext.writesUnderWay.end(this.#stampMs);
+    const end = (): void => nodeContext.writesUnderWay.end(this.#timestampMs);
     const held = [...this.#isOwn.keys()].filter((at) => this.#tallies.isMet(at));
     if (this.#silent.length === 0 || held.length === 0) return end();
     void Promise.all(this.#silent.map((owner) => this.#keepHints(owner, held))).then(end);

@@ -91,14 +91,14 @@ test('few updates of a large value share a round, and none is lost or applied tw
 test('an attempt to take a held lock causes no write', () =>
   playOnStage({}, async (stage) => {
     const node = stage.node(1);
-    const stampOf = async (): Promise<string> => {
+    const timestampOf = async (): Promise<string> => {
       const outcome = await node.get({ key });
       return outcome.kind === 'found' ? JSON.stringify(outcome.version.dot) : outcome.kind;
     };
     for (let count = 0; count < 9; count++) await increment(node);
-    const stamp = await stampOf();
+    const timestamp = await timestampOf();
     for (const number of [1, 2, 3]) await setIfAbsent(stage.node(number), 'taken');
-    assert.equal(await stampOf(), stamp);
+    assert.equal(await timestampOf(), timestamp);
   }));
 
 test('exactly one concurrent set-if-absent wins, and a plain write is ordered before or after it', () =>

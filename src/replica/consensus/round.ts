@@ -74,12 +74,12 @@ export type RoundEnd = 'done' | 'needs claim' | 'unfinished' | 'failed';
 /** How long the fast path waits for the local disk before it falls back to a prepared round. */
 const ownDiskMsMax = 50;
 
-interface Stamp {
+interface Ballot {
   readonly dot: Dot;
   /** In monotonic time. */
   readonly atMs: number;
-  /** The mode of the round. `claim`: prepared. `promise`: fast path. `none`: read-only. */
-  readonly restsOn: 'claim' | 'promise' | 'none';
+  /** How the round gets its base: from a prepare quorum, or from the local copies, with a local promise (`fast`) or without one. */
+  readonly mode: 'prepared' | 'fast' | 'read-only';
 }
 
 export class Round {
@@ -101,33 +101,33 @@ export class Round {
 
   async play(): Promise<RoundEnd> {
     const { writesUnderWay, nodeClock, replica } = this.#nodeContext;
-    let stamp: Stamp | undefined;
+    let ballot: Ballot | undefined;
     try {
       for (const change of this.#hold.left) this.#check(change);
       const changes = this.#hold.left;
       if (changes.length === 0) return 'done';
       const records = recordsOf(changes);
-      const restsOn = this.#wayOf(changes, records);
-      const reading = restsOn === 'claim' ? undefined : replica.reads.records(records);
+      const mode = this.#chooseMode(changes, records);
+      const reading = mode === 'prepared' ? undefined : replica.reads.records(records);
       const stored = reading instanceof Promise ? await reading : reading;
       const copies = stored && this.#ownCopies(records, stored);
-      if (restsOn !== 'claim' && copies === undefined) return 'needs claim';
-      const reserving = nodeClock.reserve(restsOn === 'promise');
+      if (mode !== 'prepared' && copies === undefined) return 'needs claim';
+      const reserving = nodeClock.reserve(mode === 'fast');
       if (reserving !== undefined) {
-        if (restsOn !== 'promise') await reserving;
+        if (mode !== 'fast') await reserving;
         else if (!(await this.#isSoonOnDisk(reserving))) return 'needs claim';
       }
       // A prepared round reserves dots for a full batch, since more updates may join during the prepare phase.
-      stamp = this.#mint(copies === undefined ? replicaLimits.changesPerRound : changes.length, restsOn);
+      ballot = this.#mint(copies === undefined ? replicaLimits.changesPerRound : changes.length, mode);
       // The stability floor must stay below writes that may still arrive.
-      writesUnderWay.begin(stamp.dot.wallMs);
-      return await this.#carryOut(copies ?? (await this.#claim(records, stamp.dot)), stamp);
+      writesUnderWay.begin(ballot.dot.wallMs);
+      return await this.#carryOut(copies ?? (await this.#claim(records, ballot.dot)), ballot);
     } catch (error) {
       if (errorCodeOf(error) === 'INTERNAL') this.#onBug(error);
       for (const change of this.#hold.left) change.fail(refusalOf(error));
       return 'done';
     } finally {
-      if (stamp !== undefined) writesUnderWay.end(stamp.dot.wallMs);
+      if (ballot !== undefined) writesUnderWay.end(ballot.dot.wallMs);
     }
   }
 
@@ -156,16 +156,16 @@ export class Round {
     }
   }
 
-  #wayOf(changes: readonly PendingChange[], records: readonly NamedKey[]): Stamp['restsOn'] {
+  #chooseMode(changes: readonly PendingChange[], records: readonly NamedKey[]): Ballot['mode'] {
     const { holdersOf, turns } = this.#options;
-    if (changes.some(({ needsClaim }) => needsClaim)) return 'claim';
+    if (changes.some(({ needsClaim }) => needsClaim)) return 'prepared';
     const mustWrite = records.length > 1 || changes.some(isRewrite);
     // On contended records, fast-path writes would abort the transactions of other nodes.
-    if (mustWrite && records.some(turns.isContended)) return 'claim';
-    if (records.every(({ token }) => canAgreeAtOnce(this.#owners, holdersOf(token)))) return 'promise';
+    if (mustWrite && records.some(turns.isContended)) return 'prepared';
+    if (records.every(({ token }) => canAgreeAtOnce(this.#owners, holdersOf(token)))) return 'fast';
     const isOwner = ({ token }: NamedKey): boolean =>
       holdersOf(token).owners.includes(this.#nodeContext.config.id);
-    return !mustWrite && records.every(isOwner) ? 'none' : 'claim';
+    return !mustWrite && records.every(isOwner) ? 'read-only' : 'prepared';
   }
 
   /** The local copies as bases. Undefined if a copy is uncertain, holds siblings, or is an intent that this node can't resolve. */
@@ -220,7 +220,7 @@ export class Round {
   }
 
   /** Mints `count` dots above every timestamp seen. The last dot is the ballot. */
-  #mint(count: number, restsOn: Stamp['restsOn']): Stamp {
+  #mint(count: number, mode: Ballot['mode']): Ballot {
     const { nodeClock, config, clock } = this.#nodeContext;
     const time = nodeClock.mint(count);
     if (time === undefined) {
@@ -229,14 +229,14 @@ export class Round {
     }
     const dot = { wallMs: time.wallMs, counter: time.counter + count - 1, actor: this.#options.actor };
     const atMs = clock.monotonicNow();
-    return { dot, atMs, restsOn: restsOn === 'promise' && !nodeClock.mayPromise(time) ? 'none' : restsOn };
+    return { dot, atMs, mode: mode === 'fast' && !nodeClock.mayPromise(time) ? 'read-only' : mode };
   }
 
   /**
    * Whether the promises for this ballot can still be relied on. A replica that lost its disk assumes that promises are used within a
    * request timeout, and a new replica has promised nothing.
    */
-  #isValid({ atMs }: Stamp): boolean {
+  #isValid({ atMs }: Ballot): boolean {
     const { clock, config } = this.#nodeContext;
     return (
       clock.monotonicNow() - atMs <= config.timing.requestTimeoutMs && this.#options.owners() === this.#owners
@@ -285,12 +285,12 @@ export class Round {
     }
   }
 
-  async #carryOut(parts: readonly Part[], stamp: Stamp): Promise<RoundEnd> {
-    const isClaimed = stamp.restsOn === 'claim';
-    const failed = isClaimed ? 'failed' : 'needs claim';
-    const changes = isClaimed ? this.#withGrants(parts) : this.#hold.left;
+  async #carryOut(parts: readonly Part[], ballot: Ballot): Promise<RoundEnd> {
+    const isPrepared = ballot.mode === 'prepared';
+    const failed = isPrepared ? 'failed' : 'needs claim';
+    const changes = isPrepared ? this.#withGrants(parts) : this.#hold.left;
     // Each update gets its own dot, and even the lowest dot must be above every base.
-    const { wallMs, counter, actor } = stamp.dot;
+    const { wallMs, counter, actor } = ballot.dot;
     const first = { wallMs, counter: counter - changes.length + 1, actor };
     const isOld = parts.some(
       ({ grant: { newest } }) => newest !== undefined && compareDots(first, newest) <= 0,
@@ -298,8 +298,8 @@ export class Round {
     if (changes.length === 0 || isOld) return failed;
     const decided = await this.#decide(
       changes,
-      isClaimed ? this.#withLateWrites(parts, changes) : parts,
-      stamp,
+      isPrepared ? this.#withLateWrites(parts, changes) : parts,
+      ballot,
     );
     // The next batch of these updates also locks the additional records that they asked for.
     for (const change of changes) if (change.wanted.length > 0) change.want(change.wanted);
@@ -308,28 +308,28 @@ export class Round {
     if (decided === undefined) return failed;
     const only = decided.parts[0];
     if (only === undefined) return 'done';
-    if (!isClaimed && needsCutoff(decided, changes)) return failed;
+    if (!isPrepared && needsCutoff(decided, changes)) return failed;
     if (decided.parts.length === 1 && !only.isChanged) {
       // All updates were refused, and there is no readable value to rewrite.
-      if (only.part.grant.isUnreadable === true) return this.#settle(decided, stamp);
-      if (!isClaimed && !this.#hasOpenCopy && !changes.some(isRewrite))
-        return await this.#confirm(decided, only.part, stamp);
+      if (only.part.grant.isUnreadable === true) return this.#settle(decided, ballot);
+      if (!isPrepared && !this.#hasOpenCopy && !changes.some(isRewrite))
+        return await this.#confirm(decided, only.part, ballot);
     }
-    assertProposal(decided, stamp);
+    assertProposal(decided, ballot);
     const pages = decided.parts.some(({ added }) => added.length > 0)
       ? await this.#sendAhead(decided)
       : undefined;
-    if (!isClaimed && !this.#promise(decided.parts, stamp)) return failed;
-    const isKept = this.#unguarded === undefined || (await this.#promiseOnDisk(this.#unguarded, stamp));
+    if (!isPrepared && !this.#promise(decided.parts, ballot)) return failed;
+    const isKept = this.#unguarded === undefined || (await this.#promiseOnDisk(this.#unguarded, ballot));
     // An update may have timed out meanwhile with "nothing was changed". That must stay true, so the rest of the batch starts again.
-    if (!isKept || !this.#isValid(stamp) || decided.changes.some(({ change }) => change.isSettled)) {
+    if (!isKept || !this.#isValid(ballot) || decided.changes.some(({ change }) => change.isSettled)) {
       const { promises } = this.#nodeContext.replica;
-      if (!isClaimed) for (const { part } of decided.parts) promises.endPromise(part.key, stamp.dot, false);
+      if (!isPrepared) for (const { part } of decided.parts) promises.endPromise(part.key, ballot.dot, false);
       return failed;
     }
     return await (decided.isStep
-      ? this.#writeStep(decided, only.part.key, stamp, pages)
-      : this.#writeRecords(decided, stamp, pages));
+      ? this.#writeStep(decided, only.part.key, ballot, pages)
+      : this.#writeRecords(decided, ballot, pages));
   }
 
   #withLateWrites(parts: readonly Part[], changes: readonly PendingChange[]): readonly Part[] {
@@ -365,7 +365,7 @@ export class Round {
   #decide(
     changes: readonly PendingChange[],
     parts: readonly Part[],
-    { dot }: Stamp,
+    { dot }: Ballot,
   ): ReturnType<typeof decide> {
     const onLong = (): void => this.#hold.onLong();
     const required = this.#owners.needed.toWrite;
@@ -376,7 +376,7 @@ export class Round {
    * Confirms updates that changed nothing on the local copy. A majority read returns the chosen version, and the updates are done if they
    * change nothing on that version either.
    */
-  async #confirm(decided: Decided, { key, grant: { newest } }: Part, stamp: Stamp): Promise<RoundEnd> {
+  async #confirm(decided: Decided, { key, grant: { newest } }: Part, ballot: Ballot): Promise<RoundEnd> {
     const { clock, checksum } = this.#nodeContext;
     // Unlock the queue first: the read may need a round of its own to clear a promise (P5).
     this.#hold.free();
@@ -388,7 +388,7 @@ export class Round {
     const changes = decided.changes.map(({ change }) => change);
     const again = isSame
       ? decided
-      : await this.#decide(changes, [this.#partOf(key, { newest: shown, floorMs: 0 })], stamp);
+      : await this.#decide(changes, [this.#partOf(key, { newest: shown, floorMs: 0 })], ballot);
     if (again === undefined || again === 'unfinished' || again.parts.some(({ isChanged }) => isChanged))
       return 'needs claim';
     // Nothing was written, so report the dot of the version that was read, not the ballot.
@@ -407,9 +407,9 @@ export class Round {
   }
 
   /** Promises the ballot locally for all records (F2). False if a record no longer has the base as its newest version. */
-  #promise(parts: readonly DecidedPart[], { dot, restsOn }: Stamp): boolean {
+  #promise(parts: readonly DecidedPart[], { dot, mode }: Ballot): boolean {
     const { promises } = this.#nodeContext.replica;
-    if (restsOn !== 'promise') return false;
+    if (mode !== 'fast') return false;
     if (!parts.every(({ part }) => promises.isNewest(part.key, part.grant.newest?.version.dot))) return false;
     for (const { part } of parts) promises.promise(part.key, dot);
     return true;
@@ -420,7 +420,7 @@ export class Round {
    * (F5), but still takes plain writes, so that keys without consensus are unaffected. So the first update of a key must have its promise
    * on disk before it is sent.
    */
-  #promiseOnDisk(keys: readonly NamedKey[], { dot }: Stamp): Promise<boolean> {
+  #promiseOnDisk(keys: readonly NamedKey[], { dot }: Ballot): Promise<boolean> {
     const { replica, checksum } = this.#nodeContext;
     const claiming = replica.promises.claim(
       keys.map(({ source: key }) => encodeRecord({ key, dot }, checksum)),
@@ -429,17 +429,17 @@ export class Round {
   }
 
   /** The accept phase without intents: for one changed record, or for any number of unchanged records. */
-  #writeRecords(decided: Decided, stamp: Stamp, pages: Pages | undefined): Promise<RoundEnd> {
+  #writeRecords(decided: Decided, ballot: Ballot, pages: Pages | undefined): Promise<RoundEnd> {
     const made: Attempt[] = [];
     for (const { change, outcome, changed } of decided.changes) {
       const key = changed[0];
       if (key === undefined) continue;
-      const attempt = { key, dot: stamp.dot, outcome, isRefused: false };
+      const attempt = { key, dot: ballot.dot, outcome, isRefused: false };
       change.attempts.push(attempt);
       made.push(attempt);
     }
-    return this.#write(decided, stamp, pages, undefined).then((result) => {
-      if (result === 'held') return this.#settle(decided, stamp);
+    return this.#write(decided, ballot, pages, undefined).then((result) => {
+      if (result === 'held') return this.#settle(decided, ballot);
       for (const attempt of made) attempt.isRefused = result === 'refused';
       return 'failed';
     });
@@ -449,16 +449,16 @@ export class Round {
   async #writeStep(
     decided: Decided,
     first: NamedKey,
-    stamp: Stamp,
+    ballot: Ballot,
     pages: Pages | undefined,
   ): Promise<RoundEnd> {
     const { clock, config, observer } = this.#nodeContext;
     const { ledgers } = this.#options;
     const { changes, parts } = decided;
     const keys = parts.map(({ part }) => part.key.source);
-    const step = { dot: stamp.dot, ledger: ledgers.ledgerFor(config.id, first.token), keys };
+    const step = { dot: ballot.dot, ledger: ledgers.ledgerFor(config.id, first.token), keys };
     ledgers.begin(step.dot);
-    const isHeld = (await this.#write(decided, stamp, pages, step.ledger)) === 'held';
+    const isHeld = (await this.#write(decided, ballot, pages, step.ledger)) === 'held';
     if (!isHeld || changes.some(({ change }) => change.isSettled)) {
       void ledgers.refuse(step);
       return 'failed';
@@ -470,7 +470,7 @@ export class Round {
     const endMs = clock.monotonicNow() + config.timing.requestTimeoutMs;
     const tookEffect = await ledgers.enter({
       ...step,
-      isValid: () => this.#isValid(stamp),
+      isValid: () => this.#isValid(ballot),
       patienceMs: Math.max(
         ...changes.flatMap(({ change }) => [change.request.patienceMs ?? 0, change.leftMs(endMs)]),
       ),
@@ -480,7 +480,7 @@ export class Round {
       observer.count('steps.done', steps);
       if (steps > 1) observer.count('steps.shared', steps);
       void ledgers.close(step);
-      return this.#settle(decided, stamp);
+      return this.#settle(decided, ballot);
     }
     for (const { change } of changes) {
       // A retry can learn the outcome from the versions of the records. An update that only read runs again.
@@ -493,29 +493,29 @@ export class Round {
   /** Sends the accepts. With a `ledger`, the records are sent as intents. */
   #write(
     { parts }: Decided,
-    stamp: Stamp,
+    ballot: Ballot,
     pages: Pages | undefined,
     ledger: Uint8Array | undefined,
   ): Promise<WriteResult> {
     const { checksum, observer } = this.#nodeContext;
     const { holdersOf, turns } = this.#options;
-    const isClaimed = stamp.restsOn === 'claim';
-    assert(stamp.restsOn !== 'none', 'a ballot is prepared or promised before it is proposed');
+    const isPrepared = ballot.mode === 'prepared';
+    assert(ballot.mode !== 'read-only', 'a ballot is prepared or promised before it is proposed');
     const span = this.#span;
     return new Promise((resolve) => {
       let worst: WriteResult = 'held';
       let awaited = parts.length;
       parts.forEach(({ part: { key, grant }, record, isChanged }, at) => {
-        const before = ledger && (grant.newest ?? tombstoneAtCutoff(key, grant, stamp.dot, checksum));
+        const before = ledger && (grant.newest ?? tombstoneAtCutoff(key, grant, ballot.dot, checksum));
         const behind = isChanged ? record : before;
         const open =
           ledger &&
-          encodeOpenVersion({ key: key.source, dot: stamp.dot }, { ledger, before, behind }, checksum);
+          encodeOpenVersion({ key: key.source, dot: ballot.dot }, { ledger, before, behind }, checksum);
         const onResult = (result: WriteResult): void => {
           if (result !== 'held') {
             worst = result;
             turns.note(key);
-            if (!isClaimed) observer.count('agreement.quick-missed');
+            if (!isPrepared) observer.count('agreement.quick-missed');
           }
           if (--awaited === 0) resolve(worst);
         };
@@ -526,13 +526,13 @@ export class Round {
           span,
           onResult,
         };
-        this.#owners.write(write, isClaimed ? 'write' : 'change');
+        this.#owners.write(write, isPrepared ? 'write' : 'change');
       });
     });
   }
 
-  #settle({ changes, parts }: Decided, { restsOn }: Stamp): RoundEnd {
-    if (restsOn !== 'claim') this.#nodeContext.observer.count('agreement.quick', changes.length);
+  #settle({ changes, parts }: Decided, { mode }: Ballot): RoundEnd {
+    if (mode !== 'prepared') this.#nodeContext.observer.count('agreement.quick', changes.length);
     for (const { part, added } of parts) part.pages?.remember(added);
     const written: StoredRecord | undefined = parts.length === 1 ? parts[0]?.record : undefined;
     for (const { change, outcome } of changes) change.settle(outcome, written);
@@ -559,7 +559,7 @@ function needsCutoff({ parts }: Decided, changes: readonly PendingChange[]): boo
   );
 }
 
-function assertProposal({ parts, isStep }: Decided, { dot: ballot }: Stamp): void {
+function assertProposal({ parts, isStep }: Decided, { dot: ballot }: Ballot): void {
   assert(
     isStep || parts.length === 1 || !parts.some(({ isChanged }) => isChanged),
     'several records change only in a transaction',

@@ -53,9 +53,9 @@ async function make(
   return { clock, nodeClock, writesUnderWay, promise, boundMs: () => saved };
 }
 
-function isRefused(promise: FloorPromise, stamp: number): boolean {
+function isRefused(promise: FloorPromise, timestamp: number): boolean {
   try {
-    promise.check(stamp);
+    promise.check(timestamp);
     return false;
   } catch (error) {
     assert.equal(errorCodeOf(error), 'STALE_VERSION');
@@ -69,12 +69,12 @@ describe('the closed timestamp', () => {
     for (let round = 0; round < 20; round++) {
       await promise.extend();
       const beforeMs = clock.wallNow() - 2 * 100 - 50;
-      const { wallMs: stamp } = formerDot(
+      const { wallMs: timestamp } = formerDot(
         { wallMs: 1, counter: 0, actor: 'n1' },
         { held: undefined, beforeMs, actor: 'n1' },
       );
       clock.advance(100);
-      assert.equal(isRefused(promise, stamp), false);
+      assert.equal(isRefused(promise, timestamp), false);
     }
   });
 
@@ -141,7 +141,7 @@ describe('the closed timestamp', () => {
     clock.advance(100);
     const promised = await promise.extend();
     clock.setWall(wallMs - 400);
-    const stamp = nodeClock.mint();
-    assert.ok(stamp !== undefined && stamp.wallMs > promised);
+    const timestamp = nodeClock.mint();
+    assert.ok(timestamp !== undefined && timestamp.wallMs > promised);
   });
 });

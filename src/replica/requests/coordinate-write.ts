@@ -62,7 +62,7 @@ export interface WriteBatch {
   readonly strict: boolean;
   readonly timeoutMs: number;
   /** How long ago the records got their timestamps. */
-  readonly stampedAgoMs: number;
+  readonly timestampAgeMs: number;
   /** Called once for each write. */
   readonly onOutcome: (write: WriteRequest, outcome: WriteOutcome) => void;
   /**
@@ -94,7 +94,7 @@ class CoordinatedWrites {
   readonly #nodeContext: NodeContext;
   readonly #batch: WriteBatch;
   readonly #startMs: number;
-  readonly #stampMs: number;
+  readonly #timestampMs: number;
   /** The positions of all writes. */
   readonly #all: readonly number[];
   readonly #tallies: OwnerTallies;
@@ -133,7 +133,7 @@ class CoordinatedWrites {
     this.#batch = batch;
     this.#startMs = nodeContext.clock.monotonicNow();
     // The writes have consecutive dots, so the first has the earliest timestamp.
-    this.#stampMs = batch.run.records[0]?.wallMs ?? 0;
+    this.#timestampMs = batch.run.records[0]?.wallMs ?? 0;
     this.#all = positions(length);
     this.#tallies = new OwnerTallies(batch.holders, batch.w, length);
     this.#copies = new WriteCopies(batch.holders, {
@@ -148,7 +148,7 @@ class CoordinatedWrites {
     const { clock, isUp, writesUnderWay } = this.#nodeContext;
     const { timeoutMs } = this.#batch;
     const { owners } = this.#batch.holders;
-    writesUnderWay.begin(this.#stampMs);
+    writesUnderWay.begin(this.#timestampMs);
     this.#cancelDeadline = clock.startTimer(timeoutMs, () => {
       for (const index of this.#all) this.#giveUp(index, 'deadline');
     });
@@ -176,7 +176,7 @@ class CoordinatedWrites {
     const records = isWhole ? run : runOf(pick(run.records, indexes), checksum);
     // A short client timeout does not shorten the timeout for the nodes.
     const timeoutMs = Math.max(this.#batch.timeoutMs, config.timing.requestTimeoutMs);
-    const ageMs = this.#batch.stampedAgoMs + clock.monotonicNow() - this.#startMs;
+    const ageMs = this.#batch.timestampAgeMs + clock.monotonicNow() - this.#startMs;
     this.#waiting += holders.length;
     const isShort = run.end - run.start <= replicaLimits.lateReplyRecordBytesMax;
     sendRecords(this.#nodeContext, {
@@ -430,7 +430,7 @@ class CoordinatedWrites {
    */
   #doneWithOne(): void {
     this.#waiting--;
-    if (this.#waiting === 0) this.#nodeContext.writesUnderWay.end(this.#stampMs);
+    if (this.#waiting === 0) this.#nodeContext.writesUnderWay.end(this.#timestampMs);
   }
 
   #dotOf(index: number): Dot {
@@ -442,10 +442,10 @@ class CoordinatedWrites {
   #giveUp(index: number, reason: 'missed' | 'deadline'): void {
     if (this.#isAnswered[index] === true) return;
     const acknowledged = this.#tallies.agreed(index);
-    const { w: required, timeoutMs, holders, stampedAgoMs } = this.#batch;
+    const { w: required, timeoutMs, holders, timestampAgeMs } = this.#batch;
     const overLimit = this.#overLimit?.get(index);
     // A restarted write may have been stored by former owners, so it can't be reported as refused.
-    if (overLimit?.owners === holders.owners.length && stampedAgoMs === 0) {
+    if (overLimit?.owners === holders.owners.length && timestampAgeMs === 0) {
       this.#resolve(index, { kind: 'refused', code: 'LIMIT_EXCEEDED', message: overLimit.message });
       return;
     }

@@ -226,7 +226,7 @@ export class RequestSender {
     };
     const begin = (holders: Holders, together: readonly WriteRequest[]): void => {
       const isFormer = together[0]?.options?.writtenAs !== undefined;
-      const dot = stamped ?? this.#stamp(together);
+      const dot = stamped ?? this.#mintDot(together);
       if ('code' in dot) {
         for (const write of together) onOutcome(write, dot);
         return;
@@ -239,7 +239,7 @@ export class RequestSender {
         writes: together,
         holders,
         ...this.#settingsOf(together[0]?.options, waitedMs),
-        stampedAgoMs: isFormer ? nodeClock.wallNow - dot.wallMs : stamped === undefined ? 0 : waitedMs,
+        timestampAgeMs: isFormer ? nodeClock.wallNow - dot.wallMs : stamped === undefined ? 0 : waitedMs,
         onOutcome,
         onAgreed: end,
       });
@@ -336,7 +336,7 @@ export class RequestSender {
    * if the clock has reached its upper bound. An imported version (`writtenAs`) gets a dot in the past, unless its original time is in the
    * future.
    */
-  #stamp(writes: readonly WriteRequest[]): Dot | RefusedWrite {
+  #mintDot(writes: readonly WriteRequest[]): Dot | RefusedWrite {
     const { nodeClock, config } = this.#nodeContext;
     const { writtenAs, context: held } = writes[0]?.options ?? {};
     const nowMs = nodeClock.wallNow;

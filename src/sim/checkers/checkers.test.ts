@@ -206,11 +206,11 @@ describe('the quiet phase', () => {
 });
 
 describe('who-has-gone-writes-nothing', () => {
-  const brokenBy = (stampMs: number, outcome: WriteOutcome | NoAnswer): number =>
+  const brokenBy = (timestampMs: number, outcome: WriteOutcome | NoAnswer): number =>
     whoHasGoneWritesNothing({
       history: [
         write(1, [0, 1_000_000], outcome),
-        read(2, [4_000_000, 4_000_100], found(simulationStartWallMs + stampMs, 1)),
+        read(2, [4_000_000, 4_000_100], found(simulationStartWallMs + timestampMs, 1)),
       ],
       toleranceMs: 500,
     }).length;

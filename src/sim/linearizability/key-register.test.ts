@@ -57,9 +57,9 @@ describe('the register of a key', () => {
       write(2, [20, 30], stored(5)),
       read(3, [40, 50], found(9, 1)),
     ];
-    const [stamp, zones] = problems(history);
+    const [timestamp, zones] = problems(history);
     assert.match(
-      stamp ?? '',
+      timestamp ?? '',
       /#1 \(put\) had shown 9-0.*the later write #2 was given the earlier timestamp 5-0/,
     );
     assert.match(zones ?? '', /each of the two values would have to come wholly before the other/);

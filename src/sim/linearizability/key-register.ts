@@ -24,7 +24,7 @@ import {
 import { writerOf } from '../clients/unique-value.ts';
 import type { RegisterOperation } from './register.ts';
 
-interface StampedWrite {
+interface TimestampedWrite {
   readonly id: number;
   readonly dot: Dot;
   readonly startMicros: number;
@@ -40,13 +40,13 @@ export interface OvertakenWrite {
 
 /** The register of a key; `operations` are all operations on the key, in the order of their start. */
 export class KeyRegister {
-  readonly #writes: readonly StampedWrite[];
+  readonly #writes: readonly TimestampedWrite[];
   readonly #reads: readonly RegisterOperation[];
   readonly #shown: VersionFloor;
 
   constructor(operations: readonly Operation[]) {
     const answered = operations.filter(isAnsweredRead);
-    this.#writes = stampedWrites(operations, answered);
+    this.#writes = timestampedWrites(operations, answered);
     this.#reads = answered.map((read) => ({
       id: read.id,
       kind: 'read',
@@ -88,9 +88,12 @@ function isAnsweredRead(operation: Operation): operation is ReadOperation {
   return !isWrite(operation) && (kind === 'found' || kind === 'missing');
 }
 
-function stampedWrites(operations: readonly Operation[], reads: readonly ReadOperation[]): StampedWrite[] {
+function timestampedWrites(
+  operations: readonly Operation[],
+  reads: readonly ReadOperation[],
+): TimestampedWrite[] {
   const writes = operations.filter(isWrite).filter(mayHaveTakenEffect);
-  const byDot = new Map<string, StampedWrite>();
+  const byDot = new Map<string, TimestampedWrite>();
   for (const write of writes) {
     const dot = mintedDot(write);
     if (dot === undefined) continue;
@@ -125,7 +128,7 @@ function writeOfDot(
   );
 }
 
-function registerWrite(write: StampedWrite): RegisterOperation {
+function registerWrite(write: TimestampedWrite): RegisterOperation {
   const { id, dot, startMicros, endMicros } = write;
   return { id, kind: 'write', value: formatDot(dot), startMicros, endMicros };
 }

@@ -202,9 +202,9 @@ class NodeAway {
   async #deleteAndForget(node: SimNode): Promise<void> {
     await this.#writeAll('delete');
     const others = this.#cluster.nodes.filter((other) => other !== node);
-    const stampMs = latestWallMs(this.#cluster);
+    const timestampMs = latestWallMs(this.#cluster);
     await this.#cluster.waitUntil(
-      () => others.every((other) => hasFloorPast(other, stampMs)),
+      () => others.every((other) => hasFloorPast(other, timestampMs)),
       forgottenWithinMicros,
     );
   }

@@ -99,7 +99,7 @@ const readyWithinMicros = 10_000_000;
 /** With healthy nodes a read takes some round trips and an fsync. */
 const servedWithinMicros = 200_000;
 /** Correct clocks differ by less than half a second, but a member's readings of the other clocks may be some seconds old. */
-const stampToleranceMicros = 3_000_000;
+const timestampToleranceMicros = 3_000_000;
 /** A clock that is never set is ahead by less than this, and so are its timestamps. */
 const clocksAheadMsMax = 600;
 /**
@@ -261,7 +261,7 @@ class DurableWrites {
         ? keysAreRegisters({ history, stampsFollowTime: this.#plan.nodes === 1 })
         : []),
       ...(this.#mostClocksAreRight()
-        ? stampsFollowTime({ history, toleranceMicros: stampToleranceMicros })
+        ? stampsFollowTime({ history, toleranceMicros: timestampToleranceMicros })
         : []),
       ...(this.#noClockIsSet() ? whoHasGoneWritesNothing({ history, toleranceMs: clocksAheadMsMax }) : []),
       ...causallyLaterWins({ history }),

@@ -23,21 +23,21 @@ export async function rest(stage: Stage): Promise<string[]> {
   if (!(await cluster.startAll(startWithinMicros))) return ['a node did not start', ...failed()];
   // By then, writes that still waited for a replica at the last fault have left their hints.
   await world.sleep(4_000 * plan.timing.requestTimeoutMs);
-  let lastStampMs = latestWallMs(cluster);
+  let lastTimestampMs = latestWallMs(cluster);
   const record = cluster.nodes[0]?.api?.members.record;
   if (record !== undefined) cluster.placement = placementOfRecord(record, plan.quorum.n);
   const deadline = world.scheduler.nowMicros + restWithinMicros;
   for (;;) {
-    const unrest = await unrestIn(stage, lastStampMs);
+    const unrest = await unrestIn(stage, lastTimestampMs);
     if (unrest.length === 0 || world.scheduler.nowMicros >= deadline) return [...unrest, ...failed()];
     const hasHints = cluster.nodes.some(({ store }) => (store?.hints().length ?? 0) > 0);
     await world.sleep(lookEveryMicros);
     // The replay of a hint may rewrite its key.
-    if (hasHints) lastStampMs = latestWallMs(cluster);
+    if (hasHints) lastTimestampMs = latestWallMs(cluster);
   }
 }
 
-async function unrestIn({ cluster, plan }: Stage, lastStampMs: number): Promise<string[]> {
+async function unrestIn({ cluster, plan }: Stage, lastTimestampMs: number): Promise<string[]> {
   const hasQuickFloors = plan.timing.floorLagMs * 1_000 < restWithinMicros;
   const busy = cluster.nodes.flatMap((node) => {
     const { id, api, store } = node;
@@ -47,7 +47,7 @@ async function unrestIn({ cluster, plan }: Stage, lastStampMs: number): Promise<
       ...api.peers().flatMap((peer) => (peer.up ? [] : [`${id} does not see ${peer.id}`])),
       ...store.hints().map(({ target }) => `${id} keeps hints for ${target}`),
       ...(store.status().doubt === false ? [] : [`${id} does not vouch yet (${store.status().doubt})`]),
-      ...(!hasQuickFloors || hasFloorPast(node, lastStampMs)
+      ...(!hasQuickFloors || hasFloorPast(node, lastTimestampMs)
         ? []
         : [`the tombstone floor of ${id} has not passed the last write (${[...reasons].join(', ')})`]),
     ];
@@ -73,6 +73,6 @@ export function latestWallMs({ nodes }: SimCluster): number {
   return Math.max(...nodes.map(({ hardware }) => hardware.wallMs()));
 }
 
-export function hasFloorPast({ api }: SimNode, stampMs: number): boolean {
-  return api?.floor().partitions.every(({ floorMs }) => floorMs > stampMs) === true;
+export function hasFloorPast({ api }: SimNode, timestampMs: number): boolean {
+  return api?.floor().partitions.every(({ floorMs }) => floorMs > timestampMs) === true;
 }

@@ -19,7 +19,7 @@ interface KnownCache extends CacheCut {
 }
 
 /** The fields of a version that matter here. */
-interface StampedVersion extends KeyBytes {
+interface TimestampedVersion extends KeyBytes {
   readonly wallMs: number;
 }
 
@@ -72,13 +72,13 @@ export class CacheCuts {
   }
 
   /** Intents are evicted too. An intent that stayed would outlive the versions that replaced it, and bring back its before image. */
-  isGone(version: StampedVersion): boolean {
+  isGone(version: TimestampedVersion): boolean {
     const { wallMs } = version;
     return wallMs <= this.#latestMs && wallMs <= this.cutOf(this.nameOf(version));
   }
 
   /** Throws `STALE_VERSION` for an evicted version, so that it can't come back. */
-  check(version: StampedVersion): void {
+  check(version: TimestampedVersion): void {
     if (!this.isGone(version)) return;
     const message = `the version with timestamp ${version.wallMs} is not above the eviction cutoff of its cache`;
     throw new StoreError('STALE_VERSION', message);

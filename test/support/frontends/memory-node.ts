@@ -162,7 +162,7 @@ export class MemoryNode implements NodeApi {
     this.puts.push(request);
     if (this.write !== undefined) return this.write(request);
     const { key, value, contentType, expiresAtMs } = request;
-    const dot = this.#stamp(request);
+    const dot = this.#mintDot(request);
     request.onStamped?.(dot);
     const fields = {
       key,
@@ -178,7 +178,7 @@ export class MemoryNode implements NodeApi {
   delete(request: Partial<PutRequest> & { readonly key: Uint8Array }): Promise<WriteOutcome> {
     if (this.write !== undefined) return this.write(request);
     const { key, value = new Uint8Array(0), contentType = '' } = request;
-    return this.#store({ key, value, contentType, tombstone: true }, this.#stamp(request));
+    return this.#store({ key, value, contentType, tombstone: true }, this.#mintDot(request));
   }
 
   async get(request: RequestOptions & { readonly key: Uint8Array }): Promise<ReadOutcome> {
@@ -244,7 +244,7 @@ export class MemoryNode implements NodeApi {
     try {
       await finished(run);
       const { changes, answer } = await finished(run);
-      let dot = changes.some(({ change }) => change.kind !== 'keep') ? this.#stamp() : held(first)?.dot;
+      let dot = changes.some(({ change }) => change.kind !== 'keep') ? this.#mintDot() : held(first)?.dot;
       for (const { key, change } of changes) {
         if (change.kind === 'keep') continue;
         const stored =
@@ -319,7 +319,7 @@ export class MemoryNode implements NodeApi {
     key: Uint8Array,
     change: Change,
     pages: TreePages | undefined,
-    dot = this.#stamp(),
+    dot = this.#mintDot(),
   ): Promise<WriteOutcome> {
     const state = new KeyState({ newest: this.records.get(textOf(key)), floorMs: 0 }, this.wallMs, pages);
     state.apply(change, dot);
@@ -539,14 +539,14 @@ export class MemoryNode implements NodeApi {
     return { 'puts.acknowledged': this.puts.length };
   }
 
-  #stamp({ writtenAs, context: held }: RequestOptions = {}): Dot {
+  #mintDot({ writtenAs, context: held }: RequestOptions = {}): Dot {
     if (writtenAs !== undefined && writtenAs.wallMs <= this.wallMs) {
       return formerDot(writtenAs, { held, beforeMs: this.wallMs - 4_500, actor: 'n1.test' });
     }
     return { wallMs: this.wallMs, counter: this.#counter++, actor: 'n1.test' };
   }
 
-  async #store(fields: Omit<VersionFields, 'dot'>, dot = this.#stamp()): Promise<WriteOutcome> {
+  async #store(fields: Omit<VersionFields, 'dot'>, dot = this.#mintDot()): Promise<WriteOutcome> {
     this.#merge(encodeRecord({ ...fields, dot }, crc32));
     return { kind: 'stored', dot, acknowledged: 2, required: 2 };
   }

@@ -40,36 +40,36 @@ const steps: fc.Arbitrary<readonly Step[]> = fc.array(
 
 /** A model acceptor. Ballots are numbers, and 0 means none. */
 class ModelOwner {
-  held = { stamp: 0, agreed: false };
+  held = { timestamp: 0, agreed: false };
   claim = 0;
 
   /** The refusal that a step must get, if any. */
   judge({ kind, wallMs }: Step): ErrorCode | undefined {
     const { held } = this;
-    const isStanding = this.claim > this.held.stamp;
+    const isStanding = this.claim > this.held.timestamp;
     if (kind === 'claim') {
-      if (wallMs <= held.stamp || wallMs < this.claim) return 'CLAIMED';
+      if (wallMs <= held.timestamp || wallMs < this.claim) return 'CLAIMED';
       this.claim = wallMs;
       return undefined;
     }
     const agreed = isAgreed(wallMs);
     if (kind === 'write' && !agreed && (isStanding || held.agreed)) return 'AGREED';
-    const isHeld = wallMs === held.stamp;
+    const isHeld = wallMs === held.timestamp;
     if (
       kind === 'change' &&
       !isHeld &&
-      ((isStanding && wallMs !== this.claim) || held.stamp > baseOf(wallMs))
+      ((isStanding && wallMs !== this.claim) || held.timestamp > baseOf(wallMs))
     )
       return 'CLAIMED';
-    if (kind !== 'write' && !agreed && held.agreed && wallMs > held.stamp) {
+    if (kind !== 'write' && !agreed && held.agreed && wallMs > held.timestamp) {
       // A Paxos round rewrites both under a higher ballot.
       this.claim = Math.max(this.claim, wallMs + 0.5);
       return 'CLAIMED';
     }
     if (isStanding && wallMs < this.claim && !isHeld) return 'CLAIMED';
     // A coordinator that counts this replica must not mistake a later version for its own.
-    if (kind !== 'handoff' && wallMs < held.stamp && (agreed || held.agreed)) return 'CLAIMED';
-    if (wallMs > held.stamp) this.held = { stamp: wallMs, agreed };
+    if (kind !== 'handoff' && wallMs < held.timestamp && (agreed || held.agreed)) return 'CLAIMED';
+    if (wallMs > held.timestamp) this.held = { timestamp: wallMs, agreed };
     return undefined;
   }
 }
@@ -119,11 +119,11 @@ export function contractOfAgreement(withStore: WithStore): void {
           if (step.restart === 'crash') store = await harness.crash();
           if (step.restart === 'checkpoint') await store.checkpoint();
           const { key: bytes, token } = recordOf({ key });
-          assert.equal((await store.get(bytes, token))?.wallMs ?? 0, model.held.stamp);
+          assert.equal((await store.get(bytes, token))?.wallMs ?? 0, model.held.timestamp);
           const claims = (await store.claims(1_000)).filter((claim) => claim.hasKey(bytes));
           assert.deepEqual(
             claims.map(({ wallMs }) => wallMs),
-            model.claim > model.held.stamp ? [Math.floor(model.claim)] : [],
+            model.claim > model.held.timestamp ? [Math.floor(model.claim)] : [],
           );
         }
       }),
@@ -137,7 +137,7 @@ export function contractOfAgreement(withStore: WithStore): void {
       const held = recordOf({ key: 'a', wallMs: 5, agreed: true });
       await store.merge(held);
       const { dot } = held.version;
-      const stampOf = (wallMs: number): typeof dot => ({ ...dot, wallMs });
+      const timestampOf = (wallMs: number): typeof dot => ({ ...dot, wallMs });
       const codeFor = async (
         path: 'write' | 'change' | 'handoff',
         wallMs: number,
@@ -145,14 +145,14 @@ export function contractOfAgreement(withStore: WithStore): void {
         const record = recordOf({ key: 'a', wallMs, from: dot });
         return codeOf((await store.mergeRun(runOf([record]), path))[0]);
       };
-      assert.equal(store.isNewest(held, stampOf(4)), false, 'another version is held');
+      assert.equal(store.isNewest(held, timestampOf(4)), false, 'another version is held');
       assert.equal(store.isNewest(held, undefined), false, 'the key is not empty');
       assert.ok(store.isNewest(held, dot));
-      store.promise(held, stampOf(9));
+      store.promise(held, timestampOf(9));
       for (const path of ['write', 'change', 'handoff'] as const)
         assert.equal(await codeFor(path, 8), 'CLAIMED');
       assert.equal(codeOf((await store.claim([recordOf({ key: 'a', wallMs: 8 })]))[0]), 'CLAIMED');
-      store.endPromise(held, stampOf(9), false);
+      store.endPromise(held, timestampOf(9), false);
       await store.sync();
       assert.deepEqual(
         (await store.claims(10)).map(({ wallMs }) => wallMs),
@@ -162,11 +162,11 @@ export function contractOfAgreement(withStore: WithStore): void {
       assert.equal(await codeFor('handoff', 8), 'CLAIMED');
       assert.equal(store.isNewest(held, dot), false, 'a claim stands');
       assert.equal(await codeFor('write', 10), undefined);
-      assert.ok(store.isNewest(held, stampOf(10)));
-      store.promise(held, stampOf(12));
-      const own = recordOf({ key: 'a', wallMs: 12, from: stampOf(10) });
+      assert.ok(store.isNewest(held, timestampOf(10)));
+      store.promise(held, timestampOf(12));
+      const own = recordOf({ key: 'a', wallMs: 12, from: timestampOf(10) });
       assert.equal(codeOf((await store.mergeRun(runOf([own]), 'change'))[0]), undefined);
-      store.endPromise(held, stampOf(12), true);
+      store.endPromise(held, timestampOf(12), true);
       assert.equal(await codeFor('write', 13), undefined);
     },
   );
