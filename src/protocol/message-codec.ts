@@ -41,7 +41,7 @@ import {
   subscriptionsReply,
   subscriptionsRequest,
 } from './channel-messages.ts';
-import { claimedReply, claimRequest, turnReplies, turnRequests } from './prepare-codec.ts';
+import { promiseReply, prepareRequest, turnReplies, turnRequests } from './prepare-codec.ts';
 import { floorReplies, floorRequests } from './floor-messages.ts';
 import { forwardReplies, forwardRequests } from './forward-messages.ts';
 import { healingReplies, healingRequests } from './anti-entropy-messages.ts';
@@ -83,7 +83,7 @@ const decoder = new TextDecoder();
 const requests = new FormTable<Request>([
   ...clientRequests,
   formOf('ping', kinds.ping, encodePing, decodePing),
-  claimRequest,
+  prepareRequest,
   ...turnRequests,
   ...healingRequests,
   ...keyTraceRequests,
@@ -100,7 +100,7 @@ const replies = new FormTable<Reply>([
   ...clientReplies,
   formOf('pong', kinds.pong, encodePong, decodePong),
   formOf('refused', kinds.refused, encodeRefused, decodeRefused),
-  claimedReply,
+  promiseReply,
   ...turnReplies,
   ...healingReplies,
   keyTraceReply,

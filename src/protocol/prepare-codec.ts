@@ -13,7 +13,7 @@ import { limits } from '../core/limits.ts';
 import { tokenOf } from '../core/ring/token.ts';
 import { formsOf, formOf, key, timeoutMs } from './message-form.ts';
 import { beginFrame, bodyReader, invalidFrame, type MessageHeader } from './message-frame.ts';
-import type { ClaimedReply, ClaimRequest, RefusedRecord, TurnRequest, TurnReply } from './messages.ts';
+import type { PromiseReply, PrepareRequest, RefusedRecord, TurnRequest, TurnReply } from './messages.ts';
 import { longTailOf, readRecord, readRefusal, refusalBytes } from './request-codec.ts';
 import type { FieldReader, FieldWriter } from '../core/field-bytes.ts';
 import { flag } from '../core/fields.ts';
@@ -27,12 +27,12 @@ const cutoffFollows = 8;
 const cutoffBytes = 6;
 const answerBytes = 7;
 
-function encodeClaim(header: MessageHeader, { timeoutMs, run }: ClaimRequest): Uint8Array {
+function encodePrepare(header: MessageHeader, { timeoutMs, run }: PrepareRequest): Uint8Array {
   const writer = beginFrame(header, kinds.claim, 8 + run.end - run.start);
   return writer.uint32(Math.ceil(timeoutMs)).uint32(run.checksum).range(run).frame;
 }
 
-function decodeClaim(bytes: Uint8Array): ClaimRequest {
+function decodePrepare(bytes: Uint8Array): PrepareRequest {
   const reader = bodyReader(bytes);
   const timeoutMs = reader.uint32();
   const checksum = reader.uint32();
@@ -40,7 +40,7 @@ function decodeClaim(bytes: Uint8Array): ClaimRequest {
   return { kind: 'claim', timeoutMs, run };
 }
 
-function encodeClaimed(header: MessageHeader, reply: ClaimedReply): Uint8Array {
+function encodePromise(header: MessageHeader, reply: PromiseReply): Uint8Array {
   const { records, unsure, refusals, floorsMs, cutoffsMs } = reply;
   const refused = new Map(refusals.map(({ index, code, message }) => [index, refusalBytes(code, message)]));
   const isCutOff = longTailOf(reply) !== undefined;
@@ -61,7 +61,7 @@ function encodeClaimed(header: MessageHeader, reply: ClaimedReply): Uint8Array {
   return writer.frame;
 }
 
-function decodeClaimed(bytes: Uint8Array): ClaimedReply {
+function decodePromise(bytes: Uint8Array): PromiseReply {
   const reader = bodyReader(bytes);
   const records: (StoredRecord | undefined)[] = [];
   const floorsMs: number[] = [];
@@ -84,8 +84,8 @@ function decodeClaimed(bytes: Uint8Array): ClaimedReply {
   return cutoffsMs.some((cutoffMs) => cutoffMs > 0) ? { ...reply, cutoffsMs } : reply;
 }
 
-export const claimRequest = formOf('claim', kinds.claim, encodeClaim, decodeClaim);
-export const claimedReply = formOf('claimed', kinds.claimed, encodeClaimed, decodeClaimed);
+export const prepareRequest = formOf('claim', kinds.claim, encodePrepare, decodePrepare);
+export const promiseReply = formOf('claimed', kinds.claimed, encodePromise, decodePromise);
 
 const turnFields = {
   timeoutMs,

@@ -92,8 +92,8 @@ export const replicaLimits = {
    */
   treeVersionsWaiting: 32,
   /** The backoff of a proposer that has lost a round, so that its rival can finish: at first up to `Min`, later up to `Max`. */
-  claimPauseMsMin: 2,
-  claimPauseMsMax: 64,
+  proposerBackoffMsMin: 2,
+  proposerBackoffMsMax: 64,
   /** How long a key counts as contended, and so needs a lease, after a conflict with another node. */
   contentionMs: 1_000,
   /** How long a node starts further rounds under one lease: each costs half as much as the first, and other nodes wait meanwhile. */
@@ -122,7 +122,7 @@ export const replicaLimits = {
   /** The maximum records that one transaction may read or write. A key group is one record. */
   recordsPerStep: 1_000,
   /** The promises that a node checks at a time to find abandoned ones. */
-  claimsPerSweep: 256,
+  promisesPerSweep: 256,
   /** Partitions in one request for sums up to a floor. Each sum walks over all versions of its partition. */
   floorPartitionsPerRequest: 128,
   /** How many of its own versions a comparing node lists, or looks up, per event-loop tick. Either takes about a millisecond. */

@@ -153,8 +153,8 @@ test('a pending owner promises and accepts, but returns its records only once it
   // It may have kept this record from an earlier time as an owner.
   await store.merge(recordOf({ key: 'a', wallMs: wallMs - 1, agreed: true }));
   const toldOf = async (counter: number): Promise<unknown> => {
-    const claim = recordOf({ key: 'a', wallMs, counter });
-    const { refusals, records, unsure } = await replica.claim(runOf([claim]), { ageMsMax: 1_000 });
+    const prepare = recordOf({ key: 'a', wallMs, counter });
+    const { refusals, records, unsure } = await replica.prepare(runOf([prepare]), { ageMsMax: 1_000 });
     assert.deepEqual([refusals, unsure.size], [[], 0]);
     return records[0]?.wallMs;
   };

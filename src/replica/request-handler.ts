@@ -200,7 +200,7 @@ export class RequestHandler {
       case 'put':
         return this.#put(from, request, ageMs);
       case 'claim':
-        return replica.claim(request.run, { ageMsMax: request.timeoutMs + ageMs });
+        return replica.prepare(request.run, { ageMsMax: request.timeoutMs + ageMs });
       case 'take-turn':
         return turns
           .take(request.key, from.id)

@@ -24,7 +24,7 @@ import type { PeerIdentity, Transport } from '../ports/transport.ts';
 import type { NodeCondition, Reply } from '../protocol/messages.ts';
 import type { ClusterFile } from '../storage/node-files/cluster-file.ts';
 import type { Store } from '../storage/store.ts';
-import { ClaimSweep } from './consensus/promise-sweep.ts';
+import { PromiseSweep } from './consensus/promise-sweep.ts';
 import { StabilityFloor } from './floor/stability-floor.ts';
 import type { FloorPromise } from './floor/floor-promise.ts';
 import { AntiEntropy } from './repair/anti-entropy.ts';
@@ -135,7 +135,7 @@ export class Tenure {
   readonly handler: RequestHandler;
   readonly handoff: HintedHandoff;
   readonly #calls: RemoteCalls;
-  readonly #claimSweep: ClaimSweep;
+  readonly #promiseSweep: PromiseSweep;
   readonly #pageSweep: PageSweep;
   readonly #pages: PageExchange;
   /** Undefined if there are no other regions. */
@@ -237,7 +237,7 @@ export class Tenure {
     const ofRegions = { ...lasting, nodeContext, vouching, wholeTrees, arrivals };
     this.regionHealing = regions && new RegionHealing(ofRegions);
     this.handoff = new HintedHandoff({ nodeContext, store });
-    this.#claimSweep = new ClaimSweep({ nodeContext, store });
+    this.#promiseSweep = new PromiseSweep({ nodeContext, store });
     this.#pageSweep = new PageSweep({ nodeContext, store, trees: wholeTrees, vouchesFor });
   }
 
@@ -247,7 +247,7 @@ export class Tenure {
     this.floor.task.start();
     await this.antiEntropy.start();
     this.handoff.start();
-    this.#claimSweep.start();
+    this.#promiseSweep.start();
     this.#pageSweep.start();
     this.regionHealing?.task.start();
   }
@@ -292,7 +292,7 @@ export class Tenure {
   }
 
   async stopLoops(): Promise<void> {
-    const loops = [this.handoff, this.#claimSweep, this.#pageSweep, this.antiEntropy, this.floor.task];
+    const loops = [this.handoff, this.#promiseSweep, this.#pageSweep, this.antiEntropy, this.floor.task];
     if (this.regionHealing !== undefined) loops.push(this.regionHealing.task);
     await Promise.all(loops.map((loop) => loop.stop()));
   }

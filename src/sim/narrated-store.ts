@@ -35,9 +35,9 @@ export function narratedStore(node: NodeId, store: Store, { narrator, traceLog }
           else tell(record.key, `${describeVersion(record.version)} ${result.code}`);
         }
       }),
-    claim: (claims) =>
-      told(store.claim(claims), (results) => {
-        for (const [index, { key, version }] of claims.entries()) {
+    prepare: (prepares) =>
+      told(store.prepare(prepares), (results) => {
+        for (const [index, { key, version }] of prepares.entries()) {
           const result = results[index];
           const outcome = result === undefined || 'changed' in result ? 'granted' : result.code;
           tell(key, `claim ${describeVersion(version)} ${outcome}`);

@@ -97,8 +97,8 @@ export class Narrator {
         return `put ${describeVersion(record.version)}${target}`;
       }
       case 'claim': {
-        const claim = request.run.records.find(({ key }) => this.concerns(key));
-        return claim && `claim ${describeVersion(claim.version)}`;
+        const prepare = request.run.records.find(({ key }) => this.concerns(key));
+        return prepare && `claim ${describeVersion(prepare.version)}`;
       }
       default:
         return undefined;

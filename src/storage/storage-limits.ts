@@ -145,5 +145,5 @@ export const storageLimits = {
   /** Number of keys cached in memory, so that a comparison need not read their entries: a power of two, 17 MiB. */
   keysRemembered: 262_144,
   /** Number of keys cached in memory for Paxos promises. Promises are short-lived. */
-  claimedKeysRemembered: 4_096,
+  promisedKeysRemembered: 4_096,
 } as const;

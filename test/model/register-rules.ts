@@ -6,7 +6,7 @@
 import * as acceptor from '../../src/core/consensus/acceptor.ts';
 import type { Dot } from '../../src/core/record/dot.ts';
 import { fateOf, isPlainValue, type Fate } from '../../src/core/record/history.ts';
-import { ownersNeeded, plainWriteQuorum } from '../../src/replica/consensus/quorum-sizes.ts';
+import { quorumSizes, plainWriteQuorum } from '../../src/replica/consensus/quorum-sizes.ts';
 import { adopt, rewrite, update, type Round, type Version } from './versions.ts';
 
 export interface Quorums {
@@ -30,8 +30,8 @@ export const rules = {
   quorums(n: number): Quorums {
     const majority = Math.floor(n / 2) + 1;
     const quorum = { n, r: majority, w: majority };
-    const { toClaim, toWrite } = ownersNeeded(quorum);
-    return { prepare: toClaim, accept: toWrite, plain: plainWriteQuorum(quorum), read: majority };
+    const { toPrepare, toWrite } = quorumSizes(quorum);
+    return { prepare: toPrepare, accept: toWrite, plain: plainWriteQuorum(quorum), read: majority };
   },
   isHigher: (version: Version, other: Version): boolean => version.wallMs > other.wallMs,
   isEvicted: (base: Version, cutoffMs: number): boolean => base.wallMs <= cutoffMs,

@@ -11,7 +11,7 @@ import { encodeRecord, type StoredRecord } from '../../src/core/record/record.ts
 import { latestLevel } from '../../src/core/ring/cluster-level.ts';
 import { KeyState } from '../../src/replica/consensus/key-state.ts';
 import { withLateWrite } from '../../src/replica/consensus/late-writes.ts';
-import type { Grant } from '../../src/replica/consensus/paxos-phases.ts';
+import type { Promised } from '../../src/replica/consensus/paxos-phases.ts';
 import { Fingerprint } from './search.ts';
 import { dotAt, nameOf } from './timestamps.ts';
 
@@ -60,7 +60,7 @@ export function update(
 ): Version {
   const { ballot, base, cutoffMs } = round;
   return remembered(base, `update ${ballot.wallMs} ${cutoffMs} ${value} ${isExpiryOnly}`, () => {
-    const state = new KeyState(grantOf(round), 0);
+    const state = new KeyState(promisedOf(round), 0);
     state.apply(
       value === '' ? { kind: 'delete' } : { kind: 'put', value: Buffer.from(value), isExpiryOnly },
       ballot,
@@ -75,7 +75,7 @@ export function rewrite(round: Round): Version {
   const { ballot, base, cutoffMs } = round;
   return remembered(base, `rewrite ${ballot.wallMs} ${cutoffMs}`, () =>
     versionOf(
-      nextRecord(new KeyState(grantOf(round), 0), ballot),
+      nextRecord(new KeyState(promisedOf(round), 0), ballot),
       base ?? { changedAt: cutoffMs, valueChangedAt: cutoffMs },
     ),
   );
@@ -84,7 +84,7 @@ export function rewrite(round: Round): Version {
 /** The base from which the holder of a hint continues. */
 export function adopt(round: Round, late: Version): Version | undefined {
   const { base } = round;
-  const { newest } = withLateWrite(grantOf(round), late.record, crc32);
+  const { newest } = withLateWrite(promisedOf(round), late.record, crc32);
   if (newest === undefined || newest === base?.record) return base;
   return remembered(base, `adopt ${late.wallMs} ${late.value}`, () => {
     // An EXPIRE after a DEL changes nothing, so that DEL undoes nothing.
@@ -109,7 +109,7 @@ function remembered(base: Version | undefined, name: string, make: () => Version
   return version;
 }
 
-function grantOf({ base, cutoffMs }: Round): Grant {
+function promisedOf({ base, cutoffMs }: Round): Promised {
   return { newest: base?.record, floorMs: 0, cutoffMs };
 }
 

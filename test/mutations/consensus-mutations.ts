@@ -9,7 +9,7 @@ const ownersToBe = 'src/replica/consensus/pending-owners.test.ts';
 const rottenKeys = 'src/replica/consensus/corrupt-keys.test.ts';
 const line = 'src/replica/consensus/round.test.ts';
 const runs = 'src/replica/consensus/fast-path.test.ts';
-const claimedDots = 'src/storage/write/reserved-ballots.test.ts';
+const reservedBallots = 'src/storage/write/reserved-ballots.test.ts';
 
 export const agreementMutations: readonly Mutation[] = [
   {
@@ -32,7 +32,7 @@ export const agreementMutations: readonly Mutation[] = [
     name: 'agreement-claims-survive',
     promise: 'a promise survives a restart',
     file: 'src/storage/index/log-index.ts',
-    find: 'if (name === claimsName) return this.claims;',
+    find: 'if (name === promisesName) return this.storedPromises;',
     replace: '',
     tests: [contract],
   },
@@ -112,7 +112,7 @@ export const agreementMutations: readonly Mutation[] = [
     name: 'agreement-reads-settle',
     promise: 'a read does not return a version that a later round may still discard',
     file: 'src/replica/requests/reconcile-read.ts',
-    find: `this.#isClaimed ||= refusal?.code === 'CLAIMED';`,
+    find: "this.#hasMetPromise ||= refusal?.code === 'CLAIMED';",
     replace: `if (refusal?.code === 'CLAIMED') this.#tally.confirm(from, record.version);`,
     tests: [agreement],
   },
@@ -136,15 +136,15 @@ export const agreementMutations: readonly Mutation[] = [
     name: 'agreement-owners-to-be-tell-nothing',
     promise: 'stale data on a pending owner is not mistaken for the current value',
     file: 'src/replica/replica.ts',
-    find: 'granted.filter((index) => this.#tells(records[index]))',
-    replace: 'granted',
+    find: 'promised.filter((index) => this.#tells(records[index]))',
+    replace: 'promised',
     tests: ['src/replica/replica.test.ts'],
   },
   {
     name: 'agreement-claims-are-looked-after',
     promise: 'the promise of a dead coordinator is eventually cleared',
     file: 'src/replica/consensus/promise-sweep.ts',
-    find: 'await Promise.all(due.map((claim) => agreement.settle(claim, requestTimeoutMs, signal)));',
+    find: 'await Promise.all(due.map((promise) => agreement.settle(promise, requestTimeoutMs, signal)));',
     replace: '',
     tests: [agreement],
   },
@@ -152,7 +152,7 @@ export const agreementMutations: readonly Mutation[] = [
     name: 'agreement-lost-claims-go',
     promise: 'a replica that has lost data accepts repairs below its earlier promises',
     file: 'src/storage/log-store.ts',
-    find: 'if (this.#quarantine.hasLost) this.#index.forgetClaims();',
+    find: 'if (this.#quarantine.hasLost) this.#index.forgetPromises();',
     replace: '',
     tests: [contract],
   },
@@ -160,16 +160,16 @@ export const agreementMutations: readonly Mutation[] = [
     name: 'agreement-unreadable-gives-way',
     promise: 'a key whose value nobody can read can be written and deleted',
     file: 'src/replica/consensus/paxos-phases.ts',
-    find: 'if (!told.isMet() && !granted.isMet()) resolve(undefined);',
-    replace: 'if (!told.isMet()) resolve(undefined);',
+    find: 'if (!readable.isMet() && !promises.isMet()) resolve(undefined);',
+    replace: 'if (!readable.isMet()) resolve(undefined);',
     tests: [rottenKeys],
   },
   {
     name: 'agreement-unreadable-decides-nothing',
     promise: 'no update is based on an older value because the newest is unreadable',
     file: 'src/replica/consensus/paxos-phases.ts',
-    find: 'told.add(counts, held !== undefined && held.isUnreadable !== true);',
-    replace: 'told.add(counts, held !== undefined);',
+    find: 'readable.add(counts, held !== undefined && held.isUnreadable !== true);',
+    replace: 'readable.add(counts, held !== undefined);',
     tests: [rottenKeys],
   },
   {
@@ -216,15 +216,15 @@ export const agreementMutations: readonly Mutation[] = [
     name: 'quick-changes-are-promised',
     promise: 'the coordinator of a fast update accepts no other write of the key meanwhile',
     file: 'src/storage/write/acceptor-rules.ts',
-    find: 'if (promised === undefined || claim === undefined) return promised ?? claim;',
-    replace: 'if (promised === undefined || claim === undefined) return claim;',
+    find: 'if (promised === undefined || stored === undefined) return promised ?? stored;',
+    replace: 'if (promised === undefined || stored === undefined) return stored;',
     tests: [contract],
   },
   {
     name: 'quick-changes-end-as-claims',
     promise: 'an abandoned update leaves a promise, which is cleared like any other',
     file: 'src/storage/write/appender.ts',
-    find: 'this.merge(this.#options.index.claims, claim).then(end, () => undefined);',
+    find: 'this.merge(this.#options.index.storedPromises, promise).then(end, () => undefined);',
     replace: 'end();',
     tests: [contract, runs],
   },
@@ -248,8 +248,8 @@ export const agreementMutations: readonly Mutation[] = [
     name: 'quick-changes-never-behind-an-attempt',
     promise: 'an update that may have been applied is looked up in the history before it is retried',
     file: 'src/replica/consensus/batch-rounds.ts',
-    find: 'else for (const change of hold.left) change.needsClaim = true;',
-    replace: "else for (const change of hold.left) change.needsClaim = end !== 'failed';",
+    find: 'else for (const change of hold.left) change.needsPrepare = true;',
+    replace: "else for (const change of hold.left) change.needsPrepare = end !== 'failed';",
     tests: [line],
   },
   {
@@ -312,7 +312,7 @@ export const agreementMutations: readonly Mutation[] = [
     name: 'quick-changes-only-where-two-agree',
     promise: 'the fast path is not used where two replicas are not a majority',
     file: 'src/replica/consensus/accept-batch.ts',
-    find: 'needed.toClaim <= ownersAtOnce &&',
+    find: 'needed.toPrepare <= ownersAtOnce &&',
     replace: '',
     tests: ['src/replica/consensus/accept-batch.test.ts'],
   },
@@ -338,7 +338,7 @@ export const agreementMutations: readonly Mutation[] = [
     file: 'src/core/consensus/acceptor.ts',
     find: 'if (reserved !== undefined) return claimed(reserved);',
     replace: '',
-    tests: [claimedDots],
+    tests: [reservedBallots],
   },
   {
     name: 'next-claims-refuse-plain-versions',
@@ -346,7 +346,7 @@ export const agreementMutations: readonly Mutation[] = [
     file: 'src/core/consensus/acceptor.ts',
     find: 'if (!agreed && held?.agreed === true && dot.wallMs > floorMs) {',
     replace: 'if (!agreed && held?.agreed === true && dot.wallMs < 0) {',
-    tests: [claimedDots],
+    tests: [reservedBallots],
   },
   {
     name: 'next-claims-are-looked-after',
@@ -354,6 +354,6 @@ export const agreementMutations: readonly Mutation[] = [
     file: 'src/storage/write/acceptor-rules.ts',
     find: 'if (nack.needsRound === true) this.#options.note(key, nack.dot);',
     replace: '',
-    tests: [claimedDots],
+    tests: [reservedBallots],
   },
 ];

@@ -97,7 +97,7 @@ export const regionMutations: readonly Mutation[] = [
     name: 'region-home-grants-no-more',
     promise: 'a replica that knows of the new home region takes part in no round',
     file: 'src/storage/write/appender.ts',
-    find: 'if (!homes.isAgreedHere(claim)) throw notAgreedHere();',
+    find: 'if (!homes.isAgreedHere(prepare)) throw notAgreedHere();',
     replace: '',
     tests: ['src/storage/write/followed-keys.test.ts'],
   },

@@ -563,7 +563,7 @@ export const storageMutations: readonly Mutation[] = [
     name: 'claims-stay-behind-their-version',
     promise: 'whoever is granted a claim reads the version that it was granted on',
     file: 'src/storage/write/appender.ts',
-    find: 'const isBehind = space === index.claims && this.#stagedOf(index.own, version) !== undefined;',
+    find: 'const isBehind = space === index.storedPromises && this.#stagedOf(index.own, version) !== undefined;',
     replace: 'const isBehind = false;',
     tests: ['src/storage/log-store-contract.test.ts'],
   },

@@ -9,7 +9,7 @@
  */
 
 import { hlcCounterMax } from '../hybrid-logical-clock.ts';
-import { claimAgainst } from '../record/reserved-ballots.ts';
+import { reservedBallotAgainst } from '../record/reserved-ballots.ts';
 import { compareDots, type Dot } from '../record/dot.ts';
 import { isUpToBase, type Ancestor } from '../record/history.ts';
 
@@ -195,7 +195,7 @@ function mayBeForgotten({ held, floorMs, cutoffMs }: AcceptorState, { wallMs }: 
 
 /** compat(level 3): a consensus version reserves the next ballots for its proposer (reserved-ballots.ts). */
 function reservedAgainst(held: HeldVersion | undefined, dot: Dot): Dot | undefined {
-  return held?.agreed === true ? claimAgainst(dot, held.dot) : undefined;
+  return held?.agreed === true ? reservedBallotAgainst(dot, held.dot) : undefined;
 }
 
 /** No proposer relies on the promise that marks an intent. */

@@ -3,7 +3,7 @@
 import { StoreError } from '../errors.ts';
 import type { Dot } from './dot.ts';
 
-export class ClaimedError extends StoreError {
+export class NackError extends StoreError {
   /** The ballot that the next attempt has to exceed. */
   readonly dot: Dot;
 
@@ -11,7 +11,7 @@ export class ClaimedError extends StoreError {
   constructor(code: 'CLAIMED' | 'AGREED', { wallMs, counter, actor }: Dot) {
     const why = code === 'CLAIMED' ? 'a later attempt to update the key' : 'the key is under consensus';
     super(code, `${why}: ${wallMs}-${counter}-${actor}`, { retryable: true });
-    this.name = 'ClaimedError';
+    this.name = 'NackError';
     this.dot = { wallMs, counter, actor };
   }
 }

@@ -7,12 +7,12 @@ import { hlcCounterMax } from '../hybrid-logical-clock.ts';
 import { compareDots, type Dot } from './dot.ts';
 
 /** Number of ballots that a version reserves. */
-export const dotsClaimed = 1_024;
+export const ballotsReserved = 1_024;
 
 /** The last ballot that a consensus version reserves, if `ballot` is another proposer's ballot in the reserved range. */
-export function claimAgainst(ballot: Dot, { wallMs, counter, actor }: Dot): Dot | undefined {
-  const isWithin = ballot.wallMs === wallMs && ballot.counter <= counter + dotsClaimed;
+export function reservedBallotAgainst(ballot: Dot, { wallMs, counter, actor }: Dot): Dot | undefined {
+  const isWithin = ballot.wallMs === wallMs && ballot.counter <= counter + ballotsReserved;
   if (!isWithin || ballot.actor === actor || compareDots(ballot, { wallMs, counter, actor }) < 0)
     return undefined;
-  return { wallMs, counter: Math.min(hlcCounterMax, counter + dotsClaimed), actor };
+  return { wallMs, counter: Math.min(hlcCounterMax, counter + ballotsReserved), actor };
 }

@@ -6,7 +6,7 @@ import { jointOwners } from '../../core/quorum.ts';
 import { latestLevel, levelFor } from '../../core/ring/cluster-level.ts';
 import type { NodeContext } from '../node-context.ts';
 import { canAgreeAtOnce } from './accept-batch.ts';
-import { ownersNeeded } from './quorum-sizes.ts';
+import { quorumSizes } from './quorum-sizes.ts';
 
 const nodes = ['n1', 'n2', 'n3', 'n4', 'n5'].map((id) => id as NodeId);
 
@@ -30,7 +30,7 @@ function canAgree({
     placement: { level },
     isUp: (node: NodeId) => up.includes(node),
   } as unknown as NodeContext;
-  return canAgreeAtOnce({ nodeContext, needed: ownersNeeded(quorum) }, jointOwners(owners, ownersToBe));
+  return canAgreeAtOnce({ nodeContext, needed: quorumSizes(quorum) }, jointOwners(owners, ownersToBe));
 }
 
 test('the fast path is used where two replicas are a majority and the proposer is a replica', () => {

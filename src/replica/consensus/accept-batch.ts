@@ -20,23 +20,23 @@ import type { RefusedRecord } from '../../protocol/messages.ts';
 import type { Span } from '../../ports/tracing.ts';
 import { contextFor, type NodeContext } from '../node-context.ts';
 import type { CallResult } from '../peers/remote-calls.ts';
-import { patienceWith, type OwnersNeeded, type WriteResult } from './quorum-sizes.ts';
+import { patienceWith, type QuorumSizes, type WriteResult } from './quorum-sizes.ts';
 
 /** The largest prepare quorum that the fast path can form: this node and one other replica (F1). */
 const ownersAtOnce = 2;
 
 /** Whether this node can use the fast path for keys with these replicas. */
 export function canAgreeAtOnce(
-  { nodeContext, needed }: { readonly nodeContext: NodeContext; readonly needed: OwnersNeeded },
+  { nodeContext, needed }: { readonly nodeContext: NodeContext; readonly needed: QuorumSizes },
   { owners, isMoving }: Holders,
 ): boolean {
   const { config, placement, isUp } = nodeContext;
   const up = owners.filter((owner) => owner === config.id || isUp(owner)).length;
   return (
-    needed.toClaim <= ownersAtOnce &&
+    needed.toPrepare <= ownersAtOnce &&
     !isMoving &&
     owners.includes(config.id) &&
-    up >= Math.max(needed.toClaim, needed.toWrite) &&
+    up >= Math.max(needed.toPrepare, needed.toWrite) &&
     placement.level >= levelFor.quickChanges
   );
 }

@@ -48,7 +48,7 @@ import { StepLedgers } from '../transactions/transaction-ledgers.ts';
 import { KeyLines } from './key-queues.ts';
 import { heldValueOf } from './key-state.ts';
 import { KeyTurns } from './key-leases.ts';
-import { OwnerRounds } from './paxos-phases.ts';
+import { PaxosPhases } from './paxos-phases.ts';
 import { agreedRead } from './quorum-sizes.ts';
 import {
   PendingChange,
@@ -66,7 +66,7 @@ const waitShare = 0.5;
 export class AgreedChanges implements Agreement {
   readonly #coordinator: Coordinator;
   readonly #homes: Pick<Homes, 'of' | 'isAgreedHere'>;
-  #owners: OwnerRounds;
+  #phases: PaxosPhases;
   readonly #lines: KeyLines<PendingChange>;
   readonly #ground: PendingGround;
   readonly #holdersOf = (token: Token): Holders => this.#coordinator.holdersOf(token);
@@ -88,7 +88,7 @@ export class AgreedChanges implements Agreement {
     const { nodeContext, coordinator, homes, actor } = options;
     this.#coordinator = coordinator;
     this.#homes = homes;
-    this.#owners = this.#ownersIn(nodeContext);
+    this.#phases = this.#phasesIn(nodeContext);
     this.#ground = {
       clock: nodeContext.clock,
       ownersOf: (key) => this.#ownersAndState(key),
@@ -96,7 +96,7 @@ export class AgreedChanges implements Agreement {
       onQueueTimeout: () => nodeContext.observer.count('key-queue.timeouts'),
     };
     const rounds: RoundOptions = {
-      owners: () => this.#owners,
+      phases: () => this.#phases,
       holdersOf: this.#holdersOf,
       ownersOf: this.#ground.ownersOf,
       actor,
@@ -110,15 +110,15 @@ export class AgreedChanges implements Agreement {
 
   /** Switches to a new placement. Updates in flight run their next round on the new replicas. */
   moveTo(nodeContext: NodeContext): void {
-    this.#owners = this.#ownersIn(nodeContext);
+    this.#phases = this.#phasesIn(nodeContext);
   }
 
-  #ownersIn(nodeContext: NodeContext): OwnerRounds {
-    return new OwnerRounds(nodeContext, (open) => this.#ledgers.end(open));
+  #phasesIn(nodeContext: NodeContext): PaxosPhases {
+    return new PaxosPhases(nodeContext, (open) => this.#ledgers.end(open));
   }
 
   get #nodeContext(): NodeContext {
-    return this.#owners.nodeContext;
+    return this.#phases.nodeContext;
   }
 
   /** Runs a client's atomic update. An update of several records needs the compatibility level of transactions. Never rejects. */
@@ -153,7 +153,7 @@ export class AgreedChanges implements Agreement {
     const { config, siblingKeys } = this.#nodeContext;
     const place = keyBytes(key);
     if (siblingKeys.has(place)) return keepsSiblings;
-    const quorum = Math.min(config.quorum.n, this.#owners.needed.toClaim);
+    const quorum = Math.min(config.quorum.n, this.#phases.needed.toPrepare);
     const problem = problemWithDeciding(this.#homes.of(place));
     return problem ?? this.#coordinator.problemWith(place, quorum) ?? problemWithKey(place);
   }
@@ -174,7 +174,7 @@ export class AgreedChanges implements Agreement {
     const client = { isGone: false, waitsUntilMs: write.client?.waitsUntilMs, span: write.span };
     const request = ofOneKey({ key: copyOf(keyOf(write)), decide, retryOf: tried && [tried], client });
     const outcome = await this.#agree(request, 'plain write', timeoutMs);
-    const required = this.#owners.needed.toWrite;
+    const required = this.#phases.needed.toWrite;
     switch (outcome.kind) {
       case 'done':
         return { kind: 'stored', dot: outcome.dot ?? tried ?? noDot, acknowledged: required, required };

@@ -13,7 +13,7 @@ const failuresWithoutPause = 2;
 
 /** Releases the batch after a round has succeeded or failed. Pending updates return to their queues. Never rejects. */
 export async function playRounds(hold: Hold<PendingChange>, options: RoundOptions): Promise<void> {
-  const { nodeContext } = options.owners();
+  const { nodeContext } = options.phases();
   const { clock } = nodeContext;
   const records = recordsOf(hold.left);
   let turns: Turns | undefined;
@@ -29,7 +29,7 @@ export async function playRounds(hold: Hold<PendingChange>, options: RoundOption
   for (;;) {
     end = isClockUnchecked(options) ? 'failed' : await new Round(options, hold).play();
     if (end === 'done') hold.onDone();
-    else for (const change of hold.left) change.needsClaim = true;
+    else for (const change of hold.left) change.needsPrepare = true;
     if (end === 'failed' || hold.isFree) break;
     if (end === 'unfinished') {
       // Keep other nodes off the records during a slow change function: taking a lease twice extends it.
@@ -48,9 +48,9 @@ export async function playRounds(hold: Hold<PendingChange>, options: RoundOption
 }
 
 /** A proposer mints no ballot until it has heard a peer's time: a ballot from a wrong clock would block later writes. */
-function isClockUnchecked({ owners }: RoundOptions): boolean {
-  const { nodeContext, needed } = owners();
-  return !nodeContext.nodeClock.hasHeardPeer && needed.toClaim > 1;
+function isClockUnchecked({ phases }: RoundOptions): boolean {
+  const { nodeContext, needed } = phases();
+  return !nodeContext.nodeClock.hasHeardPeer && needed.toPrepare > 1;
 }
 
 /** Randomized exponential backoff, which lets competing proposers finish. */
@@ -62,8 +62,11 @@ async function pause(
   if (steps > 0) observer.count('steps.repeated', steps);
   const failures = Math.max(...failed.map((change) => change.failures++)) - failuresWithoutPause;
   if (failures < 0) return;
-  const { claimPauseMsMin, claimPauseMsMax } = replicaLimits;
-  const longestMs = Math.min(claimPauseMsMax, claimPauseMsMin * 2 ** (failed.some(isUrgent) ? 0 : failures));
+  const { proposerBackoffMsMin, proposerBackoffMsMax } = replicaLimits;
+  const longestMs = Math.min(
+    proposerBackoffMsMax,
+    proposerBackoffMsMin * 2 ** (failed.some(isUrgent) ? 0 : failures),
+  );
   await sleep(clock, 1 + random.below(longestMs));
 }
 

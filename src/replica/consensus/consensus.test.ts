@@ -45,11 +45,11 @@ async function valueAt(node: NodeApi): Promise<string | undefined> {
 }
 
 /** The promises that still stand on any node. */
-async function claimsLeft(stage: Stage): Promise<number> {
-  const claims = await Promise.all(
-    stage.cluster.nodes.map(async ({ store }) => (await store?.claims(100)) ?? []),
+async function promisesLeft(stage: Stage): Promise<number> {
+  const promises = await Promise.all(
+    stage.cluster.nodes.map(async ({ store }) => (await store?.storedPromises(100)) ?? []),
   );
-  return claims.flat().length;
+  return promises.flat().length;
 }
 
 test('concurrent increments through all nodes are all counted, and each gets a distinct result', () =>
@@ -61,7 +61,7 @@ test('concurrent increments through all nodes are all counted, and each gets a d
     assert.deepEqual(new Set(answers), new Set(Array.from({ length: 60 }, (_, index) => index + 1)));
     assert.equal(await valueAt(stage.node(2)), '60');
     await stage.world.sleep(second);
-    assert.equal(await claimsLeft(stage), 0);
+    assert.equal(await promisesLeft(stage), 0);
   }));
 
 test('few updates of a large value share a round, and none is lost or applied twice', () =>
@@ -178,8 +178,8 @@ test('a version that may never be chosen is not returned by one read and missing
       history,
     };
     await stage.machine(3).store?.mergeRun(runOf([encodeRecord(passedOver, crc32)]));
-    const claim = encodeRecord({ key, dot: { wallMs: wallMs + 1, counter: 0, actor: 'n2.x' } }, crc32);
-    for (const number of [1, 2]) await stage.machine(number).store?.claim([claim]);
+    const prepare = encodeRecord({ key, dot: { wallMs: wallMs + 1, counter: 0, actor: 'n2.x' } }, crc32);
+    for (const number of [1, 2]) await stage.machine(number).store?.prepare([prepare]);
     const shown = await valueAt(stage.node(3));
     for (const number of [1, 2, 3, 1, 2]) assert.equal(await valueAt(stage.node(number)), shown);
   }));
@@ -204,11 +204,11 @@ test('a promise whose proposer has crashed is cleared', () =>
     // By then the third replica has the version too, which clears its promise.
     await stage.world.sleep(second);
     const wallMs = stage.node(1).wallNow();
-    const claim = encodeRecord({ key, dot: { wallMs: wallMs + 1, counter: 0, actor: 'n2.x' } }, crc32);
-    await stage.machine(2).store?.claim([claim]);
-    assert.equal(await claimsLeft(stage), 1);
+    const prepare = encodeRecord({ key, dot: { wallMs: wallMs + 1, counter: 0, actor: 'n2.x' } }, crc32);
+    await stage.machine(2).store?.prepare([prepare]);
+    assert.equal(await promisesLeft(stage), 1);
     await stage.world.sleep(20 * second);
-    assert.equal(await claimsLeft(stage), 0);
+    assert.equal(await promisesLeft(stage), 0);
     assert.equal(await valueAt(stage.node(2)), '1');
   }));
 

@@ -16,13 +16,13 @@ import { replicaLimits } from '../replica-limits.ts';
 import type { HeldValue, KeyChange } from '../requests/change-request.ts';
 import { problemWithChange, refusalOf, tooLate, type Refusal } from '../requests/version-check.ts';
 import { KeyState, unreadable } from './key-state.ts';
-import { lengthOf, type Grant } from './paxos-phases.ts';
+import { lengthOf, type Promised } from './paxos-phases.ts';
 import type { NamedKey, Outcome, PendingChange } from './pending-update.ts';
 
 /** One record of a round, with its base version. */
 export interface Part {
   readonly key: NamedKey;
-  readonly grant: Grant;
+  readonly promised: Promised;
   /** The pages of the base, if it is a tree. */
   readonly pages: TreePages | undefined;
 }
@@ -118,7 +118,7 @@ export async function decide(
 
 function longestOf(parts: readonly Part[]): number {
   let length = 1;
-  for (const { grant } of parts) length = Math.max(length, grant.newest?.length ?? 1);
+  for (const { promised } of parts) length = Math.max(length, promised.newest?.length ?? 1);
   return length;
 }
 
@@ -128,8 +128,8 @@ function decideOnce(changes: readonly PendingChange[], deciding: Deciding): Deci
   const { nodeContext, dot } = deciding;
   const time = nodeContext.nodeClock.timeBounds();
   const states = new Map<string, KeyState>();
-  for (const { key, grant, pages } of deciding.parts)
-    states.set(key.name, new KeyState(grant, time.earliestMs, pages));
+  for (const { key, promised, pages } of deciding.parts)
+    states.set(key.name, new KeyState(promised, time.earliestMs, pages));
   const decided: DecidedChange[] = [];
   // Clients identify versions by dots, so each update gets its own dot.
   let counter = dot.counter - changes.length;
@@ -168,32 +168,32 @@ function stateOf(states: States, name: string): KeyState {
 function earlierOutcome(change: PendingChange, states: States): Outcome | undefined {
   let isForgotten = false;
   for (const { key, dot, outcome, isRefused } of change.attempts) {
-    const fate = fateIn(stateOf(states, key.name).grant, dot);
+    const fate = fateIn(stateOf(states, key.name).promised, dot);
     if (fate === 'took-effect') return outcome;
     isForgotten ||= fate === 'unknown' && !isRefused;
   }
   if (isForgotten) return forgotten;
   for (const attempt of change.retryOf) {
     const own = change.records.map(({ name }) => stateOf(states, name));
-    const fates = own.map(({ grant }) => fateOfRetry(attempt, grant, change));
+    const fates = own.map(({ promised }) => fateOfRetry(attempt, promised, change));
     const [only] = own.length === 1 ? own : [];
     if (fates.includes('took-effect')) return { kind: 'repeated', attempt, held: only?.held };
     if (fates.includes('unknown'))
-      return only?.grant.isUnreadable === true ? change.outcomeWithout(unreadable()) : forgotten;
+      return only?.promised.isUnreadable === true ? change.outcomeWithout(unreadable()) : forgotten;
   }
   return undefined;
 }
 
-function fateIn({ newest, floorMs, cutoffMs = 0 }: Grant, attempt: Dot): Fate {
+function fateIn({ newest, floorMs, cutoffMs = 0 }: Promised, attempt: Dot): Fate {
   return fateOf(attempt, newest, Math.max(floorMs, cutoffMs));
 }
 
-function fateOfRetry(attempt: Dot, grant: Grant, { purpose }: PendingChange): Fate {
-  const { newest, isUnreadable } = grant;
+function fateOfRetry(attempt: Dot, promised: Promised, { purpose }: PendingChange): Fate {
+  const { newest, isUnreadable } = promised;
   const isPlain = purpose === 'plain write';
   // A plain write replaces an unreadable value, even if that value is its own earlier attempt.
   if (isUnreadable === true) return isPlain ? 'never' : 'unknown';
-  const fate = fateIn(grant, attempt);
+  const fate = fateIn(promised, attempt);
   // Plain writes may overwrite each other without a trace. So the attempt can count as applied and then overwritten.
   const isOverwritten = isPlain && fate === 'unknown' && newest !== undefined && isPlainValue(newest);
   return isOverwritten ? 'took-effect' : fate;
@@ -261,7 +261,7 @@ function apply(
 
 /** An identifier for the stored values of these records. A rewrite does not change it. */
 function versionOf(states: readonly KeyState[], nowMs: number): string {
-  const names = states.map(({ grant: { newest } }) =>
+  const names = states.map(({ promised: { newest } }) =>
     newest === undefined || readsAsDeleted(newest, nowMs) ? 0 : historyAfter(newest, true).ancestors[0],
   );
   return JSON.stringify(names);
@@ -285,7 +285,7 @@ function withRecords(changes: readonly DecidedChange[], states: States, deciding
     // In an intent's after image, a changed value keeps the dot of its update. Every other version gets the round's ballot.
     const own = (isStep && isChanged && state.dot) || dot;
     // An unchanged value is still reported under its former dot, unless its base was itself a rewrite.
-    const keepsName = isStep || (!isChanged && part.grant.newest?.history?.repeats !== true);
+    const keepsName = isStep || (!isChanged && part.promised.newest?.history?.repeats !== true);
     if (!keepsName && state.dot !== undefined) rename(changes, state.dot, dot);
     const step = isChanged && changed > 1 ? dot : undefined;
     const { record, pages: added } = state.record(part.key, own, nodeContext, step);
@@ -319,7 +319,7 @@ function problemWithLength({ parts, isStep }: Decided, valueBytesMax: number): R
   const code = 'VALUE_TOO_LARGE';
   let bytes = 0;
   for (const { part, record, isChanged, added } of parts) {
-    const both = isStep ? (part.grant.newest?.length ?? 0) + (isChanged ? record.length : 0) : 0;
+    const both = isStep ? (part.promised.newest?.length ?? 0) + (isChanged ? record.length : 0) : 0;
     if (both > valueBytesMax) {
       const message = `in a multi-key transaction, the old and the new value of a key may have at most ${valueBytesMax} bytes together`;
       return { code, message };

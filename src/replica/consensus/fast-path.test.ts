@@ -53,12 +53,12 @@ test('an update that no other replica accepts leaves only a promise at its coord
     await world.sleep(second / 4);
     assert.deepEqual(await heldBy(stage), ['3', '3', '3']);
     assert.notEqual((await lost).kind, 'done');
-    assert.equal((await machine(1).store?.claims(10))?.length, 1);
+    assert.equal((await machine(1).store?.storedPromises(10))?.length, 1);
     assert.equal((await increment(node(2))).kind, 'done');
     cluster.network.heal();
     await world.sleep(5 * second);
     assert.deepEqual(await heldBy(stage), ['4', '4', '4']);
-    assert.deepEqual(await machine(1).store?.claims(10), []);
+    assert.deepEqual(await machine(1).store?.storedPromises(10), []);
   }));
 
 test('an update without a reply is looked up, and not applied twice', () => {
@@ -176,9 +176,9 @@ test('the first update of a key is promised on disk before it is sent, and later
     {
       aroundStore: (store) =>
         storeWith(store, {
-          claim: async (claims) => {
-            const results = await store.claim(claims);
-            steps.push('claim');
+          prepare: async (prepares) => {
+            const results = await store.prepare(prepares);
+            steps.push('prepare');
             return results;
           },
           mergeRun: (run, path) => {
@@ -193,7 +193,7 @@ test('the first update of a key is promised on disk before it is sent, and later
         await increment(node(1));
         await world.sleep(second / 10);
       }
-      assert.deepEqual(steps, ['claim', 'change']);
+      assert.deepEqual(steps, ['prepare', 'change']);
       assert.equal(node(1).counters()['agreement.quick'], 3);
     },
   );
@@ -206,7 +206,7 @@ test('a condition is confirmed even if its read must clear the promise of anothe
     cluster.network.partition([machine(1).id], [machine(2).id, machine(3).id]);
     await increment(node(2));
     kill(machine(3));
-    await machine(1).store?.claim([recordOf({ key, wallMs: node(1).wallNow() + 1, actor: 'n3.gone' })]);
+    await machine(1).store?.prepare([recordOf({ key, wallMs: node(1).wallNow() + 1, actor: 'n3.gone' })]);
     cluster.network.heal();
     await stage.world.sleep(second);
     const tookMs = await timeMs(async () => {

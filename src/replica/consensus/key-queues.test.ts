@@ -10,14 +10,14 @@ class Change implements LinedChange {
   readonly name: string;
   readonly records: LinedChange['records'];
   readonly isSolitary: boolean;
-  readonly needsClaim: boolean;
+  readonly needsPrepare: boolean;
   readonly renewed: string[] = [];
   isSettled = false;
 
   constructor(name: string) {
     this.name = name;
     this.records = Array.from(name.replace('!', ''), (letter) => ({ name: letter }));
-    this.isSolitary = this.needsClaim = name.includes('!');
+    this.isSolitary = this.needsPrepare = name.includes('!');
   }
 
   renew(_: number, behind: string): void {

@@ -13,7 +13,7 @@ import type { CancelTimer, Clock } from '../../ports/clock.ts';
 import { replicaLimits } from '../replica-limits.ts';
 import type { PendingChange } from './pending-update.ts';
 
-export type LinedChange = Pick<PendingChange, 'isSettled' | 'isSolitary' | 'needsClaim' | 'renew'> & {
+export type LinedChange = Pick<PendingChange, 'isSettled' | 'isSolitary' | 'needsPrepare' | 'renew'> & {
   readonly records: readonly { readonly name: string }[];
 };
 
@@ -214,7 +214,7 @@ export class Hold<Change extends LinedChange> {
     const held = new Map(this.#lines.map((line) => [line.name, line]));
     for (const change of new Set(this.#lines.flatMap(({ waiting }) => waiting))) {
       const lines = change.records.flatMap(({ name }) => held.get(name) ?? []);
-      if (lines.length < change.records.length || change.needsClaim || change.isSettled) continue;
+      if (lines.length < change.records.length || change.needsPrepare || change.isSettled) continue;
       if (!this.take(change, lines)) break;
     }
     return this.#changes.length > before;

@@ -25,7 +25,7 @@ import type { VersionFields } from '../../core/record/record-fields.ts';
 import type { Token } from '../../core/ring/token.ts';
 import { heldOf, type Change, type HeldValue } from '../requests/change-request.ts';
 import type { TreePages } from '../pages/tree-pages.ts';
-import type { Grant } from './paxos-phases.ts';
+import type { Promised } from './paxos-phases.ts';
 
 type Content = Pick<VersionFields, 'value' | 'contentType' | 'expiresAtMs' | 'tombstone' | 'isTree'>;
 
@@ -89,7 +89,7 @@ export function unreadable(): StoreError {
 }
 
 export class KeyState {
-  readonly grant: Grant;
+  readonly promised: Promised;
   /** Whether an applied update uses the key, so that the round must write it. */
   isUsed = false;
   readonly #newest: StoredRecord | undefined;
@@ -107,9 +107,9 @@ export class KeyState {
   #valueWritten: HlcTime | undefined;
 
   /** `pages` are those of the base, if it is a tree. */
-  constructor(grant: Grant, nowMs: number, pages?: TreePages) {
-    const { newest, isUnreadable = false } = grant;
-    this.grant = grant;
+  constructor(promised: Promised, nowMs: number, pages?: TreePages) {
+    const { newest, isUnreadable = false } = promised;
+    this.promised = promised;
     this.#began = isUnreadable ? undefined : pages?.value.began;
     this.#newest = isUnreadable ? undefined : newest;
     this.#isUnreadable = isUnreadable;
@@ -138,7 +138,7 @@ export class KeyState {
   get #lastWritten(): HlcTime {
     if (this.#isChanged && this.#dot !== undefined) return this.#written ?? this.#dot;
     return this.#newest === undefined
-      ? { wallMs: this.grant.cutoffMs ?? 0, counter: 0 }
+      ? { wallMs: this.promised.cutoffMs ?? 0, counter: 0 }
       : writtenOf(this.#newest);
   }
 
@@ -194,7 +194,7 @@ export class KeyState {
   }
 
   #history(countMax: number, step: HlcTime | undefined): History {
-    const base = this.grant.isUnreadable === true ? 'unreadable' : this.#newest;
+    const base = this.promised.isUnreadable === true ? 'unreadable' : this.#newest;
     const history = historyAfter(base, !this.#isChanged, countMax);
     // A rewrite of an absent key stores a tombstone, which must not count as a client's delete (C3).
     if (!this.#isChanged) return base === undefined ? { ...history, written: this.#lastWritten } : history;

@@ -8,30 +8,30 @@ import type { Dot } from '../../core/record/dot.ts';
 import { writtenOf } from '../../core/record/history.ts';
 import { encodeRecord, type StoredRecord } from '../../core/record/record.ts';
 import { holdsGroup } from '../groups/group-contents.ts';
-import type { Grant } from './paxos-phases.ts';
+import type { Promised } from './paxos-phases.ts';
 import type { NamedKey } from './pending-update.ts';
 
-/** Returns `grant` unchanged if the write is superseded. */
-export function withLateWrite(grant: Grant, late: StoredRecord, checksum: Checksum): Grant {
-  const { newest: base, floorMs, cutoffMs = 0, isUnreadable = false } = grant;
+/** Returns `promised` unchanged if the write is superseded. */
+export function withLateWrite(promised: Promised, late: StoredRecord, checksum: Checksum): Promised {
+  const { newest: base, floorMs, cutoffMs = 0, isUnreadable = false } = promised;
   // The key may have joined a key group of the same name since the write.
-  if (isUnreadable || (base !== undefined && holdsGroup(base))) return grant;
+  if (isUnreadable || (base !== undefined && holdsGroup(base))) return promised;
   const { dot, value, contentType, expiresAtMs, tombstone } = late.version;
   const adopted = adoptLateWrite({ dot, tombstone }, { base, floorMs, cutoffMs });
-  if (adopted === undefined) return grant;
+  if (adopted === undefined) return promised;
   const written = writtenOf({ ...adopted.dot, history: adopted.history });
   assert(
     base === undefined || compareTimes(written, writtenOf(base)) >= 0,
     'the write time of a key never falls',
   );
   const fields = { key: late.key, value, contentType, expiresAtMs, tombstone, ...adopted };
-  return { ...grant, newest: encodeRecord(fields, checksum) };
+  return { ...promised, newest: encodeRecord(fields, checksum) };
 }
 
 /** The before image of an absent key in an intent (C3). It keeps out late writes that an evicted delete had replaced. */
 export function tombstoneAtCutoff(
   { source: key }: NamedKey,
-  { cutoffMs = 0 }: Grant,
+  { cutoffMs = 0 }: Promised,
   { actor }: Dot,
   checksum: Checksum,
 ): StoredRecord | undefined {

@@ -11,8 +11,8 @@ import { ManualClock } from '../../../test/support/sim/manual-clock.ts';
 import { WritesUnderWay } from '../floor/floor-promise.ts';
 import type { RemoteCalls } from '../peers/remote-calls.ts';
 import type { NodeContext } from '../node-context.ts';
-import { OwnerRounds } from './paxos-phases.ts';
-import { ownersNeeded } from './quorum-sizes.ts';
+import { PaxosPhases } from './paxos-phases.ts';
+import { quorumSizes } from './quorum-sizes.ts';
 
 const atOnce = (work: () => void): void => work();
 
@@ -55,7 +55,7 @@ async function write(
   } as unknown as NodeContext;
   let result = '';
   const onResult = (told: string): void => void (result = told);
-  const rounds = new OwnerRounds(nodeContext, () => Promise.resolve(undefined));
+  const rounds = new PaxosPhases(nodeContext, () => Promise.resolve(undefined));
   rounds.write({ record, pages: [], holders: jointOwners(owners), onResult }, 'write');
   for (let turn = 0; turn < 20; turn++) {
     await Promise.resolve();
@@ -93,9 +93,9 @@ test('the prepare quorum intersects every plain write, and the accept quorum eve
   for (let n = 1; n <= 7; n++) {
     for (let r = 1; r <= n; r++) {
       for (let w = n - r + 1; w <= n; w++) {
-        const { toClaim, toWrite } = ownersNeeded({ n, r, w });
-        assert.ok(toClaim + w > n && toClaim + toWrite > n && toWrite + r > n && 2 * toClaim > n);
-        assert.ok(toClaim <= n && toWrite <= n);
+        const { toPrepare, toWrite } = quorumSizes({ n, r, w });
+        assert.ok(toPrepare + w > n && toPrepare + toWrite > n && toWrite + r > n && 2 * toPrepare > n);
+        assert.ok(toPrepare <= n && toWrite <= n);
       }
     }
   }
@@ -122,15 +122,15 @@ test('a proposer resolves an intent first, even below a later plain version', as
       isUp: () => true,
     } as unknown as NodeContext;
     const ended: StoredRecord[] = [];
-    const rounds = new OwnerRounds(nodeContext, (each) => {
+    const rounds = new PaxosPhases(nodeContext, (each) => {
       ended.push(each);
       return Promise.resolve('behind');
     });
-    const claim = encodeRecord({ key, dot: { ...dot, wallMs: 9 } }, crc32);
-    const claiming = rounds.claim(claim, jointOwners(owners));
+    const prepare = encodeRecord({ key, dot: { ...dot, wallMs: 9 } }, crc32);
+    const preparing = rounds.prepare(prepare, jointOwners(owners));
     clock.advance(1);
-    const grant = await claiming;
-    return { held: grant?.newest?.wallMs, isOpen: grant?.newest?.isOpen, ended: ended.length };
+    const promised = await preparing;
+    return { held: promised?.newest?.wallMs, isOpen: promised?.newest?.isOpen, ended: ended.length };
   };
   assert.deepEqual(await claimed(open, open, open), { held: 5, isOpen: false, ended: 1 });
   assert.deepEqual(await claimed(late, open, open), { held: 7, isOpen: false, ended: 1 });

@@ -1,5 +1,5 @@
 /**
- * The proposer's RPCs for the two Paxos phases. Prepare (`claim`) collects promises from a quorum of the key's replicas. Accept (`write`)
+ * The proposer's RPCs for the two Paxos phases. Prepare collects promises from a quorum of the key's replicas. Accept (`write`)
  * asks the replicas to store the version derived from the base. Requests that are ready at the same time share one RPC to each peer.
  */
 
@@ -12,16 +12,16 @@ import { openVersionOf, type CountingRecord } from '../../core/record/write-inte
 import type { StoredRecord } from '../../core/record/record.ts';
 import { mergeHeld, plainRecordOf } from '../../core/siblings/sibling-record.ts';
 import type { Span } from '../../ports/tracing.ts';
-import type { ClaimedReply, HeldRecords } from '../../protocol/messages.ts';
+import type { PromiseReply, HeldRecords } from '../../protocol/messages.ts';
 import type { CallResult } from '../peers/remote-calls.ts';
 import { contextFor, type NodeContext } from '../node-context.ts';
 import { RequestGroups } from '../requests/request-groups.ts';
 import { isIntact } from '../requests/reconcile-read.ts';
 import { ChangeRun, type ChangeRunOptions, type SentChange } from './accept-batch.ts';
-import { ownersNeeded, patienceWith, type OwnersNeeded } from './quorum-sizes.ts';
+import { quorumSizes, patienceWith, type QuorumSizes } from './quorum-sizes.ts';
 
 /** The combined promises of a prepare quorum. `newest` is the base (P1). */
-export interface Grant {
+export interface Promised {
   readonly newest: StoredRecord | undefined;
   /** The highest stability floor in the quorum. */
   readonly floorMs: number;
@@ -40,13 +40,13 @@ export function lengthOf(pages: readonly RunPage[]): number {
 /** After a placement change, this node's own reply is ignored, like those of its peers. */
 const unreachable = { kind: 'unreachable' } as const;
 
-interface Claim {
+interface Prepare {
   readonly record: StoredRecord;
   /** The span of a traced request that waits for this prepare. */
   readonly span: Span | undefined;
   readonly owners: readonly NodeId[];
-  /** Called once for each replica. `grant` is undefined if the replica did not promise. */
-  readonly onAnswer: (owner: NodeId, grant: Grant | undefined, isRefused: boolean) => void;
+  /** Called once for each replica. `promised` is undefined if the replica did not promise. */
+  readonly onAnswer: (owner: NodeId, promised: Promised | undefined, isRefused: boolean) => void;
 }
 
 /** A proposed version, with the replicas of its key. */
@@ -57,12 +57,12 @@ export interface OwnersWrite extends SentChange {
 type Path = ChangeRunOptions['path'];
 type EndStep = (open: StoredRecord) => Promise<CountingRecord | undefined>;
 
-export class OwnerRounds {
+export class PaxosPhases {
   readonly nodeContext: NodeContext;
   readonly #endStep: EndStep;
-  readonly needed: OwnersNeeded;
+  readonly needed: QuorumSizes;
   /** The prepares of this tick, and the accepts that have not been sent yet. */
-  readonly #claims: Claim[] = [];
+  readonly #prepares: Prepare[] = [];
   readonly #writes: Record<Path, RequestGroups<Holders, SentChange> | undefined> = {
     write: undefined,
     change: undefined,
@@ -72,27 +72,27 @@ export class OwnerRounds {
   constructor(nodeContext: NodeContext, endStep: EndStep) {
     this.nodeContext = nodeContext;
     this.#endStep = endStep;
-    this.needed = ownersNeeded(nodeContext.config.quorum);
+    this.needed = quorumSizes(nodeContext.config.quorum);
   }
 
   /**
    * The prepare phase. Resolves to the base once a prepare quorum has promised; to undefined without a quorum, or if the key keeps
    * siblings. If the key formerly kept siblings, the newest sibling is its value.
    */
-  claim(claim: StoredRecord, holders: Holders, span?: Span): Promise<Grant | undefined> {
+  prepare(prepare: StoredRecord, holders: Holders, span?: Span): Promise<Promised | undefined> {
     const { checksum, siblingKeys, clock } = this.nodeContext;
-    if (siblingKeys.has(claim)) return Promise.resolve(undefined);
+    if (siblingKeys.has(prepare)) return Promise.resolve(undefined);
     const awaited = new Set(holders.owners);
     let wasRefused = false;
-    const granted = new OwnerTallies(holders, this.needed.toClaim);
-    const told = new OwnerTallies(holders, this.needed.toClaim);
+    const promises = new OwnerTallies(holders, this.needed.toPrepare);
+    const readable = new OwnerTallies(holders, this.needed.toPrepare);
     let newest: StoredRecord | undefined;
     let open: StoredRecord | undefined;
     let floorMs = 0;
     let cutoffMs = 0;
     return new Promise((resolve) => {
-      const onAnswer = (owner: NodeId, held: Grant | undefined, isRefused: boolean): void => {
-        if (told.isSettled() && granted.isSettled()) return;
+      const onAnswer = (owner: NodeId, held: Promised | undefined, isRefused: boolean): void => {
+        if (readable.isSettled() && promises.isSettled()) return;
         awaited.delete(owner);
         wasRefused ||= isRefused;
         if (wasRefused) clock.startTimer(patienceWith(this.nodeContext, awaited), () => resolve(undefined));
@@ -104,25 +104,25 @@ export class OwnerRounds {
         floorMs = Math.max(floorMs, held?.floorMs ?? 0);
         cutoffMs = Math.max(cutoffMs, held?.cutoffMs ?? 0);
         const counts = countsOf(holders, owner);
-        granted.add(counts, held !== undefined);
-        told.add(counts, held !== undefined && held.isUnreadable !== true);
-        if (!told.isMet() && !(told.isSettled() && granted.isSettled())) return;
+        promises.add(counts, held !== undefined);
+        readable.add(counts, held !== undefined && held.isUnreadable !== true);
+        if (!readable.isMet() && !(readable.isSettled() && promises.isSettled())) return;
         // A replica that has not learned the cutoff yet may return a value whose tombstone the other replicas have evicted (C1).
         const isEvicted = newest !== undefined && cutoffMs > 0 && newest.wallMs <= cutoffMs;
         const value = isEvicted ? undefined : newest && plainRecordOf(newest, clock.wallNow(), checksum);
         const openBelow = value?.agreed === true ? undefined : open;
-        const grant = {
+        const promised = {
           newest: value,
           floorMs,
           cutoffMs,
-          ...(told.isMet() ? {} : { isUnreadable: true }),
+          ...(readable.isMet() ? {} : { isUnreadable: true }),
           openBelow,
         };
-        if (!told.isMet() && !granted.isMet()) resolve(undefined);
-        else resolve(open === undefined ? grant : this.#withoutOpen(grant));
+        if (!readable.isMet() && !promises.isMet()) resolve(undefined);
+        else resolve(open === undefined ? promised : this.#withoutOpen(promised));
       };
-      if (this.#claims.push({ record: claim, owners: holders.owners, span, onAnswer }) === 1)
-        clock.nextTurn(() => this.nodeContext.calls.together(() => this.#sendClaims()));
+      if (this.#prepares.push({ record: prepare, owners: holders.owners, span, onAnswer }) === 1)
+        clock.nextTurn(() => this.nodeContext.calls.together(() => this.#sendPrepares()));
     });
   }
 
@@ -130,10 +130,10 @@ export class OwnerRounds {
    * Resolves an intent, aborting its transaction if that is undecided (T3), and replaces it by its before or after image. Undefined if the
    * state of the transaction can't be determined.
    */
-  async #withoutOpen(grant: Grant): Promise<Grant | undefined> {
-    const { newest, openBelow, ...others } = grant;
+  async #withoutOpen(promised: Promised): Promise<Promised | undefined> {
+    const { newest, openBelow, ...others } = promised;
     const open = newest?.isOpen === true ? newest : openBelow;
-    if (open === undefined) return grant;
+    if (open === undefined) return promised;
     const fate = await this.#endStep(open);
     if (fate === undefined) return undefined;
     return { ...others, newest: open === newest ? openVersionOf(open)[fate] : newest };
@@ -188,54 +188,60 @@ export class OwnerRounds {
     }
   }
 
-  #sendClaims(): void {
-    const groups = new RequestGroups<readonly NodeId[], Claim>((owners, claims) =>
-      this.#askClaims(owners, claims),
+  #sendPrepares(): void {
+    const groups = new RequestGroups<readonly NodeId[], Prepare>((owners, prepares) =>
+      this.#askForPromises(owners, prepares),
     );
-    for (const claim of this.#claims.splice(0)) groups.add(claim.owners, claim, claim.record.length);
+    for (const prepare of this.#prepares.splice(0))
+      groups.add(prepare.owners, prepare, prepare.record.length);
     groups.finish();
   }
 
-  #askClaims(owners: readonly NodeId[], claims: readonly Claim[]): void {
-    const traced = claims.find(({ span }) => span !== undefined)?.span;
+  #askForPromises(owners: readonly NodeId[], prepares: readonly Prepare[]): void {
+    const traced = prepares.find(({ span }) => span !== undefined)?.span;
     const { config, calls, replica, checksum, isUp } = contextFor(this.nodeContext, traced);
     const { requestTimeoutMs: timeoutMs } = config.timing;
     const run = runOf(
-      claims.map(({ record }) => record),
+      prepares.map(({ record }) => record),
       checksum,
     );
-    const onResult = (owner: NodeId, result: CallResult | ClaimedReply): void => {
-      const reply = result.kind === 'claimed' && result.records.length === claims.length ? result : undefined;
+    const onResult = (owner: NodeId, result: CallResult | PromiseReply): void => {
+      const reply =
+        result.kind === 'claimed' && result.records.length === prepares.length ? result : undefined;
       const refused = new Set(reply?.refusals.map(({ index }) => index));
-      for (const [index, claim] of claims.entries()) {
-        if (reply === undefined || refused.has(index)) claim.onAnswer(owner, undefined, refused.has(index));
-        else this.#onGranted(owner, claim, reply, index);
+      for (const [index, prepare] of prepares.entries()) {
+        if (reply === undefined || refused.has(index)) prepare.onAnswer(owner, undefined, refused.has(index));
+        else this.#onPromise(owner, prepare, reply, index);
       }
     };
     for (const owner of owners) if (!isUp(owner)) onResult(owner, unreachable);
     const peers = owners.filter((owner) => owner !== config.id && isUp(owner));
     if (peers.length > 0) calls.ask(peers, { kind: 'claim', timeoutMs, run }, timeoutMs, onResult);
     if (!owners.includes(config.id)) return;
-    const onOwn = (reply: ClaimedReply): void => onResult(config.id, calls.isOver ? unreachable : reply);
-    void replica.claim(run, { ageMsMax: timeoutMs }).then(onOwn);
+    const onOwn = (reply: PromiseReply): void => onResult(config.id, calls.isOver ? unreachable : reply);
+    void replica.prepare(run, { ageMsMax: timeoutMs }).then(onOwn);
   }
 
-  #onGranted(owner: NodeId, claim: Claim, reply: ClaimedReply, index: number): void {
+  #onPromise(owner: NodeId, prepare: Prepare, reply: PromiseReply, index: number): void {
     const bounds = { floorMs: reply.floorsMs[index] ?? 0, cutoffMs: reply.cutoffsMs?.[index] ?? 0 };
     const newest = reply.records[index];
     if (newest !== undefined || !reply.unsure.has(index)) {
-      this.#answer(owner, claim, { newest, ...bounds });
+      this.#answer(owner, prepare, { newest, ...bounds });
       return;
     }
     // The promise came without its record. Fetching it now is safe: the record is at least as new as at the time of the promise.
     const { calls, config, replica } = this.nodeContext;
     const { requestTimeoutMs: timeoutMs } = config.timing;
     const onHeld = (held: HeldRecords | undefined): void => {
-      if (held?.records.length !== 1) claim.onAnswer(owner, undefined, false);
+      if (held?.records.length !== 1) prepare.onAnswer(owner, undefined, false);
       else
-        this.#answer(owner, claim, { newest: held.records[0], ...bounds, isUnreadable: held.unsure.has(0) });
+        this.#answer(owner, prepare, {
+          newest: held.records[0],
+          ...bounds,
+          isUnreadable: held.unsure.has(0),
+        });
     };
-    const keys = [claim.record];
+    const keys = [prepare.record];
     if (owner === config.id) {
       void Promise.resolve(replica.reads.records(keys)).then(onHeld);
       return;
@@ -246,10 +252,11 @@ export class OwnerRounds {
   }
 
   /** A reply does not count as a promise if its record was corrupted in transit, or is not below the ballot. */
-  #answer(owner: NodeId, { record: claim, onAnswer }: Claim, held: Grant): void {
+  #answer(owner: NodeId, { record: prepare, onAnswer }: Prepare, held: Promised): void {
     const { newest } = held;
     const isGood =
-      newest === undefined || (isIntact(this.nodeContext, newest, claim) && compareDots(newest, claim) < 0);
+      newest === undefined ||
+      (isIntact(this.nodeContext, newest, prepare) && compareDots(newest, prepare) < 0);
     onAnswer(owner, isGood ? held : undefined, !isGood);
   }
 }

@@ -78,7 +78,7 @@ export class PendingChange {
   /** The versions that the update wrote in a transaction whose commit is still unconfirmed. */
   entering: readonly Dot[] = none;
   /** Whether the update needs a prepared round, for example to look for an earlier attempt. */
-  needsClaim: boolean;
+  needsPrepare: boolean;
   /** Whether its rounds must not include any other record. */
   isSolitary: boolean;
   /** The number of its rounds that have failed. */
@@ -105,7 +105,7 @@ export class PendingChange {
     this.records = [namedKey(request.key)];
     if (request.keys !== undefined && request.keys.length > 0) this.want(request.keys);
     this.isSolitary = purpose === 'settling' || request.isLatest === true;
-    this.needsClaim = this.isSolitary || this.retryOf.length > 0;
+    this.needsPrepare = this.isSolitary || this.retryOf.length > 0;
     this.#beganAtMs = ground.clock.monotonicNow();
     this.#deadlineMs = this.#beganAtMs + timeoutMs;
     this.#cancelTimer = ground.clock.startTimer(timeoutMs / 2, () => this.#onHalfTime());
@@ -204,7 +204,7 @@ export class PendingChange {
     ) {
       this.#hasWaitedForAnswer = true;
       // A fast-path accept may have used the whole timeout, so allow time for a prepared round to look for it.
-      const lookMs = this.needsClaim ? 0 : this.#wanted.timeoutMs / 2;
+      const lookMs = this.needsPrepare ? 0 : this.#wanted.timeoutMs / 2;
       this.#deadlineMs = nowMs + lookMs + (this.request.patienceMs ?? 0);
     }
     if (this.leftMs(nowMs) >= 1) {

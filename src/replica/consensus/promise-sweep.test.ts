@@ -15,16 +15,18 @@ test('the cluster record changes immediately, even while a replica fails to clea
   let isRefusing = false;
   const aroundStore = (store: Store): Store =>
     storeWith(store, {
-      claim: async (claims) =>
-        isRefusing ? claims.map(() => new StoreError('OVERLOADED', 'not now')) : await store.claim(claims),
+      prepare: async (prepares) =>
+        isRefusing
+          ? prepares.map(() => new StoreError('OVERLOADED', 'not now'))
+          : await store.prepare(prepares),
     });
   return playOnStage({ aroundStore }, async (stage) => {
     const { node, nodes } = stage;
     const key = keyOf(1);
     const owner = [1, 2, 3].find((number) => node(1).placementOf(key).owners[0] === id(number)) ?? 0;
     const dot = { wallMs: node(1).wallNow(), counter: 0, actor: 'n9.gone' };
-    const claim = encodeRecord({ key, dot }, crc32);
-    for (const { store } of nodes) await store?.claim([claim]);
+    const prepare = encodeRecord({ key, dot }, crc32);
+    for (const { store } of nodes) await store?.prepare([prepare]);
     isRefusing = true;
     await until(stage, () => node(owner).counters()['agreement.claims-abandoned'] === 1);
     const { members } = node(owner);

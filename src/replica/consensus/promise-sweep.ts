@@ -19,9 +19,9 @@ import { BackgroundTask } from '../background-task.ts';
 import { replicaLimits } from '../replica-limits.ts';
 import type { NodeContext } from '../node-context.ts';
 
-export class ClaimSweep {
+export class PromiseSweep {
   readonly #nodeContext: NodeContext;
-  readonly #store: Pick<Store, 'claims' | 'removeClaim' | 'hints'>;
+  readonly #store: Pick<Store, 'storedPromises' | 'removePromise' | 'hints'>;
   readonly #task: BackgroundTask;
   /**
    * When this node first saw each promise, in monotonic time. The ballot does not give the age of a promise, because the proposer's clock
@@ -31,7 +31,7 @@ export class ClaimSweep {
 
   constructor(options: {
     readonly nodeContext: NodeContext;
-    readonly store: Pick<Store, 'claims' | 'removeClaim' | 'hints'>;
+    readonly store: Pick<Store, 'storedPromises' | 'removePromise' | 'hints'>;
   }) {
     this.#nodeContext = options.nodeContext;
     this.#store = options.store;
@@ -54,42 +54,43 @@ export class ClaimSweep {
   async #sweep(signal: AbortSignal): Promise<number> {
     const { clock, config, observer, agreement, replica, siblingKeys, homes } = this.#nodeContext;
     const { requestTimeoutMs, heartbeatMs } = config.timing;
-    const found = await this.#store.claims(replicaLimits.claimsPerSweep);
-    const binds = (claim: StoredRecord): boolean =>
-      homes?.isAgreedHere(claim) !== false && replica.owns(claim.token) && !siblingKeys.has(claim);
-    const claims = found.filter(binds);
-    const foreign = found.filter((claim) => !claims.includes(claim));
-    await Promise.all(foreign.map((claim) => this.#store.removeClaim(claim)));
+    const found = await this.#store.storedPromises(replicaLimits.promisesPerSweep);
+    const binds = (promise: StoredRecord): boolean =>
+      homes?.isAgreedHere(promise) !== false && replica.owns(promise.token) && !siblingKeys.has(promise);
+    const promises = found.filter(binds);
+    const foreign = found.filter((promise) => !promises.includes(promise));
+    await Promise.all(foreign.map((promise) => this.#store.removePromise(promise)));
     const nowMs = clock.monotonicNow();
     this.#knownSince = new Map(
-      claims.map((claim) => [claimName(claim), this.#knownSince.get(claimName(claim)) ?? nowMs]),
+      promises.map((promise) => [promiseName(promise), this.#knownSince.get(promiseName(promise)) ?? nowMs]),
     );
-    const due = claims.filter((claim) =>
-      this.#isDue(claim, nowMs - (this.#knownSince.get(claimName(claim)) ?? nowMs)),
+    const due = promises.filter((promise) =>
+      this.#isDue(promise, nowMs - (this.#knownSince.get(promiseName(promise)) ?? nowMs)),
     );
     if (due.length > 0) observer.count('agreement.claims-abandoned', due.length);
-    await Promise.all(due.map((claim) => agreement.settle(claim, requestTimeoutMs, signal)));
+    await Promise.all(due.map((promise) => agreement.settle(promise, requestTimeoutMs, signal)));
     if (homes?.hasToEnd !== true) return requestTimeoutMs;
-    const isWhole = found.length < replicaLimits.claimsPerSweep;
+    const isWhole = found.length < replicaLimits.promisesPerSweep;
     // With a sloppy quorum, a write may exist only on one replica and in a hint. So all hints must have been delivered.
     const mayHaveAll =
       !homes.isGivingKeys || config.quorumMode === 'strict' || this.#store.hints().length === 0;
-    if (isWhole && mayHaveAll && !claims.some((claim) => homes.of(claim).kind === 'moving')) homes.hasEnded();
+    if (isWhole && mayHaveAll && !promises.some((promise) => homes.of(promise).kind === 'moving'))
+      homes.hasEnded();
     return heartbeatMs;
   }
 
   /** The first live replica waits two request timeouts, and each further replica two more. */
-  #isDue(claim: StoredRecord, knownMs: number): boolean {
+  #isDue(promise: StoredRecord, knownMs: number): boolean {
     const { placement, isUp, config, homes } = this.#nodeContext;
-    const owners = placement.owners(partitionOf(claim.token, placement.partitions)).filter(isUp);
+    const owners = placement.owners(partitionOf(promise.token, placement.partitions)).filter(isUp);
     const rank = owners.indexOf(config.id);
     // No node starts updates of a key that is moving to another home region, so the first replica need not wait.
-    const patience = homes?.of(claim).kind === 'moving' ? rank : rank + 1;
+    const patience = homes?.of(promise).kind === 'moving' ? rank : rank + 1;
     return rank >= 0 && knownMs >= 2 * patience * config.timing.requestTimeoutMs;
   }
 }
 
 /** Two keys may have promises with the same ballot, so the name includes the token. */
-function claimName({ token, version }: StoredRecord): string {
+function promiseName({ token, version }: StoredRecord): string {
   return `${textOfToken(token)} ${formatDot(version.dot)}`;
 }

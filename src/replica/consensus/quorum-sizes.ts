@@ -5,20 +5,20 @@ import type { NodeContext } from '../node-context.ts';
 import { replicaLimits } from '../replica-limits.ts';
 import type { RequestOptions } from '../requests/request-outcomes.ts';
 
-export interface OwnersNeeded {
+export interface QuorumSizes {
   /** The prepare quorum. It intersects every plain-write quorum, every other prepare quorum and every accept quorum. */
-  readonly toClaim: number;
+  readonly toPrepare: number;
   /** The accept quorum. It also intersects every read quorum. */
   readonly toWrite: number;
 }
 
-export function ownersNeeded({ n, r, w }: NodeConfig['quorum']): OwnersNeeded {
-  return { toClaim: Math.max(majorityOf(n), n - w + 1), toWrite: Math.max(majorityOf(n), w, n - r + 1) };
+export function quorumSizes({ n, r, w }: NodeConfig['quorum']): QuorumSizes {
+  return { toPrepare: Math.max(majorityOf(n), n - w + 1), toWrite: Math.max(majorityOf(n), w, n - r + 1) };
 }
 
 /** This many replicas include one from every prepare quorum, so no round can miss a plain write that they have taken. */
 export function plainWriteQuorum(quorum: NodeConfig['quorum']): number {
-  return quorum.n - ownersNeeded(quorum).toClaim + 1;
+  return quorum.n - quorumSizes(quorum).toPrepare + 1;
 }
 
 function majorityOf(owners: number): number {

@@ -28,7 +28,7 @@ import type { TreePages } from '../pages/tree-pages.ts';
 import type { StepLedgers } from '../transactions/transaction-ledgers.ts';
 import { KeyLines } from './key-queues.ts';
 import { KeyTurns } from './key-leases.ts';
-import type { Grant, OwnerRounds, OwnersWrite } from './paxos-phases.ts';
+import type { Promised, PaxosPhases, OwnersWrite } from './paxos-phases.ts';
 import { PendingChange, type WantedChange } from './pending-update.ts';
 import type { RoundOptions } from './round.ts';
 import { playRounds } from './batch-rounds.ts';
@@ -53,13 +53,13 @@ class ScriptedOwners {
   /** The fates of the next accepts. All later accepts succeed. */
   fates: Fate[] = [];
   /** Runs before the next promise, as other nodes may act then. */
-  beforeGrant: (() => void) | undefined;
+  beforePromise: (() => void) | undefined;
   /** Runs while the next round waits for pages. */
   whileLacking: (() => void) | undefined;
   floorMs = 0;
   /** The number of prepare phases so far. */
-  claims = 0;
-  triesWithoutClaim = 0;
+  prepares = 0;
+  fastPathTries = 0;
 
   constructor() {
     const { clock } = this;
@@ -85,7 +85,7 @@ class ScriptedOwners {
       replica: {
         reads: {
           records: () => {
-            this.triesWithoutClaim++;
+            this.fastPathTries++;
             return { records: [undefined], unsure: new Set([0]) };
           },
         },
@@ -95,11 +95,11 @@ class ScriptedOwners {
     } as unknown as NodeContext;
     const rounds = {
       nodeContext,
-      needed: { toClaim: 2, toWrite: 2 },
-      claim: (): Promise<Grant> => {
-        this.claims++;
-        const before = this.beforeGrant;
-        this.beforeGrant = undefined;
+      needed: { toPrepare: 2, toWrite: 2 },
+      prepare: (): Promise<Promised> => {
+        this.prepares++;
+        const before = this.beforePromise;
+        this.beforePromise = undefined;
         before?.();
         return Promise.resolve({ newest: this.newest, floorMs: this.floorMs });
       },
@@ -109,10 +109,10 @@ class ScriptedOwners {
         if (fate !== 'lost') this.versions.push(record);
         onResult(fate === 'held' ? 'held' : 'missed');
       },
-    } as unknown as OwnerRounds;
+    } as unknown as PaxosPhases;
     const holders = jointOwners(owners);
     const options: RoundOptions = {
-      owners: () => rounds,
+      phases: () => rounds,
       holdersOf: () => holders,
       ownersOf,
       actor: 'n1.a',
@@ -207,7 +207,7 @@ test('a chosen write whose reply was lost is found, and not applied again', asyn
   assert.equal(outcome.kind === 'done' && outcome.answer, 1);
   assert.equal(scripted.value, '1');
   // Only a prepared round finds the earlier attempt.
-  assert.equal(scripted.triesWithoutClaim, 1);
+  assert.equal(scripted.fastPathTries, 1);
 });
 
 test('an update that waits while its key starts to keep siblings is refused, and changes nothing more', async () => {
@@ -221,7 +221,7 @@ test('an update that waits while its key starts to keep siblings is refused, and
     'unknown',
     'an earlier attempt may have taken effect',
   );
-  assert.deepEqual([scripted.claims, scripted.versions], [0, []]);
+  assert.deepEqual([scripted.prepares, scripted.versions], [0, []]);
 });
 
 test('a write that never arrived is applied again, on top of the updates of other nodes', async () => {
@@ -236,12 +236,12 @@ test('a write that never arrived is applied again, on top of the updates of othe
 test('a write that other nodes have built on is found in the history, and returns its original answer', async () => {
   const scripted = new ScriptedOwners();
   scripted.fates = ['held unheard', 'held'];
-  let grants = 0;
+  let promisedByName = 0;
   const buildOn = (): void => {
-    if (++grants === 2) for (let other = 0; other < 5; other++) scripted.addByOthers();
-    else scripted.beforeGrant = buildOn;
+    if (++promisedByName === 2) for (let other = 0; other < 5; other++) scripted.addByOthers();
+    else scripted.beforePromise = buildOn;
   };
-  scripted.beforeGrant = buildOn;
+  scripted.beforePromise = buildOn;
   const outcome = await scripted.increment();
   assert.equal(outcome.kind === 'done' && outcome.answer, 1);
   assert.equal(scripted.value, '6');
@@ -307,7 +307,7 @@ test('an update with more pages than a version can reference does not fail other
 
 test('an update that is reported as "nothing was changed" is never applied', async () => {
   const scripted = new ScriptedOwners();
-  scripted.beforeGrant = () => scripted.clock.advance(timeoutMs);
+  scripted.beforePromise = () => scripted.clock.advance(timeoutMs);
   const outcome = await scripted.increment();
   assert.equal(outcome.kind, 'refused');
   for (let turn = 0; turn < 100; turn++) await Promise.resolve();
@@ -396,7 +396,7 @@ function inParts(
 test('an update may take several request timeouts, and so may the updates queued after it', async () => {
   const scripted = new ScriptedOwners();
   await scripted.increment();
-  const [before, claims] = [scripted.clock.monotonicNow(), scripted.claims];
+  const [before, prepares] = [scripted.clock.monotonicNow(), scripted.prepares];
   const { decide } = inParts(scripted.clock, 60);
   const outcomes = await Promise.all([
     scripted.increment([], { decide }),
@@ -408,7 +408,7 @@ test('an update may take several request timeouts, and so may the updates queued
     [2, 3, 4],
   );
   assert.ok(scripted.clock.monotonicNow() - before > 2 * timeoutMs);
-  assert.ok(scripted.claims - claims > 10, 'it looks whether others have changed the key');
+  assert.ok(scripted.prepares - prepares > 10, 'it looks whether others have changed the key');
 });
 
 test('a slow update queued after a fast one starts from its result', async () => {
@@ -424,8 +424,8 @@ test('a slow update soon learns that other nodes have changed the key, and resta
   const scripted = new ScriptedOwners();
   const long = inParts(scripted.clock, 40);
   const changing = scripted.increment([], { decide: long.decide });
-  scripted.beforeGrant = () => {
-    scripted.beforeGrant = () => scripted.addByOthers();
+  scripted.beforePromise = () => {
+    scripted.beforePromise = () => scripted.addByOthers();
   };
   assert.equal((await changing).kind, 'done');
   assert.deepEqual([scripted.value, long.begun], ['2', 2]);

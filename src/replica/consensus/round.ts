@@ -38,7 +38,7 @@ import type { Hold } from './key-queues.ts';
 import { unreadable } from './key-state.ts';
 import { tombstoneAtCutoff, withLateWrite } from './late-writes.ts';
 import type { KeyTurns } from './key-leases.ts';
-import type { Grant, OwnerRounds } from './paxos-phases.ts';
+import type { Promised, PaxosPhases } from './paxos-phases.ts';
 import type { WriteResult } from './quorum-sizes.ts';
 import {
   recordsOf,
@@ -50,7 +50,7 @@ import {
 
 export interface RoundOptions extends Pick<PendingGround, 'ownersOf'> {
   /** The RPCs for the current placement. A round keeps the placement with which it started. */
-  readonly owners: () => OwnerRounds;
+  readonly phases: () => PaxosPhases;
   readonly holdersOf: (token: Token) => Holders;
   readonly actor: string;
   readonly ledgers: StepLedgers;
@@ -65,11 +65,11 @@ export interface RoundOptions extends Pick<PendingGround, 'ownersOf'> {
  * The result of a round. In every case, some updates of the batch may still be pending.
  *
  * - `done`: the updates that the round applied have their outcomes.
- * - `needs claim`: nothing was sent, because the local copies can't be used. A prepared round must follow.
+ * - `needs prepare`: nothing was sent, because the local copies can't be used. A prepared round must follow.
  * - `unfinished`: nothing was written, because a change function needs more time.
  * - `failed`: the records are contended, or too few replicas replied.
  */
-export type RoundEnd = 'done' | 'needs claim' | 'unfinished' | 'failed';
+export type RoundEnd = 'done' | 'needs prepare' | 'unfinished' | 'failed';
 
 /** How long the fast path waits for the local disk before it falls back to a prepared round. */
 const ownDiskMsMax = 50;
@@ -85,7 +85,7 @@ interface Ballot {
 export class Round {
   readonly #options: RoundOptions;
   readonly #hold: Hold<PendingChange>;
-  readonly #owners: OwnerRounds;
+  readonly #phases: PaxosPhases;
   readonly #nodeContext: NodeContext;
   /** A local copy is an intent, which the round must replace even if nothing changes. */
   #hasOpenCopy = false;
@@ -95,8 +95,8 @@ export class Round {
   constructor(options: RoundOptions, hold: Hold<PendingChange>) {
     this.#options = options;
     this.#hold = hold;
-    this.#owners = options.owners();
-    this.#nodeContext = this.#owners.nodeContext;
+    this.#phases = options.phases();
+    this.#nodeContext = this.#phases.nodeContext;
   }
 
   async play(): Promise<RoundEnd> {
@@ -111,17 +111,17 @@ export class Round {
       const reading = mode === 'prepared' ? undefined : replica.reads.records(records);
       const stored = reading instanceof Promise ? await reading : reading;
       const copies = stored && this.#ownCopies(records, stored);
-      if (mode !== 'prepared' && copies === undefined) return 'needs claim';
+      if (mode !== 'prepared' && copies === undefined) return 'needs prepare';
       const reserving = nodeClock.reserve(mode === 'fast');
       if (reserving !== undefined) {
         if (mode !== 'fast') await reserving;
-        else if (!(await this.#isSoonOnDisk(reserving))) return 'needs claim';
+        else if (!(await this.#isSoonOnDisk(reserving))) return 'needs prepare';
       }
       // A prepared round reserves dots for a full batch, since more updates may join during the prepare phase.
       ballot = this.#mint(copies === undefined ? replicaLimits.changesPerRound : changes.length, mode);
       // The stability floor must stay below writes that may still arrive.
       writesUnderWay.begin(ballot.dot.wallMs);
-      return await this.#carryOut(copies ?? (await this.#claim(records, ballot.dot)), ballot);
+      return await this.#carryOut(copies ?? (await this.#prepare(records, ballot.dot)), ballot);
     } catch (error) {
       if (errorCodeOf(error) === 'INTERNAL') this.#onBug(error);
       for (const change of this.#hold.left) change.fail(refusalOf(error));
@@ -158,11 +158,11 @@ export class Round {
 
   #chooseMode(changes: readonly PendingChange[], records: readonly NamedKey[]): Ballot['mode'] {
     const { holdersOf, turns } = this.#options;
-    if (changes.some(({ needsClaim }) => needsClaim)) return 'prepared';
+    if (changes.some(({ needsPrepare }) => needsPrepare)) return 'prepared';
     const mustWrite = records.length > 1 || changes.some(isRewrite);
     // On contended records, fast-path writes would abort the transactions of other nodes.
     if (mustWrite && records.some(turns.isContended)) return 'prepared';
-    if (records.every(({ token }) => canAgreeAtOnce(this.#owners, holdersOf(token)))) return 'fast';
+    if (records.every(({ token }) => canAgreeAtOnce(this.#phases, holdersOf(token)))) return 'fast';
     const isOwner = ({ token }: NamedKey): boolean =>
       holdersOf(token).owners.includes(this.#nodeContext.config.id);
     return !mustWrite && records.every(isOwner) ? 'read-only' : 'prepared';
@@ -211,11 +211,11 @@ export class Round {
     });
   }
 
-  #partOf(key: NamedKey, grant: Grant): Part {
+  #partOf(key: NamedKey, promised: Promised): Part {
     return {
       key,
-      grant,
-      pages: this.#nodeContext.pages.pagesOf(grant.isUnreadable === true ? undefined : grant.newest),
+      promised,
+      pages: this.#nodeContext.pages.pagesOf(promised.isUnreadable === true ? undefined : promised.newest),
     };
   }
 
@@ -239,7 +239,7 @@ export class Round {
   #isValid({ atMs }: Ballot): boolean {
     const { clock, config } = this.#nodeContext;
     return (
-      clock.monotonicNow() - atMs <= config.timing.requestTimeoutMs && this.#options.owners() === this.#owners
+      clock.monotonicNow() - atMs <= config.timing.requestTimeoutMs && this.#options.phases() === this.#phases
     );
   }
 
@@ -248,25 +248,25 @@ export class Round {
   }
 
   /** The prepare phase. Resolves to the records for which a quorum promised. */
-  async #claim(records: readonly NamedKey[], dot: Dot): Promise<readonly Part[]> {
+  async #prepare(records: readonly NamedKey[], dot: Dot): Promise<readonly Part[]> {
     const { checksum, clock, observer } = this.#nodeContext;
     const { holdersOf, turns } = this.#options;
     observer.count('agreement.rounds');
     const span = this.#span;
-    const claims = records.map(async (key): Promise<readonly Part[]> => {
-      const claim = encodeRecord({ key: key.source, dot }, checksum);
-      const grant = await this.#owners.claim(claim, holdersOf(key.token), span);
-      if (grant === undefined) {
+    const prepares = records.map(async (key): Promise<readonly Part[]> => {
+      const prepare = encodeRecord({ key: key.source, dot }, checksum);
+      const promised = await this.#phases.prepare(prepare, holdersOf(key.token), span);
+      if (promised === undefined) {
         this.#onRefused(key);
         return [];
       }
-      const { newest } = grant;
+      const { newest } = promised;
       // Aborting a transaction is expensive, so take the key's lease if another node wrote it recently.
       const isOfOthers = records.length > 1 && newest !== undefined && newest.actor !== dot.actor;
       if (isOfOthers && clock.wallNow() - newest.wallMs < replicaLimits.contentionMs) turns.note(key);
-      return [this.#partOf(key, grant)];
+      return [this.#partOf(key, promised)];
     });
-    const parts = (await Promise.all(claims)).flat();
+    const parts = (await Promise.all(prepares)).flat();
     if (parts.length < records.length) observer.count('agreement.claims-refused');
     this.#hold.board();
     return parts;
@@ -276,7 +276,7 @@ export class Round {
   #onRefused(key: NamedKey): void {
     const { holdersOf, turns, ownersOf } = this.#options;
     turns.note(key);
-    const needed = Math.max(this.#owners.needed.toClaim, this.#owners.needed.toWrite);
+    const needed = Math.max(this.#phases.needed.toPrepare, this.#phases.needed.toWrite);
     if (fewestOwners(holdersOf(key.token), this.#nodeContext.isUp) >= needed) return;
     const message = `no quorum: ${needed} replicas of the key must be up (${ownersOf(key)})`;
     for (const change of this.#hold.left) {
@@ -287,13 +287,13 @@ export class Round {
 
   async #carryOut(parts: readonly Part[], ballot: Ballot): Promise<RoundEnd> {
     const isPrepared = ballot.mode === 'prepared';
-    const failed = isPrepared ? 'failed' : 'needs claim';
-    const changes = isPrepared ? this.#withGrants(parts) : this.#hold.left;
+    const failed = isPrepared ? 'failed' : 'needs prepare';
+    const changes = isPrepared ? this.#withPromises(parts) : this.#hold.left;
     // Each update gets its own dot, and even the lowest dot must be above every base.
     const { wallMs, counter, actor } = ballot.dot;
     const first = { wallMs, counter: counter - changes.length + 1, actor };
     const isOld = parts.some(
-      ({ grant: { newest } }) => newest !== undefined && compareDots(first, newest) <= 0,
+      ({ promised: { newest } }) => newest !== undefined && compareDots(first, newest) <= 0,
     );
     if (changes.length === 0 || isOld) return failed;
     const decided = await this.#decide(
@@ -311,7 +311,7 @@ export class Round {
     if (!isPrepared && needsCutoff(decided, changes)) return failed;
     if (decided.parts.length === 1 && !only.isChanged) {
       // All updates were refused, and there is no readable value to rewrite.
-      if (only.part.grant.isUnreadable === true) return this.#settle(decided, ballot);
+      if (only.part.promised.isUnreadable === true) return this.#settle(decided, ballot);
       if (!isPrepared && !this.#hasOpenCopy && !changes.some(isRewrite))
         return await this.#confirm(decided, only.part, ballot);
     }
@@ -338,19 +338,19 @@ export class Round {
     const [part] = parts;
     if (part === undefined || writes.length === 0) return parts;
     assert(parts.length === 1, 'a late write has a round of one record');
-    const grant = writes.reduce((before, late) => withLateWrite(before, late, checksum), part.grant);
-    if (grant === part.grant) return parts;
+    const promised = writes.reduce((before, late) => withLateWrite(before, late, checksum), part.promised);
+    if (promised === part.promised) return parts;
     observer.count('hints.adopted');
-    return [this.#partOf(part.key, grant)];
+    return [this.#partOf(part.key, promised)];
   }
 
   /** The updates for whose records every prepare succeeded. */
-  #withGrants(parts: readonly Part[]): readonly PendingChange[] {
-    const grants = new Map(parts.map(({ key, grant }) => [key.name, grant]));
+  #withPromises(parts: readonly Part[]): readonly PendingChange[] {
+    const promisedByName = new Map(parts.map(({ key, promised }) => [key.name, promised]));
     return this.#hold.left.filter((change) => {
-      const own = change.records.map(({ name }) => grants.get(name));
+      const own = change.records.map(({ name }) => promisedByName.get(name));
       if (own.includes(undefined)) return false;
-      if (!own.some((grant) => grant?.isUnreadable === true)) return true;
+      if (!own.some((promised) => promised?.isUnreadable === true)) return true;
       // An intent can't have an unreadable value as its before image.
       if (own.length > 1) change.fail(unreadable());
       change.isSolitary = true;
@@ -368,7 +368,7 @@ export class Round {
     { dot }: Ballot,
   ): ReturnType<typeof decide> {
     const onLong = (): void => this.#hold.onLong();
-    const required = this.#owners.needed.toWrite;
+    const required = this.#phases.needed.toWrite;
     return decide(changes, { nodeContext: this.#nodeContext, parts, dot, required, onLong });
   }
 
@@ -376,12 +376,12 @@ export class Round {
    * Confirms updates that changed nothing on the local copy. A majority read returns the chosen version, and the updates are done if they
    * change nothing on that version either.
    */
-  async #confirm(decided: Decided, { key, grant: { newest } }: Part, ballot: Ballot): Promise<RoundEnd> {
+  async #confirm(decided: Decided, { key, promised: { newest } }: Part, ballot: Ballot): Promise<RoundEnd> {
     const { clock, checksum } = this.#nodeContext;
     // Unlock the queue first: the read may need a round of its own to clear a promise (P5).
     this.#hold.free();
     const read = await this.#options.read(key);
-    if (read.kind === 'unavailable') return 'needs claim';
+    if (read.kind === 'unavailable') return 'needs prepare';
     const shown = read.record && plainRecordOf(read.record, clock.wallNow(), checksum);
     const isSame =
       shown === undefined || newest === undefined ? shown === newest : compareDots(shown, newest) === 0;
@@ -390,7 +390,7 @@ export class Round {
       ? decided
       : await this.#decide(changes, [this.#partOf(key, { newest: shown, floorMs: 0 })], ballot);
     if (again === undefined || again === 'unfinished' || again.parts.some(({ isChanged }) => isChanged))
-      return 'needs claim';
+      return 'needs prepare';
     // Nothing was written, so report the dot of the version that was read, not the ballot.
     const dot = shown?.version.dot;
     for (const { change, outcome } of again.changes)
@@ -402,7 +402,7 @@ export class Round {
   #sendAhead({ parts }: Decided): Promise<Pages> {
     const { holdersOf } = this.#options;
     return Promise.all(
-      parts.map(({ part, added }) => this.#owners.sendAhead(added, holdersOf(part.key.token))),
+      parts.map(({ part, added }) => this.#phases.sendAhead(added, holdersOf(part.key.token))),
     );
   }
 
@@ -410,7 +410,8 @@ export class Round {
   #promise(parts: readonly DecidedPart[], { dot, mode }: Ballot): boolean {
     const { promises } = this.#nodeContext.replica;
     if (mode !== 'fast') return false;
-    if (!parts.every(({ part }) => promises.isNewest(part.key, part.grant.newest?.version.dot))) return false;
+    if (!parts.every(({ part }) => promises.isNewest(part.key, part.promised.newest?.version.dot)))
+      return false;
     for (const { part } of parts) promises.promise(part.key, dot);
     return true;
   }
@@ -422,10 +423,10 @@ export class Round {
    */
   #promiseOnDisk(keys: readonly NamedKey[], { dot }: Ballot): Promise<boolean> {
     const { replica, checksum } = this.#nodeContext;
-    const claiming = replica.promises.claim(
+    const preparing = replica.promises.prepare(
       keys.map(({ source: key }) => encodeRecord({ key, dot }, checksum)),
     );
-    return this.#isSoonOnDisk(claiming.then((results) => !results.some((result) => 'code' in result)));
+    return this.#isSoonOnDisk(preparing.then((results) => !results.some((result) => 'code' in result)));
   }
 
   /** The accept phase without intents: for one changed record, or for any number of unchanged records. */
@@ -505,8 +506,8 @@ export class Round {
     return new Promise((resolve) => {
       let worst: WriteResult = 'held';
       let awaited = parts.length;
-      parts.forEach(({ part: { key, grant }, record, isChanged }, at) => {
-        const before = ledger && (grant.newest ?? tombstoneAtCutoff(key, grant, ballot.dot, checksum));
+      parts.forEach(({ part: { key, promised }, record, isChanged }, at) => {
+        const before = ledger && (promised.newest ?? tombstoneAtCutoff(key, promised, ballot.dot, checksum));
         const behind = isChanged ? record : before;
         const open =
           ledger &&
@@ -526,7 +527,7 @@ export class Round {
           span,
           onResult,
         };
-        this.#owners.write(write, isPrepared ? 'write' : 'change');
+        this.#phases.write(write, isPrepared ? 'write' : 'change');
       });
     });
   }
@@ -553,9 +554,9 @@ const unanswered = {
 /** Whether a prepared round is required (C3): a rewrite or an intent of an absent key needs the eviction cutoff of a quorum. */
 function needsCutoff({ parts }: Decided, changes: readonly PendingChange[]): boolean {
   return parts.some(
-    ({ part: { grant } }) =>
-      grant.newest === undefined &&
-      (changes.some(isRewrite) || (parts.length > 1 && (grant.cutoffMs ?? 0) > 0)),
+    ({ part: { promised } }) =>
+      promised.newest === undefined &&
+      (changes.some(isRewrite) || (parts.length > 1 && (promised.cutoffMs ?? 0) > 0)),
   );
 }
 
@@ -565,7 +566,7 @@ function assertProposal({ parts, isStep }: Decided, { dot: ballot }: Ballot): vo
     'several records change only in a transaction',
   );
   for (const { part, record } of parts) {
-    const base = part.grant.newest;
+    const base = part.promised.newest;
     assert(
       record.agreed && base?.isOpen !== true,
       'a proposal is a consensus version, made from a resolved one',

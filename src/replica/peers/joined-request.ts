@@ -11,7 +11,7 @@ import type { TokenKey } from '../../core/record/key-bytes.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
 import { levelFor } from '../../core/ring/cluster-level.ts';
 import type {
-  ClaimRequest,
+  PrepareRequest,
   GetFingerprintsRequest,
   GetRequest,
   HeldRecords,
@@ -24,7 +24,7 @@ import type {
 import { replicaLimits } from '../replica-limits.ts';
 import type { CallResult } from './remote-calls.ts';
 
-export type JoinableRequest = PutRequest | ClaimRequest | GetRequest | GetFingerprintsRequest;
+export type JoinableRequest = PutRequest | PrepareRequest | GetRequest | GetFingerprintsRequest;
 
 export interface JoiningTerms {
   readonly checksum: Checksum;

@@ -4,7 +4,7 @@
  */
 
 import type { NodeId, QuorumSettings } from '../../core/config.ts';
-import { ownersNeeded } from '../consensus/quorum-sizes.ts';
+import { quorumSizes } from '../consensus/quorum-sizes.ts';
 
 export class FormerOwners {
   readonly #needed: number;
@@ -12,7 +12,7 @@ export class FormerOwners {
 
   /** `partitions` are the partitions that this node owns. */
   constructor(partitions: readonly number[], quorum: QuorumSettings) {
-    this.#needed = ownersNeeded(quorum).toClaim;
+    this.#needed = quorumSizes(quorum).toPrepare;
     this.#compared = new Map(partitions.map((partition) => [partition, new Set()]));
   }
 

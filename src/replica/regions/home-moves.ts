@@ -15,7 +15,7 @@ import { knownIn, knownRegions, withHomes } from '../../core/ring/cluster-record
 import { isBeingGiven, isDueIn, laterOf, movedOn } from '../../core/ring/prefix-homes.ts';
 import type { Homes } from '../../core/ring/homes.ts';
 import type { NodeCondition } from '../../protocol/messages.ts';
-import { ownersNeeded } from '../consensus/quorum-sizes.ts';
+import { quorumSizes } from '../consensus/quorum-sizes.ts';
 import type { RecordEdit } from '../members/membership.ts';
 import type { NodeClock } from '../peers/node-clock.ts';
 import type { RegionPeers } from './region-peers.ts';
@@ -69,8 +69,8 @@ export class HomeMoves {
       const condition = conditionOf(id);
       return condition?.epoch === version && condition.isMovingHomes !== true;
     };
-    const { toClaim, toWrite } = ownersNeeded(config.quorum);
-    const needed = Math.max(toClaim, toWrite);
+    const { toPrepare, toWrite } = quorumSizes(config.quorum);
+    const needed = Math.max(toPrepare, toWrite);
     return (
       [...up].every(isDone) && owners.every((owning) => owning.filter((id) => up.has(id)).length >= needed)
     );

@@ -14,7 +14,7 @@ import type { Store } from '../../storage/store.ts';
 type VersionAt = (laterMs: number, isAgreed?: boolean) => StoredRecord;
 
 const obstacles: Record<string, (store: Store, versionAt: VersionAt) => Promise<unknown>> = {
-  'a later promise': (store, versionAt) => store.claim([versionAt(20)]),
+  'a later promise': (store, versionAt) => store.prepare([versionAt(20)]),
   'an earlier consensus version': (store, versionAt) => store.merge(versionAt(0, true)),
 };
 

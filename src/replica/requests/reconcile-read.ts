@@ -51,7 +51,7 @@ export async function reconcileRead(
       await sleep(clock, pastPauseMs);
       continue;
     }
-    if (outcome !== 'claimed') return outcome;
+    if (outcome !== 'promised') return outcome;
     // A promise blocks the write-back. Run a rewrite to decide which version is chosen, then read again (P5).
     const leftMs = question.deadlineMs - clock.monotonicNow();
     if (leftMs <= 0 || !(await agreement.settle(question.key, leftMs))) {
@@ -72,7 +72,7 @@ class ReconciledRead {
   /** The number of replies so far, including failures. */
   #heard = 0;
   #expired = false;
-  #isClaimed = false;
+  #hasMetPromise = false;
   /** A replica has refused a version as stale. */
   #hasPast = false;
   #settled = false;
@@ -100,10 +100,10 @@ class ReconciledRead {
   }
 
   /**
-   * `claimed`: a replica refused the write-back because it has promised a higher ballot. `past`: a replica refused a version as stale, and
+   * `promised`: a replica refused the write-back because it has promised a higher ballot. `past`: a replica refused a version as stale, and
    * too few replies remain without the replies that carried it.
    */
-  async run(): Promise<ReadOutcome | 'claimed' | 'past'> {
+  async run(): Promise<ReadOutcome | 'promised' | 'past'> {
     const { r, holders } = this.#question;
     // While a key moves, both its former and its new owners must reply, and the first R nodes are rarely enough for both.
     this.#fanOut.start(holders.isMoving ? Number.POSITIVE_INFINITY : r, 'records');
@@ -111,19 +111,19 @@ class ReconciledRead {
     this.#settled = true;
     this.#fanOut.stop();
     if (this.#newest !== undefined) this.#readRepair.repair(this.#newest, this.#tally.laggards());
-    if (outcome === 'claimed' || outcome === 'past') return outcome;
+    if (outcome === 'promised' || outcome === 'past') return outcome;
     const { observer } = this.#nodeContext;
     observer.count(outcome.kind === 'unavailable' ? 'gets.unavailable' : 'gets.answered');
     return outcome;
   }
 
   /** Collects replies and writes back until R nodes hold the newest version, or the deadline passes. */
-  async #resolveQuorum(): Promise<ReadOutcome | 'claimed' | 'past'> {
+  async #resolveQuorum(): Promise<ReadOutcome | 'promised' | 'past'> {
     for (;;) {
       while (!this.#tally.enough && !this.#fanOut.isExhausted && !this.#expired) await this.#nextAnswer();
       if (!this.#tally.enough) return this.#hasPast && !this.#expired ? 'past' : this.#unavailable();
       if (this.#tally.agreeing >= this.#tally.required) return this.#answer();
-      if (!(await this.#writeBack())) return this.#isClaimed ? 'claimed' : this.#unavailable();
+      if (!(await this.#writeBack())) return this.#hasMetPromise ? 'promised' : this.#unavailable();
     }
   }
 
@@ -189,7 +189,7 @@ class ReconciledRead {
         const refusal = result.kind === 'stored' ? result.refusals[0] : undefined;
         if (result.kind === 'stored' && refusal === undefined) this.#tally.confirm(from, record.version);
         isPast ||= refusal?.code === 'STALE_VERSION';
-        this.#isClaimed ||= refusal?.code === 'CLAIMED';
+        this.#hasMetPromise ||= refusal?.code === 'CLAIMED';
         this.#wake();
       },
     });
@@ -199,7 +199,7 @@ class ReconciledRead {
       return true;
     }
     if (this.#tally.agreeing >= this.#tally.required) return true;
-    if (this.#expired || this.#isClaimed) return false;
+    if (this.#expired || this.#hasMetPromise) return false;
     // A node that has replied meanwhile may hold this version or a newer one, or can be updated next.
     if (this.#heard > heard) return true;
     this.#fanOut.askNext();

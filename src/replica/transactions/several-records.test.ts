@@ -115,9 +115,9 @@ function playWithSlowLedgers(
         const own = key.slice();
         return sleep(clock, delayMs).then(() => store.get(own, token));
       },
-      claim: async (claims) => {
-        if (delayMs > 0 && claims.some((claim) => isLedger(claim))) await sleep(clock, delayMs);
-        return await store.claim(claims);
+      prepare: async (prepares) => {
+        if (delayMs > 0 && prepares.some((prepare) => isLedger(prepare))) await sleep(clock, delayMs);
+        return await store.prepare(prepares);
       },
     });
   };

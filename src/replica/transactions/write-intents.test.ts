@@ -74,7 +74,9 @@ for (const [tookEffect, value] of [
       assert.equal(outcome.kind, 'done');
       assert.deepEqual(await valuesAt(stage, 1), [`${value}er`, value]);
       await world.sleep(120 * second);
-      const held = await Promise.all(nodes.map(async ({ store }) => (await store?.claims(9))?.length));
+      const held = await Promise.all(
+        nodes.map(async ({ store }) => (await store?.storedPromises(9))?.length),
+      );
       assert.deepEqual(held, [0, 0, 0]);
       const met = node(1).counters()['steps.met'];
       assert.deepEqual(await valuesAt(stage, 1), [`${value}er`, value]);

@@ -60,7 +60,7 @@ async function unrestIn({ cluster, plan }: Stage, lastTimestampMs: number): Prom
       if (store === undefined) return [];
       const { torn, wasteful } = await treesOf(store.pages, plan.partitions);
       return [
-        ...(await store.claims(9)).map(() => `${id} keeps a Paxos promise`),
+        ...(await store.storedPromises(9)).map(() => `${id} keeps a Paxos promise`),
         ...torn.map(() => `${id} lacks pages of a tree`),
         ...wasteful.map(() => `${id} keeps dead pages of a tree`),
       ];

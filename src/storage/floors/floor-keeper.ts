@@ -170,7 +170,7 @@ class FloorSweep {
       droppedBytes += result.droppedBytes;
     }
     this.#collectedKeys += dropped;
-    this.#sweepClaims();
+    this.#sweepPromises();
     return { dropped, droppedBytes };
   }
 
@@ -178,16 +178,16 @@ class FloorSweep {
    * Removes Paxos promises at or below the floor, since versions that old are refused anyway. The promise on a write intent stays,
    * because it reminds the replicas to resolve the transaction.
    */
-  #sweepClaims(): void {
-    const { claims, own } = this.#index;
-    const table = claims.tables[0];
+  #sweepPromises(): void {
+    const { storedPromises, own } = this.#index;
+    const table = storedPromises.tables[0];
     let slot = table?.firstSlot() ?? -1;
     while (table !== undefined && slot >= 0) {
       const token = table.tokenAt(slot);
       const held = own.table(token).find(token);
       const isOpen = held >= 0 && own.table(token).isOpenAt(held);
       const isVoid = !isOpen && table.wallMsAt(slot) <= this.#floors.floorFor(token);
-      if (isVoid) this.#index.removeSlot(claims, table, slot);
+      if (isVoid) this.#index.removeSlot(storedPromises, table, slot);
       // The entries after the removed slot have moved up.
       slot = table.slotAfter(isVoid ? slot - 1 : slot);
     }

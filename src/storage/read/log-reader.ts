@@ -174,8 +174,8 @@ export class LogReader {
     return space === undefined ? [] : await this.#recordsOf(space, limit, range);
   }
 
-  async claims(limit: number): Promise<readonly StoredRecord[]> {
-    return await this.#recordsOf(this.#index.claims, limit, allTokens);
+  async storedPromises(limit: number): Promise<readonly StoredRecord[]> {
+    return await this.#recordsOf(this.#index.storedPromises, limit, allTokens);
   }
 
   /** Reads the records of a space that has a single table. */

@@ -1,5 +1,5 @@
 /**
- * Applies the acceptor's rules (core/consensus/acceptor.ts) to the store. A promise is stored on the disk (`claim`), or kept in
+ * Applies the acceptor's rules (core/consensus/acceptor.ts) to the store. A promise is stored on the disk (`prepare`), or kept in
  * memory for the fast path. All methods are synchronous, so that nothing comes between a check and the append after it.
  */
 
@@ -15,7 +15,7 @@ import {
   type HeldVersion,
   type Nack,
 } from '../../core/consensus/acceptor.ts';
-import { ClaimedError } from '../../core/record/nack-error.ts';
+import { NackError } from '../../core/record/nack-error.ts';
 import { compareDots, type Dot } from '../../core/record/dot.ts';
 import { baseOf } from '../../core/record/history.ts';
 import type { KeyBytes, TokenKey } from '../../core/record/key-bytes.ts';
@@ -26,7 +26,7 @@ import type { KeySpace, LogIndex } from '../index/log-index.ts';
 import type { MergePath } from '../store.ts';
 import { OwnPromises } from './own-promises.ts';
 
-export interface ClaimRulesOptions {
+export interface AcceptorRulesOptions {
   readonly index: LogIndex;
   readonly floors: StabilityFloors;
   readonly isStaged: (space: KeySpace, key: TokenKey) => boolean;
@@ -36,21 +36,21 @@ export interface ClaimRulesOptions {
   readonly note: (key: KeyBytes, dot: Dot) => void;
 }
 
-export class ClaimRules {
+export class AcceptorRules {
   /** In-memory promises, for fast-path updates that this node coordinates. */
   readonly promises = new OwnPromises();
-  readonly #options: ClaimRulesOptions;
+  readonly #options: AcceptorRulesOptions;
 
-  constructor(options: ClaimRulesOptions) {
+  constructor(options: AcceptorRulesOptions) {
     this.#options = options;
   }
 
   /** Throws `CLAIMED` if a ballot can't be promised. */
-  checkClaim(claim: StoredRecord): void {
-    this.#obey(claim, judgePrepare(this.#stateOf(claim), claim));
+  checkPrepare(prepare: StoredRecord): void {
+    this.#obey(prepare, judgePrepare(this.#stateOf(prepare), prepare));
   }
 
-  /** Throws `ClaimedError` if a version may not be stored. */
+  /** Throws `NackError` if a version may not be stored. */
   check(record: StoredRecord, path: MergePath): void {
     this.#obey(record, judge(this.#stateOf(record), record, path));
   }
@@ -70,7 +70,7 @@ export class ClaimRules {
   #obey(key: KeyBytes, nack: Nack | undefined): void {
     if (nack === undefined) return;
     if (nack.needsRound === true) this.#options.note(key, nack.dot);
-    throw new ClaimedError(nack.code, nack.dot);
+    throw new NackError(nack.code, nack.dot);
   }
 
   #stateOf(key: TokenKey): AcceptorState {
@@ -89,9 +89,11 @@ export class ClaimRules {
 
   #promised(key: TokenKey): Dot | undefined {
     const promised = this.promises.of(key.token);
-    const claim = this.isStored(key) ? this.#options.heldOf(this.#options.index.claims, key)?.dot : undefined;
-    if (promised === undefined || claim === undefined) return promised ?? claim;
-    return compareDots(promised, claim) > 0 ? promised : claim;
+    const stored = this.isStored(key)
+      ? this.#options.heldOf(this.#options.index.storedPromises, key)?.dot
+      : undefined;
+    if (promised === undefined || stored === undefined) return promised ?? stored;
+    return compareDots(promised, stored) > 0 ? promised : stored;
   }
 
   /** Whether there may be a promise, stored or in memory. */
@@ -101,9 +103,11 @@ export class ClaimRules {
 
   /** Whether there may be a stored promise on a key, durable or staged. */
   isStored(key: TokenKey): boolean {
-    const { claims } = this.#options.index;
-    if (claims.keys === 0 && claims.stagedBytes === 0) return false;
-    return claims.table(key.token).find(key.token) >= 0 || this.#options.isStaged(claims, key);
+    const { storedPromises } = this.#options.index;
+    if (storedPromises.keys === 0 && storedPromises.stagedBytes === 0) return false;
+    return (
+      storedPromises.table(key.token).find(key.token) >= 0 || this.#options.isStaged(storedPromises, key)
+    );
   }
 }
 

@@ -18,8 +18,8 @@ test('a later version replaces a consensus version if another region is the home
     'it may know nothing of that one',
   );
   store.homes.follow({ here: 'us', home: 'eu', others: [] });
-  const [claimed] = await store.claim([recordOf({ key: 'a', wallMs: 9 })]);
-  assert.equal(claimed instanceof StoreError && claimed.code, 'HOME_AWAY');
+  const [promised] = await store.prepare([recordOf({ key: 'a', wallMs: 9 })]);
+  assert.equal(promised instanceof StoreError && promised.code, 'HOME_AWAY');
   const [outcome] = await store.mergeRun(older, 'read');
   assert.equal(outcome instanceof StoreError ? outcome.code : outcome?.changed, false);
   await store.close();

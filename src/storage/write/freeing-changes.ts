@@ -35,7 +35,7 @@ export class FreeingChanges {
   }
 
   has({ space, record, replaces }: Pick<StagedEntryParts, 'space' | 'record' | 'replaces'>): boolean {
-    if (record === undefined || record.tombstone || space === this.#index.claims) return true;
+    if (record === undefined || record.tombstone || space === this.#index.storedPromises) return true;
     if (replaces === undefined) return false;
     const length = entryHeaderBytes + space.nameBytes.length + record.length;
     if (replaces.length > storageLimits.synchronousReadBytesMax) return length < replaces.length;

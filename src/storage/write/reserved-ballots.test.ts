@@ -6,7 +6,7 @@ import test from 'node:test';
 import { runOf } from '../../../test/support/core/entry-run-contract.ts';
 import { openTestStore } from '../../../test/support/storage/log-store-harness-contract.ts';
 import { recordOf } from '../../../test/support/storage/store-contract-records.ts';
-import { dotsClaimed } from '../../core/record/reserved-ballots.ts';
+import { ballotsReserved } from '../../core/record/reserved-ballots.ts';
 import { errorCodeOf } from '../../core/errors.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
 import { SimDisk } from '../../sim/disk/sim-disk.ts';
@@ -28,40 +28,42 @@ async function openStore(): Promise<Store> {
 
 async function refusal(
   store: Store,
-  path: MergePath | 'claim',
+  path: MergePath | 'prepare',
   record: StoredRecord,
 ): Promise<string | undefined> {
-  const [outcome] = await (path === 'claim' ? store.claim([record]) : store.mergeRun(runOf([record]), path));
+  const [outcome] = await (path === 'prepare'
+    ? store.prepare([record])
+    : store.mergeRun(runOf([record]), path));
   return outcome instanceof Error ? errorCodeOf(outcome) : undefined;
 }
 
 test('only the proposer of a consensus version can use the dots right after it, and needs no prepare', async () => {
   const store = await openStore();
-  for (const other of [stamped(5, 'n2.b'), stamped(6, 'n0.b'), stamped(5 + dotsClaimed, 'n2.b')]) {
-    assert.equal(await refusal(store, 'claim', other), 'CLAIMED');
+  for (const other of [stamped(5, 'n2.b'), stamped(6, 'n0.b'), stamped(5 + ballotsReserved, 'n2.b')]) {
+    assert.equal(await refusal(store, 'prepare', other), 'CLAIMED');
   }
   assert.equal(await refusal(store, 'write', stamped(6, 'n1.a')), undefined);
-  assert.equal(await refusal(store, 'claim', stamped(6 + dotsClaimed, 'n2.b')), 'CLAIMED');
-  assert.equal(await refusal(store, 'claim', stamped(7 + dotsClaimed, 'n2.b')), undefined);
-  assert.equal(await refusal(store, 'claim', stamped(0, 'n0.b', { ms: wallMs + 1 })), undefined);
+  assert.equal(await refusal(store, 'prepare', stamped(6 + ballotsReserved, 'n2.b')), 'CLAIMED');
+  assert.equal(await refusal(store, 'prepare', stamped(7 + ballotsReserved, 'n2.b')), undefined);
+  assert.equal(await refusal(store, 'prepare', stamped(0, 'n0.b', { ms: wallMs + 1 })), undefined);
 });
 
 test('no plain version comes between two updates of one prepare, and the resulting divergence is repaired', async () => {
   const store = await openStore();
   const plain = stamped(6, 'n2.b', { agreed: false });
-  assert.equal((await store.claims(9)).length, 0);
+  assert.equal((await store.storedPromises(9)).length, 0);
   for (const path of ['read', 'handoff'] as const) {
     assert.equal(await refusal(store, path, plain), 'CLAIMED', path);
   }
   // Another replica has this version. This node now treats the promise like any other, and the key is rewritten.
   await store.sync();
-  const claims = await store.claims(9);
+  const promises = await store.storedPromises(9);
   assert.deepEqual(
-    claims.map(({ counter, actor }) => [counter, actor]),
-    [[5 + dotsClaimed, 'n1.a']],
+    promises.map(({ counter, actor }) => [counter, actor]),
+    [[5 + ballotsReserved, 'n1.a']],
   );
   assert.equal(await refusal(store, 'write', stamped(0, 'n3.c', { ms: wallMs + 1 })), undefined);
-  assert.equal((await store.claims(9)).length, 0);
+  assert.equal((await store.storedPromises(9)).length, 0);
 });
 
 test('a consensus version that other replicas hold is accepted, since no update builds on the previous version', async () => {
@@ -83,7 +85,7 @@ test('repeated prepares and updates of one key make no replica read keys back fr
   const store = await openTestStore(Object.assign(disk, { open: counting }));
   for (let change = 1; change <= 20; change++) {
     const version = stamped(0, change % 2 === 0 ? 'n1.a' : 'n2.b', { ms: wallMs + change });
-    assert.equal(await refusal(store, 'claim', version), undefined);
+    assert.equal(await refusal(store, 'prepare', version), undefined);
     assert.equal(await refusal(store, 'write', version), undefined);
   }
   assert.equal(reads, 0);

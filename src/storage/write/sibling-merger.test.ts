@@ -192,8 +192,8 @@ test('a key that begins to keep siblings is no longer bound by earlier consensus
     siblings.follow([]);
     const agreed = plainAt(5, 'agreed', { ancestors: [], isWhole: true, repeats: false });
     await store.mergeRun(runOf([agreed], crc32), 'write');
-    const claim = encodeRecord({ key, dot: dotAt(90) }, crc32);
-    await store.claim([claim]);
+    const prepare = encodeRecord({ key, dot: dotAt(90) }, crc32);
+    await store.prepare([prepare]);
     siblings.follow([{ prefix: 'cart/', redis: 'refuse' }]);
     const [taken] = await store.mergeRun(runOf([writeAt(20, 'sibling')], crc32), 'write');
     assert.deepEqual(taken, { changed: true });

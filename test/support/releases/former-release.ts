@@ -26,6 +26,11 @@ const entryPoints = [
   'storage/log-store.ts',
 ];
 
+/** Members that the simulator uses on objects of a release, and that have been renamed since. */
+const renamedMembers = [
+  { file: 'storage/log-store.ts', type: 'LogStore', former: 'claims', present: 'storedPromises' },
+];
+
 /** A release bundles these when it is built, so they are development dependencies that its sources import. */
 const bundledPackages = ['wasmoon-lua5.1', 'zod'];
 
@@ -63,7 +68,19 @@ export async function formerNodes({
   await writeFile(entry, entryPoints.map((file) => `export * from './${file}';\n`).join(''));
   const loaded = (await import(pathToFileURL(entry).href)) as OtherRelease & { readonly latestLevel: number };
   assert.equal(loaded.latestLevel, level, `the level of ${commit}`);
+  await addPresentNames(folder);
   return { nodes: { ...loaded, level }, folder };
+}
+
+async function addPresentNames(folder: string): Promise<void> {
+  for (const { file, type, former, present } of renamedMembers) {
+    const url = pathToFileURL(path.join(folder, 'src', file)).href;
+    const prototype = ((await import(url)) as Record<string, { readonly prototype: object }>)[type]
+      ?.prototype;
+    const member = prototype && Object.getOwnPropertyDescriptor(prototype, former);
+    assert.ok(prototype !== undefined && member !== undefined, `the release has ${type}.${former}`);
+    Object.defineProperty(prototype, present, member);
+  }
 }
 
 /** Node runs no TypeScript below `node_modules`, so sources can't be kept there. */

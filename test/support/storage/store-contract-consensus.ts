@@ -19,7 +19,7 @@ import type { WithStore } from './with-store.ts';
 import type { MergeResult, Store } from '../../../src/storage/store.ts';
 import type { StoreError } from '../../../src/core/errors.ts';
 
-const kinds = ['claim', 'write', 'change', 'read', 'handoff'] as const;
+const kinds = ['prepare', 'write', 'change', 'read', 'handoff'] as const;
 
 interface Step {
   readonly kind: (typeof kinds)[number];
@@ -41,15 +41,15 @@ const steps: fc.Arbitrary<readonly Step[]> = fc.array(
 /** A model acceptor. Ballots are numbers, and 0 means none. */
 class ModelOwner {
   held = { timestamp: 0, agreed: false };
-  claim = 0;
+  promisedMs = 0;
 
   /** The refusal that a step must get, if any. */
   judge({ kind, wallMs }: Step): ErrorCode | undefined {
     const { held } = this;
-    const isStanding = this.claim > this.held.timestamp;
-    if (kind === 'claim') {
-      if (wallMs <= held.timestamp || wallMs < this.claim) return 'CLAIMED';
-      this.claim = wallMs;
+    const isStanding = this.promisedMs > this.held.timestamp;
+    if (kind === 'prepare') {
+      if (wallMs <= held.timestamp || wallMs < this.promisedMs) return 'CLAIMED';
+      this.promisedMs = wallMs;
       return undefined;
     }
     const agreed = isAgreed(wallMs);
@@ -58,15 +58,15 @@ class ModelOwner {
     if (
       kind === 'change' &&
       !isHeld &&
-      ((isStanding && wallMs !== this.claim) || held.timestamp > baseOf(wallMs))
+      ((isStanding && wallMs !== this.promisedMs) || held.timestamp > baseOf(wallMs))
     )
       return 'CLAIMED';
     if (kind !== 'write' && !agreed && held.agreed && wallMs > held.timestamp) {
       // A Paxos round rewrites both under a higher ballot.
-      this.claim = Math.max(this.claim, wallMs + 0.5);
+      this.promisedMs = Math.max(this.promisedMs, wallMs + 0.5);
       return 'CLAIMED';
     }
-    if (isStanding && wallMs < this.claim && !isHeld) return 'CLAIMED';
+    if (isStanding && wallMs < this.promisedMs && !isHeld) return 'CLAIMED';
     // A coordinator that counts this replica must not mistake a later version for its own.
     if (kind !== 'handoff' && wallMs < held.timestamp && (agreed || held.agreed)) return 'CLAIMED';
     if (wallMs > held.timestamp) this.held = { timestamp: wallMs, agreed };
@@ -85,7 +85,7 @@ function baseOf(wallMs: number): number {
 }
 
 function carryOut(store: Store, key: string, { kind, wallMs }: Step): ReturnType<Store['mergeRun']> {
-  if (kind === 'claim') return store.claim([recordOf({ key, wallMs })]);
+  if (kind === 'prepare') return store.prepare([recordOf({ key, wallMs })]);
   const from = { wallMs: baseOf(wallMs), counter: 0, actor: 'n1.test' };
   const agreed = isAgreed(wallMs);
   const record = recordOf({
@@ -120,10 +120,10 @@ export function contractOfAgreement(withStore: WithStore): void {
           if (step.restart === 'checkpoint') await store.checkpoint();
           const { key: bytes, token } = recordOf({ key });
           assert.equal((await store.get(bytes, token))?.wallMs ?? 0, model.held.timestamp);
-          const claims = (await store.claims(1_000)).filter((claim) => claim.hasKey(bytes));
+          const promises = (await store.storedPromises(1_000)).filter((prepare) => prepare.hasKey(bytes));
           assert.deepEqual(
-            claims.map(({ wallMs }) => wallMs),
-            model.claim > model.held.timestamp ? [Math.floor(model.claim)] : [],
+            promises.map(({ wallMs }) => wallMs),
+            model.promisedMs > model.held.timestamp ? [Math.floor(model.promisedMs)] : [],
           );
         }
       }),
@@ -151,11 +151,11 @@ export function contractOfAgreement(withStore: WithStore): void {
       store.promise(held, timestampOf(9));
       for (const path of ['write', 'change', 'handoff'] as const)
         assert.equal(await codeFor(path, 8), 'CLAIMED');
-      assert.equal(codeOf((await store.claim([recordOf({ key: 'a', wallMs: 8 })]))[0]), 'CLAIMED');
+      assert.equal(codeOf((await store.prepare([recordOf({ key: 'a', wallMs: 8 })]))[0]), 'CLAIMED');
       store.endPromise(held, timestampOf(9), false);
       await store.sync();
       assert.deepEqual(
-        (await store.claims(10)).map(({ wallMs }) => wallMs),
+        (await store.storedPromises(10)).map(({ wallMs }) => wallMs),
         [9],
         'so that a round ends what may have been begun',
       );
@@ -202,7 +202,7 @@ export function contractOfAgreement(withStore: WithStore): void {
         const record = recordOf({ key: 'a', wallMs: 10, from });
         assert.equal(codeOf((await store.mergeRun(runOf([record]), path))[0]), 'CLAIMED', path);
       }
-      assert.equal(codeOf((await store.claim([recordOf({ key: 'b', wallMs: 10 })]))[0]), 'CLAIMED');
+      assert.equal(codeOf((await store.prepare([recordOf({ key: 'b', wallMs: 10 })]))[0]), 'CLAIMED');
       const plain = recordOf({ key: 'b', wallMs: 10 });
       for (const path of ['write', 'read', 'handoff'] as const)
         assert.equal(
@@ -212,7 +212,7 @@ export function contractOfAgreement(withStore: WithStore): void {
         );
       await store.sync();
       assert.equal(
-        (await store.claims(10)).length,
+        (await store.storedPromises(10)).length,
         1,
         'so that a round writes again what repair has brought',
       );
@@ -240,7 +240,7 @@ export function contractOfAgreement(withStore: WithStore): void {
   withStore('a prepare sees a large version that was not yet durable', async (store) => {
     const long = recordOf({ key: 'a', wallMs: 5, value: 'v'.repeat(limits.batchBytesMax), agreed: true });
     const written = store.mergeRun(runOf([long]), 'write');
-    const [outcome] = await store.claim([recordOf({ key: 'a', wallMs: 6 })]);
+    const [outcome] = await store.prepare([recordOf({ key: 'a', wallMs: 6 })]);
     assert.equal(codeOf(outcome), undefined);
     assert.equal((await store.get(long.key, long.token))?.wallMs, 5);
     assert.equal(codeOf((await written)[0]), undefined);
@@ -258,7 +258,7 @@ export function contractOfAgreement(withStore: WithStore): void {
       assert.deepEqual(outcomes.map(codeOf), [undefined, 'CLAIMED', undefined]);
       await assertHeld(store, ...others);
       assert.equal(store.status().queuedBytes, 0);
-      assert.equal((await store.claims(10)).length, 1);
+      assert.equal((await store.storedPromises(10)).length, 1);
       await assertHeld(await harness.crash(), ...others);
     },
   );
@@ -275,7 +275,7 @@ export function contractOfAgreement(withStore: WithStore): void {
       );
       await store.merge(open);
       for (const restart of [() => harness.reopen(), () => harness.crash()]) {
-        assert.equal((await store.claims(10)).length, 1, 'so that its owner ends it');
+        assert.equal((await store.storedPromises(10)).length, 1, 'so that its owner ends it');
         const [outcome] = await store.mergeRun(runOf([recordOf({ key: 'a', wallMs: 9_999 })]));
         assert.equal(codeOf(outcome), 'CLAIMED');
         await assertHeld(store, open);
@@ -283,7 +283,7 @@ export function contractOfAgreement(withStore: WithStore): void {
       }
       const next = recordOf({ key: 'a', wallMs: 5, counter: 1, agreed: true });
       assert.equal(codeOf((await store.mergeRun(runOf([next]), 'write'))[0]), undefined);
-      assert.deepEqual(await store.claims(10), []);
+      assert.deepEqual(await store.storedPromises(10), []);
     },
   );
 
@@ -292,25 +292,25 @@ export function contractOfAgreement(withStore: WithStore): void {
     const step = { ledger: key, before: undefined, behind: undefined };
     await store.merge(encodeOpenVersion({ key, dot: version.dot }, step, crc32));
     const other = recordOf({ key: 'b', wallMs: 5 });
-    await store.claim([other]);
+    await store.prepare([other]);
     const partitions = [token, other.token].map((each) => partitionOf(each, harness.partitions));
     await store.raiseFloors([...new Set(partitions)].map((partition) => ({ partition, floorMs: 100 })));
     assert.deepEqual(
-      (await store.claims(10)).map((claim) => claim.key),
+      (await store.storedPromises(10)).map((prepare) => prepare.key),
       [key],
     );
   });
 
   withStore('a store that restarts without all of its data keeps no promises', async (store, harness) => {
-    const claim = recordOf({ key: 'a', wallMs: 5 });
-    await store.claim([claim]);
+    const prepare = recordOf({ key: 'a', wallMs: 5 });
+    await store.prepare([prepare]);
     await store.stopVouching('lost');
-    assert.deepEqual(await store.claims(10), []);
+    assert.deepEqual(await store.storedPromises(10), []);
     // The record that it receives is below the promise.
     const [outcome] = await store.mergeRun(runOf([recordOf({ key: 'a', wallMs: 4, agreed: true })]));
     assert.equal(codeOf(outcome), undefined);
-    await store.claim([recordOf({ key: 'b', wallMs: 5 })]);
+    await store.prepare([recordOf({ key: 'b', wallMs: 5 })]);
     const restarted = await harness.reopen();
-    assert.deepEqual(await restarted.claims(10), []);
+    assert.deepEqual(await restarted.storedPromises(10), []);
   });
 }
