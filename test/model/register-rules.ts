@@ -30,8 +30,8 @@ export const rules = {
   quorums(n: number): Quorums {
     const majority = Math.floor(n / 2) + 1;
     const quorum = { n, r: majority, w: majority };
-    const { toPrepare, toWrite } = quorumSizes(quorum);
-    return { prepare: toPrepare, accept: toWrite, plain: plainWriteQuorum(quorum), read: majority };
+    const { toPrepare, toAccept } = quorumSizes(quorum);
+    return { prepare: toPrepare, accept: toAccept, plain: plainWriteQuorum(quorum), read: majority };
   },
   isHigher: (version: Version, other: Version): boolean => version.wallMs > other.wallMs,
   isEvicted: (base: Version, cutoffMs: number): boolean => base.wallMs <= cutoffMs,

@@ -104,8 +104,8 @@ export const agreementMutations: readonly Mutation[] = [
     name: 'agreement-conditions-are-written',
     promise: 'a failed condition is confirmed by a rewrite before its client gets the reply',
     file: 'src/replica/consensus/round.ts',
-    find: "if (result === 'held') return this.#settle(decided, ballot);",
-    replace: "if (result === 'held' || made.length === 0) return this.#settle(decided, ballot);",
+    find: "if (result === 'chosen') return this.#settle(decided, ballot);",
+    replace: "if (result === 'chosen' || made.length === 0) return this.#settle(decided, ballot);",
     tests: [line],
   },
   {

@@ -20,7 +20,7 @@ import type { RefusedRecord } from '../../protocol/messages.ts';
 import type { Span } from '../../ports/tracing.ts';
 import { contextFor, type NodeContext } from '../node-context.ts';
 import type { CallResult } from '../peers/remote-calls.ts';
-import { patienceWith, type QuorumSizes, type WriteResult } from './quorum-sizes.ts';
+import { patienceWith, type QuorumSizes, type AcceptResult } from './quorum-sizes.ts';
 
 /** The largest prepare quorum that the fast path can form: this node and one other replica (F1). */
 const ownersAtOnce = 2;
@@ -36,7 +36,7 @@ export function canAgreeAtOnce(
     needed.toPrepare <= ownersAtOnce &&
     !isMoving &&
     owners.includes(config.id) &&
-    up >= Math.max(needed.toPrepare, needed.toWrite) &&
+    up >= Math.max(needed.toPrepare, needed.toAccept) &&
     placement.level >= levelFor.quickChanges
   );
 }
@@ -45,27 +45,27 @@ export function canAgreeAtOnce(
 const lastRefusalMs = 20;
 
 /** A proposed version of one key. */
-export interface SentChange {
+export interface ProposedVersion {
   readonly record: StoredRecord;
   /** Pages that the record adds to its tree. */
   readonly pages: readonly RunPage[];
   /** The client's request, if that is traced. */
   readonly span?: Span | undefined;
   /** Called exactly once. */
-  readonly onResult: (result: WriteResult) => void;
+  readonly onResult: (result: AcceptResult) => void;
 }
 
-export interface ChangeRunOptions {
+export interface AcceptBatchOptions {
   readonly nodeContext: NodeContext;
   readonly holders: Holders;
   /** The accept quorum. */
   readonly needed: number;
   readonly path: 'write' | 'change';
-  readonly changes: readonly SentChange[];
+  readonly changes: readonly ProposedVersion[];
 }
 
-export class ChangeRun {
-  readonly #options: ChangeRunOptions;
+export class AcceptBatch {
+  readonly #options: AcceptBatchOptions;
   readonly #run: EntryRun;
   readonly #timestampMs: number;
   readonly #sentAtMs: number;
@@ -83,7 +83,7 @@ export class ChangeRun {
   /** The number of RPCs and local writes in flight. */
   #waiting = 0;
 
-  constructor(options: ChangeRunOptions) {
+  constructor(options: AcceptBatchOptions) {
     const { changes, holders, needed, path } = options;
     const nodeContext = contextFor(options.nodeContext, changes.find(({ span }) => span !== undefined)?.span);
     this.#options = { ...options, nodeContext };
@@ -221,7 +221,7 @@ export class ChangeRun {
     if (change === undefined) return;
     // Intents are not sent to other regions, which could not tell whether the transaction commits.
     if (!change.record.isOpen) nodeContext.regionSending?.send(change.record, change.pages);
-    change.onResult('held');
+    change.onResult('chosen');
   }
 
   #giveUp(at: number): void {

@@ -51,23 +51,23 @@ import { KeyTurns } from './key-leases.ts';
 import { PaxosPhases } from './paxos-phases.ts';
 import { agreedRead } from './quorum-sizes.ts';
 import {
-  PendingChange,
+  PendingUpdate,
   type NamedKey,
   type PendingGround,
   type Purpose,
-  type WantedChange,
+  type WantedUpdate,
 } from './pending-update.ts';
 import type { RoundOptions } from './round.ts';
-import { playRounds } from './batch-rounds.ts';
+import { runRounds } from './batch-rounds.ts';
 
 /** The share of its timeout that a request may spend waiting for admission. */
 const waitShare = 0.5;
 
-export class AgreedChanges implements Agreement {
+export class AtomicUpdates implements Agreement {
   readonly #coordinator: Coordinator;
   readonly #homes: Pick<Homes, 'of' | 'isAgreedHere'>;
   #phases: PaxosPhases;
-  readonly #lines: KeyLines<PendingChange>;
+  readonly #lines: KeyLines<PendingUpdate>;
   readonly #ground: PendingGround;
   readonly #holdersOf = (token: Token): Holders => this.#coordinator.holdersOf(token);
   readonly #ledgers = new StepLedgers({
@@ -105,7 +105,7 @@ export class AgreedChanges implements Agreement {
       read: (key) => this.#read(key),
       problemWithHome: (key) => problemWithDeciding(homes.of(key)),
     };
-    this.#lines = new KeyLines(nodeContext.clock, (hold) => void playRounds(hold, rounds));
+    this.#lines = new KeyLines(nodeContext.clock, (hold) => void runRounds(hold, rounds));
   }
 
   /** Switches to a new placement. Updates in flight run their next round on the new replicas. */
@@ -174,7 +174,7 @@ export class AgreedChanges implements Agreement {
     const client = { isGone: false, waitsUntilMs: write.client?.waitsUntilMs, span: write.span };
     const request = ofOneKey({ key: copyOf(keyOf(write)), decide, retryOf: tried && [tried], client });
     const outcome = await this.#agree(request, 'plain write', timeoutMs);
-    const required = this.#phases.needed.toWrite;
+    const required = this.#phases.needed.toAccept;
     switch (outcome.kind) {
       case 'done':
         return { kind: 'stored', dot: outcome.dot ?? tried ?? noDot, acknowledged: required, required };
@@ -208,7 +208,7 @@ export class AgreedChanges implements Agreement {
       timeoutMs,
       signal,
       late,
-    }: Pick<WantedChange, 'timeoutMs' | 'late'> & { readonly signal: AbortSignal | undefined },
+    }: Pick<WantedUpdate, 'timeoutMs' | 'late'> & { readonly signal: AbortSignal | undefined },
   ): Promise<StoredRecord | undefined> {
     if (!this.#homes.isAgreedHere(key)) return undefined;
     const agreed = new Promise<StoredRecord | undefined>((resolve) => {
@@ -216,7 +216,7 @@ export class AgreedChanges implements Agreement {
         resolve(kind === 'done' ? written : undefined);
       const request = { key: keyOf(key), decide: changeNothing };
       this.#lines.add(
-        new PendingChange({ request, purpose: 'settling', timeoutMs, late, onOutcome }, this.#ground),
+        new PendingUpdate({ request, purpose: 'settling', timeoutMs, late, onOutcome }, this.#ground),
       );
     });
     if (signal === undefined) return await agreed;
@@ -261,7 +261,7 @@ export class AgreedChanges implements Agreement {
     return new Promise((resolve) => {
       // The cast is safe: the outcome carries the answer of `decide`, which has this type.
       const onOutcome = resolve as (outcome: ChangeOutcome<unknown>) => void;
-      this.#lines.add(new PendingChange({ request, purpose, timeoutMs, onOutcome }, this.#ground));
+      this.#lines.add(new PendingUpdate({ request, purpose, timeoutMs, onOutcome }, this.#ground));
     });
   }
 

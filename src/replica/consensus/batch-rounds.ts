@@ -5,14 +5,14 @@ import type { NodeContext } from '../node-context.ts';
 import { replicaLimits } from '../replica-limits.ts';
 import type { Hold } from './key-queues.ts';
 import type { Turns } from './key-leases.ts';
-import { recordsOf, type PendingChange } from './pending-update.ts';
+import { recordsOf, type PendingUpdate } from './pending-update.ts';
 import { Round, type RoundEnd, type RoundOptions } from './round.ts';
 
 /** The number of consecutive failures before backoff starts. Until then, waiting for the lease is delay enough. */
 const failuresWithoutPause = 2;
 
 /** Releases the batch after a round has succeeded or failed. Pending updates return to their queues. Never rejects. */
-export async function playRounds(hold: Hold<PendingChange>, options: RoundOptions): Promise<void> {
+export async function runRounds(hold: Hold<PendingUpdate>, options: RoundOptions): Promise<void> {
   const { nodeContext } = options.phases();
   const { clock } = nodeContext;
   const records = recordsOf(hold.left);
@@ -27,7 +27,7 @@ export async function playRounds(hold: Hold<PendingChange>, options: RoundOption
   }
   let end: RoundEnd;
   for (;;) {
-    end = isClockUnchecked(options) ? 'failed' : await new Round(options, hold).play();
+    end = isClockUnchecked(options) ? 'failed' : await new Round(options, hold).run();
     if (end === 'done') hold.onDone();
     else for (const change of hold.left) change.needsPrepare = true;
     if (end === 'failed' || hold.isFree) break;
@@ -55,7 +55,7 @@ function isClockUnchecked({ phases }: RoundOptions): boolean {
 
 /** Randomized exponential backoff, which lets competing proposers finish. */
 async function pause(
-  failed: readonly PendingChange[],
+  failed: readonly PendingUpdate[],
   { clock, random, observer }: NodeContext,
 ): Promise<void> {
   const steps = failed.filter(({ isOfSeveral }) => isOfSeveral).length;
@@ -71,6 +71,6 @@ async function pause(
 }
 
 /** An attempt that may have been chosen must be looked up soon, because a key's history is short (P4). */
-function isUrgent({ attempts }: PendingChange): boolean {
+function isUrgent({ attempts }: PendingUpdate): boolean {
   return attempts.at(-1)?.isRefused === false;
 }

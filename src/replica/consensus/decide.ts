@@ -17,7 +17,7 @@ import type { HeldValue, KeyChange } from '../requests/change-request.ts';
 import { problemWithChange, refusalOf, tooLate, type Refusal } from '../requests/version-check.ts';
 import { KeyState, unreadable } from './key-state.ts';
 import { lengthOf, type Promised } from './paxos-phases.ts';
-import type { NamedKey, Outcome, PendingChange } from './pending-update.ts';
+import type { NamedKey, Outcome, PendingUpdate } from './pending-update.ts';
 
 /** One record of a round, with its base version. */
 export interface Part {
@@ -38,7 +38,7 @@ export interface DecidedPart {
 }
 
 export interface DecidedChange {
-  readonly change: PendingChange;
+  readonly change: PendingUpdate;
   outcome: Outcome;
   /** The records that the update has written. */
   readonly changed: readonly NamedKey[];
@@ -78,7 +78,7 @@ const valuesPerRound = 4;
  * Returns undefined if a page is unavailable, and `unfinished` if the first update needs more time.
  */
 export async function decide(
-  changes: readonly PendingChange[],
+  changes: readonly PendingUpdate[],
   deciding: Deciding,
 ): Promise<Decided | 'unfinished' | undefined> {
   const { parts, nodeContext, onLong } = deciding;
@@ -124,7 +124,7 @@ function longestOf(parts: readonly Part[]): number {
 
 type States = ReadonlyMap<string, KeyState>;
 
-function decideOnce(changes: readonly PendingChange[], deciding: Deciding): Decided | 'unfinished' {
+function decideOnce(changes: readonly PendingUpdate[], deciding: Deciding): Decided | 'unfinished' {
   const { nodeContext, dot } = deciding;
   const time = nodeContext.nodeClock.timeBounds();
   const states = new Map<string, KeyState>();
@@ -165,7 +165,7 @@ function stateOf(states: States, name: string): KeyState {
  * Deduplicates retries (P4): the outcome of an update if an earlier attempt, by this request or an earlier one, was or may have been
  * applied.
  */
-function earlierOutcome(change: PendingChange, states: States): Outcome | undefined {
+function earlierOutcome(change: PendingUpdate, states: States): Outcome | undefined {
   let isForgotten = false;
   for (const { key, dot, outcome, isRefused } of change.attempts) {
     const fate = fateIn(stateOf(states, key.name).promised, dot);
@@ -188,7 +188,7 @@ function fateIn({ newest, floorMs, cutoffMs = 0 }: Promised, attempt: Dot): Fate
   return fateOf(attempt, newest, Math.max(floorMs, cutoffMs));
 }
 
-function fateOfRetry(attempt: Dot, promised: Promised, { purpose }: PendingChange): Fate {
+function fateOfRetry(attempt: Dot, promised: Promised, { purpose }: PendingUpdate): Fate {
   const { newest, isUnreadable } = promised;
   const isPlain = purpose === 'plain write';
   // A plain write replaces an unreadable value, even if that value is its own earlier attempt.
@@ -217,7 +217,7 @@ interface Applying {
 
 /** Runs one change function and applies its result. Returns undefined if the function asked for more records. */
 function apply(
-  change: PendingChange,
+  change: PendingUpdate,
   { states, time, dot, changed }: Applying,
   { nodeContext, required }: Deciding,
 ): Outcome | 'unfinished' | undefined {

@@ -11,9 +11,9 @@
 import { RenewedMap } from '../../core/renewed-map.ts';
 import type { CancelTimer, Clock } from '../../ports/clock.ts';
 import { replicaLimits } from '../replica-limits.ts';
-import type { PendingChange } from './pending-update.ts';
+import type { PendingUpdate } from './pending-update.ts';
 
-export type LinedChange = Pick<PendingChange, 'isSettled' | 'isSolitary' | 'needsPrepare' | 'renew'> & {
+export type LinedChange = Pick<PendingUpdate, 'isSettled' | 'isSolitary' | 'needsPrepare' | 'renew'> & {
   readonly records: readonly { readonly name: string }[];
 };
 

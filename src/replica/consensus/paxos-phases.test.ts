@@ -56,7 +56,7 @@ async function write(
   let result = '';
   const onResult = (told: string): void => void (result = told);
   const rounds = new PaxosPhases(nodeContext, () => Promise.resolve(undefined));
-  rounds.write({ record, pages: [], holders: jointOwners(owners), onResult }, 'write');
+  rounds.accept({ record, pages: [], holders: jointOwners(owners), onResult }, 'write');
   for (let turn = 0; turn < 20; turn++) {
     await Promise.resolve();
     clock.advance(defaultTiming.requestTimeoutMs / 10);
@@ -65,9 +65,13 @@ async function write(
 }
 
 test('a version is chosen once a majority has it; the other replicas get hints, which never count', async () => {
-  assert.deepEqual(await write('holds', 'holds', 'is down'), { result: 'held', hints: ['n3'], ended: true });
+  assert.deepEqual(await write('holds', 'holds', 'is down'), {
+    result: 'chosen',
+    hints: ['n3'],
+    ended: true,
+  });
   assert.deepEqual(await write('holds', 'is silent', 'holds'), {
-    result: 'held',
+    result: 'chosen',
     hints: ['n2'],
     ended: true,
   });
@@ -93,9 +97,9 @@ test('the prepare quorum intersects every plain write, and the accept quorum eve
   for (let n = 1; n <= 7; n++) {
     for (let r = 1; r <= n; r++) {
       for (let w = n - r + 1; w <= n; w++) {
-        const { toPrepare, toWrite } = quorumSizes({ n, r, w });
-        assert.ok(toPrepare + w > n && toPrepare + toWrite > n && toWrite + r > n && 2 * toPrepare > n);
-        assert.ok(toPrepare <= n && toWrite <= n);
+        const { toPrepare, toAccept } = quorumSizes({ n, r, w });
+        assert.ok(toPrepare + w > n && toPrepare + toAccept > n && toAccept + r > n && 2 * toPrepare > n);
+        assert.ok(toPrepare <= n && toAccept <= n);
       }
     }
   }

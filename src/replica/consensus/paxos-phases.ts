@@ -1,5 +1,5 @@
 /**
- * The proposer's RPCs for the two Paxos phases. Prepare collects promises from a quorum of the key's replicas. Accept (`write`)
+ * The proposer's RPCs for the two Paxos phases. Prepare collects promises from a quorum of the key's replicas. Accept
  * asks the replicas to store the version derived from the base. Requests that are ready at the same time share one RPC to each peer.
  */
 
@@ -17,7 +17,7 @@ import type { CallResult } from '../peers/remote-calls.ts';
 import { contextFor, type NodeContext } from '../node-context.ts';
 import { RequestGroups } from '../requests/request-groups.ts';
 import { isIntact } from '../requests/reconcile-read.ts';
-import { ChangeRun, type ChangeRunOptions, type SentChange } from './accept-batch.ts';
+import { AcceptBatch, type AcceptBatchOptions, type ProposedVersion } from './accept-batch.ts';
 import { quorumSizes, patienceWith, type QuorumSizes } from './quorum-sizes.ts';
 
 /** The combined promises of a prepare quorum. `newest` is the base (P1). */
@@ -50,11 +50,11 @@ interface Prepare {
 }
 
 /** A proposed version, with the replicas of its key. */
-export interface OwnersWrite extends SentChange {
+export interface Accept extends ProposedVersion {
   readonly holders: Holders;
 }
 
-type Path = ChangeRunOptions['path'];
+type Path = AcceptBatchOptions['path'];
 type EndStep = (open: StoredRecord) => Promise<CountingRecord | undefined>;
 
 export class PaxosPhases {
@@ -63,7 +63,7 @@ export class PaxosPhases {
   readonly needed: QuorumSizes;
   /** The prepares of this tick, and the accepts that have not been sent yet. */
   readonly #prepares: Prepare[] = [];
-  readonly #writes: Record<Path, RequestGroups<Holders, SentChange> | undefined> = {
+  readonly #accepts: Record<Path, RequestGroups<Holders, ProposedVersion> | undefined> = {
     write: undefined,
     change: undefined,
   };
@@ -140,23 +140,23 @@ export class PaxosPhases {
   }
 
   /** The accept phase (accept-batch.ts). Versions that are ready at the same time share an RPC, which is sent before the tick ends. */
-  write(write: OwnersWrite, path: Path): void {
-    const groups = this.#writes[path] ?? this.#beginWrites(path);
-    groups.add(write.holders, write, write.record.length + lengthOf(write.pages));
+  accept(accept: Accept, path: Path): void {
+    const groups = this.#accepts[path] ?? this.#beginAccepts(path);
+    groups.add(accept.holders, accept, accept.record.length + lengthOf(accept.pages));
   }
 
-  #beginWrites(path: Path): RequestGroups<Holders, SentChange> {
+  #beginAccepts(path: Path): RequestGroups<Holders, ProposedVersion> {
     const { nodeContext } = this;
-    const needed = this.needed.toWrite;
+    const needed = this.needed.toAccept;
     const { calls } = nodeContext;
-    const groups = new RequestGroups<Holders, SentChange>((holders, changes) =>
-      new ChangeRun({ nodeContext, holders, needed, path, changes }).start(),
+    const groups = new RequestGroups<Holders, ProposedVersion>((holders, changes) =>
+      new AcceptBatch({ nodeContext, holders, needed, path, changes }).start(),
     );
     void Promise.resolve().then(() => {
-      this.#writes[path] = undefined;
+      this.#accepts[path] = undefined;
       calls.flushAfter(() => calls.together(() => groups.finish()));
     });
-    return (this.#writes[path] = groups);
+    return (this.#accepts[path] = groups);
   }
 
   /**

@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import { ManualClock } from '../../../test/support/sim/manual-clock.ts';
 import { limits } from '../../core/limits.ts';
 import { replicaLimits } from '../replica-limits.ts';
-import { PendingChange, type Outcome } from './pending-update.ts';
+import { PendingUpdate, type Outcome } from './pending-update.ts';
 
 const timeoutMs = 2_000;
 
@@ -17,7 +17,7 @@ for (const [behind, waitMs] of [
     const outcomes: Outcome[] = [];
     let [timeouts, waitedMs] = [0, 0];
     const request = { key: Uint8Array.of(1), decide: () => ({ changes: [], answer: undefined }) };
-    const change = new PendingChange(
+    const change = new PendingUpdate(
       { request, purpose: 'request', timeoutMs, onOutcome: (outcome) => outcomes.push(outcome) },
       { clock, ownersOf: () => 'n1', silentOwners: () => [], onQueueTimeout: () => timeouts++ },
     );

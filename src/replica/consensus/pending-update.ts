@@ -35,7 +35,7 @@ export interface NamedKey extends TokenKey {
  */
 export type Purpose = 'request' | 'plain write' | 'ledger' | 'last version' | 'settling';
 
-export interface WantedChange {
+export interface WantedUpdate {
   /** Its keys are record keys: a key group appears as the key of its record. */
   readonly request: ChangeTogetherRequest<unknown>;
   readonly purpose: Purpose;
@@ -67,7 +67,7 @@ export interface PendingGround {
 
 const none: readonly never[] = [];
 
-export class PendingChange {
+export class PendingUpdate {
   readonly request: ChangeTogetherRequest<unknown>;
   readonly purpose: Purpose;
   /** The distinct records that the update is known to need, sorted by name. */
@@ -85,7 +85,7 @@ export class PendingChange {
   failures = 0;
   isSettled = false;
 
-  readonly #wanted: WantedChange;
+  readonly #wanted: WantedUpdate;
   readonly #ground: PendingGround;
   #byName: ReadonlyMap<string, NamedKey> | undefined;
   /** In monotonic time. */
@@ -96,7 +96,7 @@ export class PendingChange {
   #hasWaitedTooLong = false;
   #cancelTimer: CancelTimer;
 
-  constructor(wanted: WantedChange, ground: PendingGround) {
+  constructor(wanted: WantedUpdate, ground: PendingGround) {
     const { request, purpose, timeoutMs } = wanted;
     this.request = request;
     this.purpose = purpose;
@@ -229,7 +229,7 @@ function namedKey(key: Uint8Array): NamedKey {
 }
 
 /** The distinct records of these updates, sorted by name. */
-export function recordsOf(changes: readonly PendingChange[]): readonly NamedKey[] {
+export function recordsOf(changes: readonly PendingUpdate[]): readonly NamedKey[] {
   const first = changes[0];
   return first !== undefined && changes.length === 1
     ? first.records

@@ -9,11 +9,11 @@ export interface QuorumSizes {
   /** The prepare quorum. It intersects every plain-write quorum, every other prepare quorum and every accept quorum. */
   readonly toPrepare: number;
   /** The accept quorum. It also intersects every read quorum. */
-  readonly toWrite: number;
+  readonly toAccept: number;
 }
 
 export function quorumSizes({ n, r, w }: NodeConfig['quorum']): QuorumSizes {
-  return { toPrepare: Math.max(majorityOf(n), n - w + 1), toWrite: Math.max(majorityOf(n), w, n - r + 1) };
+  return { toPrepare: Math.max(majorityOf(n), n - w + 1), toAccept: Math.max(majorityOf(n), w, n - r + 1) };
 }
 
 /** This many replicas include one from every prepare quorum, so no round can miss a plain write that they have taken. */
@@ -41,8 +41,8 @@ export function agreedRead({ quorum: { n, r }, members }: Pick<NodeConfig, 'quor
   };
 }
 
-/** The result of an accept. `held`: chosen. `refused`: all replicas refused it. `missed`: no quorum, but some replicas may hold it. */
-export type WriteResult = 'held' | 'refused' | 'missed';
+/** The result of an accept. `chosen`: an accept quorum holds it. `refused`: all replicas refused it. `missed`: no quorum, but some replicas may hold it. */
+export type AcceptResult = 'chosen' | 'refused' | 'missed';
 
 /**
  * How long to wait for the other replicas after a refusal. The key is contended, and silent replicas may be stalled. The next round finds

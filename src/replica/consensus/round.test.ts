@@ -28,10 +28,10 @@ import type { TreePages } from '../pages/tree-pages.ts';
 import type { StepLedgers } from '../transactions/transaction-ledgers.ts';
 import { KeyLines } from './key-queues.ts';
 import { KeyTurns } from './key-leases.ts';
-import type { Promised, PaxosPhases, OwnersWrite } from './paxos-phases.ts';
-import { PendingChange, type WantedChange } from './pending-update.ts';
+import type { Promised, PaxosPhases, Accept } from './paxos-phases.ts';
+import { PendingUpdate, type WantedUpdate } from './pending-update.ts';
 import type { RoundOptions } from './round.ts';
-import { playRounds } from './batch-rounds.ts';
+import { runRounds } from './batch-rounds.ts';
 import { TurnKeeper } from '../peers/lease-keeper.ts';
 
 const key = new TextEncoder().encode('hits');
@@ -40,14 +40,14 @@ const ownersOf = (): string => owners.join(', ');
 const timeoutMs = 1_000;
 
 /** The fate of an accept: the replicas store it, they store it but their reply is lost, or it never arrives. */
-type Fate = 'held' | 'held unheard' | 'lost';
+type Fate = 'chosen' | 'held unheard' | 'lost';
 
-type WaitingChange = Omit<ChangeRequest<unknown>, 'key'> & Pick<WantedChange, 'timeoutMs' | 'onOutcome'>;
+type WaitingChange = Omit<ChangeRequest<unknown>, 'key'> & Pick<WantedUpdate, 'timeoutMs' | 'onOutcome'>;
 
 class ScriptedOwners {
   readonly clock = new ManualClock();
   readonly siblingKeys = new SiblingKeys();
-  readonly #lines: KeyLines<PendingChange>;
+  readonly #lines: KeyLines<PendingUpdate>;
   /** The versions that took effect. */
   readonly versions: StoredRecord[] = [];
   /** The fates of the next accepts. All later accepts succeed. */
@@ -95,7 +95,7 @@ class ScriptedOwners {
     } as unknown as NodeContext;
     const rounds = {
       nodeContext,
-      needed: { toPrepare: 2, toWrite: 2 },
+      needed: { toPrepare: 2, toAccept: 2 },
       prepare: (): Promise<Promised> => {
         this.prepares++;
         const before = this.beforePromise;
@@ -104,10 +104,10 @@ class ScriptedOwners {
         return Promise.resolve({ newest: this.newest, floorMs: this.floorMs });
       },
       sendAhead: (pages: unknown) => Promise.resolve(pages),
-      write: ({ record, onResult }: OwnersWrite): void => {
-        const fate = this.fates.shift() ?? 'held';
+      accept: ({ record, onResult }: Accept): void => {
+        const fate = this.fates.shift() ?? 'chosen';
         if (fate !== 'lost') this.versions.push(record);
-        onResult(fate === 'held' ? 'held' : 'missed');
+        onResult(fate === 'chosen' ? 'chosen' : 'missed');
       },
     } as unknown as PaxosPhases;
     const holders = jointOwners(owners);
@@ -124,7 +124,7 @@ class ScriptedOwners {
       read: () => assert.fail('this node is never sure of its own copy'),
       problemWithHome: () => undefined,
     };
-    this.#lines = new KeyLines(clock, (hold) => void playRounds(hold, options));
+    this.#lines = new KeyLines(clock, (hold) => void runRounds(hold, options));
   }
 
   /** Pages that are missing once. */
@@ -166,12 +166,12 @@ class ScriptedOwners {
 
   add(change: WaitingChange): void {
     const wanted = { ...change, request: ofOneKey({ ...change, key }), purpose: 'request' } as const;
-    this.#lines.add(new PendingChange(wanted, { clock: this.clock, ownersOf, silentOwners: () => [] }));
+    this.#lines.add(new PendingUpdate(wanted, { clock: this.clock, ownersOf, silentOwners: () => [] }));
   }
 
-  addTogether(decide: WantedChange['request']['decide']): void {
+  addTogether(decide: WantedUpdate['request']['decide']): void {
     const wanted = { request: { key, decide }, purpose: 'request', timeoutMs, onOutcome: () => {} } as const;
-    this.#lines.add(new PendingChange(wanted, { clock: this.clock, ownersOf, silentOwners: () => [] }));
+    this.#lines.add(new PendingUpdate(wanted, { clock: this.clock, ownersOf, silentOwners: () => [] }));
   }
 
   /** Adds one to the number, and lets time pass until the queue is empty. */
@@ -202,7 +202,7 @@ function addOne(held: HeldValue | undefined): Decision<number> {
 
 test('a chosen write whose reply was lost is found, and not applied again', async () => {
   const scripted = new ScriptedOwners();
-  scripted.fates = ['held unheard', 'held unheard', 'held'];
+  scripted.fates = ['held unheard', 'held unheard', 'chosen'];
   const outcome = await scripted.increment();
   assert.equal(outcome.kind === 'done' && outcome.answer, 1);
   assert.equal(scripted.value, '1');
@@ -226,7 +226,7 @@ test('an update that waits while its key starts to keep siblings is refused, and
 
 test('a write that never arrived is applied again, on top of the updates of other nodes', async () => {
   const scripted = new ScriptedOwners();
-  scripted.fates = ['lost', 'held'];
+  scripted.fates = ['lost', 'chosen'];
   scripted.addByOthers();
   const outcome = await scripted.increment();
   assert.equal(outcome.kind === 'done' && outcome.answer, 2);
@@ -235,7 +235,7 @@ test('a write that never arrived is applied again, on top of the updates of othe
 
 test('a write that other nodes have built on is found in the history, and returns its original answer', async () => {
   const scripted = new ScriptedOwners();
-  scripted.fates = ['held unheard', 'held'];
+  scripted.fates = ['held unheard', 'chosen'];
   let promisedByName = 0;
   const buildOn = (): void => {
     if (++promisedByName === 2) for (let other = 0; other < 5; other++) scripted.addByOthers();
@@ -330,7 +330,7 @@ test('an update that was refused while its round waited for pages is never appli
 test('a failed condition is reported only after its rewrite is chosen', async () => {
   const scripted = new ScriptedOwners();
   scripted.addByOthers();
-  scripted.fates = ['lost', 'lost', 'held'];
+  scripted.fates = ['lost', 'lost', 'chosen'];
   let outcome: ChangeOutcome<unknown> | undefined;
   const decide = (): Decision<boolean> => ({ change: { kind: 'keep' }, answer: false });
   scripted.add({

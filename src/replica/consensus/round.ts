@@ -39,12 +39,12 @@ import { unreadable } from './key-state.ts';
 import { tombstoneAtCutoff, withLateWrite } from './late-writes.ts';
 import type { KeyTurns } from './key-leases.ts';
 import type { Promised, PaxosPhases } from './paxos-phases.ts';
-import type { WriteResult } from './quorum-sizes.ts';
+import type { AcceptResult } from './quorum-sizes.ts';
 import {
   recordsOf,
   type Attempt,
   type NamedKey,
-  type PendingChange,
+  type PendingUpdate,
   type PendingGround,
 } from './pending-update.ts';
 
@@ -84,7 +84,7 @@ interface Ballot {
 
 export class Round {
   readonly #options: RoundOptions;
-  readonly #hold: Hold<PendingChange>;
+  readonly #hold: Hold<PendingUpdate>;
   readonly #phases: PaxosPhases;
   readonly #nodeContext: NodeContext;
   /** A local copy is an intent, which the round must replace even if nothing changes. */
@@ -92,14 +92,14 @@ export class Round {
   /** Records whose local copies would not keep plain writes out after a crash. Their promises must go to disk (F6). */
   #unguarded: NamedKey[] | undefined;
 
-  constructor(options: RoundOptions, hold: Hold<PendingChange>) {
+  constructor(options: RoundOptions, hold: Hold<PendingUpdate>) {
     this.#options = options;
     this.#hold = hold;
     this.#phases = options.phases();
     this.#nodeContext = this.#phases.nodeContext;
   }
 
-  async play(): Promise<RoundEnd> {
+  async run(): Promise<RoundEnd> {
     const { writesUnderWay, nodeClock, replica } = this.#nodeContext;
     let ballot: Ballot | undefined;
     try {
@@ -143,7 +143,7 @@ export class Round {
   }
 
   /** Fails an update that this node must not run. */
-  #check(change: PendingChange): void {
+  #check(change: PendingUpdate): void {
     const { records, purpose } = change;
     if (records.length > replicaLimits.recordsPerStep) {
       const message = `a transaction can have at most ${replicaLimits.recordsPerStep} keys outside of key groups`;
@@ -156,7 +156,7 @@ export class Round {
     }
   }
 
-  #chooseMode(changes: readonly PendingChange[], records: readonly NamedKey[]): Ballot['mode'] {
+  #chooseMode(changes: readonly PendingUpdate[], records: readonly NamedKey[]): Ballot['mode'] {
     const { holdersOf, turns } = this.#options;
     if (changes.some(({ needsPrepare }) => needsPrepare)) return 'prepared';
     const mustWrite = records.length > 1 || changes.some(isRewrite);
@@ -276,7 +276,7 @@ export class Round {
   #onRefused(key: NamedKey): void {
     const { holdersOf, turns, ownersOf } = this.#options;
     turns.note(key);
-    const needed = Math.max(this.#phases.needed.toPrepare, this.#phases.needed.toWrite);
+    const needed = Math.max(this.#phases.needed.toPrepare, this.#phases.needed.toAccept);
     if (fewestOwners(holdersOf(key.token), this.#nodeContext.isUp) >= needed) return;
     const message = `no quorum: ${needed} replicas of the key must be up (${ownersOf(key)})`;
     for (const change of this.#hold.left) {
@@ -329,10 +329,10 @@ export class Round {
     }
     return await (decided.isStep
       ? this.#writeStep(decided, only.part.key, ballot, pages)
-      : this.#writeRecords(decided, ballot, pages));
+      : this.#acceptRecords(decided, ballot, pages));
   }
 
-  #withLateWrites(parts: readonly Part[], changes: readonly PendingChange[]): readonly Part[] {
+  #withLateWrites(parts: readonly Part[], changes: readonly PendingUpdate[]): readonly Part[] {
     const { checksum, observer } = this.#nodeContext;
     const writes = changes.flatMap(({ late }) => late ?? []);
     const [part] = parts;
@@ -345,7 +345,7 @@ export class Round {
   }
 
   /** The updates for whose records every prepare succeeded. */
-  #withPromises(parts: readonly Part[]): readonly PendingChange[] {
+  #withPromises(parts: readonly Part[]): readonly PendingUpdate[] {
     const promisedByName = new Map(parts.map(({ key, promised }) => [key.name, promised]));
     return this.#hold.left.filter((change) => {
       const own = change.records.map(({ name }) => promisedByName.get(name));
@@ -363,12 +363,12 @@ export class Round {
   }
 
   #decide(
-    changes: readonly PendingChange[],
+    changes: readonly PendingUpdate[],
     parts: readonly Part[],
     { dot }: Ballot,
   ): ReturnType<typeof decide> {
     const onLong = (): void => this.#hold.onLong();
-    const required = this.#phases.needed.toWrite;
+    const required = this.#phases.needed.toAccept;
     return decide(changes, { nodeContext: this.#nodeContext, parts, dot, required, onLong });
   }
 
@@ -430,7 +430,7 @@ export class Round {
   }
 
   /** The accept phase without intents: for one changed record, or for any number of unchanged records. */
-  #writeRecords(decided: Decided, ballot: Ballot, pages: Pages | undefined): Promise<RoundEnd> {
+  #acceptRecords(decided: Decided, ballot: Ballot, pages: Pages | undefined): Promise<RoundEnd> {
     const made: Attempt[] = [];
     for (const { change, outcome, changed } of decided.changes) {
       const key = changed[0];
@@ -439,8 +439,8 @@ export class Round {
       change.attempts.push(attempt);
       made.push(attempt);
     }
-    return this.#write(decided, ballot, pages, undefined).then((result) => {
-      if (result === 'held') return this.#settle(decided, ballot);
+    return this.#accept(decided, ballot, pages, undefined).then((result) => {
+      if (result === 'chosen') return this.#settle(decided, ballot);
       for (const attempt of made) attempt.isRefused = result === 'refused';
       return 'failed';
     });
@@ -459,8 +459,8 @@ export class Round {
     const keys = parts.map(({ part }) => part.key.source);
     const step = { dot: ballot.dot, ledger: ledgers.ledgerFor(config.id, first.token), keys };
     ledgers.begin(step.dot);
-    const isHeld = (await this.#write(decided, ballot, pages, step.ledger)) === 'held';
-    if (!isHeld || changes.some(({ change }) => change.isSettled)) {
+    const isChosen = (await this.#accept(decided, ballot, pages, step.ledger)) === 'chosen';
+    if (!isChosen || changes.some(({ change }) => change.isSettled)) {
       void ledgers.refuse(step);
       return 'failed';
     }
@@ -492,19 +492,19 @@ export class Round {
   }
 
   /** Sends the accepts. With a `ledger`, the records are sent as intents. */
-  #write(
+  #accept(
     { parts }: Decided,
     ballot: Ballot,
     pages: Pages | undefined,
     ledger: Uint8Array | undefined,
-  ): Promise<WriteResult> {
+  ): Promise<AcceptResult> {
     const { checksum, observer } = this.#nodeContext;
     const { holdersOf, turns } = this.#options;
     const isPrepared = ballot.mode === 'prepared';
     assert(ballot.mode !== 'read-only', 'a ballot is prepared or promised before it is proposed');
     const span = this.#span;
     return new Promise((resolve) => {
-      let worst: WriteResult = 'held';
+      let worst: AcceptResult = 'chosen';
       let awaited = parts.length;
       parts.forEach(({ part: { key, promised }, record, isChanged }, at) => {
         const before = ledger && (promised.newest ?? tombstoneAtCutoff(key, promised, ballot.dot, checksum));
@@ -512,22 +512,22 @@ export class Round {
         const open =
           ledger &&
           encodeOpenVersion({ key: key.source, dot: ballot.dot }, { ledger, before, behind }, checksum);
-        const onResult = (result: WriteResult): void => {
-          if (result !== 'held') {
+        const onResult = (result: AcceptResult): void => {
+          if (result !== 'chosen') {
             worst = result;
             turns.note(key);
             if (!isPrepared) observer.count('agreement.quick-missed');
           }
           if (--awaited === 0) resolve(worst);
         };
-        const write = {
+        const accept = {
           record: open ?? record,
           pages: pages?.[at] ?? noPages,
           holders: holdersOf(key.token),
           span,
           onResult,
         };
-        this.#phases.write(write, isPrepared ? 'write' : 'change');
+        this.#phases.accept(accept, isPrepared ? 'write' : 'change');
       });
     });
   }
@@ -552,7 +552,7 @@ const unanswered = {
 } as const;
 
 /** Whether a prepared round is required (C3): a rewrite or an intent of an absent key needs the eviction cutoff of a quorum. */
-function needsCutoff({ parts }: Decided, changes: readonly PendingChange[]): boolean {
+function needsCutoff({ parts }: Decided, changes: readonly PendingUpdate[]): boolean {
   return parts.some(
     ({ part: { promised } }) =>
       promised.newest === undefined &&
@@ -582,6 +582,6 @@ function assertProposal({ parts, isStep }: Decided, { dot: ballot }: Ballot): vo
   }
 }
 
-function isRewrite({ request }: PendingChange): boolean {
+function isRewrite({ request }: PendingUpdate): boolean {
   return request.isRewrite === true;
 }

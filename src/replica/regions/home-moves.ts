@@ -69,8 +69,8 @@ export class HomeMoves {
       const condition = conditionOf(id);
       return condition?.epoch === version && condition.isMovingHomes !== true;
     };
-    const { toPrepare, toWrite } = quorumSizes(config.quorum);
-    const needed = Math.max(toPrepare, toWrite);
+    const { toPrepare, toAccept } = quorumSizes(config.quorum);
+    const needed = Math.max(toPrepare, toAccept);
     return (
       [...up].every(isDone) && owners.every((owning) => owning.filter((id) => up.has(id)).length >= needed)
     );
