@@ -12,7 +12,7 @@ import {
 } from '../../test/support/replica/stage-harness-contract.ts';
 
 const keys = Array.from({ length: 30 }, (_, index) => keyOf(index));
-const quickFloors = { floorMs: 300, floorLagMs: 3_040 };
+const fastFloors = { floorMs: 300, floorLagMs: 3_040 };
 
 /** Writes all keys, and waits until earlier tombstones would be purged. */
 async function fill({ node, world }: Stage): Promise<void> {
@@ -41,7 +41,7 @@ for (const { n, before, after } of [
 ]) {
   test(`no value is missing with n = ${n} after the nodes file names ${after.length} nodes instead of ${before}`, () =>
     playOnStage(
-      { nodes: before, quorum: { n, r: Math.min(n, 2), w: Math.min(n, 2) }, timing: quickFloors },
+      { nodes: before, quorum: { n, r: Math.min(n, 2), w: Math.min(n, 2) }, timing: fastFloors },
       async (stage) => {
         await fill(stage);
         await restartWith(stage, after);

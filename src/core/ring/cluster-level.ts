@@ -30,7 +30,7 @@ export const levelFor = {
   /** The cluster record names other regions. */
   regions: 3,
   /** The fast path: an accept without a prepare, which replicas take only if they hold its base version. */
-  quickChanges: 4,
+  fastPath: 4,
   /** Records have tagged optional fields, such as the time at which their value was written. */
   recordFields: 5,
   /** Checkpoints have format 3, with the expiry and the branch of each key. */

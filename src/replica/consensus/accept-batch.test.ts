@@ -5,7 +5,7 @@ import type { NodeId } from '../../core/config.ts';
 import { jointOwners } from '../../core/quorum.ts';
 import { latestLevel, levelFor } from '../../core/ring/cluster-level.ts';
 import type { NodeContext } from '../node-context.ts';
-import { canAgreeAtOnce } from './accept-batch.ts';
+import { canUseFastPath } from './accept-batch.ts';
 import { quorumSizes } from './quorum-sizes.ts';
 
 const nodes = ['n1', 'n2', 'n3', 'n4', 'n5'].map((id) => id as NodeId);
@@ -30,7 +30,7 @@ function canAgree({
     placement: { level },
     isUp: (node: NodeId) => up.includes(node),
   } as unknown as NodeContext;
-  return canAgreeAtOnce({ nodeContext, needed: quorumSizes(quorum) }, jointOwners(owners, ownersToBe));
+  return canUseFastPath({ nodeContext, needed: quorumSizes(quorum) }, jointOwners(owners, ownersToBe));
 }
 
 test('the fast path is used where two replicas are a majority and the proposer is a replica', () => {
@@ -41,7 +41,7 @@ test('the fast path is used where two replicas are a majority and the proposer i
   assert.equal(canAgree({ quorum: { n: 3, r: 3, w: 1 } }), false, 'a plain write may be at one owner alone');
   assert.equal(canAgree({ owners: nodes.slice(1, 4) }), false, 'this node is none of them');
   assert.equal(canAgree({ ownersToBe: nodes.slice(1, 4) }), false, 'the owners change');
-  assert.equal(canAgree({ level: levelFor.quickChanges - 1 }), false, 'a member knows no such message');
+  assert.equal(canAgree({ level: levelFor.fastPath - 1 }), false, 'a member knows no such message');
   assert.equal(canAgree({ up: nodes.slice(0, 2) }), true);
   assert.equal(canAgree({ up: nodes.slice(0, 1) }), false);
 });

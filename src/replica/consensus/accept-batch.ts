@@ -23,21 +23,21 @@ import type { CallResult } from '../peers/remote-calls.ts';
 import { patienceWith, type QuorumSizes, type AcceptResult } from './quorum-sizes.ts';
 
 /** The largest prepare quorum that the fast path can form: this node and one other replica (F1). */
-const ownersAtOnce = 2;
+const fastPathQuorumMax = 2;
 
 /** Whether this node can use the fast path for keys with these replicas. */
-export function canAgreeAtOnce(
+export function canUseFastPath(
   { nodeContext, needed }: { readonly nodeContext: NodeContext; readonly needed: QuorumSizes },
   { owners, isMoving }: Holders,
 ): boolean {
   const { config, placement, isUp } = nodeContext;
   const up = owners.filter((owner) => owner === config.id || isUp(owner)).length;
   return (
-    needed.toPrepare <= ownersAtOnce &&
+    needed.toPrepare <= fastPathQuorumMax &&
     !isMoving &&
     owners.includes(config.id) &&
     up >= Math.max(needed.toPrepare, needed.toAccept) &&
-    placement.level >= levelFor.quickChanges
+    placement.level >= levelFor.fastPath
   );
 }
 

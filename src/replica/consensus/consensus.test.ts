@@ -213,7 +213,7 @@ test('a promise whose proposer has crashed is cleared', () =>
   }));
 
 /** How many updates a node has made on the fast path. */
-const quickAt = (node: NodeApi): number => node.counters()['agreement.quick'] ?? 0;
+const fastPathAt = (node: NodeApi): number => node.counters()['agreement.quick'] ?? 0;
 
 test('a replica updates its key on the fast path, even after updates by other nodes', () =>
   playOnStage({}, async ({ node, world }) => {
@@ -229,7 +229,7 @@ test('a replica updates its key on the fast path, even after updates by other no
     }
     assert.deepEqual(counts, [4, 5, 6, 7, 8]);
     assert.deepEqual(
-      [1, 2, 3].map((number) => quickAt(node(number)) > 0),
+      [1, 2, 3].map((number) => fastPathAt(node(number)) > 0),
       [true, true, true],
     );
     assert.equal((await node(2).put({ key, value: bytes('40') })).kind, 'stored');
@@ -246,9 +246,9 @@ test('updates continue during a membership change, and use the fast path again a
     assert.ok(members.record.version > version);
     await increment(stage.node(1));
     await stage.world.sleep(3 * second);
-    const before = quickAt(stage.node(1));
+    const before = fastPathAt(stage.node(1));
     for (let count = 0; count < 3; count++) await increment(stage.node(1));
-    assert.ok(quickAt(stage.node(1)) >= before);
+    assert.ok(fastPathAt(stage.node(1)) >= before);
     assert.equal(await valueAt(stage.node(2)), '7');
   }));
 

@@ -32,7 +32,7 @@ import { replicaLimits } from '../replica-limits.ts';
 import type { ReadOutcome } from '../requests/request-outcomes.ts';
 import { clockIsAhead, keepsSiblings, refusalOf, type Refusal } from '../requests/version-check.ts';
 import type { StepLedgers } from '../transactions/transaction-ledgers.ts';
-import { canAgreeAtOnce } from './accept-batch.ts';
+import { canUseFastPath } from './accept-batch.ts';
 import { decide, type Decided, type DecidedPart, type Part } from './decide.ts';
 import type { Hold } from './key-queues.ts';
 import { unreadable } from './key-state.ts';
@@ -162,7 +162,7 @@ export class Round {
     const mustWrite = records.length > 1 || changes.some(isRewrite);
     // On contended records, fast-path writes would abort the transactions of other nodes.
     if (mustWrite && records.some(turns.isContended)) return 'prepared';
-    if (records.every(({ token }) => canAgreeAtOnce(this.#phases, holdersOf(token)))) return 'fast';
+    if (records.every(({ token }) => canUseFastPath(this.#phases, holdersOf(token)))) return 'fast';
     const isOwner = ({ token }: NamedKey): boolean =>
       holdersOf(token).owners.includes(this.#nodeContext.config.id);
     return !mustWrite && records.every(isOwner) ? 'read-only' : 'prepared';

@@ -304,10 +304,10 @@ function copiesIn(stage: Stage, numbers: readonly number[]): number {
   return numbers.reduce((sum, number) => sum + (stage.machine(number).store?.status().keys ?? 0), 0);
 }
 
-const quickFloors = { floorMs: 1_000, floorLagMs: 5_000 };
+const fastFloors = { floorMs: 1_000, floorLagMs: 5_000 };
 
 test('writes that removed members acknowledged while they were cut off are handed over when they return', () =>
-  playOnStage({ nodes: 5, timing: quickFloors }, async (stage) => {
+  playOnStage({ nodes: 5, timing: fastFloors }, async (stage) => {
     await removeCutOff(stage);
     await stage.world.sleep(60 * second);
     assert.equal((await stage.node(1).get({ key: keyOf(0) })).kind, 'missing');
@@ -328,7 +328,7 @@ async function removeOnlyOwner(stage: Stage): Promise<void> {
   await stage.world.sleep(10 * second);
 }
 
-const oneOwner = { quorum: { n: 1, r: 1, w: 1 }, timing: quickFloors };
+const oneOwner = { quorum: { n: 1, r: 1, w: 1 }, timing: fastFloors };
 
 test('a removed member hands over old data, even if none of its replicas is left', () =>
   playOnStage(oneOwner, async (stage) => {
@@ -359,7 +359,7 @@ test('a removed member with an old disk exits, and creates no versions of the re
   }));
 
 test('a delete on the remaining members wins over what a removed member brings, however late', () =>
-  playWritten({ nodes: 5, timing: quickFloors }, async (stage) => {
+  playWritten({ nodes: 5, timing: fastFloors }, async (stage) => {
     await removeCutOff(stage);
     for (let index = 0; index < keys; index++) {
       assert.equal((await stage.node(2).delete({ key: keyOf(index) })).kind, 'stored');
@@ -372,7 +372,7 @@ test('a delete on the remaining members wins over what a removed member brings, 
   }));
 
 test('a removed member is awaited for a while, or until it is removed again, and deletes are kept until then', () =>
-  playOnStage({ nodes: 5, timing: { ...quickFloors, awaitRemovedMs: 40_000 } }, async (stage) => {
+  playOnStage({ nodes: 5, timing: { ...fastFloors, awaitRemovedMs: 40_000 } }, async (stage) => {
     await removeCutOff(stage);
     const { members } = stage.node(1);
     const awaited = (): readonly string[] => (members.record.removed ?? []).map((member) => member.id);

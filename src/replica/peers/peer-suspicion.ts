@@ -33,14 +33,14 @@ interface PeerRecord {
   strikes: number;
   lastStrikeMs: number;
   isSuspect: boolean;
-  quickInRow: number;
+  fastInRow: number;
   lastProbeMs: number;
   rank: PeerRank;
 }
 
 const strikesMax = 3;
 const strikeSpacingMs = 10;
-const quickAnswersToTrust = 2;
+const fastAnswersToTrust = 2;
 /** The average follows an improvement faster than a slowdown. */
 const averageWeight = { up: 0.2, down: 0.5 };
 /** How often ranks are computed from the averages. */
@@ -104,7 +104,7 @@ export class PeerSuspicion {
     } else {
       record.strikes = 0;
       if (!record.isSuspect) this.#quantile.add(latencyMs);
-      else if (++record.quickInRow >= quickAnswersToTrust) this.#trust(peer, record, latencyMs);
+      else if (++record.fastInRow >= fastAnswersToTrust) this.#trust(peer, record, latencyMs);
     }
     this.#average(record, latencyMs, slowMs);
     if (nowMs - this.#rankedAtMs >= rankEveryMs) this.#rankAll(nowMs);
@@ -187,7 +187,7 @@ export class PeerSuspicion {
 
   #strike(peer: NodeId, record: PeerRecord, { sentAtMs, nowMs }: RequestTimes): void {
     if (this.#isExcused(sentAtMs)) return;
-    record.quickInRow = 0;
+    record.fastInRow = 0;
     if (nowMs - record.lastStrikeMs < strikeSpacingMs) return;
     record.lastStrikeMs = nowMs;
     record.strikes++;
@@ -204,7 +204,7 @@ export class PeerSuspicion {
 
   #trust(peer: NodeId, record: PeerRecord, latencyMs: number): void {
     record.isSuspect = false;
-    record.quickInRow = 0;
+    record.fastInRow = 0;
     record.averageMs = latencyMs;
     this.#rankedAtMs = Number.NEGATIVE_INFINITY;
     this.#onChange(peer, false);
@@ -238,7 +238,7 @@ function newRecord(): PeerRecord {
     strikes: 0,
     lastStrikeMs: Number.NEGATIVE_INFINITY,
     isSuspect: false,
-    quickInRow: 0,
+    fastInRow: 0,
     lastProbeMs: Number.NEGATIVE_INFINITY,
     rank: 0,
   };

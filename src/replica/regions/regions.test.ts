@@ -15,7 +15,7 @@ import {
 } from '../../../test/support/sim/two-regions.ts';
 
 /** Floors that rise every second, three seconds behind the wall clock. */
-const quickFloors = { requestTimeoutMs: 500, floorMs: 1_000, floorLagMs: 3_000 };
+const fastFloors = { requestTimeoutMs: 500, floorMs: 1_000, floorLagMs: 3_000 };
 
 describe('a region that follows', () => {
   test('gets the earlier and later writes of its home region, and takes no writes itself', () =>
@@ -41,7 +41,7 @@ describe('a region that follows', () => {
     }));
 
   test('serves reads while it is cut off, keeps keys that are deleted meanwhile, and then catches up', () =>
-    playInRegions({ timing: quickFloors }, async (regions) => {
+    playInRegions({ timing: fastFloors }, async (regions) => {
       const { eu, us, until, world } = regions;
       await writeAll(first(eu));
       await regions.join();

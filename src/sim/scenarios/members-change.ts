@@ -58,10 +58,10 @@ export const membersChange: Scenario = {
 
 /** The plan of a seed with a fast-rising tombstone floor and the drawn quorums. Under `sloppy` a write may exist only as hints. */
 function withChangingMembers(plan: SwarmPlan): SwarmPlan {
-  const withQuickFloors = withFloors(plan);
-  const { workload } = withQuickFloors;
+  const withFastFloors = withFloors(plan);
+  const { workload } = withFastFloors;
   return {
-    ...withQuickFloors,
+    ...withFastFloors,
     scenario: 'members-change',
     hintedHandoff: true,
     workload: { ...workload, operationsPerClient: Math.ceil(workload.operationsPerClient / (changes + 1)) },

@@ -83,18 +83,18 @@ export const ownersMove: Scenario = { name: 'owners-move', rarePaths, planFrom: 
 
 /** The plan of a seed with a fast-rising tombstone floor, and with the workload spread over the membership changes. */
 function withMovingOwners(plan: SwarmPlan): SwarmPlan {
-  const withQuickFloors = withFloors(plan);
-  const { operationsPerClient, burstMax, pauseMicrosMax } = withQuickFloors.workload;
+  const withFastFloors = withFloors(plan);
+  const { operationsPerClient, burstMax, pauseMicrosMax } = withFastFloors.workload;
   const pauses = Math.ceil((2 * operationsPerClient) / (1 + burstMax));
   return {
-    ...withQuickFloors,
+    ...withFastFloors,
     scenario: 'owners-move',
     hintedHandoff: true,
     workload: {
-      ...withQuickFloors.workload,
+      ...withFastFloors.workload,
       pauseMicrosMax: Math.max(pauseMicrosMax, Math.ceil((pausesPerLongest * workMicrosMin) / pauses)),
     },
-    timing: { ...withQuickFloors.timing, awaitRemovedMs },
+    timing: { ...withFastFloors.timing, awaitRemovedMs },
   };
 }
 

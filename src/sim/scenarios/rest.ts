@@ -38,7 +38,7 @@ export async function rest(stage: Stage): Promise<string[]> {
 }
 
 async function unrestIn({ cluster, plan }: Stage, lastTimestampMs: number): Promise<string[]> {
-  const hasQuickFloors = plan.timing.floorLagMs * 1_000 < restWithinMicros;
+  const hasFastFloors = plan.timing.floorLagMs * 1_000 < restWithinMicros;
   const busy = cluster.nodes.flatMap((node) => {
     const { id, api, store } = node;
     if (api === undefined || store === undefined) return [`${id} is down`];
@@ -47,7 +47,7 @@ async function unrestIn({ cluster, plan }: Stage, lastTimestampMs: number): Prom
       ...api.peers().flatMap((peer) => (peer.up ? [] : [`${id} does not see ${peer.id}`])),
       ...store.hints().map(({ target }) => `${id} keeps hints for ${target}`),
       ...(store.status().doubt === false ? [] : [`${id} does not vouch yet (${store.status().doubt})`]),
-      ...(!hasQuickFloors || hasFloorPast(node, lastTimestampMs)
+      ...(!hasFastFloors || hasFloorPast(node, lastTimestampMs)
         ? []
         : [`the tombstone floor of ${id} has not passed the last write (${[...reasons].join(', ')})`]),
     ];

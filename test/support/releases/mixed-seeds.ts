@@ -24,7 +24,7 @@ export function upgradePlan(seed: number, scenario: string): SwarmPlan {
 
 /** The code paths that nodes of the earlier release must take in `group-transfers`: transactions, and the fast path if they have it. */
 export function consensusPaths({ level }: OtherRelease): readonly string[] {
-  const counters = ['steps.done', ...(level >= levelFor.quickChanges ? ['agreement.quick'] : [])];
+  const counters = ['steps.done', ...(level >= levelFor.fastPath ? ['agreement.quick'] : [])];
   return counters.map((counter) => `earlier-release ${counter}`);
 }
 
