@@ -294,7 +294,7 @@ export interface NodeApi {
   /** Reads a consistent snapshot of several keys. `key` is any of them, and `keys` lists the rest as far as they are known. */
   readTogether(request: KeyRequest & Pick<ChangeTogetherRequest<unknown>, 'keys'>): Promise<ReadTogether>;
   /** True if every member supports transactions, so that `changeTogether` and `readTogether` take keys without a common key group. */
-  readonly takesSteps: boolean;
+  readonly supportsTransactions: boolean;
   /** The name of the group of a key; undefined for a key that is in none. */
   groupOf(key: Uint8Array): Uint8Array | undefined;
 

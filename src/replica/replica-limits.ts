@@ -110,17 +110,17 @@ export const replicaLimits = {
   /** The maximum extension of an update's timeout while the queue ahead of it makes progress. */
   lineWaitMsMax: 10_000,
   /** The grace period of an undecided transaction, before other requests for its keys abort it. Its rounds take less. */
-  stepPatienceMs: 200,
+  transactionGraceMs: 200,
   /** How often those requests check whether the transaction is decided. */
-  stepLookMs: 10,
+  transactionPollMs: 10,
   /** The ledgers per node: enough that one of them has the same replicas as the keys of a transaction. */
   ledgersPerNode: 64,
   /** How long the records of finished transactions stay in an idle ledger. */
   ledgerRestMs: 1_000,
   /** The aborted transactions that their coordinator remembers, which saves reading the ledger. */
-  stepsRemembered: 1_024,
+  abortsRemembered: 1_024,
   /** The maximum records that one transaction may read or write. A key group is one record. */
-  recordsPerStep: 1_000,
+  recordsPerTransaction: 1_000,
   /** The promises that a node checks at a time to find abandoned ones. */
   promisesPerSweep: 256,
   /** Partitions in one request for sums up to a floor. Each sum walks over all versions of its partition. */

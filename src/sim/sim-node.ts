@@ -236,7 +236,7 @@ export class SimNode {
     const observer = hearing(this.id, life, this.#world);
     const disk = this.disk.session();
     // Caches came with the release that brought transactions.
-    const hasCaches = config.caches !== undefined && speaks >= levelFor.steps;
+    const hasCaches = config.caches !== undefined && speaks >= levelFor.transactions;
     const caches = hasCaches ? new release.StoreCaches({ disk, clock, observer }) : undefined;
     return {
       config,

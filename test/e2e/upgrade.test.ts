@@ -31,7 +31,7 @@ for (const release of releases) {
 async function upgradeFrom(release: Release, t: TestContext): Promise<void> {
   const { main: former, folder } = await formerProgram(release);
   t.after(() => rm(folder, { recursive: true, force: true }));
-  const hasTransactions = release.level >= levelFor.steps;
+  const hasTransactions = release.level >= levelFor.transactions;
   // Under sloppy quorums a read may miss a write whose hint is in flight.
   const settings = {
     quorumMode: 'strict',

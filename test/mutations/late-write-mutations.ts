@@ -224,9 +224,9 @@ export const lateWriteMutations: readonly Mutation[] = [
     name: 'replay-abort-proves-nothing',
     promise: 'a read does not return a before image merely because the record says aborted',
     file: 'src/replica/transactions/ledger-reads.ts',
-    find: 'if (read.entry?.tookEffect === true) return outcomeOf(behind);',
+    find: 'if (read.entry?.isCommitted === true) return outcomeOf(behind);',
     replace:
-      'if (read.entry !== undefined) return outcomeOf(read.entry.tookEffect ? behind : openVersionOf(open).before);',
+      'if (read.entry !== undefined) return outcomeOf(read.entry.isCommitted ? behind : openVersionOf(open).before);',
     tests: ['src/replica/transactions/write-intents.test.ts'],
   },
   {

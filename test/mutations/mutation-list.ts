@@ -24,7 +24,7 @@ import { regionMutations } from './region-mutations.ts';
 import { replicaMutations } from './replica-mutations.ts';
 import { siblingMutations } from './sibling-mutations.ts';
 import { spareFileMutations } from './spare-file-mutations.ts';
-import { stepMutations } from './transaction-mutations.ts';
+import { transactionMutations } from './transaction-mutations.ts';
 import { storageMutations } from './storage-mutations.ts';
 import { streamMutations } from './stream-mutations.ts';
 import { togetherMutations } from './batch-mutations.ts';
@@ -36,7 +36,7 @@ export const mutations: readonly Mutation[] = [
   ...lateWriteMutations,
   ...pageMutations,
   ...groupMutations,
-  ...stepMutations,
+  ...transactionMutations,
   ...cacheMutations,
   ...clockMutations,
   ...membersMutations,

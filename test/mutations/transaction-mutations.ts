@@ -8,10 +8,10 @@ const ledgers = 'src/replica/transactions/transaction-ledgers.test.ts';
 const openVersions = 'src/replica/transactions/write-intents.test.ts';
 const round = 'src/replica/consensus/round.ts';
 const keyLines = 'src/replica/consensus/key-queues.ts';
-const stepLedgers = 'src/replica/transactions/transaction-ledgers.ts';
+const transactionLedgers = 'src/replica/transactions/transaction-ledgers.ts';
 const ledgerReads = 'src/replica/transactions/ledger-reads.ts';
 
-export const stepMutations: readonly Mutation[] = [
+export const transactionMutations: readonly Mutation[] = [
   {
     name: 'steps-open-what-they-read',
     promise: "two transactions that each read a key that the other writes cannot both miss the other's write",
@@ -31,7 +31,7 @@ export const stepMutations: readonly Mutation[] = [
   {
     name: 'steps-are-ended-first',
     promise: 'a writer aborts the transaction of an intent before it overwrites that intent',
-    file: stepLedgers,
+    file: transactionLedgers,
     find: 'if (waitedMs >= (isSilent ? replicaLimits.silentAnswerMs : patienceMs)) break;',
     replace: `if (waitedMs >= (isSilent ? replicaLimits.silentAnswerMs : patienceMs)) return 'before';`,
     tests: [steps],
@@ -39,24 +39,24 @@ export const stepMutations: readonly Mutation[] = [
   {
     name: 'steps-that-ended-stay-out',
     promise: 'an aborted transaction never commits',
-    file: stepLedgers,
-    find: 'if (known !== undefined) return { answer: known.tookEffect };',
+    file: transactionLedgers,
+    find: 'if (known !== undefined) return { answer: known.isCommitted };',
     replace: '',
     tests: [ledgers, steps],
   },
   {
     name: 'steps-ends-are-remembered',
     promise: 'a ledger keeps an abort for as long as the transaction may still try to commit',
-    file: stepLedgers,
-    find: `return tookEffect ? state !== 'closed' : state === 'under-way' || state === 'refused';`,
-    replace: `return tookEffect && state !== 'closed';`,
+    file: transactionLedgers,
+    find: "return isCommitted ? state !== 'resolved' : state === 'pending' || state === 'aborting';",
+    replace: "return isCommitted && state !== 'resolved';",
     tests: [ledgers],
   },
   {
     name: 'steps-enter-in-time',
     promise:
       'no transaction commits once its promises have lapsed, as after a request timeout or a change of owners',
-    file: stepLedgers,
+    file: transactionLedgers,
     find: 'if (!isValid()) return { answer: false };',
     replace: '',
     tests: [ledgers, steps],
@@ -80,23 +80,23 @@ export const stepMutations: readonly Mutation[] = [
   {
     name: 'steps-leave-when-closed',
     promise: 'a transaction record stays until a quorum holds later versions of all its keys',
-    file: stepLedgers,
-    find: 'if (!closed.every(Boolean)) {',
-    replace: 'if (closed.length === 0) {',
+    file: transactionLedgers,
+    find: 'if (!resolved.every(Boolean)) {',
+    replace: 'if (resolved.length === 0) {',
     tests: [ledgers],
   },
   {
     name: 'steps-of-former-lives-are-closed',
     promise: 'transaction records are removed even after their node has restarted',
-    file: stepLedgers,
-    find: 'this.#closeForgotten(ledger, left);',
+    file: transactionLedgers,
+    find: 'this.#rollForgottenForward(ledger, left);',
     replace: '',
     tests: [ledgers],
   },
   {
     name: 'steps-without-an-answer-are-uncertain',
     promise: 'a transaction is not retried while its outcome is unknown',
-    file: stepLedgers,
+    file: transactionLedgers,
     find: `if (outcome.kind === 'unknown') {`,
     replace: `if (outcome.kind === 'repeated') {`,
     tests: [ledgers],
@@ -154,7 +154,7 @@ export const stepMutations: readonly Mutation[] = [
     name: 'steps-have-versions-of-their-own',
     promise: 'transactions that share a round each answer with the version of what they have written',
     file: 'src/replica/consensus/decide.ts',
-    find: '(isStep && isChanged && state.dot) || dot',
+    find: '(isTransaction && isChanged && state.dot) || dot',
     replace: 'dot',
     tests: [shared],
   },

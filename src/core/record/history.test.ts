@@ -146,9 +146,9 @@ test('an imported value reports when it was first written, until it is updated',
 });
 
 test('a value names the last multi-key transaction that it depends on, however many updates follow', () => {
-  const step = { wallMs: 20, counter: 3 };
+  const transaction = { wallMs: 20, counter: 3 };
   const first = line([10]);
-  const history = { ...historyAfter(first), lastTransaction: step };
+  const history = { ...historyAfter(first), lastTransaction: transaction };
   const held = encodeRecord({ key, dot: dotAt(20), history }, crc32);
   const later = line(
     Array.from({ length: 2 * ancestorsMax }, (_, index) => 30 + index),
@@ -157,7 +157,7 @@ test('a value names the last multi-key transaction that it depends on, however m
   const repeated = later && encodeRecord({ key, dot: dotAt(90), history: historyAfter(later, true) }, crc32);
   assert.deepEqual(
     [first, held, later, repeated].map((record) => record?.history?.lastTransaction),
-    [undefined, step, step, step],
+    [undefined, transaction, transaction, transaction],
   );
   assert.equal(fateOf(dotAt(10), held, 0), 'took-effect');
   assert.equal(writtenOf(held).wallMs, 20);

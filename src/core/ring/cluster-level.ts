@@ -26,7 +26,7 @@ export const levelFor = {
   /** The cluster record has settings that all nodes share. */
   sharedSettings: 2,
   /** Multi-key transactions, with write intents and transaction records. */
-  steps: 3,
+  transactions: 3,
   /** The cluster record names other regions. */
   regions: 3,
   /** The fast path: an accept without a prepare, which replicas take only if they hold its base version. */

@@ -74,7 +74,7 @@ test('a version is late if another region wrote it after the key had moved here'
   const known = new Homes();
   const regions = { here: 'us', home: 'eu', others, formerNodes: ['u9' as NodeId] };
   known.follow({ ...regions, homes: [{ ...open, prefix: 'order:', home: 'us' }] }, ['u1' as NodeId]);
-  const late = { sinceMs: 5, isPartOfStep: false };
+  const late = { sinceMs: 5, isPartOfTransaction: false };
   assert.deepEqual(known.lateVersion(versionOf('order:7', 6)), late);
   // No node here knows its writer, which joined and left while its region was cut off.
   assert.deepEqual(known.lateVersion(versionOf('order:7', 6, { actor: 'e9.abc' })), late);
@@ -88,10 +88,17 @@ test('a version from a transaction before a forced takeover is marked as possibl
   const known = new Homes();
   const taken = { ...open, prefix: 'order:', home: 'us', from: 'us', sinceMs: 50, hadUpToMs: 20 };
   known.follow({ here: 'us', home: 'eu', others, homes: [taken] });
-  const isPartOfStep = (wallMs: number, stepMs?: number): boolean | undefined =>
-    known.lateVersion(versionOf('order:7', wallMs, stepMs === undefined ? {} : { stepMs }))?.isPartOfStep;
+  const isPartOfTransaction = (wallMs: number, stepMs?: number): boolean | undefined =>
+    known.lateVersion(versionOf('order:7', wallMs, stepMs === undefined ? {} : { stepMs }))
+      ?.isPartOfTransaction;
   assert.deepEqual(
-    [isPartOfStep(30), isPartOfStep(30, 20), isPartOfStep(30, 21), isPartOfStep(60), isPartOfStep(60, 21)],
+    [
+      isPartOfTransaction(30),
+      isPartOfTransaction(30, 20),
+      isPartOfTransaction(30, 21),
+      isPartOfTransaction(60),
+      isPartOfTransaction(60, 21),
+    ],
     [undefined, undefined, true, false, true],
   );
 });

@@ -39,7 +39,7 @@ export interface LateVersion {
   /** Wall milliseconds at which this region became the key's home region. */
   readonly sinceMs: number;
   /** The version belongs to a multi-key transaction, whose other keys may have changed here. So no part of the transaction is accepted. */
-  readonly isPartOfStep: boolean;
+  readonly isPartOfTransaction: boolean;
 }
 
 export class Homes {
@@ -119,9 +119,9 @@ export class Homes {
     // Any writer from outside this region counts, even an unknown writer: it may have joined and left while its region was cut off.
     if (entry === undefined || this.#ownNodes.has(nodeOfActor(version.actor))) return undefined;
     const { sinceMs, hadUpToMs = sinceMs } = entry;
-    const isPartOfStep = version.isOpen || (version.history?.lastTransaction?.wallMs ?? 0) > hadUpToMs;
-    const isLate = version.wallMs > sinceMs || (isPartOfStep && entry.hadUpToMs !== undefined);
-    return isLate ? { sinceMs, isPartOfStep } : undefined;
+    const isPartOfTransaction = version.isOpen || (version.history?.lastTransaction?.wallMs ?? 0) > hadUpToMs;
+    const isLate = version.wallMs > sinceMs || (isPartOfTransaction && entry.hadUpToMs !== undefined);
+    return isLate ? { sinceMs, isPartOfTransaction } : undefined;
   }
 
   /** Whether the replicas in this region run consensus for a key, and so must keep their promises for it. */

@@ -14,7 +14,7 @@ const entry = fc.record({
     counter: fc.nat(0xffff),
     actor: fc.stringMatching(/^[a-z0-9.]{1,20}$/),
   }),
-  tookEffect: fc.boolean(),
+  isCommitted: fc.boolean(),
   keys: fc.array(fc.uint8Array({ minLength: 1, maxLength: 20 }), { maxLength: 4 }),
 });
 

@@ -22,7 +22,7 @@ import { beginsWith, type KeyBytes } from '../record/key-bytes.ts';
 
 export interface LedgerEntry {
   readonly dot: Dot;
-  readonly tookEffect: boolean;
+  readonly isCommitted: boolean;
   /** The keys that still hold unresolved intents of the transaction. */
   readonly keys: readonly Uint8Array[];
 }
@@ -58,16 +58,16 @@ export function ledgerNodeOf(key: KeyBytes): string | undefined {
 const entry: Field<LedgerEntry> = {
   bytes: ({ dot, keys }) =>
     8 + lengthOf(shortText, dot.actor) + 3 + keys.reduce((sum, key) => sum + 2 + key.length, 0),
-  write: (writer, { dot, tookEffect, keys }) => {
+  write: (writer, { dot, isCommitted, keys }) => {
     shortText.write(writer.uint48(dot.wallMs).uint16(dot.counter), dot.actor);
-    writer.uint8(Number(tookEffect)).uint16(keys.length);
+    writer.uint8(Number(isCommitted)).uint16(keys.length);
     for (const key of keys) writer.uint16(key.length).bytes(key);
   },
   read: (reader) => {
     const dot = { wallMs: reader.uint48(), counter: reader.uint16(), actor: shortText.read(reader) };
-    const tookEffect = reader.uint8() === 1;
+    const isCommitted = reader.uint8() === 1;
     const keys = Array.from({ length: reader.uint16() }, () => reader.bytes(reader.uint16()));
-    return { dot, tookEffect, keys };
+    return { dot, isCommitted, keys };
   },
 };
 const entries = items(entry, entriesMax);

@@ -113,7 +113,7 @@ export function planOfTransaction(
   const isStep = isWatching || isTelling || onKeys.length > 1 || keys.length > 1;
   // Scripts may access keys that they have not declared.
   const areTogether =
-    keys.length === 0 ? onKeys.length > 1 && session.node.takesSteps : session.areTogether(keys);
+    keys.length === 0 ? onKeys.length > 1 && session.node.supportsTransactions : session.areTogether(keys);
   const isReading = !isWatching && calls.every(({ command }) => command.flags.includes('readonly'));
   if (isStep && !(areCostly && isPlain) && areTogether) {
     // `WATCH` compares the versions from before a batch, so it would miss changes by other clients in the same batch.

@@ -343,7 +343,7 @@ export class Session implements WaitingClient {
 
 /** Whether two stored keys can be updated atomically together. */
 export function areTogether(node: NodeApi, key: Uint8Array, other: Uint8Array): boolean {
-  return node.takesSteps || equalBytes(key, other) || isOfGroup(node, node.groupOf(key), other);
+  return node.supportsTransactions || equalBytes(key, other) || isOfGroup(node, node.groupOf(key), other);
 }
 
 function isOfGroup(node: NodeApi, group: Uint8Array | undefined, key: Uint8Array): boolean {

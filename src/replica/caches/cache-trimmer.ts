@@ -33,7 +33,7 @@ import type { CachesApi, CachesStatus } from './caches-api.ts';
 export interface CacheTrimmerOptions {
   readonly node: Pick<
     NodeApi,
-    'id' | 'members' | 'peers' | 'messages' | 'wallNow' | 'timestampNow' | 'takesSteps' | 'ring'
+    'id' | 'members' | 'peers' | 'messages' | 'wallNow' | 'timestampNow' | 'supportsTransactions' | 'ring'
   >;
   readonly caches: StoreCaches;
   readonly timing: Timing;
@@ -140,7 +140,7 @@ export class CacheTrimmer implements CachesApi {
         'caches are not supported with two regions: the other region would keep the keys that are evicted here',
       );
     }
-    if (!node.takesSteps) {
+    if (!node.supportsTransactions) {
       const message =
         'caches can be set once all members run this version and the upgrade has finished: "mini-dynamo members" says what ' +
         'it waits for';
@@ -225,7 +225,7 @@ export class CacheTrimmer implements CachesApi {
     const { node, caches } = this.#options;
     const limits = caches.settings.caches;
     const isUsed = limits.length > 0 || caches.settings.setAtMs > 0 || caches.cuts.all.length > 0;
-    if (!node.takesSteps || !isUsed) return idleMs;
+    if (!node.supportsTransactions || !isUsed) return idleMs;
     await caches.raise([...this.#cutsOfGroups(), ...limits.map(({ prefix }) => ({ prefix, cutMs: 0 }))]);
     const { record } = node.members;
     const measure = await caches.measure(
@@ -304,7 +304,7 @@ export class CacheTrimmer implements CachesApi {
     const atMs = clock.monotonicNow();
     if (report.measured !== undefined)
       this.#reports.set(report.node, { ...report, atMs, atTimestampMs: node.timestampNow() });
-    if (report.node === node.id || !node.takesSteps) return;
+    if (report.node === node.id || !node.supportsTransactions) return;
     const latestMs = node.timestampNow() - this.#youngestMs / 2;
     const cuts = report.cuts.filter(({ cutMs }) => cutMs <= latestMs);
     if (cuts.length < report.cuts.length) observer.count('caches.cuts-refused');

@@ -44,7 +44,7 @@ import {
 } from '../requests/version-check.ts';
 import type { Holders } from '../../core/quorum.ts';
 import type { ReadOutcome, WriteOutcome } from '../requests/request-outcomes.ts';
-import { StepLedgers } from '../transactions/transaction-ledgers.ts';
+import { TransactionLedgers } from '../transactions/transaction-ledgers.ts';
 import { KeyLines } from './key-queues.ts';
 import { heldValueOf } from './key-state.ts';
 import { KeyTurns } from './key-leases.ts';
@@ -70,11 +70,11 @@ export class AtomicUpdates implements Agreement {
   readonly #lines: KeyLines<PendingUpdate>;
   readonly #ground: PendingGround;
   readonly #holdersOf = (token: Token): Holders => this.#coordinator.holdersOf(token);
-  readonly #ledgers = new StepLedgers({
+  readonly #ledgers = new TransactionLedgers({
     nodeContext: () => this.#nodeContext,
     holdersOf: this.#holdersOf,
     change: (key, decide, patienceMs) => this.#agree(ofOneKey({ key, decide, patienceMs }), 'ledger'),
-    close: (key) => this.#writeLast(key),
+    replaceIntent: (key) => this.#replaceIntent(key),
   });
   /** Reads that rounds have requested in this tick. They are sent together. */
   readonly #reads: ReadRequest[] = [];
@@ -114,7 +114,7 @@ export class AtomicUpdates implements Agreement {
   }
 
   #phasesIn(nodeContext: NodeContext): PaxosPhases {
-    return new PaxosPhases(nodeContext, (open) => this.#ledgers.end(open));
+    return new PaxosPhases(nodeContext, (open) => this.#ledgers.resolve(open));
   }
 
   get #nodeContext(): NodeContext {
@@ -245,11 +245,11 @@ export class AtomicUpdates implements Agreement {
   }
 
   /** Resolves a transaction's write intent by a rewrite. Returns whether an accept quorum holds the result. */
-  async #writeLast(key: Uint8Array): Promise<boolean> {
+  async #replaceIntent(key: Uint8Array): Promise<boolean> {
     const { siblingKeys } = this.#nodeContext;
     // If the key keeps siblings, merging the siblings replaces the intent.
     if (siblingKeys.has(keyBytes(key))) return true;
-    const outcome = await this.#agree({ key, decide: changeNothing, isRewrite: true }, 'last version');
+    const outcome = await this.#agree({ key, decide: changeNothing, isRewrite: true }, 'resolve intent');
     return outcome.kind === 'done';
   }
 

@@ -58,8 +58,8 @@ async function pause(
   failed: readonly PendingUpdate[],
   { clock, random, observer }: NodeContext,
 ): Promise<void> {
-  const steps = failed.filter(({ isOfSeveral }) => isOfSeveral).length;
-  if (steps > 0) observer.count('steps.repeated', steps);
+  const transactions = failed.filter(({ isOfSeveral }) => isOfSeveral).length;
+  if (transactions > 0) observer.count('steps.repeated', transactions);
   const failures = Math.max(...failed.map((change) => change.failures++)) - failuresWithoutPause;
   if (failures < 0) return;
   const { proposerBackoffMsMin, proposerBackoffMsMax } = replicaLimits;

@@ -49,7 +49,7 @@ export interface Decided {
   readonly changes: readonly DecidedChange[];
   readonly parts: readonly DecidedPart[];
   /** Whether this is a transaction: it uses several records and changes at least one, so it must commit through a ledger. */
-  readonly isStep: boolean;
+  readonly isTransaction: boolean;
 }
 
 export interface Deciding {
@@ -110,7 +110,7 @@ export async function decide(
     }
     if (count === 1 && problem !== undefined) {
       changes[0]?.fail(problem);
-      return { changes: [], parts: [], isStep: false };
+      return { changes: [], parts: [], isTransaction: false };
     }
     count = Math.floor(count / 2);
   }
@@ -278,20 +278,20 @@ function withRecords(changes: readonly DecidedChange[], states: States, deciding
   const { dot, nodeContext } = deciding;
   const used = deciding.parts.filter(({ key }) => stateOf(states, key.name).isUsed);
   const changed = used.filter(({ key }) => stateOf(states, key.name).isChanged).length;
-  const isStep = used.length > 1 && changed > 0;
+  const isTransaction = used.length > 1 && changed > 0;
   const parts = used.map((part): DecidedPart => {
     const state = stateOf(states, part.key.name);
     const { isChanged } = state;
     // In an intent's after image, a changed value keeps the dot of its update. Every other version gets the round's ballot.
-    const own = (isStep && isChanged && state.dot) || dot;
+    const own = (isTransaction && isChanged && state.dot) || dot;
     // An unchanged value is still reported under its former dot, unless its base was itself a rewrite.
-    const keepsName = isStep || (!isChanged && part.promised.newest?.history?.repeats !== true);
+    const keepsName = isTransaction || (!isChanged && part.promised.newest?.history?.repeats !== true);
     if (!keepsName && state.dot !== undefined) rename(changes, state.dot, dot);
-    const step = isChanged && changed > 1 ? dot : undefined;
-    const { record, pages: added } = state.record(part.key, own, nodeContext, step);
+    const transaction = isChanged && changed > 1 ? dot : undefined;
+    const { record, pages: added } = state.record(part.key, own, nodeContext, transaction);
     return { part, isChanged, record, added };
   });
-  return { changes, parts, isStep };
+  return { changes, parts, isTransaction };
 }
 
 /** Replaces the dot `last` in the outcomes by the dot under which the round stores that version. */
@@ -310,16 +310,16 @@ function pagesOf(parts: readonly Part[]): LoadedPages | undefined {
 }
 
 /** False if the new pages of a record exceed one RPC. Its updates are then split over several rounds. */
-function fitsOneMessage({ parts, isStep }: Decided, valueBytesMax: number): boolean {
-  return isStep || parts.every(({ added }) => lengthOf(added) <= valueBytesMax);
+function fitsOneMessage({ parts, isTransaction }: Decided, valueBytesMax: number): boolean {
+  return isTransaction || parts.every(({ added }) => lengthOf(added) <= valueBytesMax);
 }
 
 /** Checks the size limits of a whole round, which can be exceeded even if each value is within its own limit. */
-function problemWithLength({ parts, isStep }: Decided, valueBytesMax: number): Refusal | undefined {
+function problemWithLength({ parts, isTransaction }: Decided, valueBytesMax: number): Refusal | undefined {
   const code = 'VALUE_TOO_LARGE';
   let bytes = 0;
   for (const { part, record, isChanged, added } of parts) {
-    const both = isStep ? (part.promised.newest?.length ?? 0) + (isChanged ? record.length : 0) : 0;
+    const both = isTransaction ? (part.promised.newest?.length ?? 0) + (isChanged ? record.length : 0) : 0;
     if (both > valueBytesMax) {
       const message = `in a multi-key transaction, the old and the new value of a key may have at most ${valueBytesMax} bytes together`;
       return { code, message };
@@ -335,6 +335,6 @@ function problemWithLength({ parts, isStep }: Decided, valueBytesMax: number): R
   if (bytes <= bytesMax) return undefined;
   return {
     code,
-    message: `one ${isStep ? 'transaction' : 'update of a collection'} can't write more than ${bytesMax} bytes`,
+    message: `one ${isTransaction ? 'transaction' : 'update of a collection'} can't write more than ${bytesMax} bytes`,
   };
 }

@@ -178,7 +178,8 @@ export class Hold<Change extends LinedChange> {
       }
     }
     if (changes > 1) {
-      if (changes > replicaLimits.changesPerRound || records > replicaLimits.recordsPerStep) return false;
+      if (changes > replicaLimits.changesPerRound || records > replicaLimits.recordsPerTransaction)
+        return false;
       const hasSolitary = (hold: Hold<Change>): boolean => hold.#changes.some(isSolitary);
       if (records > 1 && (change.isSolitary || [this, ...others].some(hasSolitary))) return false;
     }

@@ -170,17 +170,17 @@ export class KeyState {
   }
 
   /**
-   * The next version as a record, and the pages that it adds. `step` is the ballot, if this is a transaction that also changes other keys.
+   * The next version as a record, and the pages that it adds. `transaction` is the ballot, if this is a transaction that also changes other keys.
    */
   record(
     key: TokenKey,
     dot: Dot,
     { checksum, placement }: RecordFormat,
-    step?: HlcTime,
+    transaction?: HlcTime,
   ): { readonly record: StoredRecord; readonly pages: readonly RunPage[] } {
     const { content, pages } = this.write(key.token, dot);
     const countMax = content.isTree === true ? treeAncestorsMax : ancestorsMax;
-    const next = this.#history(countMax, step);
+    const next = this.#history(countMax, transaction);
     const history = placement.level >= levelFor.recordFields ? next : hideFields(next, countMax);
     const { value = noBytes, contentType = '', expiresAtMs = 0, tombstone = false, isTree = false } = content;
     const fields = { key: keyOf(key), dot, history, value, contentType, expiresAtMs, tombstone, isTree };
@@ -193,14 +193,14 @@ export class KeyState {
     };
   }
 
-  #history(countMax: number, step: HlcTime | undefined): History {
+  #history(countMax: number, transaction: HlcTime | undefined): History {
     const base = this.promised.isUnreadable === true ? 'unreadable' : this.#newest;
     const history = historyAfter(base, !this.#isChanged, countMax);
     // A rewrite of an absent key stores a tombstone, which must not count as a client's delete (C3).
     if (!this.#isChanged) return base === undefined ? { ...history, written: this.#lastWritten } : history;
     const [written, valueWritten] = [this.#written, this.#valueWritten];
-    if (written === undefined && valueWritten === undefined && step === undefined) return history;
-    return { ...history, written, valueWritten, lastTransaction: step ?? history.lastTransaction };
+    if (written === undefined && valueWritten === undefined && transaction === undefined) return history;
+    return { ...history, written, valueWritten, lastTransaction: transaction ?? history.lastTransaction };
   }
 
   /** The content of the next version under this dot, and the pages that it adds. If no update wrote the key, that is the base's content. */

@@ -55,11 +55,11 @@ export interface Accept extends ProposedVersion {
 }
 
 type Path = AcceptBatchOptions['path'];
-type EndStep = (open: StoredRecord) => Promise<CountingRecord | undefined>;
+type ResolveIntent = (open: StoredRecord) => Promise<CountingRecord | undefined>;
 
 export class PaxosPhases {
   readonly nodeContext: NodeContext;
-  readonly #endStep: EndStep;
+  readonly #resolveIntent: ResolveIntent;
   readonly needed: QuorumSizes;
   /** The prepares of this tick, and the accepts that have not been sent yet. */
   readonly #prepares: Prepare[] = [];
@@ -68,10 +68,10 @@ export class PaxosPhases {
     change: undefined,
   };
 
-  /** `endStep` resolves an intent to its before or after image; see `StepLedgers.end`. */
-  constructor(nodeContext: NodeContext, endStep: EndStep) {
+  /** `resolveIntent` resolves an intent to its before or after image; see `TransactionLedgers.resolve`. */
+  constructor(nodeContext: NodeContext, resolveIntent: ResolveIntent) {
     this.nodeContext = nodeContext;
-    this.#endStep = endStep;
+    this.#resolveIntent = resolveIntent;
     this.needed = quorumSizes(nodeContext.config.quorum);
   }
 
@@ -134,7 +134,7 @@ export class PaxosPhases {
     const { newest, openBelow, ...others } = promised;
     const open = newest?.isOpen === true ? newest : openBelow;
     if (open === undefined) return promised;
-    const fate = await this.#endStep(open);
+    const fate = await this.#resolveIntent(open);
     if (fate === undefined) return undefined;
     return { ...others, newest: open === newest ? openVersionOf(open)[fate] : newest };
   }

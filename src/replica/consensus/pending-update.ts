@@ -30,10 +30,10 @@ export interface NamedKey extends TokenKey {
  * - `request`: a client asked for it.
  * - `plain write`: the replicas refused a plain write (W6). It counts as done if a later plain write has overwritten it.
  * - `ledger`: it adds a transaction record to a ledger, or removes one.
- * - `last version`: it resolves a transaction's intent.
+ * - `resolve intent`: it resolves a transaction's intent.
  * - `settling`: it clears promises that other proposers abandoned, or adopts a late write.
  */
-export type Purpose = 'request' | 'plain write' | 'ledger' | 'last version' | 'settling';
+export type Purpose = 'request' | 'plain write' | 'ledger' | 'resolve intent' | 'settling';
 
 export interface WantedUpdate {
   /** Its keys are record keys: a key group appears as the key of its record. */
@@ -76,7 +76,7 @@ export class PendingUpdate {
   wanted: Uint8Array[] = [];
   attempts: Attempt[] = [];
   /** The versions that the update wrote in a transaction whose commit is still unconfirmed. */
-  entering: readonly Dot[] = none;
+  committing: readonly Dot[] = none;
   /** Whether the update needs a prepared round, for example to look for an earlier attempt. */
   needsPrepare: boolean;
   /** Whether its rounds must not include any other record. */
@@ -153,7 +153,7 @@ export class PendingUpdate {
 
   /** The outcome of a failed update: `refused` if nothing was sent, otherwise `unknown`, since an attempt may still be chosen. */
   outcomeWithout({ code, message }: Refusal, silence?: Silence): Outcome {
-    const attempts = [...this.retryOf, ...this.attempts.map(({ dot }) => dot), ...this.entering];
+    const attempts = [...this.retryOf, ...this.attempts.map(({ dot }) => dot), ...this.committing];
     const cause = { code, ...(silence && { silence }) };
     if (attempts.length === 0)
       return { kind: 'refused', ...cause, message: `${message}; nothing was changed` };
@@ -200,7 +200,7 @@ export class PendingUpdate {
     if (
       this.leftMs(nowMs) < 1 &&
       !this.#hasWaitedForAnswer &&
-      this.attempts.length + this.entering.length > 0
+      this.attempts.length + this.committing.length > 0
     ) {
       this.#hasWaitedForAnswer = true;
       // A fast-path accept may have used the whole timeout, so allow time for a prepared round to look for it.

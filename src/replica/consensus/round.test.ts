@@ -25,7 +25,7 @@ import {
 } from '../requests/change-request.ts';
 import type { NodeContext } from '../node-context.ts';
 import type { TreePages } from '../pages/tree-pages.ts';
-import type { StepLedgers } from '../transactions/transaction-ledgers.ts';
+import type { TransactionLedgers } from '../transactions/transaction-ledgers.ts';
 import { KeyLines } from './key-queues.ts';
 import { KeyTurns } from './key-leases.ts';
 import type { Promised, PaxosPhases, Accept } from './paxos-phases.ts';
@@ -116,7 +116,7 @@ class ScriptedOwners {
       holdersOf: () => holders,
       ownersOf,
       actor: 'n1.a',
-      ledgers: {} as StepLedgers,
+      ledgers: {} as TransactionLedgers,
       turns: new KeyTurns(
         () => nodeContext,
         () => holders,

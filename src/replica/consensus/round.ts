@@ -31,7 +31,7 @@ import type { NodeContext } from '../node-context.ts';
 import { replicaLimits } from '../replica-limits.ts';
 import type { ReadOutcome } from '../requests/request-outcomes.ts';
 import { clockIsAhead, keepsSiblings, refusalOf, type Refusal } from '../requests/version-check.ts';
-import type { StepLedgers } from '../transactions/transaction-ledgers.ts';
+import type { TransactionLedgers } from '../transactions/transaction-ledgers.ts';
 import { canUseFastPath } from './accept-batch.ts';
 import { decide, type Decided, type DecidedPart, type Part } from './decide.ts';
 import type { Hold } from './key-queues.ts';
@@ -53,7 +53,7 @@ export interface RoundOptions extends Pick<PendingGround, 'ownersOf'> {
   readonly phases: () => PaxosPhases;
   readonly holdersOf: (token: Token) => Holders;
   readonly actor: string;
-  readonly ledgers: StepLedgers;
+  readonly ledgers: TransactionLedgers;
   readonly turns: KeyTurns;
   /** Reads a record from a majority of its replicas. */
   readonly read: (key: NamedKey) => Promise<ReadOutcome>;
@@ -145,8 +145,8 @@ export class Round {
   /** Fails an update that this node must not run. */
   #check(change: PendingUpdate): void {
     const { records, purpose } = change;
-    if (records.length > replicaLimits.recordsPerStep) {
-      const message = `a transaction can have at most ${replicaLimits.recordsPerStep} keys outside of key groups`;
+    if (records.length > replicaLimits.recordsPerTransaction) {
+      const message = `a transaction can have at most ${replicaLimits.recordsPerTransaction} keys outside of key groups`;
       change.fail({ code: 'LIMIT_EXCEEDED', message });
     }
     for (const key of records) {
@@ -327,8 +327,8 @@ export class Round {
       if (!isPrepared) for (const { part } of decided.parts) promises.endPromise(part.key, ballot.dot, false);
       return failed;
     }
-    return await (decided.isStep
-      ? this.#writeStep(decided, only.part.key, ballot, pages)
+    return await (decided.isTransaction
+      ? this.#runTransaction(decided, only.part.key, ballot, pages)
       : this.#acceptRecords(decided, ballot, pages));
   }
 
@@ -447,7 +447,7 @@ export class Round {
   }
 
   /** Runs a transaction: writes an intent to every record (T1), then commits (T2). Clients don't wait for the intents to be resolved. */
-  async #writeStep(
+  async #runTransaction(
     decided: Decided,
     first: NamedKey,
     ballot: Ballot,
@@ -457,36 +457,36 @@ export class Round {
     const { ledgers } = this.#options;
     const { changes, parts } = decided;
     const keys = parts.map(({ part }) => part.key.source);
-    const step = { dot: ballot.dot, ledger: ledgers.ledgerFor(config.id, first.token), keys };
-    ledgers.begin(step.dot);
-    const isChosen = (await this.#accept(decided, ballot, pages, step.ledger)) === 'chosen';
+    const transaction = { dot: ballot.dot, ledger: ledgers.ledgerFor(config.id, first.token), keys };
+    ledgers.begin(transaction.dot);
+    const isChosen = (await this.#accept(decided, ballot, pages, transaction.ledger)) === 'chosen';
     if (!isChosen || changes.some(({ change }) => change.isSettled)) {
-      void ledgers.refuse(step);
+      void ledgers.abort(transaction);
       return 'failed';
     }
     const dots = new Map(parts.map(({ part, record }) => [part.key.name, record.version.dot]));
     for (const { change, changed } of changes)
-      change.entering = [...new Set(changed.flatMap(({ name }) => dots.get(name) ?? []))];
+      change.committing = [...new Set(changed.flatMap(({ name }) => dots.get(name) ?? []))];
     // The client's request may have a longer timeout than the update of the ledger.
     const endMs = clock.monotonicNow() + config.timing.requestTimeoutMs;
-    const tookEffect = await ledgers.enter({
-      ...step,
+    const isCommitted = await ledgers.commit({
+      ...transaction,
       isValid: () => this.#isValid(ballot),
       patienceMs: Math.max(
         ...changes.flatMap(({ change }) => [change.request.patienceMs ?? 0, change.leftMs(endMs)]),
       ),
     });
-    if (tookEffect === true) {
-      const steps = changes.filter(({ change }) => change.isOfSeveral).length;
-      observer.count('steps.done', steps);
-      if (steps > 1) observer.count('steps.shared', steps);
-      void ledgers.close(step);
+    if (isCommitted === true) {
+      const transactions = changes.filter(({ change }) => change.isOfSeveral).length;
+      observer.count('steps.done', transactions);
+      if (transactions > 1) observer.count('steps.shared', transactions);
+      void ledgers.rollForward(transaction);
       return this.#settle(decided, ballot);
     }
     for (const { change } of changes) {
       // A retry can learn the outcome from the versions of the records. An update that only read runs again.
-      if (tookEffect === undefined && change.entering.length > 0) change.fail(unanswered);
-      change.entering = [];
+      if (isCommitted === undefined && change.committing.length > 0) change.fail(unanswered);
+      change.committing = [];
     }
     return 'failed';
   }
@@ -560,9 +560,9 @@ function needsCutoff({ parts }: Decided, changes: readonly PendingUpdate[]): boo
   );
 }
 
-function assertProposal({ parts, isStep }: Decided, { dot: ballot }: Ballot): void {
+function assertProposal({ parts, isTransaction }: Decided, { dot: ballot }: Ballot): void {
   assert(
-    isStep || parts.length === 1 || !parts.some(({ isChanged }) => isChanged),
+    isTransaction || parts.length === 1 || !parts.some(({ isChanged }) => isChanged),
     'several records change only in a transaction',
   );
   for (const { part, record } of parts) {
@@ -576,7 +576,7 @@ function assertProposal({ parts, isStep }: Decided, { dot: ballot }: Ballot): vo
       'a proposal has a higher ballot than its base',
     );
     assert(
-      isStep ? compareDots(record, ballot) <= 0 : compareDots(record, ballot) === 0,
+      isTransaction ? compareDots(record, ballot) <= 0 : compareDots(record, ballot) === 0,
       'a proposal has the ballot of its round',
     );
   }

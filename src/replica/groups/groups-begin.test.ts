@@ -193,7 +193,7 @@ test('keys of groups are unavailable until a new cluster is founded', async () =
   keys.follow(['{}'], [], true);
   const groups = new GroupedKeys({
     keys,
-    records: { takesSteps: () => true } as RecordRequests,
+    records: { supportsTransactions: () => true } as RecordRequests,
     config: () => ({}) as NodeConfig,
   });
   const key = bytes('{m}1');

@@ -50,8 +50,8 @@ import type { ChangedAt, GroupTree, KeyPlace } from './group-tree.ts';
 export interface RecordRequests extends Pick<NodeApi, 'scan' | 'watch' | 'wallNow'> {
   readonly requests: ClientRequests;
   readonly changeRecords: NodeApi['changeTogether'];
-  /** See `NodeApi.takesSteps`. While it is false, an update has only one record. */
-  readonly takesSteps: () => boolean;
+  /** See `NodeApi.supportsTransactions`. While it is false, an update has only one record. */
+  readonly supportsTransactions: () => boolean;
   /** Whether the compatibility level allows a write time in the entries of groups. */
   readonly storesWriteTimes: () => boolean;
   readonly pagesOf: (record: StoredRecord | undefined) => TreePages | undefined;

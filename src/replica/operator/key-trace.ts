@@ -153,7 +153,7 @@ export class KeyTracer {
     // The requesting node waits for one request timeout in total.
     const untilMs = clock.monotonicNow() + config.timing.requestTimeoutMs / 2;
     const read = await readLedger(this.#nodeContext, { ledger, dot: open.version.dot }, untilMs);
-    return read?.entry?.tookEffect === true ? behind : before;
+    return read?.entry?.isCommitted === true ? behind : before;
   }
 }
 

@@ -79,9 +79,9 @@ export class NodeOperator implements OperatorApi, CopiesWithOthers {
     return this.#options.store.backup(...copy);
   }
 
-  async holdLedgers(msMax: number): Promise<() => boolean> {
+  async freezeLedgers(msMax: number): Promise<() => boolean> {
     const { replica, clock } = this.#options.present().nodeContext;
-    const release = await replica.ledgerHold.begin(clock, msMax);
+    const release = await replica.ledgerFreeze.begin(clock, msMax);
     // If the placement has changed meanwhile, the freeze did not cover the current `Replica`.
     return () => release() && this.#options.present().nodeContext.replica === replica;
   }

@@ -61,12 +61,12 @@ describe('active-active keys', () => {
         const refused = await add(cluster);
         assert.equal(refused.kind === 'refused' && refused.code, 'NO_HOME');
       }
-      const step = await first(eu).changeTogether({
+      const transaction = await first(eu).changeTogether({
         key: bytes('order'),
         keys: [bytes('other')],
         decide: (held) => ({ changes: [], answer: held(session)?.dot }),
       });
-      assert.equal(step.kind === 'refused' && step.code, 'NO_HOME');
+      assert.equal(transaction.kind === 'refused' && transaction.code, 'NO_HOME');
       assert.equal((await first(us).put({ key: session, value: bytes('plain') })).kind, 'stored');
       await until(() => areLevel(regions));
       assert.equal(textOf(await first(eu).get({ key: session })), 'plain');

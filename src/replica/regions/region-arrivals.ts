@@ -85,9 +85,9 @@ export class RegionArrivals {
   }
 
   /** Adopts or overrides a late write by consensus. Resolves to whether an accept quorum holds the result. */
-  async #agreeOn(record: StoredRecord, { sinceMs, isPartOfStep }: LateVersion): Promise<boolean> {
+  async #agreeOn(record: StoredRecord, { sinceMs, isPartOfTransaction }: LateVersion): Promise<boolean> {
     const { agreement, nodeClock, config } = this.#nodeContext;
-    if (!isPartOfStep) return await agreement.adopt(record, sinceMs);
+    if (!isPartOfTransaction) return await agreement.adopt(record, sinceMs);
     // Rewrite the current value with a ballot above the late write.
     if (!nodeClock.observe(record)) return false;
     const place = { ...keyBytes(record.key.slice()), token: record.token };

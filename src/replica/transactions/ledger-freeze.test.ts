@@ -21,15 +21,15 @@ for (const quorum of [
         }),
       });
       assert.equal((await node(1).changeTogether(request('1'))).kind, 'done');
-      const hold = (msMax: number): Promise<readonly (() => boolean)[]> =>
+      const freeze = (msMax: number): Promise<readonly (() => boolean)[]> =>
         Promise.all(
           [1, 2, 3].map((number) => {
             const { operator } = node(number);
             assert.ok(copiesWithOthers(operator));
-            return operator.holdLedgers(msMax);
+            return operator.freezeLedgers(msMax);
           }),
         );
-      const releases = await hold(500);
+      const releases = await freeze(500);
       // A replica of the ledger, which updates it on the fast path.
       const [owner = ''] = node(1).placementOf(keys[0]).owners;
       const changing = node(Number(owner.slice(1))).changeTogether(request('2'));
@@ -43,7 +43,7 @@ for (const quorum of [
       assert.equal((await changing).kind, 'done');
       assert.equal(textOf(await node(3).get({ key: keys[1] })), '2');
       // The node that froze the ledgers may have crashed.
-      const [late] = await hold(100);
+      const [late] = await freeze(100);
       await world.sleep(second / 5);
       assert.equal((await node(2).changeTogether(request('3'))).kind, 'done');
       assert.equal(late?.(), false);

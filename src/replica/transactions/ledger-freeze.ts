@@ -9,23 +9,23 @@ import type { Store } from '../../storage/store.ts';
 /** A node whose backup can finish at the same moment as the backups of other nodes. */
 export interface CopiesWithOthers {
   readonly backup: Store['backup'];
-  /** See `LedgerHold.begin`. */
-  readonly holdLedgers: (msMax: number) => Promise<() => boolean>;
+  /** See `LedgerFreeze.begin`. */
+  readonly freezeLedgers: (msMax: number) => Promise<() => boolean>;
 }
 
 export function copiesWithOthers(operator: object): operator is CopiesWithOthers {
-  return 'holdLedgers' in operator;
+  return 'freezeLedgers' in operator;
 }
 
-export class LedgerHold {
+export class LedgerFreeze {
   /** The number of ledger writes in flight. */
   #underWay = 0;
   #onIdle: () => void = () => undefined;
-  #held: Promise<void> | undefined;
+  #frozen: Promise<void> | undefined;
 
   /** Runs a ledger write. During a freeze it waits until the freeze is lifted. */
   async store<Result>(work: () => Promise<Result>): Promise<Result> {
-    while (this.#held !== undefined) await this.#held;
+    while (this.#frozen !== undefined) await this.#frozen;
     this.#underWay++;
     try {
       return await work();
@@ -39,17 +39,17 @@ export class LedgerHold {
    * freeze had already expired after `msMax`.
    */
   async begin(clock: Pick<Clock, 'startTimer'>, msMax: number): Promise<() => boolean> {
-    while (this.#held !== undefined) await this.#held;
-    let isHeld = true;
+    while (this.#frozen !== undefined) await this.#frozen;
+    let isFrozen = true;
     let onEnd = (): void => undefined;
-    this.#held = new Promise((resolve) => (onEnd = resolve));
+    this.#frozen = new Promise((resolve) => (onEnd = resolve));
     const end = (): boolean => {
-      const wasHeld = isHeld;
-      isHeld = false;
-      if (wasHeld) this.#held = undefined;
+      const wasFrozen = isFrozen;
+      isFrozen = false;
+      if (wasFrozen) this.#frozen = undefined;
       onEnd();
       cancel();
-      return wasHeld;
+      return wasFrozen;
     };
     const cancel = clock.startTimer(msMax, end);
     if (this.#underWay > 0) await new Promise<void>((resolve) => (this.#onIdle = resolve));

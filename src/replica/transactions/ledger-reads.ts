@@ -75,7 +75,7 @@ export async function readOpen(
       'no quorum to check whether a transaction on this key has committed. Try again when more nodes are up.';
     return { kind: 'unavailable', code: 'QUORUM_NOT_MET', answered, required, message };
   }
-  if (read.entry?.tookEffect === true) return outcomeOf(behind);
+  if (read.entry?.isCommitted === true) return outcomeOf(behind);
   const again = await readMajority(nodeContext, open, deadlineMs);
   if (again.kind === 'unavailable' || again.record?.isOpen !== true) return again;
   return outcomeOf(openVersionOf(again.record).before);

@@ -58,7 +58,7 @@ async function amountsAt(node: NodeApi): Promise<readonly number[]> {
 const sum = (amounts: readonly number[]): number => amounts.reduce((total, amount) => total + amount, 0);
 
 /** The transaction records that a node still has in its ledgers. */
-async function stepsIn({ node }: Stage, number: number): Promise<number> {
+async function transactionsIn({ node }: Stage, number: number): Promise<number> {
   const ledgers = await Promise.all(
     Array.from({ length: 64 }, (_, index) => node(1).get({ key: ledgerKey(`n${number}`, index) })),
   );
@@ -86,7 +86,7 @@ test('concurrent transfers through all nodes never lose or duplicate an amount',
     await Promise.all(watching);
     assert.deepEqual(await amountsAt(node(2)), [amountAtFirst, amountAtFirst, amountAtFirst]);
     await world.sleep(5 * second);
-    assert.equal(await stepsIn(stage, 1), 0);
+    assert.equal(await transactionsIn(stage, 1), 0);
   }));
 
 test('nodes that contend for the same keys take leases, and few of their transactions abort', () =>
@@ -187,7 +187,7 @@ test('a committed transaction survives an immediate crash of its node, and its r
     await world.sleep(5 * second);
     assert.equal((await move(node(1), from, to)).kind, 'done');
     await world.sleep(10 * second);
-    assert.equal(await stepsIn(stage, 1), 0);
+    assert.equal(await transactionsIn(stage, 1), 0);
     assert.deepEqual((await amountsAt(node(3))).slice(0, 2), [amountAtFirst - 2, amountAtFirst + 2]);
   }));
 

@@ -11,7 +11,7 @@ import { ManualClock } from '../../../test/support/sim/manual-clock.ts';
 import type { NodeContext } from '../node-context.ts';
 import { replicaLimits } from '../replica-limits.ts';
 import type { ChangeOutcome } from '../requests/change-request.ts';
-import { StepLedgers } from './transaction-ledgers.ts';
+import { TransactionLedgers } from './transaction-ledgers.ts';
 
 const ledger = ledgerKey('n1', 0);
 const keys = [new TextEncoder().encode('a')];
@@ -22,21 +22,21 @@ class OneLedger {
   readonly clock = new ManualClock();
   value: Uint8Array = encodeLedger([]);
   /** Whether the intents on the keys can be resolved. */
-  canClose: boolean | Promise<boolean> = true;
+  canReplace: boolean | Promise<boolean> = true;
   isSilent = false;
   changes = 0;
   readonly ledgers = this.restarted();
 
-  restarted(): StepLedgers {
+  restarted(): TransactionLedgers {
     const nodeContext = {
       clock: this.clock,
       config: { id: 'n1', timing: defaultTiming },
       observer: { count: () => undefined },
     } as unknown as NodeContext;
-    return new StepLedgers({
+    return new TransactionLedgers({
       nodeContext: () => nodeContext,
       holdersOf: () => jointOwners([]),
-      close: () => Promise.resolve(this.canClose),
+      replaceIntent: () => Promise.resolve(this.canReplace),
       change: (_, decide) => {
         this.changes++;
         const { change, answer } = decide({ value: this.value } as never);
@@ -52,10 +52,10 @@ class OneLedger {
     return decodeLedger(this.value);
   }
 
-  async enter(wallMs: number, isValid = true, ledgers = this.ledgers): Promise<boolean | undefined> {
+  async commit(wallMs: number, isValid = true, ledgers = this.ledgers): Promise<boolean | undefined> {
     ledgers.begin(dotAt(wallMs));
-    const step = { dot: dotAt(wallMs), ledger, keys, isValid: () => isValid };
-    return await ledgers.enter({ ...step, patienceMs: 0 });
+    const transaction = { dot: dotAt(wallMs), ledger, keys, isValid: () => isValid };
+    return await ledgers.commit({ ...transaction, patienceMs: 0 });
   }
 
   async rest(): Promise<void> {
@@ -67,26 +67,26 @@ class OneLedger {
 
 test('a commit record is removed once its keys have later versions, and not before', async () => {
   const one = new OneLedger();
-  assert.equal(await one.enter(1), true);
-  one.canClose = false;
-  await one.ledgers.close({ dot: dotAt(1), ledger, keys });
+  assert.equal(await one.commit(1), true);
+  one.canReplace = false;
+  await one.ledgers.rollForward({ dot: dotAt(1), ledger, keys });
   await one.rest();
   assert.equal(one.entries.length, 1);
-  one.canClose = true;
+  one.canReplace = true;
   // The next transaction finds it there.
-  assert.equal(await one.enter(2), true);
-  await one.ledgers.close({ dot: dotAt(2), ledger, keys });
+  assert.equal(await one.commit(2), true);
+  await one.ledgers.rollForward({ dot: dotAt(2), ledger, keys });
   await one.rest();
   assert.deepEqual(one.entries, []);
 });
 
 test('transactions from before a restart are resolved, and a transaction that others have aborted never commits', async () => {
   const one = new OneLedger();
-  assert.equal(await one.enter(1), true);
-  const ended = { dot: dotAt(2), tookEffect: false, keys: [] };
+  assert.equal(await one.commit(1), true);
+  const ended = { dot: dotAt(2), isCommitted: false, keys: [] };
   one.value = encodeLedger([...one.entries, ended]);
   const next = one.restarted();
-  assert.equal(await one.enter(2, true, next), false);
+  assert.equal(await one.commit(2, true, next), false);
   await one.rest();
   assert.deepEqual(one.entries, []);
 });
@@ -94,20 +94,20 @@ test('transactions from before a restart are resolved, and a transaction that ot
 test('an abort record is kept for as long as its transaction could still commit', async () => {
   const one = new OneLedger();
   one.ledgers.begin(dotAt(5));
-  one.value = encodeLedger([{ dot: dotAt(5), tookEffect: false, keys: [] }]);
-  assert.equal(await one.enter(6), true);
-  assert.equal(await one.enter(5), false);
+  one.value = encodeLedger([{ dot: dotAt(5), isCommitted: false, keys: [] }]);
+  assert.equal(await one.commit(6), true);
+  assert.equal(await one.commit(5), false);
 });
 
 test('other nodes find the abort record of a refused transaction until its intents are rolled back', async () => {
   const one = new OneLedger();
   one.ledgers.begin(dotAt(5));
   let onReplaced = (): void => undefined;
-  one.canClose = new Promise((resolve) => (onReplaced = () => resolve(true)));
-  void one.ledgers.refuse({ dot: dotAt(5), ledger, keys });
-  assert.equal(await one.enter(6), true);
+  one.canReplace = new Promise((resolve) => (onReplaced = () => resolve(true)));
+  void one.ledgers.abort({ dot: dotAt(5), ledger, keys });
+  assert.equal(await one.commit(6), true);
   assert.deepEqual(
-    one.entries.map(({ dot: { wallMs }, tookEffect }) => [wallMs, tookEffect]),
+    one.entries.map(({ dot: { wallMs }, isCommitted }) => [wallMs, isCommitted]),
     [
       [5, false],
       [6, true],
@@ -123,14 +123,18 @@ test('other nodes find the abort record of a refused transaction until its inten
 
 test('a transaction whose promises have expired does not commit, and one without a reply is unknown', async () => {
   const one = new OneLedger();
-  assert.equal(await one.enter(1, false), false);
+  assert.equal(await one.commit(1, false), false);
   assert.deepEqual(one.entries, []);
   one.isSilent = true;
-  assert.equal(await one.enter(2), undefined);
+  assert.equal(await one.commit(2), undefined);
 });
 
 test('transactions that are ready together share one update of the ledger, and each has its own answer', async () => {
   const one = new OneLedger();
-  assert.deepEqual(await Promise.all([one.enter(1), one.enter(2, false), one.enter(3)]), [true, false, true]);
+  assert.deepEqual(await Promise.all([one.commit(1), one.commit(2, false), one.commit(3)]), [
+    true,
+    false,
+    true,
+  ]);
   assert.deepEqual([one.changes, one.entries.map(({ dot }) => dot.wallMs)], [1, [1, 3]]);
 });

@@ -35,15 +35,15 @@ import { readLedger } from './ledger-reads.ts';
 /**
  * The state of a transaction that this node coordinates.
  *
- * - `under-way`: pending. It may still commit.
- * - `refused`: aborting. Other nodes may still look up its record.
- * - `ended`: aborted.
- * - `open`: committed, with intents left to resolve.
- * - `closed`: committed and resolved. Its record may be removed.
+ * - `pending`: it may still commit.
+ * - `aborting`: other nodes may still look up its record.
+ * - `aborted`: its coordinator has given up.
+ * - `committed`: it has intents left to resolve.
+ * - `resolved`: committed, with no intents left. Its record may be removed.
  */
-type StepState = 'under-way' | 'refused' | 'ended' | 'open' | 'closed';
+type TransactionState = 'pending' | 'aborting' | 'aborted' | 'committed' | 'resolved';
 
-export interface StepLedgersOptions {
+export interface TransactionLedgersOptions {
   /** The current context, which is replaced when the placement changes. */
   readonly nodeContext: () => NodeContext;
   readonly holdersOf: (token: Token) => Holders;
@@ -54,17 +54,17 @@ export interface StepLedgersOptions {
     patienceMs: number,
   ) => Promise<ChangeOutcome<Answer>>;
   /** Resolves the intent on a key. Returns whether an accept quorum holds the result. */
-  readonly close: (key: Uint8Array) => Promise<boolean>;
+  readonly replaceIntent: (key: Uint8Array) => Promise<boolean>;
 }
 
-export interface Step {
+export interface Transaction {
   readonly dot: Dot;
   readonly ledger: Uint8Array;
   /** The keys of its records. */
   readonly keys: readonly Uint8Array[];
 }
 
-export interface EnteringStep extends Step {
+export interface CommittingTransaction extends Transaction {
   /** Whether the transaction's promises can still be relied on. Checked right before each attempt to commit. */
   readonly isValid: () => boolean;
   /** See `ChangeRequest.patienceMs`. */
@@ -81,17 +81,17 @@ interface SharedChange {
   readonly outcome: Promise<ChangeOutcome<readonly unknown[]>>;
 }
 
-export class StepLedgers {
-  readonly #options: StepLedgersOptions;
+export class TransactionLedgers {
+  readonly #options: TransactionLedgersOptions;
   /** The transaction states by dot. Aborted transactions are remembered for a while. */
-  readonly #steps = new Map<string, StepState>();
+  readonly #states = new Map<string, TransactionState>();
   /** Ledgers for which a cleanup is scheduled. */
   readonly #cleaning = new Set<string>();
   /** Ledger updates that more edits can still join, by ledger name. */
   readonly #shared = new Map<string, SharedChange>();
   readonly #ledgerOf = new WeakMap<Holders, Uint8Array>();
 
-  constructor(options: StepLedgersOptions) {
+  constructor(options: TransactionLedgersOptions) {
     this.#options = options;
   }
 
@@ -110,20 +110,20 @@ export class StepLedgers {
     return ledger;
   }
 
-  /** Registers a pending transaction, so that an abort record from another node is kept (T4). `enter` or `refuse` must follow. */
+  /** Registers a pending transaction, so that an abort record from another node is kept (T4). `commit` or `abort` must follow. */
   begin(dot: Dot): void {
-    this.#steps.set(formatDot(dot), 'under-way');
+    this.#states.set(formatDot(dot), 'pending');
   }
 
   giveUp(dot: Dot): void {
-    const state = this.#steps.get(formatDot(dot));
-    assert(state !== 'open' && state !== 'closed', 'a committed transaction is never aborted');
-    this.#steps.delete(formatDot(dot));
-    this.#steps.set(formatDot(dot), 'ended');
-    if (this.#steps.size <= replicaLimits.stepsRemembered) return;
-    for (const [name, state] of this.#steps) {
-      if (state !== 'ended') continue;
-      this.#steps.delete(name);
+    const state = this.#states.get(formatDot(dot));
+    assert(state !== 'committed' && state !== 'resolved', 'a committed transaction is never aborted');
+    this.#states.delete(formatDot(dot));
+    this.#states.set(formatDot(dot), 'aborted');
+    if (this.#states.size <= replicaLimits.abortsRemembered) return;
+    for (const [name, state] of this.#states) {
+      if (state !== 'aborted') continue;
+      this.#states.delete(name);
       break;
     }
   }
@@ -132,64 +132,70 @@ export class StepLedgers {
    * Aborts a transaction: rolls its intents back, and meanwhile adds an abort record, so that other nodes that find the intents need not
    * wait for the coordinator.
    */
-  async refuse({ dot, ledger, keys }: Step): Promise<void> {
+  async abort({ dot, ledger, keys }: Transaction): Promise<void> {
     const name = formatDot(dot);
-    this.#steps.set(name, 'refused');
+    this.#states.set(name, 'aborting');
     const noting = this.#change(ledger, (entries) => {
       const isKnown = entries.some((entry) => compareDots(entry.dot, dot) === 0);
-      if (isKnown || this.#steps.get(name) !== 'refused') return { answer: undefined };
-      return { added: { dot, tookEffect: false, keys: [] }, answer: undefined };
+      if (isKnown || this.#states.get(name) !== 'aborting') return { answer: undefined };
+      return { added: { dot, isCommitted: false, keys: [] }, answer: undefined };
     });
-    await this.#closeAll(keys);
+    await this.#replaceIntents(keys);
     this.giveUp(dot);
     await noting;
     await this.#cleanSoon(ledger);
   }
 
   /** Commits a transaction (T2). Resolves to whether it committed, or to undefined if the outcome is unknown. */
-  async enter({ dot, ledger, keys, isValid, patienceMs }: EnteringStep): Promise<boolean | undefined> {
+  async commit({
+    dot,
+    ledger,
+    keys,
+    isValid,
+    patienceMs,
+  }: CommittingTransaction): Promise<boolean | undefined> {
     const outcome = await this.#change(
       ledger,
       (entries) => {
         const known = entries.find((entry) => compareDots(entry.dot, dot) === 0);
-        if (known !== undefined) return { answer: known.tookEffect };
+        if (known !== undefined) return { answer: known.isCommitted };
         if (!isValid()) return { answer: false };
-        return { added: { dot, tookEffect: true, keys }, answer: true };
+        return { added: { dot, isCommitted: true, keys }, answer: true };
       },
       patienceMs,
     );
     if (outcome.kind === 'unknown') {
-      // If the commit succeeded after all, `#closeForgotten` finds it in the ledger.
-      this.#steps.delete(formatDot(dot));
+      // If the commit succeeded after all, `#rollForgottenForward` finds it in the ledger.
+      this.#states.delete(formatDot(dot));
       return undefined;
     }
-    const tookEffect = outcome.kind === 'done' && outcome.answer;
-    if (tookEffect) this.#steps.set(formatDot(dot), 'open');
+    const isCommitted = outcome.kind === 'done' && outcome.answer;
+    if (isCommitted) this.#states.set(formatDot(dot), 'committed');
     else {
       this.giveUp(dot);
-      void this.#closeAll(keys);
+      void this.#replaceIntents(keys);
     }
-    return tookEffect;
+    return isCommitted;
   }
 
   /** Rolls the intents of a committed transaction forward. Its record may then be removed (T5). */
-  async close({ dot, ledger, keys }: Step): Promise<void> {
+  async rollForward({ dot, ledger, keys }: Transaction): Promise<void> {
     const name = formatDot(dot);
-    const state = this.#steps.get(name);
-    assert(state !== 'refused' && state !== 'ended', 'an aborted transaction is never rolled forward');
-    this.#steps.set(name, 'open');
-    const closed = await this.#closeAll(keys);
-    if (!closed.every(Boolean)) {
+    const state = this.#states.get(name);
+    assert(state !== 'aborting' && state !== 'aborted', 'an aborted transaction is never rolled forward');
+    this.#states.set(name, 'committed');
+    const resolved = await this.#replaceIntents(keys);
+    if (!resolved.every(Boolean)) {
       // The next update of the ledger finds the commit record, and retries.
-      this.#steps.delete(name);
+      this.#states.delete(name);
       return;
     }
-    this.#steps.set(name, 'closed');
+    this.#states.set(name, 'resolved');
     await this.#cleanSoon(ledger);
   }
 
-  #closeAll(keys: readonly Uint8Array[]): Promise<readonly boolean[]> {
-    return Promise.all(keys.map((key) => this.#options.close(key)));
+  #replaceIntents(keys: readonly Uint8Array[]): Promise<readonly boolean[]> {
+    return Promise.all(keys.map((key) => this.#options.replaceIntent(key)));
   }
 
   /**
@@ -198,9 +204,9 @@ export class StepLedgers {
    */
   known(open: StoredRecord): StoredRecord | undefined {
     const { dot } = open.version;
-    const state = this.#steps.get(formatDot(dot));
-    if (state === undefined || state === 'under-way') return undefined;
-    const record = openVersionOf(open)[state === 'open' || state === 'closed' ? 'behind' : 'before'];
+    const state = this.#states.get(formatDot(dot));
+    if (state === undefined || state === 'pending') return undefined;
+    const record = openVersionOf(open)[state === 'committed' || state === 'resolved' ? 'behind' : 'before'];
     if (record !== undefined && compareDots(record, dot) === 0) return record;
     const nodeContext = this.#options.nodeContext();
     return new KeyState({ newest: record, floorMs: 0 }, nodeContext.clock.wallNow()).record(
@@ -214,33 +220,33 @@ export class StepLedgers {
    * Decides whether the before or the after image of an intent applies (T3). Aborts the transaction if it has not committed within the
    * grace period. Undefined if its ledger is unavailable.
    */
-  async end(open: StoredRecord): Promise<CountingRecord | undefined> {
+  async resolve(open: StoredRecord): Promise<CountingRecord | undefined> {
     const { ledger } = openVersionOf(open);
     const { dot } = open.version;
-    const state = this.#steps.get(formatDot(dot));
-    if (state === 'refused' || state === 'ended') return 'before';
-    if (state === 'open' || state === 'closed') return 'behind';
+    const state = this.#states.get(formatDot(dot));
+    if (state === 'aborting' || state === 'aborted') return 'before';
+    if (state === 'committed' || state === 'resolved') return 'behind';
     const { clock, config, observer, silentMs } = this.#options.nodeContext();
     const beganAtMs = clock.monotonicNow();
     const deadlineMs = beganAtMs + config.timing.requestTimeoutMs;
-    const patienceMs = Math.min(replicaLimits.stepPatienceMs, config.timing.requestTimeoutMs / 4);
+    const patienceMs = Math.min(replicaLimits.transactionGraceMs, config.timing.requestTimeoutMs / 4);
     const name = ledgerNodeOf(keyBytes(ledger));
     const coordinator = config.members.find(({ id }) => id === name)?.id;
     for (;;) {
       const read = await readLedger(this.#options.nodeContext(), { ledger, dot }, deadlineMs);
       if (read === undefined) return undefined;
-      if (read.entry !== undefined) return read.entry.tookEffect ? 'behind' : 'before';
+      if (read.entry !== undefined) return read.entry.isCommitted ? 'behind' : 'before';
       const waitedMs = clock.monotonicNow() - beganAtMs;
       // A silent coordinator gets a shorter grace period: it may have left many intents, and each would cause this wait.
       const isSilent = coordinator !== undefined && silentMs(coordinator) >= patienceMs;
       if (waitedMs >= (isSilent ? replicaLimits.silentAnswerMs : patienceMs)) break;
-      await sleep(clock, replicaLimits.stepLookMs);
+      await sleep(clock, replicaLimits.transactionPollMs);
     }
     observer.count('steps.ended');
     const outcome = await this.#change<CountingRecord>(ledger, (entries) => {
       const known = entries.find((entry) => compareDots(entry.dot, dot) === 0);
-      if (known !== undefined) return { answer: known.tookEffect ? 'behind' : 'before' };
-      return { added: { dot, tookEffect: false, keys: [] }, answer: 'before' };
+      if (known !== undefined) return { answer: known.isCommitted ? 'behind' : 'before' };
+      return { added: { dot, isCommitted: false, keys: [] }, answer: 'before' };
     });
     return outcome.kind === 'done' ? outcome.answer : undefined;
   }
@@ -296,8 +302,8 @@ export class StepLedgers {
     const outcome = await this.#options.change(ledger, decide, patienceMs);
     onRead();
     if (!isOwn || outcome.kind !== 'done') return outcome;
-    for (const { dot, tookEffect } of gone) if (tookEffect) this.#steps.delete(formatDot(dot));
-    this.#closeForgotten(ledger, left);
+    for (const { dot, isCommitted } of gone) if (isCommitted) this.#states.delete(formatDot(dot));
+    this.#rollForgottenForward(ledger, left);
     return outcome;
   }
 
@@ -308,17 +314,17 @@ export class StepLedgers {
   }
 
   /** An abort record is needed until the coordinator has given up (T4), and a commit record until the intents are resolved (T5). */
-  #isNeeded({ dot, tookEffect }: LedgerEntry): boolean {
-    const state = this.#steps.get(formatDot(dot));
-    return tookEffect ? state !== 'closed' : state === 'under-way' || state === 'refused';
+  #isNeeded({ dot, isCommitted }: LedgerEntry): boolean {
+    const state = this.#states.get(formatDot(dot));
+    return isCommitted ? state !== 'resolved' : state === 'pending' || state === 'aborting';
   }
 
   /** Resolves committed transactions from before a restart, and those whose intents could not be resolved earlier. */
-  #closeForgotten(ledger: Uint8Array, entries: readonly LedgerEntry[]): void {
-    for (const { dot, tookEffect, keys } of entries) {
-      if (!tookEffect || this.#steps.has(formatDot(dot))) continue;
+  #rollForgottenForward(ledger: Uint8Array, entries: readonly LedgerEntry[]): void {
+    for (const { dot, isCommitted, keys } of entries) {
+      if (!isCommitted || this.#states.has(formatDot(dot))) continue;
       const own = keys.map(copyOf);
-      void this.close({ dot: { ...dot }, ledger, keys: own });
+      void this.rollForward({ dot: { ...dot }, ledger, keys: own });
     }
   }
 

@@ -23,15 +23,15 @@ const ledger = ledgerKey('n9', 0);
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 
 /** Leaves a transaction that sets both keys to `new`, and resolves to its dot. */
-async function leaveStep({ node, nodes }: Stage, tookEffect: boolean): Promise<Dot> {
+async function leaveTransaction({ node, nodes }: Stage, isCommitted: boolean): Promise<Dot> {
   const history = { ancestors: [], isWhole: true, repeats: false };
   for (const key of keys) {
     const decide = (): object => ({ change: { kind: 'put', value: bytes('old') }, answer: undefined });
     assert.equal((await node(1).change({ key, decide: decide as never })).kind, 'done');
   }
   const dot = { wallMs: node(1).wallNow() + 1, counter: 0, actor: 'n9.gone' };
-  if (tookEffect) {
-    const value = encodeLedger([{ dot, tookEffect, keys }]);
+  if (isCommitted) {
+    const value = encodeLedger([{ dot, isCommitted, keys }]);
     const named = encodeRecord({ key: ledger, dot, value, history }, crc32);
     for (const { store } of nodes) await store?.merge(named);
   }
@@ -52,13 +52,13 @@ async function valuesAt({ node }: Stage, number: number): Promise<readonly strin
   );
 }
 
-for (const [tookEffect, value] of [
+for (const [isCommitted, value] of [
   [true, 'new'],
   [false, 'old'],
 ] as const) {
-  test(`${tookEffect ? 'a committed' : 'an uncommitted'} transaction reads the same at all its keys, and replicas resolve it`, () =>
+  test(`${isCommitted ? 'a committed' : 'an uncommitted'} transaction reads the same at all its keys, and replicas resolve it`, () =>
     playOnStage({}, async (stage) => {
-      await leaveStep(stage, tookEffect);
+      await leaveTransaction(stage, isCommitted);
       const { node, nodes, world } = stage;
       assert.deepEqual(await valuesAt(stage, 2), [value, value]);
       const { nodes: traced, isLevel } = await node(1).operator.why(keys[0]);
@@ -95,11 +95,11 @@ for (const isAborted of [false, true])
         },
       });
     return playOnStage({ aroundStore }, async ({ node, nodes, ...stage }) => {
-      const left = await leaveStep({ node, nodes, ...stage }, true);
+      const left = await leaveTransaction({ node, nodes, ...stage }, true);
       const dot = { wallMs: node(1).wallNow() + 2, counter: 0, actor: 'n9.gone' };
       const history = { ancestors: [], isWhole: false, repeats: false };
       // A slow node records an abort for a transaction that it no longer finds.
-      const entries = isAborted ? [{ dot: left, tookEffect: false, keys: [] }] : [];
+      const entries = isAborted ? [{ dot: left, isCommitted: false, keys: [] }] : [];
       const closed = [
         ...keys.map((key) => encodeRecord({ key, dot, value: bytes('newer'), history }, crc32)),
         encodeRecord({ key: ledger, dot, value: encodeLedger(entries), history }, crc32),

@@ -45,7 +45,7 @@ test('a backup has all of a multi-key transaction or none of it, as its transact
       await store.merge(encodeOpenVersion({ key, dot }, { ledger, before, behind }, zlibChecksum));
     }
   }
-  const value = encodeLedger([{ dot: at(7), tookEffect: true, keys: [] }]);
+  const value = encodeLedger([{ dot: at(7), isCommitted: true, keys: [] }]);
   await store.merge(encodeRecord({ key: ledger, dot: at(9), value, history }, zlibChecksum));
   await store.close();
   await using records = await BackupRecords.open([root], 1);

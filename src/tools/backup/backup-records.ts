@@ -90,8 +90,8 @@ export class BackupRecords implements AsyncDisposable {
       this.#stores.map(async (store) => await store.get(ledger, tokenOf(ledger))),
     );
     const steps = held.flatMap((each) => decodeLedger(each?.version.value));
-    const tookEffect = steps.some((step) => step.tookEffect && compareDots(step.dot, record) === 0);
-    return tookEffect ? behind : before;
+    const isCommitted = steps.some((step) => step.isCommitted && compareDots(step.dot, record) === 0);
+    return isCommitted ? behind : before;
   }
 
   /** The first page of a range. It ends where the shortest page of a store ends. */

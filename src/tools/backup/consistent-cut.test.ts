@@ -12,7 +12,7 @@ import {
 } from '../../../test/support/frontends/stored-node.ts';
 import { openPromise } from '../../core/open-promise.ts';
 import { SystemClock } from '../../platform/system-clock.ts';
-import { LedgerHold } from '../../replica/transactions/ledger-freeze.ts';
+import { LedgerFreeze } from '../../replica/transactions/ledger-freeze.ts';
 import { ask } from '../../program/api-client/typed-request.ts';
 import { takeBackup } from './take-backup.ts';
 
@@ -46,12 +46,12 @@ test('a backup from 300 ms away marks all copies while all nodes hold their tran
   const holding = new Set<string>();
   const holdingAtLastMark = new Map<string, number>();
   const start = async (id: string): Promise<StoredNode> => {
-    const hold = new LedgerHold();
+    const hold = new LedgerFreeze();
     const node: StoredNode = await startStoredNode(context, {
       id,
       folder,
       operator: {
-        holdLedgers: async (msMax) => {
+        freezeLedgers: async (msMax) => {
           const release = await hold.begin(new SystemClock(), msMax);
           holding.add(id);
           return () => holding.delete(id) && release();
@@ -76,12 +76,12 @@ test('a backup from 300 ms away marks all copies while all nodes hold their tran
 test('the hold time doubles when nodes miss the common moment', async (context) => {
   const folder = await temporaryFolder(context);
   const given: number[] = [];
-  const holdLedgers = (msMax: number): Promise<() => boolean> => {
+  const freezeLedgers = (msMax: number): Promise<() => boolean> => {
     given.push(msMax);
     return Promise.resolve(() => given.length > 1);
   };
   const nodes = [
-    await startStoredNode(context, { id: 'n1', folder, operator: { holdLedgers } }),
+    await startStoredNode(context, { id: 'n1', folder, operator: { freezeLedgers } }),
     await startStoredNode(context, { id: 'n2', folder }),
   ];
   await backUp(folder, nodes);

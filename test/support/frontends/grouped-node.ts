@@ -13,7 +13,7 @@ export function withGroups(node: MemoryNode, names: readonly string[]): NodeApi 
     records: {
       requests: node.requests,
       changeRecords: (request) => node.changeRecords(request),
-      takesSteps: () => node.takesSteps,
+      supportsTransactions: () => node.supportsTransactions,
       storesWriteTimes: () => true,
       scan: (request) => node.scan(request),
       watch: (...watch) => node.watch(...watch),

@@ -264,14 +264,14 @@ export class MemoryNode implements NodeApi {
   treesFromBytes = Infinity;
 
   /** False as long as a node of an older version is a member. */
-  takesSteps = true;
+  supportsTransactions = true;
 
   /** Knows no groups. */
   readonly #grouped = new GroupedKeys({
     records: {
       requests: { get: (reads) => this.requests.get(reads), put: () => {}, flushAfter: () => {} },
       changeRecords: (request) => this.changeRecords(request),
-      takesSteps: () => this.takesSteps,
+      supportsTransactions: () => this.supportsTransactions,
       storesWriteTimes: () => true,
       scan: (request) => this.scan(request),
       watch: (...watch) => this.watch(...watch),

@@ -71,7 +71,7 @@ export async function startStoredNode(
   Object.assign(node, { id }, options.members && { members: memoryMembers(options.members) });
   Object.assign(node.operator, {
     backup: store.backup.bind(store),
-    holdLedgers: () => Promise.resolve(() => true),
+    freezeLedgers: () => Promise.resolve(() => true),
     ...options.operator,
   });
   const { port } = await startHarness(test, { copies, node });

@@ -29,6 +29,7 @@ const entryPoints = [
 /** Members that the simulator uses on objects of a release, and that have been renamed since. */
 const renamedMembers = [
   { file: 'storage/log-store.ts', type: 'LogStore', former: 'claims', present: 'storedPromises' },
+  { file: 'replica/node.ts', type: 'DynamoNode', former: 'takesSteps', present: 'supportsTransactions' },
 ];
 
 /** A release bundles these when it is built, so they are development dependencies that its sources import. */

@@ -65,7 +65,7 @@ export class CommonMoment {
       case 'meet':
         return this.#mark !== undefined;
       case 'hold':
-        this.#release = await this.#operator.holdLedgers(Math.min(holdMs, clientLimits.ledgersHeldMsMax));
+        this.#release = await this.#operator.freezeLedgers(Math.min(holdMs, clientLimits.ledgersHeldMsMax));
         return true;
       case 'mark':
         this.#mark?.();

@@ -51,7 +51,7 @@ type Exchange = Asker & Pick<KeyExchange, 'requestHeaders' | 'send'>;
 const target = { path: '/keys', query: '' };
 const noKey = new Uint8Array(0);
 
-interface Step extends KeyChange {
+interface KeyUpdate extends KeyChange {
   readonly isMet: (held: HeldValue | undefined) => boolean;
   readonly hasCondition: boolean;
   /** Counts from the attempt that applies the update. */
@@ -65,15 +65,15 @@ export function togetherRoute(store: Store, valueBytesMax: number): Route {
     'user',
     body,
     async ({ body: { changes }, reply }) => {
-      const steps = stepsOf(node, reply, changes);
-      checkRights(reply.user, steps);
+      const updates = updatesOf(node, reply, changes);
+      checkRights(reply.user, updates);
       const region = homeAwayOf(
         node,
-        steps.map(({ key }) => key),
+        updates.map(({ key }) => key),
       );
-      if (region === undefined) await changeAll(store, reply, steps);
+      if (region === undefined) await changeAll(store, reply, updates);
       else {
-        const asked = steps.map(({ key, change: { kind } }) => ({ key, isGone: kind === 'delete' }));
+        const asked = updates.map(({ key, change: { kind } }) => ({ key, isGone: kind === 'delete' }));
         await sendHome(store, reply, {
           region,
           target,
@@ -91,30 +91,30 @@ export function togetherRoute(store: Store, valueBytesMax: number): Route {
 export async function answerTogether(store: Store, exchange: KeyExchange): Promise<void> {
   try {
     const { changes } = checkedInput(body, JSON.parse(Buffer.from(exchange.wholeBody ?? noKey).toString()));
-    await changeAll(store, exchange, stepsOf(store.node, exchange, changes));
+    await changeAll(store, exchange, updatesOf(store.node, exchange, changes));
   } catch (error) {
     exchange.refuse(errorReplyOf(error));
   }
 }
 
 /** Throws `BAD_REQUEST`, or the errors of `checkWriteHeaders`. */
-function stepsOf(node: NodeApi, reply: Exchange, changes: readonly ChangeFields[]): readonly Step[] {
+function updatesOf(node: NodeApi, reply: Exchange, changes: readonly ChangeFields[]): readonly KeyUpdate[] {
   checkWriteHeaders(reply.requestHeaders);
-  const steps = changes.map((fields, index) => stepOf(fields, `changes.${index}.`, node.wallNow()));
-  const names = new Set(steps.map(({ key }) => keyText(keyBytes(key))));
-  if (names.size < steps.length) throw badRequest('a key appears twice');
-  return steps;
+  const updates = changes.map((fields, index) => updateOf(fields, `changes.${index}.`, node.wallNow()));
+  const names = new Set(updates.map(({ key }) => keyText(keyBytes(key))));
+  if (names.size < updates.length) throw badRequest('a key appears twice');
+  return updates;
 }
 
-async function changeAll(store: Store, reply: Exchange, steps: readonly Step[]): Promise<void> {
+async function changeAll(store: Store, reply: Exchange, updates: readonly KeyUpdate[]): Promise<void> {
   const outcome = await agree(store, reply, {
-    key: steps[0]?.key ?? noKey,
-    keys: steps.map(({ key }) => key),
+    key: updates[0]?.key ?? noKey,
+    keys: updates.map(({ key }) => key),
     retryOf: attemptsIn(reply.requestHeaders),
     decide: (held, time) => {
-      const unmet = steps.find(({ key, isMet }) => !isMet(held(key)));
+      const unmet = updates.find(({ key, isMet }) => !isMet(held(key)));
       return {
-        changes: unmet === undefined ? steps.map((step) => withExpiry(step, time)) : [],
+        changes: unmet === undefined ? updates.map((update) => withExpiry(update, time)) : [],
         answer: unmet?.key,
       };
     },
@@ -127,21 +127,21 @@ async function changeAll(store: Store, reply: Exchange, steps: readonly Step[]):
   reply.sendError({ code: 'CONDITION_FAILED', message, details: { outcome: 'not-applied' } });
 }
 
-function withExpiry({ key, change, ttlMs }: Step, time: TimeBounds): KeyChange {
+function withExpiry({ key, change, ttlMs }: KeyUpdate, time: TimeBounds): KeyChange {
   if (change.kind !== 'put' || ttlMs === undefined) return { key, change };
   return { key, change: { ...change, expiresAtMs: ttlStartMs(time) + ttlMs } };
 }
 
-function checkRights(user: User | undefined, steps: readonly Step[]): void {
-  const mayDo = ({ key, change: { kind }, hasCondition }: Step): boolean =>
+function checkRights(user: User | undefined, updates: readonly KeyUpdate[]): void {
+  const mayDo = ({ key, change: { kind }, hasCondition }: KeyUpdate): boolean =>
     (kind === 'keep' || user?.mayWrite(key) !== false) &&
     ((kind !== 'keep' && !hasCondition) || user?.mayRead(key) !== false);
-  if (!steps.every(mayDo))
+  if (!updates.every(mayDo))
     throw new StoreError('PERMISSION_DENIED', 'this user may not read or write all of these keys');
 }
 
 /** Throws `BAD_REQUEST` naming the field. */
-function stepOf(fields: ChangeFields, within: string, nowMs: number): Step {
+function updateOf(fields: ChangeFields, within: string, nowMs: number): KeyUpdate {
   const { if_match: wanted, if_absent: isNew = false } = fields;
   const dots = wanted === undefined ? undefined : dotsOfEntityTags(wanted);
   if (wanted !== undefined && dots === undefined)

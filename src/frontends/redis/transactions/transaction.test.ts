@@ -53,7 +53,7 @@ test('a transaction of scripts that declare no keys is atomic too', async (conte
 
 test('while a node of an older version is a member, transactions that depend on several keys are refused', async (context) => {
   const harness = await startRedisHarness(context);
-  harness.node.takesSteps = false;
+  harness.node.supportsTransactions = false;
   const ada = await harness.connect();
   assert.equal(await transact(harness, 'SET a 1', 'SET b 1'), '*2\r\n+OK\r\n+OK\r\n');
   assert.match(
