@@ -146,7 +146,7 @@ function versionOf(record: StoredRecord, { changedAt, valueChangedAt }: TrueTime
     actor,
     dot: dotAt(wallMs),
     agreed,
-    isOpen: false,
+    isIntent: false,
     history,
     record,
     value,

@@ -76,7 +76,7 @@ export const cacheMutations: readonly Mutation[] = [
     promise: 'an intent that a replica has kept does not bring back a value that was deleted and evicted',
     file: 'src/replica/consensus/paxos-phases.ts',
     find: 'const isEvicted = newest !== undefined &&',
-    replace: 'const isEvicted = newest?.isOpen === false &&',
+    replace: 'const isEvicted = newest?.isIntent === false &&',
     tests: ['src/replica/caches/deleted-keys.test.ts'],
   },
   {

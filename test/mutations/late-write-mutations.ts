@@ -224,9 +224,9 @@ export const lateWriteMutations: readonly Mutation[] = [
     name: 'replay-abort-proves-nothing',
     promise: 'a read does not return a before image merely because the record says aborted',
     file: 'src/replica/transactions/ledger-reads.ts',
-    find: 'if (read.entry?.isCommitted === true) return outcomeOf(behind);',
+    find: 'if (read.entry?.isCommitted === true) return outcomeOf(after);',
     replace:
-      'if (read.entry !== undefined) return outcomeOf(read.entry.isCommitted ? behind : openVersionOf(open).before);',
+      'if (read.entry !== undefined) return outcomeOf(read.entry.isCommitted ? after : decodeIntent(intent).before);',
     tests: ['src/replica/transactions/write-intents.test.ts'],
   },
   {

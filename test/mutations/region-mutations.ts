@@ -81,8 +81,8 @@ export const regionMutations: readonly Mutation[] = [
     name: 'region-open-versions-stay-home',
     promise: 'the other region never shows half of a multi-key transaction',
     file: 'src/replica/regions/region-arrivals.ts',
-    find: 'each.isOpen ? openVersionOf(each).before : each',
-    replace: 'each.isOpen && openVersionOf(each) === undefined ? undefined : each',
+    find: 'each.isIntent ? decodeIntent(each).before : each',
+    replace: 'each.isIntent && decodeIntent(each) === undefined ? undefined : each',
     tests: ['src/replica/regions/region-changes.test.ts'],
   },
   {
@@ -251,8 +251,8 @@ export const regionMutations: readonly Mutation[] = [
     name: 'region-takes-no-half-steps',
     promise: 'no part of a multi-key transaction of a lost home region is adopted',
     file: 'src/core/ring/homes.ts',
-    find: 'version.isOpen || (version.history?.lastTransaction?.wallMs ?? 0) > hadUpToMs',
-    replace: 'version.isOpen',
+    find: 'version.isIntent || (version.history?.lastTransaction?.wallMs ?? 0) > hadUpToMs',
+    replace: 'version.isIntent',
     tests: ['src/core/ring/homes.test.ts'],
   },
   {

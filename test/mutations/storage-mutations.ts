@@ -375,7 +375,7 @@ export const storageMutations: readonly Mutation[] = [
     name: 'floors-end-no-step',
     promise: 'a step whose node has gone is ended, however old it is',
     file: 'src/storage/floors/floor-keeper.ts',
-    find: '!isOpen && table.wallMsAt(slot)',
+    find: '!isIntent && table.wallMsAt(slot)',
     replace: 'table.wallMsAt(slot)',
     tests: ['src/storage/log-store-contract.test.ts'],
   },

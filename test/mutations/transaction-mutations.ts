@@ -5,7 +5,7 @@ import type { Mutation } from './mutation.ts';
 const steps = 'src/replica/transactions/several-records.test.ts';
 const shared = 'src/replica/transactions/shared-rounds.test.ts';
 const ledgers = 'src/replica/transactions/transaction-ledgers.test.ts';
-const openVersions = 'src/replica/transactions/write-intents.test.ts';
+const writeIntents = 'src/replica/transactions/write-intents.test.ts';
 const round = 'src/replica/consensus/round.ts';
 const keyLines = 'src/replica/consensus/key-queues.ts';
 const transactionLedgers = 'src/replica/transactions/transaction-ledgers.ts';
@@ -16,8 +16,8 @@ export const transactionMutations: readonly Mutation[] = [
     name: 'steps-open-what-they-read',
     promise: "two transactions that each read a key that the other writes cannot both miss the other's write",
     file: round,
-    find: 'const behind = isChanged ? record : before;',
-    replace: 'const behind = record;\n        if (ledger !== undefined && !isChanged) return void awaited--;',
+    find: 'const after = isChanged ? record : before;',
+    replace: 'const after = record;\n        if (ledger !== undefined && !isChanged) return void awaited--;',
     tests: [steps],
   },
   {
@@ -65,16 +65,16 @@ export const transactionMutations: readonly Mutation[] = [
     name: 'steps-are-not-hidden',
     promise: 'a late plain write never replaces an intent, which would hide the transaction',
     file: 'src/core/consensus/acceptor.ts',
-    find: 'dotBehind(held.isOpen ? held.dot : dot)',
-    replace: 'dotBehind(dot)',
+    find: 'dotAfter(held.isIntent ? held.dot : dot)',
+    replace: 'dotAfter(dot)',
     tests: ['src/storage/log-store-contract.test.ts'],
   },
   {
     name: 'steps-below-others-are-ended',
     promise: 'an update that finds a late plain write above an intent aborts the transaction first',
     file: 'src/replica/consensus/paxos-phases.ts',
-    find: 'const openBelow = value?.agreed === true ? undefined : open;',
-    replace: 'const openBelow = undefined as StoredRecord | undefined;',
+    find: 'const intentBelow = value?.agreed === true ? undefined : intent;',
+    replace: 'const intentBelow = undefined as StoredRecord | undefined;',
     tests: ['src/replica/consensus/paxos-phases.test.ts'],
   },
   {
@@ -105,9 +105,9 @@ export const transactionMutations: readonly Mutation[] = [
     name: 'steps-reads-look-again',
     promise: 'a read after a commit does not return the before image',
     file: ledgerReads,
-    find: 'const again = await readMajority(nodeContext, open, deadlineMs);',
-    replace: `const again = { kind: 'found', record: open } as unknown as ReadOutcome;`,
-    tests: [openVersions],
+    find: 'const again = await readMajority(nodeContext, intent, deadlineMs);',
+    replace: "const again = { kind: 'found', record: intent } as unknown as ReadOutcome;",
+    tests: [writeIntents],
   },
   {
     name: 'steps-look-twice',

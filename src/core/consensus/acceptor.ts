@@ -23,7 +23,7 @@ export interface BallotVersion {
 
 export interface HeldVersion extends BallotVersion {
   /** True for the write intent of a transaction. */
-  readonly isOpen: boolean;
+  readonly isIntent: boolean;
 }
 
 /** One replica's state for one key, including writes that are not yet on disk. */
@@ -115,10 +115,10 @@ export function judgeRepair(state: AcceptorState, version: BallotVersion): Nack 
   if (!isAboveHeld(state, dot) || state.isRebuilding === true) return belowPromise(state, dot);
   if (!agreed && held?.agreed === true && dot.wallMs > floorMs) {
     // The promise that marks an intent is enough: whoever replaces the intent also resolves its transaction.
-    const above = dotBehind(held.isOpen ? held.dot : dot);
+    const above = dotAfter(held.isIntent ? held.dot : dot);
     return { ...claimed(reservedAgainst(held, dot) ?? above), needsRound: true };
   }
-  if (agreed && mayHavePromised(state, dot)) return { ...claimed(dotBehind(dot)), needsRound: true };
+  if (agreed && mayHavePromised(state, dot)) return { ...claimed(dotAfter(dot)), needsRound: true };
   return belowPromise(state, dot);
 }
 
@@ -150,7 +150,7 @@ export function mayVote({ vouches, isPending }: Standing): boolean {
 }
 
 /** The lowest ballot above a version. A replica promises it when it stores an intent, so that a recovery round resolves the intent. */
-export function dotBehind(dot: Dot): Dot {
+export function dotAfter(dot: Dot): Dot {
   return { ...dot, counter: Math.min(hlcCounterMax, dot.counter + 1) };
 }
 
@@ -200,7 +200,7 @@ function reservedAgainst(held: HeldVersion | undefined, dot: Dot): Dot | undefin
 
 /** No proposer relies on the promise that marks an intent. */
 function marksIntent(promise: Dot, held: HeldVersion | undefined): boolean {
-  return held?.isOpen === true && compareDots(promise, dotBehind(held.dot)) === 0;
+  return held?.isIntent === true && compareDots(promise, dotAfter(held.dot)) === 0;
 }
 
 function claimed(dot: Dot): Nack {

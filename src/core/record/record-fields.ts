@@ -21,7 +21,7 @@ export interface VersionFields {
   /** The value is the root of a tree; needs a history. */
   readonly isTree?: boolean | undefined;
   /** The value is a write intent (write-intent.ts); needs a history. */
-  readonly isOpen?: boolean | undefined;
+  readonly isIntent?: boolean | undefined;
 }
 
 /** Throws `RECORD_INVALID` for invalid fields. */

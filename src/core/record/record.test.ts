@@ -58,11 +58,15 @@ const anyFields: fc.Arbitrary<Required<VersionFields>> = fc
     expiresAtMs: wallMs,
     history: fc.option(history, { nil: undefined }),
     isTree: fc.boolean(),
-    isOpen: fc.boolean(),
+    isIntent: fc.boolean(),
   })
   .map((fields) => {
-    const { isTree, isOpen, history } = fields;
-    return { ...fields, isTree: isTree && history !== undefined, isOpen: isOpen && history !== undefined };
+    const { isTree, isIntent, history } = fields;
+    return {
+      ...fields,
+      isTree: isTree && history !== undefined,
+      isIntent: isIntent && history !== undefined,
+    };
   });
 
 const some = {
@@ -109,7 +113,7 @@ function checkFields(record: StoredRecord, fields: Required<VersionFields>): voi
       expiresAtMs: version.expiresAtMs,
       history: record.history,
       isTree: record.isTree,
-      isOpen: record.isOpen,
+      isIntent: record.isIntent,
     },
     { ...fields, dot: { ...fields.dot } },
   );
@@ -151,7 +155,7 @@ test('a record without optional fields has an empty value without type that neve
     expiresAtMs: 0,
     history: undefined,
     isTree: false,
-    isOpen: false,
+    isIntent: false,
   };
   checkFields(record, { ...some, ...empty });
 });

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
 import { crc32 } from '../crc32.ts';
-import { encodeOpenVersion, openVersionOf, possibleRecords } from './write-intent.ts';
+import { encodeIntent, decodeIntent, possibleRecords } from './write-intent.ts';
 import { decodeRecord, encodeRecord, verifyRecord } from './record.ts';
 
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
@@ -10,22 +10,22 @@ const key = bytes('stock');
 const dot = { wallMs: 9, counter: 0, actor: 'n1.a' };
 const ledger = bytes('@db0/steps/n1/0');
 const before = encodeRecord({ key, dot: { ...dot, wallMs: 3 }, value: bytes('old'), expiresAtMs: 77 }, crc32);
-const behind = encodeRecord({ key, dot, tombstone: true }, crc32);
+const after = encodeRecord({ key, dot, tombstone: true }, crc32);
 
 test('an intent holds both images in full, and the key of the ledger that decides between them', () => {
   for (const [held, next] of [
-    [before, behind],
+    [before, after],
     [before, before],
-    [undefined, behind],
+    [undefined, after],
     [undefined, undefined],
   ]) {
-    const record = encodeOpenVersion({ key, dot }, { ledger, before: held, behind: next }, crc32);
+    const record = encodeIntent({ key, dot }, { ledger, before: held, after: next }, crc32);
     const read = decodeRecord(record.bytes.slice());
-    assert.deepEqual([read.isOpen, read.agreed, read.tombstone, read.expiresAtMs], [true, true, false, 0]);
-    const open = openVersionOf(read);
-    assert.deepEqual(open.ledger.slice(), ledger);
-    assert.deepEqual(open.before?.bytes.slice(), held?.bytes);
-    assert.deepEqual(open.behind?.bytes.slice(), next?.bytes);
+    assert.deepEqual([read.isIntent, read.agreed, read.tombstone, read.expiresAtMs], [true, true, false, 0]);
+    const intent = decodeIntent(read);
+    assert.deepEqual(intent.ledger.slice(), ledger);
+    assert.deepEqual(intent.before?.bytes.slice(), held?.bytes);
+    assert.deepEqual(intent.after?.bytes.slice(), next?.bytes);
     assert.ok(possibleRecords(read).every((each) => verifyRecord(each, crc32)));
     assert.equal(
       possibleRecords(read).length,

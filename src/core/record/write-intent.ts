@@ -1,5 +1,5 @@
 /**
- * A write intent (`OpenVersion`) holds the before image and the after image of one key in a multi-key transaction. It names the ledger with
+ * A write intent holds the before image and the after image of one key in a multi-key transaction. It names the ledger with
  * the transaction record (transactions/ledger.ts), which decides which image counts. So all keys change at the moment of the commit.
  *
  *   value  0  u8   format, 1
@@ -22,38 +22,38 @@ import { decodeRecord, encodeRecord, type StoredRecord } from './record.ts';
 const format = 1;
 const headBytes = 6;
 
-export interface OpenVersion {
+export interface WriteIntent {
   /** The key of the ledger that holds the transaction record. */
   readonly ledger: Uint8Array;
   /** The before image; undefined if the key had no record. */
   readonly before: StoredRecord | undefined;
   /** The after image; equals `before` if the transaction only read the key. */
-  readonly behind: StoredRecord | undefined;
+  readonly after: StoredRecord | undefined;
 }
 
-/** Which image of an intent counts: `before`, or the after image (`behind`). */
-export type CountingRecord = 'before' | 'behind';
+/** Which image of an intent counts. */
+export type Resolution = 'before' | 'after';
 
-export function encodeOpenVersion(
+export function encodeIntent(
   { key, dot }: { readonly key: Uint8Array; readonly dot: Dot },
-  { ledger, before, behind }: OpenVersion,
+  { ledger, before, after }: WriteIntent,
   checksum: Checksum,
 ): StoredRecord {
-  const isChanged = behind !== undefined && behind !== before;
+  const isChanged = after !== undefined && after !== before;
   const beforeBytes = before?.length ?? 0;
-  const length = headBytes + ledger.length + beforeBytes + (isChanged ? behind.length : 0);
+  const length = headBytes + ledger.length + beforeBytes + (isChanged ? after.length : 0);
   const writer = new FieldWriter(new Uint8Array(length)).uint8(format).uint8(ledger.length).bytes(ledger);
   writer.uint32(beforeBytes);
   if (before !== undefined) writer.bytes(before.bytes);
-  if (isChanged) writer.bytes(behind.bytes);
+  if (isChanged) writer.bytes(after.bytes);
   // The history names only the version that the intent replaces; its images hold the rest.
   const { ancestors } = historyAfter(before && { ...before.version.dot, history: undefined });
   const history = { ancestors, isWhole: false, repeats: false };
-  return encodeRecord({ key, dot, value: writer.frame, history, isOpen: true }, checksum);
+  return encodeRecord({ key, dot, value: writer.frame, history, isIntent: true }, checksum);
 }
 
 /** Throws `FORMAT_UNSUPPORTED` for another format, and `RECORD_INVALID` for invalid bytes. */
-export function openVersionOf({ token, version: { value } }: StoredRecord): OpenVersion {
+export function decodeIntent({ token, version: { value } }: StoredRecord): WriteIntent {
   if (value[0] !== format)
     throw new StoreError('FORMAT_UNSUPPORTED', `a write intent of format ${value[0]}; this version reads 1`);
   const reader = new FieldReader(
@@ -65,12 +65,12 @@ export function openVersionOf({ token, version: { value } }: StoredRecord): Open
   const recordIn = (length: number): StoredRecord | undefined =>
     length === 0 ? undefined : decodeRecord(reader.bytes(length), 0, length, token);
   const before = recordIn(reader.uint32());
-  return { ledger, before, behind: recordIn(reader.restBytes) ?? before };
+  return { ledger, before, after: recordIn(reader.restBytes) ?? before };
 }
 
 /** The record itself, or both images of an intent. */
 export function possibleRecords(record: StoredRecord): readonly StoredRecord[] {
-  if (!record.isOpen) return [record];
-  const { before, behind } = openVersionOf(record);
-  return [...new Set([before, behind])].flatMap((each) => each ?? []);
+  if (!record.isIntent) return [record];
+  const { before, after } = decodeIntent(record);
+  return [...new Set([before, after])].flatMap((each) => each ?? []);
 }

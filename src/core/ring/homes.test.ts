@@ -67,7 +67,7 @@ function versionOf(
 ): Parameters<Homes['lateVersion']>[0] {
   const step = stepMs === undefined ? undefined : { wallMs: stepMs, counter: 0 };
   const history = { ...historyAfter(undefined), lastTransaction: step };
-  return { ...keyBytes(new TextEncoder().encode(key)), wallMs, counter: 0, actor, isOpen: false, history };
+  return { ...keyBytes(new TextEncoder().encode(key)), wallMs, counter: 0, actor, isIntent: false, history };
 }
 
 test('a version is late if another region wrote it after the key had moved here', () => {

@@ -112,14 +112,15 @@ export class Homes {
    * had moved here. Undefined for any other version.
    */
   lateVersion(
-    version: KeyBytes & Pick<StoredRecord, 'wallMs' | 'actor' | 'isOpen' | 'history' | 'counter'>,
+    version: KeyBytes & Pick<StoredRecord, 'wallMs' | 'actor' | 'isIntent' | 'history' | 'counter'>,
   ): LateVersion | undefined {
     if (this.#prefixes.length === 0 || this.of(version) !== here || isOfStore(version)) return undefined;
     const entry = this.#entryOf(version);
     // Any writer from outside this region counts, even an unknown writer: it may have joined and left while its region was cut off.
     if (entry === undefined || this.#ownNodes.has(nodeOfActor(version.actor))) return undefined;
     const { sinceMs, hadUpToMs = sinceMs } = entry;
-    const isPartOfTransaction = version.isOpen || (version.history?.lastTransaction?.wallMs ?? 0) > hadUpToMs;
+    const isPartOfTransaction =
+      version.isIntent || (version.history?.lastTransaction?.wallMs ?? 0) > hadUpToMs;
     const isLate = version.wallMs > sinceMs || (isPartOfTransaction && entry.hadUpToMs !== undefined);
     return isLate ? { sinceMs, isPartOfTransaction } : undefined;
   }

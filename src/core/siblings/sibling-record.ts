@@ -11,7 +11,7 @@ import type { Checksum } from '../crc32.ts';
 import type { HlcTime } from '../hybrid-logical-clock.ts';
 import { compareDots, type Dot } from '../record/dot.ts';
 import { compareVersions, mergeRecords } from '../record/merge.ts';
-import { openVersionOf } from '../record/write-intent.ts';
+import { decodeIntent } from '../record/write-intent.ts';
 import { encodeRecord, type StoredRecord, type Version } from '../record/record.ts';
 import { joinSeen, latestSeen, seenOne, seenPlain } from './seen.ts';
 import { decodeSiblings, encodeSiblings, siblingsType } from './sibling-bytes.ts';
@@ -51,10 +51,10 @@ export function plainRecordOf(record: StoredRecord, nowMs: number, checksum: Che
 
 /** The siblings of a record. A plain value, from before its key kept siblings, is one sibling. */
 export function siblingsOf(record: StoredRecord): SiblingState {
-  if (record.isOpen) {
+  if (record.isIntent) {
     // The key began to keep siblings during a transaction. The transaction may have been acknowledged, so its after image must stay.
-    const { behind } = openVersionOf(record);
-    return behind === undefined ? { siblings: [], seen: seenPlain(record.version.dot) } : siblingsOf(behind);
+    const { after } = decodeIntent(record);
+    return after === undefined ? { siblings: [], seen: seenPlain(record.version.dot) } : siblingsOf(after);
   }
   const { dot, contentType, value, expiresAtMs, tombstone } = record.version;
   const decoded = contentType === siblingsType ? decodeSiblings(value) : undefined;

@@ -13,7 +13,7 @@ import {
 } from '../../../test/support/replica/stage-harness-contract.ts';
 import { crc32 } from '../../core/crc32.ts';
 import { keyBytes } from '../../core/record/key-bytes.ts';
-import { encodeOpenVersion } from '../../core/record/write-intent.ts';
+import { encodeIntent } from '../../core/record/write-intent.ts';
 import { tokenOf } from '../../core/ring/token.ts';
 import { ledgerKey } from '../../core/transactions/ledger.ts';
 import { silentObserver } from '../../ports/observer.ts';
@@ -141,8 +141,8 @@ for (const first of ['read', 'update', 'recovery'] as const) {
       await key.split([c]);
       const before = await c.store?.get(key.key, tokenOf(key.key));
       const dot = { wallMs: apiOf(a).wallNow(), counter: 0, actor: 'n1.gone' };
-      const intent = { ledger: ledgerKey('n1', 0), before, behind: undefined };
-      await c.store?.merge(encodeOpenVersion({ key: key.key, dot }, intent, crc32));
+      const intent = { ledger: ledgerKey('n1', 0), before, after: undefined };
+      await c.store?.merge(encodeIntent({ key: key.key, dot }, intent, crc32));
       await stage.world.sleep(second);
       await key.update(a, () => ({ kind: 'delete' }));
       await evict([a, b]);

@@ -220,7 +220,7 @@ export class AcceptBatch {
     const change = changes[at];
     if (change === undefined) return;
     // Intents are not sent to other regions, which could not tell whether the transaction commits.
-    if (!change.record.isOpen) nodeContext.regionSending?.send(change.record, change.pages);
+    if (!change.record.isIntent) nodeContext.regionSending?.send(change.record, change.pages);
     change.onResult('chosen');
   }
 

@@ -114,7 +114,7 @@ export class AtomicUpdates implements Agreement {
   }
 
   #phasesIn(nodeContext: NodeContext): PaxosPhases {
-    return new PaxosPhases(nodeContext, (open) => this.#ledgers.resolve(open));
+    return new PaxosPhases(nodeContext, (intent) => this.#ledgers.resolve(intent));
   }
 
   get #nodeContext(): NodeContext {

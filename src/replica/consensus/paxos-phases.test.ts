@@ -4,7 +4,7 @@ import test from 'node:test';
 import { jointOwners } from '../../core/quorum.ts';
 import { defaultTiming, type NodeId } from '../../core/config.ts';
 import { crc32 } from '../../core/crc32.ts';
-import { encodeOpenVersion } from '../../core/record/write-intent.ts';
+import { encodeIntent } from '../../core/record/write-intent.ts';
 import { encodeRecord, type StoredRecord } from '../../core/record/record.ts';
 import { SiblingKeys } from '../../core/siblings/sibling-keys.ts';
 import { ManualClock } from '../../../test/support/sim/manual-clock.ts';
@@ -107,7 +107,7 @@ test('the prepare quorum intersects every plain write, and the accept quorum eve
 
 test('a proposer resolves an intent first, even below a later plain version', async () => {
   const { key } = record;
-  const open = encodeOpenVersion({ key, dot }, { ledger: key, before: undefined, behind: record }, crc32);
+  const intent = encodeIntent({ key, dot }, { ledger: key, before: undefined, after: record }, crc32);
   const late = encodeRecord({ key, dot: { ...dot, wallMs: 7 } }, crc32);
   const claimed = async (...held: readonly StoredRecord[]): Promise<unknown> => {
     const ask: RemoteCalls['ask'] = (peers, _, __, onResult) => {
@@ -128,15 +128,15 @@ test('a proposer resolves an intent first, even below a later plain version', as
     const ended: StoredRecord[] = [];
     const rounds = new PaxosPhases(nodeContext, (each) => {
       ended.push(each);
-      return Promise.resolve('behind');
+      return Promise.resolve('after');
     });
     const prepare = encodeRecord({ key, dot: { ...dot, wallMs: 9 } }, crc32);
     const preparing = rounds.prepare(prepare, jointOwners(owners));
     clock.advance(1);
     const promised = await preparing;
-    return { held: promised?.newest?.wallMs, isOpen: promised?.newest?.isOpen, ended: ended.length };
+    return { held: promised?.newest?.wallMs, isIntent: promised?.newest?.isIntent, ended: ended.length };
   };
-  assert.deepEqual(await claimed(open, open, open), { held: 5, isOpen: false, ended: 1 });
-  assert.deepEqual(await claimed(late, open, open), { held: 7, isOpen: false, ended: 1 });
-  assert.deepEqual(await claimed(late, late, late), { held: 7, isOpen: false, ended: 0 });
+  assert.deepEqual(await claimed(intent, intent, intent), { held: 5, isIntent: false, ended: 1 });
+  assert.deepEqual(await claimed(late, intent, intent), { held: 7, isIntent: false, ended: 1 });
+  assert.deepEqual(await claimed(late, late, late), { held: 7, isIntent: false, ended: 0 });
 });

@@ -8,7 +8,7 @@ import type { NodeId } from '../../core/config.ts';
 import { countsOf, OwnerTallies, type Holders } from '../../core/quorum.ts';
 import { compareDots } from '../../core/record/dot.ts';
 import { runOf, type EntryRun, type RunPage } from '../../core/record/entry-run.ts';
-import { openVersionOf, type CountingRecord } from '../../core/record/write-intent.ts';
+import { decodeIntent, type Resolution } from '../../core/record/write-intent.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
 import { mergeHeld, plainRecordOf } from '../../core/siblings/sibling-record.ts';
 import type { Span } from '../../ports/tracing.ts';
@@ -30,7 +30,7 @@ export interface Promised {
   /** Too few replicas can read their copies, so a later version may have been lost. */
   readonly isUnreadable?: boolean;
   /** An intent that some replica holds, if the base is a later plain version. */
-  readonly openBelow?: StoredRecord | undefined;
+  readonly intentBelow?: StoredRecord | undefined;
 }
 
 export function lengthOf(pages: readonly RunPage[]): number {
@@ -55,7 +55,7 @@ export interface Accept extends ProposedVersion {
 }
 
 type Path = AcceptBatchOptions['path'];
-type ResolveIntent = (open: StoredRecord) => Promise<CountingRecord | undefined>;
+type ResolveIntent = (intent: StoredRecord) => Promise<Resolution | undefined>;
 
 export class PaxosPhases {
   readonly nodeContext: NodeContext;
@@ -87,7 +87,7 @@ export class PaxosPhases {
     const promises = new OwnerTallies(holders, this.needed.toPrepare);
     const readable = new OwnerTallies(holders, this.needed.toPrepare);
     let newest: StoredRecord | undefined;
-    let open: StoredRecord | undefined;
+    let intent: StoredRecord | undefined;
     let floorMs = 0;
     let cutoffMs = 0;
     return new Promise((resolve) => {
@@ -98,8 +98,8 @@ export class PaxosPhases {
         if (wasRefused) clock.startTimer(patienceWith(this.nodeContext, awaited), () => resolve(undefined));
         if (held?.newest !== undefined) {
           newest = newest === undefined ? held.newest : mergeHeld(newest, held.newest, checksum, siblingKeys);
-          if (held.newest.isOpen && (open === undefined || compareDots(held.newest, open) > 0))
-            open = held.newest;
+          if (held.newest.isIntent && (intent === undefined || compareDots(held.newest, intent) > 0))
+            intent = held.newest;
         }
         floorMs = Math.max(floorMs, held?.floorMs ?? 0);
         cutoffMs = Math.max(cutoffMs, held?.cutoffMs ?? 0);
@@ -110,16 +110,16 @@ export class PaxosPhases {
         // A replica that has not learned the cutoff yet may return a value whose tombstone the other replicas have evicted (C1).
         const isEvicted = newest !== undefined && cutoffMs > 0 && newest.wallMs <= cutoffMs;
         const value = isEvicted ? undefined : newest && plainRecordOf(newest, clock.wallNow(), checksum);
-        const openBelow = value?.agreed === true ? undefined : open;
+        const intentBelow = value?.agreed === true ? undefined : intent;
         const promised = {
           newest: value,
           floorMs,
           cutoffMs,
           ...(readable.isMet() ? {} : { isUnreadable: true }),
-          openBelow,
+          intentBelow,
         };
         if (!readable.isMet() && !promises.isMet()) resolve(undefined);
-        else resolve(open === undefined ? promised : this.#withoutOpen(promised));
+        else resolve(intent === undefined ? promised : this.#withoutIntents(promised));
       };
       if (this.#prepares.push({ record: prepare, owners: holders.owners, span, onAnswer }) === 1)
         clock.nextTurn(() => this.nodeContext.calls.together(() => this.#sendPrepares()));
@@ -130,13 +130,13 @@ export class PaxosPhases {
    * Resolves an intent, aborting its transaction if that is undecided (T3), and replaces it by its before or after image. Undefined if the
    * state of the transaction can't be determined.
    */
-  async #withoutOpen(promised: Promised): Promise<Promised | undefined> {
-    const { newest, openBelow, ...others } = promised;
-    const open = newest?.isOpen === true ? newest : openBelow;
-    if (open === undefined) return promised;
-    const fate = await this.#resolveIntent(open);
+  async #withoutIntents(promised: Promised): Promise<Promised | undefined> {
+    const { newest, intentBelow, ...others } = promised;
+    const intent = newest?.isIntent === true ? newest : intentBelow;
+    if (intent === undefined) return promised;
+    const fate = await this.#resolveIntent(intent);
     if (fate === undefined) return undefined;
-    return { ...others, newest: open === newest ? openVersionOf(open)[fate] : newest };
+    return { ...others, newest: intent === newest ? decodeIntent(intent)[fate] : newest };
   }
 
   /** The accept phase (accept-batch.ts). Versions that are ready at the same time share an RPC, which is sent before the tick ends. */

@@ -21,7 +21,7 @@ import { assert, errorCodeOf, errorMessageOf, StoreError } from '../../core/erro
 import { fewestOwners, type Holders } from '../../core/quorum.ts';
 import { compareDots, type Dot } from '../../core/record/dot.ts';
 import type { RunPage } from '../../core/record/entry-run.ts';
-import { encodeOpenVersion } from '../../core/record/write-intent.ts';
+import { encodeIntent } from '../../core/record/write-intent.ts';
 import { encodeRecord, readsAsDeleted, type StoredRecord } from '../../core/record/record.ts';
 import type { Token } from '../../core/ring/token.ts';
 import { holdsSiblings, plainRecordOf } from '../../core/siblings/sibling-record.ts';
@@ -88,7 +88,7 @@ export class Round {
   readonly #phases: PaxosPhases;
   readonly #nodeContext: NodeContext;
   /** A local copy is an intent, which the round must replace even if nothing changes. */
-  #hasOpenCopy = false;
+  #hasIntentCopy = false;
   /** Records whose local copies would not keep plain writes out after a crash. Their promises must go to disk (F6). */
   #unguarded: NamedKey[] | undefined;
 
@@ -175,10 +175,10 @@ export class Round {
     for (const key of records) {
       const at = parts.length;
       const held = replica.promises.onItsWay(key) ?? stored.records[at];
-      const newest = held?.isOpen === true ? this.#options.ledgers.known(held) : held;
+      const newest = held?.isIntent === true ? this.#options.ledgers.known(held) : held;
       if (stored.unsure.has(at) || (held !== undefined && (newest === undefined || holdsSiblings(newest))))
         return undefined;
-      this.#hasOpenCopy ||= held !== newest;
+      this.#hasIntentCopy ||= held !== newest;
       if (!this.#keepsPlainOut(stored.records[at])) (this.#unguarded ??= []).push(key);
       const cutoffMs = newest === undefined ? replica.promises.cutoffFor(key) : 0;
       parts.push(this.#partOf(key, { newest, floorMs: 0, cutoffMs }));
@@ -312,7 +312,7 @@ export class Round {
     if (decided.parts.length === 1 && !only.isChanged) {
       // All updates were refused, and there is no readable value to rewrite.
       if (only.part.promised.isUnreadable === true) return this.#settle(decided, ballot);
-      if (!isPrepared && !this.#hasOpenCopy && !changes.some(isRewrite))
+      if (!isPrepared && !this.#hasIntentCopy && !changes.some(isRewrite))
         return await this.#confirm(decided, only.part, ballot);
     }
     assertProposal(decided, ballot);
@@ -508,10 +508,9 @@ export class Round {
       let awaited = parts.length;
       parts.forEach(({ part: { key, promised }, record, isChanged }, at) => {
         const before = ledger && (promised.newest ?? tombstoneAtCutoff(key, promised, ballot.dot, checksum));
-        const behind = isChanged ? record : before;
-        const open =
-          ledger &&
-          encodeOpenVersion({ key: key.source, dot: ballot.dot }, { ledger, before, behind }, checksum);
+        const after = isChanged ? record : before;
+        const intent =
+          ledger && encodeIntent({ key: key.source, dot: ballot.dot }, { ledger, before, after }, checksum);
         const onResult = (result: AcceptResult): void => {
           if (result !== 'chosen') {
             worst = result;
@@ -521,7 +520,7 @@ export class Round {
           if (--awaited === 0) resolve(worst);
         };
         const accept = {
-          record: open ?? record,
+          record: intent ?? record,
           pages: pages?.[at] ?? noPages,
           holders: holdersOf(key.token),
           span,
@@ -568,7 +567,7 @@ function assertProposal({ parts, isTransaction }: Decided, { dot: ballot }: Ball
   for (const { part, record } of parts) {
     const base = part.promised.newest;
     assert(
-      record.agreed && base?.isOpen !== true,
+      record.agreed && base?.isIntent !== true,
       'a proposal is a consensus version, made from a resolved one',
     );
     assert(

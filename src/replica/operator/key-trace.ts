@@ -10,7 +10,7 @@ import type { NodeId } from '../../core/config.ts';
 import { limitText } from '../../core/duration-text.ts';
 import { errorCodeOf, errorMessageOf } from '../../core/errors.ts';
 import { compareVersions } from '../../core/record/merge.ts';
-import { openVersionOf } from '../../core/record/write-intent.ts';
+import { decodeIntent } from '../../core/record/write-intent.ts';
 import type { StoredRecord, VersionDigest } from '../../core/record/record.ts';
 import { joinedActor, siblingsOf } from '../../core/siblings/sibling-record.ts';
 import { partitionOf, tokenOf, type Token } from '../../core/ring/token.ts';
@@ -119,7 +119,7 @@ export class KeyTracer {
 
   /** Describes a stored copy. Undefined if it is the intent of an uncommitted transaction that would create the key. */
   async #copyOf(stored: StoredRecord): Promise<TracedCopy | undefined> {
-    const record = stored.isOpen ? await this.#countingIn(stored) : stored;
+    const record = stored.isIntent ? await this.#resolvedRecord(stored) : stored;
     if (record === undefined) return undefined;
     const { dot, expiresAtMs, tombstone, checksum, value, isTree } = record.version;
     const { checksum: checksumOf, replica } = this.#nodeContext;
@@ -147,13 +147,13 @@ export class KeyTracer {
   }
 
   /** Resolves an intent: its after image if the transaction has committed, otherwise its before image. */
-  async #countingIn(open: StoredRecord): Promise<StoredRecord | undefined> {
+  async #resolvedRecord(intent: StoredRecord): Promise<StoredRecord | undefined> {
     const { clock, config } = this.#nodeContext;
-    const { ledger, before, behind } = openVersionOf(open);
+    const { ledger, before, after } = decodeIntent(intent);
     // The requesting node waits for one request timeout in total.
     const untilMs = clock.monotonicNow() + config.timing.requestTimeoutMs / 2;
-    const read = await readLedger(this.#nodeContext, { ledger, dot: open.version.dot }, untilMs);
-    return read?.entry?.isCommitted === true ? behind : before;
+    const read = await readLedger(this.#nodeContext, { ledger, dot: intent.version.dot }, untilMs);
+    return read?.entry?.isCommitted === true ? after : before;
   }
 }
 

@@ -124,7 +124,7 @@ export class PageSweep {
       return records.length === 0 ? 'next-sweep' : 'changed';
     }
     // An intent may need the pages of two versions. It will be resolved shortly.
-    if (!this.#vouchesFor(partition) || records.some(({ isOpen }) => isOpen)) return 'next-sweep';
+    if (!this.#vouchesFor(partition) || records.some(({ isIntent }) => isIntent)) return 'next-sweep';
     if (root !== undefined) {
       const isWhole = damaged === 0 || (await this.#trees.mend(root));
       const live = pagesOf(decodeTreeValue(root.version.value));

@@ -54,7 +54,7 @@ export class WholeTrees {
 
   /** Whether all pages below a version are here, or came with it. True for a version that is no tree. */
   isWhole(record: StoredRecord, pages: readonly RunPage[] = []): boolean {
-    if (record.isOpen) return possibleRecords(record).every((each) => this.isWhole(each, pages));
+    if (record.isIntent) return possibleRecords(record).every((each) => this.isWhole(each, pages));
     if (!record.isTree) return true;
     const { began, roots } = splitTreeValue(record.version.value);
     const name = treeName(record.token, began);
@@ -72,7 +72,7 @@ export class WholeTrees {
 
   /** Notes the whole version that this node holds. */
   noteStored(record: StoredRecord): void {
-    if (record.isOpen) for (const each of possibleRecords(record)) this.noteStored(each);
+    if (record.isIntent) for (const each of possibleRecords(record)) this.noteStored(each);
     if (!record.isTree) return;
     const name = treeName(record.token, splitTreeValue(record.version.value).began);
     this.#stored.delete(name);
@@ -86,7 +86,7 @@ export class WholeTrees {
    * tree are filled sequentially, because they share most pages: after a lost disk, several arrive while the first is fetched.
    */
   async fill(record: StoredRecord, pages: readonly RunPage[] = []): Promise<boolean> {
-    if (record.isOpen) {
+    if (record.isIntent) {
       for (const each of possibleRecords(record)) if (!(await this.fill(each, pages))) return false;
       return true;
     }

@@ -12,7 +12,7 @@
 
 import type { NodeId } from '../../core/config.ts';
 import { keyBytes } from '../../core/record/key-bytes.ts';
-import { openVersionOf } from '../../core/record/write-intent.ts';
+import { decodeIntent } from '../../core/record/write-intent.ts';
 import { runOf, type RunPage } from '../../core/record/entry-run.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
 import type { LateVersion } from '../../core/ring/homes.ts';
@@ -98,7 +98,7 @@ export class RegionArrivals {
     const { config, placement, isUp } = this.#nodeContext;
     const shares = new Map<NodeId, Share[]>();
     for (const [index, each] of arrived.entries()) {
-      const record = each.isOpen ? openVersionOf(each).before : each;
+      const record = each.isIntent ? decodeIntent(each).before : each;
       if (record === undefined) continue;
       for (const owner of placement.owners(partitionOf(record.token, placement.partitions))) {
         if (isUp(owner)) shares.set(owner, [...(shares.get(owner) ?? []), { index, record }]);

@@ -15,13 +15,13 @@ describe('a region that follows, while things change', () => {
       const { eu, us, until, world } = regions;
       await writeAll(first(eu));
       await regions.join();
-      const isOpen = async (cluster: SimCluster): Promise<boolean> => {
+      const holdsIntent = async (cluster: SimCluster): Promise<boolean> => {
         const held = await Promise.all(cluster.nodes.map(({ api }) => api?.local.get(keyOf(1))));
-        return held.some((record) => record?.isOpen === true);
+        return held.some((record) => record?.isIntent === true);
       };
       const [coordinator] = eu.nodes;
       // Stops it somewhere between the first intent and the last.
-      for (let operations = 8; !(await isOpen(eu)); operations += 3) {
+      for (let operations = 8; !(await holdsIntent(eu)); operations += 3) {
         assert.ok(operations < 80, 'a step is left open');
         assert.ok(await eu.startAll(10 * second));
         await until(() => eu.isConnected);
@@ -38,8 +38,8 @@ describe('a region that follows, while things change', () => {
         await world.sleep(second / 2);
       }
       coordinator?.disarmCrash();
-      for (let looks = 0; looks < 20 && (await isOpen(eu)); looks++) {
-        assert.equal(await isOpen(us), false);
+      for (let looks = 0; looks < 20 && (await holdsIntent(eu)); looks++) {
+        assert.equal(await holdsIntent(us), false);
         await world.sleep(second / 4);
       }
       assert.ok(await eu.startAll(10 * second));

@@ -20,7 +20,7 @@ const obstacles: Record<string, (store: Store, versionAt: VersionAt) => Promise<
 
 test('a replica that is being rebuilt takes a later plain version over a consensus version', () => {
   const dotAt = (wallMs: number): Dot => ({ wallMs, counter: 0, actor: 'n1.a' });
-  const held = { dot: dotAt(10), agreed: true, isOpen: false };
+  const held = { dot: dotAt(10), agreed: true, isIntent: false };
   const state = { held, promised: undefined, lostPromisesMs: 0, floorMs: 0, cutoffMs: 0 };
   const plain = { dot: dotAt(20), agreed: false };
   assert.equal(judgeRepair(state, plain)?.needsRound, true);

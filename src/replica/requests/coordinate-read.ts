@@ -18,7 +18,7 @@ import type { NodeContext } from '../node-context.ts';
 import type { ReadOutcome } from './request-outcomes.ts';
 import { ReadFanOut } from './read-fan-out.ts';
 import type { ReadRepair } from '../repair/read-repair.ts';
-import { readOpen } from '../transactions/ledger-reads.ts';
+import { readIntent } from '../transactions/ledger-reads.ts';
 import { isIntact, reconcileRead, unavailable } from './reconcile-read.ts';
 import type { ReadRequest } from './client-request.ts';
 
@@ -170,7 +170,7 @@ class CoordinatedReads {
       if (this.#isReconciled(index)) continue;
       const record = records[index];
       const outcome = this.#outcomeOf(record, nowMs);
-      if (record?.isOpen === true) this.#tell(read, outcome);
+      if (record?.isIntent === true) this.#tell(read, outcome);
       else onOutcome(read, outcome);
     }
   }
@@ -178,8 +178,8 @@ class CoordinatedReads {
   /** Delivers the outcome of a read, after resolving an intent if the read found one. */
   #tell(read: ReadRequest, outcome: ReadOutcome): void {
     const { onOutcome } = this.#batch;
-    if (outcome.kind === 'unavailable' || outcome.record?.isOpen !== true) return onOutcome(read, outcome);
-    void readOpen(this.#nodeContext, outcome, outcome.record, this.#deadlineMs).then((found) =>
+    if (outcome.kind === 'unavailable' || outcome.record?.isIntent !== true) return onOutcome(read, outcome);
+    void readIntent(this.#nodeContext, outcome, outcome.record, this.#deadlineMs).then((found) =>
       onOutcome(read, found),
     );
   }

@@ -32,7 +32,7 @@ import {
 import { emptySum, equalSums, type SummedVersion } from '../../core/tree/version-sum.ts';
 import type { PartitionState } from '../../protocol/anti-entropy-messages.ts';
 import type { NodeContext } from '../node-context.ts';
-import { readOpen } from '../transactions/ledger-reads.ts';
+import { readIntent } from '../transactions/ledger-reads.ts';
 import type { KeyEntry, ScanOutcome } from './request-outcomes.ts';
 import type { CallResult } from '../peers/remote-calls.ts';
 import type { TreeRequest, TreeResponder } from '../repair/tree-responder.ts';
@@ -163,19 +163,19 @@ class PageScan {
     const read = await this.#readAll(listed);
     if (this.#failed.size > failedBefore) return await this.read(wanted);
     next = earlier(next, read.next);
-    const held = await this.#withoutOpen(merged(read.records, next));
+    const held = await this.#withoutIntents(merged(read.records, next));
     return { kind: 'page', entries: held.map(({ key, version }) => ({ key, digest: version })), next };
   }
 
   /** Replaces each write intent by its before or after image. */
-  async #withoutOpen(records: readonly StoredRecord[]): Promise<readonly StoredRecord[]> {
-    if (!records.some(({ isOpen }) => isOpen)) return records;
+  async #withoutIntents(records: readonly StoredRecord[]): Promise<readonly StoredRecord[]> {
+    if (!records.some(({ isIntent }) => isIntent)) return records;
     const deadlineMs = this.#nodeContext.clock.monotonicNow() + this.#timeoutMs;
     const answered = { kind: 'missing', digest: undefined, answered: this.#r, required: this.#r } as const;
     const shown = await Promise.all(
       records.map(async (record) => {
-        if (!record.isOpen) return record;
-        const read = await readOpen(this.#nodeContext, answered, record, deadlineMs);
+        if (!record.isIntent) return record;
+        const read = await readIntent(this.#nodeContext, answered, record, deadlineMs);
         // A key whose transaction record is unavailable is still listed, because it may exist.
         return read.kind === 'unavailable' ? record : read.record;
       }),

@@ -12,7 +12,7 @@
 import type { StoredRecord } from '../../core/record/record.ts';
 import { compareDots, type Dot } from '../../core/record/dot.ts';
 import { keyBytes, type TokenKey } from '../../core/record/key-bytes.ts';
-import { openVersionOf } from '../../core/record/write-intent.ts';
+import { decodeIntent } from '../../core/record/write-intent.ts';
 import { readsAsDeleted } from '../../core/record/record.ts';
 import { tokenOf } from '../../core/ring/token.ts';
 import { decodeLedger, type LedgerEntry } from '../../core/transactions/ledger.ts';
@@ -55,10 +55,10 @@ export async function readLedger(
 }
 
 /** The outcome of a read that found an intent. */
-export async function readOpen(
+export async function readIntent(
   nodeContext: NodeContext,
   { answered, required }: Answered,
-  open: StoredRecord,
+  intent: StoredRecord,
   deadlineMs: number,
 ): Promise<ReadOutcome> {
   const { clock, observer } = nodeContext;
@@ -68,15 +68,15 @@ export async function readOpen(
       return { kind: 'missing', digest: record?.version, record, answered, required };
     return { kind: 'found', version: record.version, record, answered, required };
   };
-  const { ledger, behind } = openVersionOf(open);
-  const read = await readLedger(nodeContext, { ledger, dot: open.version.dot }, deadlineMs);
+  const { ledger, after } = decodeIntent(intent);
+  const read = await readLedger(nodeContext, { ledger, dot: intent.version.dot }, deadlineMs);
   if (read === undefined) {
     const message =
       'no quorum to check whether a transaction on this key has committed. Try again when more nodes are up.';
     return { kind: 'unavailable', code: 'QUORUM_NOT_MET', answered, required, message };
   }
-  if (read.entry?.isCommitted === true) return outcomeOf(behind);
-  const again = await readMajority(nodeContext, open, deadlineMs);
-  if (again.kind === 'unavailable' || again.record?.isOpen !== true) return again;
-  return outcomeOf(openVersionOf(again.record).before);
+  if (read.entry?.isCommitted === true) return outcomeOf(after);
+  const again = await readMajority(nodeContext, intent, deadlineMs);
+  if (again.kind === 'unavailable' || again.record?.isIntent !== true) return again;
+  return outcomeOf(decodeIntent(again.record).before);
 }

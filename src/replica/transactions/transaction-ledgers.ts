@@ -14,7 +14,7 @@ import type { NodeId } from '../../core/config.ts';
 import { assert } from '../../core/errors.ts';
 import { compareDots, formatDot, type Dot } from '../../core/record/dot.ts';
 import { copyOf, keyBytes, keyText } from '../../core/record/key-bytes.ts';
-import { openVersionOf, type CountingRecord } from '../../core/record/write-intent.ts';
+import { decodeIntent, type Resolution } from '../../core/record/write-intent.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
 import { tokenOf, type Token } from '../../core/ring/token.ts';
 import {
@@ -202,15 +202,15 @@ export class TransactionLedgers {
    * Resolves an intent from memory: returns its before or after image, under the dot of the intent. Undefined unless this node coordinated
    * the transaction and knows its outcome.
    */
-  known(open: StoredRecord): StoredRecord | undefined {
-    const { dot } = open.version;
+  known(intent: StoredRecord): StoredRecord | undefined {
+    const { dot } = intent.version;
     const state = this.#states.get(formatDot(dot));
     if (state === undefined || state === 'pending') return undefined;
-    const record = openVersionOf(open)[state === 'committed' || state === 'resolved' ? 'behind' : 'before'];
+    const record = decodeIntent(intent)[state === 'committed' || state === 'resolved' ? 'after' : 'before'];
     if (record !== undefined && compareDots(record, dot) === 0) return record;
     const nodeContext = this.#options.nodeContext();
     return new KeyState({ newest: record, floorMs: 0 }, nodeContext.clock.wallNow()).record(
-      open,
+      intent,
       dot,
       nodeContext,
     ).record;
@@ -220,12 +220,12 @@ export class TransactionLedgers {
    * Decides whether the before or the after image of an intent applies (T3). Aborts the transaction if it has not committed within the
    * grace period. Undefined if its ledger is unavailable.
    */
-  async resolve(open: StoredRecord): Promise<CountingRecord | undefined> {
-    const { ledger } = openVersionOf(open);
-    const { dot } = open.version;
+  async resolve(intent: StoredRecord): Promise<Resolution | undefined> {
+    const { ledger } = decodeIntent(intent);
+    const { dot } = intent.version;
     const state = this.#states.get(formatDot(dot));
     if (state === 'aborting' || state === 'aborted') return 'before';
-    if (state === 'committed' || state === 'resolved') return 'behind';
+    if (state === 'committed' || state === 'resolved') return 'after';
     const { clock, config, observer, silentMs } = this.#options.nodeContext();
     const beganAtMs = clock.monotonicNow();
     const deadlineMs = beganAtMs + config.timing.requestTimeoutMs;
@@ -235,7 +235,7 @@ export class TransactionLedgers {
     for (;;) {
       const read = await readLedger(this.#options.nodeContext(), { ledger, dot }, deadlineMs);
       if (read === undefined) return undefined;
-      if (read.entry !== undefined) return read.entry.isCommitted ? 'behind' : 'before';
+      if (read.entry !== undefined) return read.entry.isCommitted ? 'after' : 'before';
       const waitedMs = clock.monotonicNow() - beganAtMs;
       // A silent coordinator gets a shorter grace period: it may have left many intents, and each would cause this wait.
       const isSilent = coordinator !== undefined && silentMs(coordinator) >= patienceMs;
@@ -243,9 +243,9 @@ export class TransactionLedgers {
       await sleep(clock, replicaLimits.transactionPollMs);
     }
     observer.count('steps.ended');
-    const outcome = await this.#change<CountingRecord>(ledger, (entries) => {
+    const outcome = await this.#change<Resolution>(ledger, (entries) => {
       const known = entries.find((entry) => compareDots(entry.dot, dot) === 0);
-      if (known !== undefined) return { answer: known.isCommitted ? 'behind' : 'before' };
+      if (known !== undefined) return { answer: known.isCommitted ? 'after' : 'before' };
       return { added: { dot, isCommitted: false, keys: [] }, answer: 'before' };
     });
     return outcome.kind === 'done' ? outcome.answer : undefined;

@@ -12,7 +12,7 @@ import {
 import { crc32 } from '../../core/crc32.ts';
 import type { Dot } from '../../core/record/dot.ts';
 import { keyBytes } from '../../core/record/key-bytes.ts';
-import { encodeOpenVersion } from '../../core/record/write-intent.ts';
+import { encodeIntent } from '../../core/record/write-intent.ts';
 import { encodeRecord } from '../../core/record/record.ts';
 import { encodeLedger, isLedger, ledgerKey } from '../../core/transactions/ledger.ts';
 import { storeWith } from '../../sim/store-with.ts';
@@ -38,9 +38,9 @@ async function leaveTransaction({ node, nodes }: Stage, isCommitted: boolean): P
   for (const key of keys) {
     const held = await node(1).get({ key });
     const before = held.kind === 'found' ? held.record : undefined;
-    const behind = encodeRecord({ key, dot, value: bytes('new'), history }, crc32);
-    const open = encodeOpenVersion({ key, dot }, { ledger, before, behind }, crc32);
-    for (const { store } of nodes) await store?.merge(open);
+    const after = encodeRecord({ key, dot, value: bytes('new'), history }, crc32);
+    const intent = encodeIntent({ key, dot }, { ledger, before, after }, crc32);
+    for (const { store } of nodes) await store?.merge(intent);
   }
   return dot;
 }

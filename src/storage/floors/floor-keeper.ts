@@ -185,8 +185,8 @@ class FloorSweep {
     while (table !== undefined && slot >= 0) {
       const token = table.tokenAt(slot);
       const held = own.table(token).find(token);
-      const isOpen = held >= 0 && own.table(token).isOpenAt(held);
-      const isVoid = !isOpen && table.wallMsAt(slot) <= this.#floors.floorFor(token);
+      const isIntent = held >= 0 && own.table(token).isIntentAt(held);
+      const isVoid = !isIntent && table.wallMsAt(slot) <= this.#floors.floorFor(token);
       if (isVoid) this.#index.removeSlot(storedPromises, table, slot);
       // The entries after the removed slot have moved up.
       slot = table.slotAfter(isVoid ? slot - 1 : slot);

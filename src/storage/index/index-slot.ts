@@ -44,7 +44,7 @@ export interface SlotEntry {
   /** Whether it is a consensus version. */
   readonly agreed: boolean;
   /** Whether it is a write intent, whose value depends on a transaction record. */
-  readonly open: boolean;
+  readonly isIntent: boolean;
   /** Whether the entry was found to be corrupt. Such an entry never reads as "not found", and any merge may replace it. */
   readonly damaged: boolean;
 }
@@ -64,7 +64,7 @@ export const tombstoneFlag = 0x4000_0000;
 export const expiresFlag = 0x2000_0000;
 export const damagedFlag = 0x1000_0000;
 export const agreedFlag = 0x0800_0000;
-const openFlags = tombstoneFlag | expiresFlag | agreedFlag;
+const intentFlags = tombstoneFlag | expiresFlag | agreedFlag;
 
 /** Fills the words of the slot at `at`. */
 export function writeSlot(words: Uint32Array, at: number, entry: SlotEntry): void {
@@ -83,7 +83,7 @@ export function writeSlot(words: Uint32Array, at: number, entry: SlotEntry): voi
     (entry.expires ? expiresFlag : 0) |
     (entry.damaged ? damagedFlag : 0) |
     (entry.agreed ? agreedFlag : 0) |
-    (entry.open ? openFlags : 0) |
+    (entry.isIntent ? intentFlags : 0) |
     entry.length;
   writeExpiryAndBranch(words, at, entry.expiresAtMs, entry.branchOrdinal);
 }
@@ -112,19 +112,19 @@ export function slotFlags(record: { readonly tombstone: boolean; readonly expire
 }
 
 /** Whether a slot with these flags holds an open version. */
-export function isOpenSlot(flags: number): boolean {
-  return (flags & openFlags) === openFlags;
+export function isIntentSlot(flags: number): boolean {
+  return (flags & intentFlags) === intentFlags;
 }
 
 /** Whether a slot with these flags holds a tombstone. */
 export function isTombstoneSlot(flags: number): boolean {
-  return (flags & tombstoneFlag) !== 0 && !isOpenSlot(flags);
+  return (flags & tombstoneFlag) !== 0 && !isIntentSlot(flags);
 }
 
 /** Reads the whole slot at `at` into a new object. */
 export function readSlot(words: Uint32Array, at: number): SlotEntry {
   const word = (index: number): number => words[at + index] ?? 0;
-  const open = isOpenSlot(word(7));
+  const isIntent = isIntentSlot(word(7));
   return {
     tokenHigh: word(0),
     tokenLow: word(1),
@@ -135,13 +135,13 @@ export function readSlot(words: Uint32Array, at: number): SlotEntry {
     segmentOrdinal: word(5) >>> 16,
     offset: word(6),
     length: word(7) & entryBytesMax,
-    tombstone: !open && (word(7) & tombstoneFlag) !== 0,
-    expires: !open && (word(7) & expiresFlag) !== 0,
+    tombstone: !isIntent && (word(7) & tombstoneFlag) !== 0,
+    expires: !isIntent && (word(7) & expiresFlag) !== 0,
     expiresAtMs: expiryIn(words, at),
     branchOrdinal: branchIn(words, at),
     damaged: (word(7) & damagedFlag) !== 0,
     agreed: (word(7) & agreedFlag) !== 0,
-    open,
+    isIntent,
   };
 }
 

@@ -257,7 +257,11 @@ test('each flag is stored independently, and the accessors read what was written
     { damaged: true },
     { agreed: true },
   ];
-  for (const set of [...flags, { agreed: true, open: true }, { agreed: true, open: true, damaged: true }]) {
+  for (const set of [
+    ...flags,
+    { agreed: true, isIntent: true },
+    { agreed: true, isIntent: true, damaged: true },
+  ]) {
     const index = new PartitionIndex({ partitionBits: 0 });
     const entry = entryFor({ high: 0x8000_0001, low: 0x9000_0002 }, set);
     const slot = index.insert(entry);
@@ -279,7 +283,7 @@ test('each flag is stored independently, and the accessors read what was written
         branchOrdinal: index.branchAt(slot),
         damaged: index.isDamagedAt(slot),
         agreed: index.isAgreedAt(slot),
-        open: index.isOpenAt(slot),
+        isIntent: index.isIntentAt(slot),
       },
       entry,
     );

@@ -28,7 +28,7 @@ import {
   expiresFlag,
   expiryIn,
   homeOf,
-  isOpenSlot,
+  isIntentSlot,
   isTombstoneSlot,
   lowerBound,
   packSlots,
@@ -340,7 +340,7 @@ export class PartitionIndex {
   /** Whether the version expires at some time, not whether it has. */
   expiresAt(slot: number): boolean {
     const flags = this.#word(slot * slotWords + 7);
-    return (flags & expiresFlag) !== 0 && !isOpenSlot(flags);
+    return (flags & expiresFlag) !== 0 && !isIntentSlot(flags);
   }
 
   /** See `SlotEntry.expiresAtMs`. */
@@ -363,8 +363,8 @@ export class PartitionIndex {
   }
 
   /** Whether it is a write intent, whose value depends on a transaction record. */
-  isOpenAt(slot: number): boolean {
-    return isOpenSlot(this.#word(slot * slotWords + 7));
+  isIntentAt(slot: number): boolean {
+    return isIntentSlot(this.#word(slot * slotWords + 7));
   }
 
   isDamagedAt(slot: number): boolean {

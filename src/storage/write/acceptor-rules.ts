@@ -122,7 +122,7 @@ function judge(state: AcceptorState, record: StoredRecord, path: MergePath): Nac
       return judgeFastAccept(state, {
         ballot: dot,
         base: baseOf(record),
-        mayKeepAbsent: record.isOpen || (record.tombstone && record.history?.written !== undefined),
+        mayKeepAbsent: record.isIntent || (record.tombstone && record.history?.written !== undefined),
       });
     case 'read':
       return judgeWriteBack(state, { dot, agreed });

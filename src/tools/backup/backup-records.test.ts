@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 
-import { encodeOpenVersion } from '../../core/record/write-intent.ts';
+import { encodeIntent } from '../../core/record/write-intent.ts';
 import { encodeRecord } from '../../core/record/record.ts';
 import { encodeLedger, ledgerKey } from '../../core/transactions/ledger.ts';
 import { FileDisk } from '../../platform/disk/file-disk.ts';
@@ -41,8 +41,8 @@ test('a backup has all of a multi-key transaction or none of it, as its transact
   ] as const) {
     for (const key of [bytes(`${name} 1`), bytes(`${name} 2`)]) {
       const before = encodeRecord({ key, dot: at(5), value: bytes('old') }, zlibChecksum);
-      const behind = encodeRecord({ key, dot, value: bytes('new'), history }, zlibChecksum);
-      await store.merge(encodeOpenVersion({ key, dot }, { ledger, before, behind }, zlibChecksum));
+      const after = encodeRecord({ key, dot, value: bytes('new'), history }, zlibChecksum);
+      await store.merge(encodeIntent({ key, dot }, { ledger, before, after }, zlibChecksum));
     }
   }
   const value = encodeLedger([{ dot: at(7), isCommitted: true, keys: [] }]);

@@ -6,7 +6,7 @@
 import type { NodeId } from '../../core/config.ts';
 import { compareDots } from '../../core/record/dot.ts';
 import { keyText } from '../../core/record/key-bytes.ts';
-import { openVersionOf } from '../../core/record/write-intent.ts';
+import { decodeIntent } from '../../core/record/write-intent.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
 import { compareTokens, tokenAfter, tokenOf, type Token, type TokenRange } from '../../core/ring/token.ts';
 import { mergeHeld } from '../../core/siblings/sibling-record.ts';
@@ -84,14 +84,14 @@ export class BackupRecords implements AsyncDisposable {
    */
   async #decided(record: StoredRecord): Promise<StoredRecord | undefined> {
     if (isLedger(record)) return undefined;
-    if (!record.isOpen) return record;
-    const { ledger, before, behind } = openVersionOf(record);
+    if (!record.isIntent) return record;
+    const { ledger, before, after } = decodeIntent(record);
     const held = await Promise.all(
       this.#stores.map(async (store) => await store.get(ledger, tokenOf(ledger))),
     );
     const steps = held.flatMap((each) => decodeLedger(each?.version.value));
     const isCommitted = steps.some((step) => step.isCommitted && compareDots(step.dot, record) === 0);
-    return isCommitted ? behind : before;
+    return isCommitted ? after : before;
   }
 
   /** The first page of a range. It ends where the shortest page of a store ends. */

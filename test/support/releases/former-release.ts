@@ -30,6 +30,7 @@ const entryPoints = [
 const renamedMembers = [
   { file: 'storage/log-store.ts', type: 'LogStore', former: 'claims', present: 'storedPromises' },
   { file: 'replica/node.ts', type: 'DynamoNode', former: 'takesSteps', present: 'supportsTransactions' },
+  { file: 'core/record/record.ts', type: 'StoredRecord', former: 'isOpen', present: 'isIntent' },
 ];
 
 /** A release bundles these when it is built, so they are development dependencies that its sources import. */

@@ -20,7 +20,7 @@ export function slotEntryOf(fields: Partial<SlotEntry>): SlotEntry {
     branchOrdinal: 0,
     damaged: false,
     agreed: false,
-    open: false,
+    isIntent: false,
     ...fields,
   };
 }

@@ -11,7 +11,7 @@ import fc from 'fast-check';
 import { runOf } from '../core/entry-run-contract.ts';
 import type { ErrorCode } from '../../../src/core/errors.ts';
 import { crc32 } from '../../../src/core/crc32.ts';
-import { encodeOpenVersion } from '../../../src/core/record/write-intent.ts';
+import { encodeIntent } from '../../../src/core/record/write-intent.ts';
 import { limits } from '../../../src/core/limits.ts';
 import { partitionOf } from '../../../src/core/ring/token.ts';
 import { assertHeld, recordOf } from './store-contract-records.ts';
@@ -268,9 +268,9 @@ export function contractOfAgreement(withStore: WithStore): void {
     async (first, harness) => {
       let store: Store = first;
       const { key, version } = recordOf({ key: 'a', wallMs: 5 });
-      const open = encodeOpenVersion(
+      const open = encodeIntent(
         { key, dot: version.dot },
-        { ledger: key, before: undefined, behind: undefined },
+        { ledger: key, before: undefined, after: undefined },
         crc32,
       );
       await store.merge(open);
@@ -289,8 +289,8 @@ export function contractOfAgreement(withStore: WithStore): void {
 
   withStore('a floor removes promises, but not the promise of a write intent', async (store, harness) => {
     const { key, token, version } = recordOf({ key: 'a', wallMs: 5 });
-    const step = { ledger: key, before: undefined, behind: undefined };
-    await store.merge(encodeOpenVersion({ key, dot: version.dot }, step, crc32));
+    const step = { ledger: key, before: undefined, after: undefined };
+    await store.merge(encodeIntent({ key, dot: version.dot }, step, crc32));
     const other = recordOf({ key: 'b', wallMs: 5 });
     await store.prepare([other]);
     const partitions = [token, other.token].map((each) => partitionOf(each, harness.partitions));
