@@ -21,7 +21,13 @@ import { parseArgs } from 'node:util';
 import { Redis } from 'ioredis';
 
 import { startBareServer, Started } from './server-process.ts';
-import { fillKeys, measureInTurns, shortValueBytes, type Measuring, type PointPlan } from './suite/bench.ts';
+import {
+  fillKeys,
+  measureAlternately,
+  shortValueBytes,
+  type Measuring,
+  type PointPlan,
+} from './suite/bench.ts';
 import { storeHttp, storeRedis, type Contestant, type RunningContestant } from './suite/contestants.ts';
 import { LoaderPool } from './suite/loader-pool.ts';
 import { counts, gets, puts } from './suite/mix.ts';
@@ -113,7 +119,7 @@ async function compare(bench: Measuring, load: Load, servers: readonly RunningCo
       at: shape.connections,
       spec,
     }));
-    return (await measureInTurns(bench, plans, rounds)).map(({ runs }) => runs);
+    return (await measureAlternately(bench, plans, rounds)).map(({ runs }) => runs);
   };
   await measure(values['warm-up'], 1);
   const [fresh = [], old = []] = await measure(values.seconds, Number(values.rounds));

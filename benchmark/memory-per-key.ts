@@ -28,7 +28,7 @@ import { zlibChecksum } from '../src/platform/zlib-checksum.ts';
 import { silentObserver } from '../src/ports/observer.ts';
 import { openLogStore } from '../src/storage/log-store.ts';
 import { Started, startServer, textOf, type RunningServer } from './server-process.ts';
-import { measureInTurns, type PointPlan } from './suite/bench.ts';
+import { measureAlternately, type PointPlan } from './suite/bench.ts';
 import { storeHttp } from './suite/contestants.ts';
 import { LoaderPool } from './suite/loader-pool.ts';
 import { gets } from './suite/mix.ts';
@@ -176,8 +176,8 @@ async function compare(folder: string, counts: readonly number[]): Promise<reado
     }
     const bench = { loaders, profile: { repeats: 0 }, say: () => undefined };
     // Once to warm the page cache: disk speed is not measured here.
-    await measureInTurns(bench, plans, 1);
-    const points = await measureInTurns(bench, plans, Number(values.pairs));
+    await measureAlternately(bench, plans, 1);
+    const points = await measureAlternately(bench, plans, Number(values.pairs));
     return nodes.map((node, index) => ({
       ...node,
       readBytes: residentBytesOf(plans[index]?.contestant.server.pids ?? []) ?? Number.NaN,

@@ -67,7 +67,7 @@ export async function warmUp(bench: Bench, contestant: RunningContestant): Promi
 }
 
 /** Measures loads of single requests side by side. */
-export async function measureInTurns(
+export async function measureAlternately(
   bench: Measuring,
   plans: readonly PointPlan[],
   rounds: number,
@@ -75,14 +75,14 @@ export async function measureInTurns(
   const { peerBytesEvery = 1 } = bench.profile;
   const run = ({ contestant, spec }: PointPlan, round: number): Promise<Run> =>
     measureRun(contestant, spec, { loaders: bench.loaders, round, peerBytesEvery });
-  return await inTurns(bench, plans, { rounds, run });
+  return await alternately(bench, plans, { rounds, run });
 }
 
 /**
  * Measures points side by side: each round runs every point once and begins with another one, so a busy moment of the
  * machine hits neighbours alike.
  */
-export async function inTurns<Plan extends Omit<PointPlan, 'spec'>>(
+export async function alternately<Plan extends Omit<PointPlan, 'spec'>>(
   bench: Measuring,
   plans: readonly Plan[],
   { rounds, run }: { readonly rounds: number; readonly run: (plan: Plan, round: number) => Promise<Run> },

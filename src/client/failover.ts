@@ -15,7 +15,7 @@ import { NodeLiveness } from './node-liveness.ts';
 import { ReplicaRouting, type RoutedNode as Node } from './replica-routing.ts';
 import { isolatesRequests, reportsRefusals } from './runtime.ts';
 import { StoreError, unknownAfter, withOutcome } from './store-error.ts';
-import { UpdateTurns } from './update-queues.ts';
+import { UpdateQueues } from './update-queues.ts';
 
 export interface ClientEnvironment {
   readonly fetch: (url: string, init: RequestInit) => Promise<Response>;
@@ -110,7 +110,7 @@ interface Attempt {
 const noNode: Node = { base: '', headers: {} };
 
 /** The per-key update queues, shared by all clients with the same environment: normally, all clients of this process. */
-const turnsByEnvironment = new WeakMap<ClientEnvironment, UpdateTurns>();
+const queuesByEnvironment = new WeakMap<ClientEnvironment, UpdateQueues>();
 
 export class Failover {
   readonly #liveness: NodeLiveness;
@@ -172,10 +172,11 @@ export class Failover {
   }
 
   /** The per-key queues that serialize the updates of this process. */
-  get turns(): UpdateTurns {
-    const turns = turnsByEnvironment.get(this.#environment) ?? new UpdateTurns(this.#environment.after);
-    if (!isolatesRequests) turnsByEnvironment.set(this.#environment, turns);
-    return turns;
+  get updateQueues(): UpdateQueues {
+    const updateQueues =
+      queuesByEnvironment.get(this.#environment) ?? new UpdateQueues(this.#environment.after);
+    if (!isolatesRequests) queuesByEnvironment.set(this.#environment, updateQueues);
+    return updateQueues;
   }
 
   /** Rejects with a `StoreError`, or with the reason of the signal. */

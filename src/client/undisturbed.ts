@@ -3,7 +3,7 @@
 import type { Failover } from './failover.ts';
 import type { Key } from './found.ts';
 import { pathOf } from './key-path.ts';
-import { turnAtNode } from './update-leases.ts';
+import { takeLeaseAtNode } from './update-leases.ts';
 import type { RequestOptions } from './options.ts';
 import { StoreError, withOutcome } from './store-error.ts';
 
@@ -24,10 +24,10 @@ export async function untilUndisturbed<Result>(
     timeoutMs: Math.max(1, leftMs()),
     ...(signal === undefined ? {} : { signal }),
   });
-  const turn = failover.turns.take(keys.map(pathOf));
+  const lock = failover.updateQueues.take(keys.map(pathOf));
   let endAtNode: (() => void) | undefined;
   try {
-    await failover.rest(leftMs(), signal, turn.begun);
+    await failover.rest(leftMs(), signal, lock.begun);
     if (leftMs() <= 0) throw crowded();
     for (let restMs = conflictRestMsMin; ; restMs = Math.min(2 * restMs, conflictRestMsMax)) {
       const write = await prepare(inTime).catch((error: unknown) => {
@@ -42,13 +42,13 @@ export async function untilUndisturbed<Result>(
         if (leftMs() <= restMs) throw crowded(error);
       }
       if (endAtNode === undefined) {
-        endAtNode = await turnAtNode(failover, keys, { waitMs: leftMs(), signal });
+        endAtNode = await takeLeaseAtNode(failover, keys, { waitMs: leftMs(), signal });
         if (endAtNode !== undefined) continue;
       }
       await failover.restAtMost(restMs, signal);
     }
   } finally {
-    turn.end();
+    lock.end();
     endAtNode?.();
   }
 }

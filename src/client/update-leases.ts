@@ -11,7 +11,7 @@ import type { Key } from './found.ts';
 import { keyFieldsOf } from './transaction.ts';
 
 /** Waits for the lease, for at most `waitMs`, and returns a function that releases it; undefined if the node offers no lease. */
-export async function turnAtNode(
+export async function takeLeaseAtNode(
   failover: Failover,
   keys: readonly Key[],
   { waitMs, signal }: { readonly waitMs: number; readonly signal: AbortSignal | undefined },

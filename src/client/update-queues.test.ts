@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import { startHarness } from '../../test/support/frontends/test-harness.ts';
 import { ManualClock } from '../../test/support/sim/manual-clock.ts';
 import { connect } from './client.ts';
-import { UpdateTurns } from './update-queues.ts';
+import { UpdateQueues } from './update-queues.ts';
 
 test('clients of one process do not conflict on a key', async (t) => {
   const { port } = await startHarness(t, { groups: ['{}'] });
@@ -18,10 +18,10 @@ test('clients of one process do not conflict on a key', async (t) => {
 
 test('the local lock on a key passes on when it is released or expires, and only in queue order', async () => {
   const clock = new ManualClock();
-  const turns = new UpdateTurns((delayMs, callback) => clock.startTimer(delayMs, callback));
+  const updateQueues = new UpdateQueues((delayMs, callback) => clock.startTimer(delayMs, callback));
   const begun: number[] = [];
   const take = (number: number): (() => void) => {
-    const { begun: beginning, end } = turns.take(['k']);
+    const { begun: beginning, end } = updateQueues.take(['k']);
     void beginning.then(() => begun.push(number));
     return end;
   };

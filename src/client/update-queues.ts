@@ -1,20 +1,20 @@
 /**
  * Per-key queues that serialize the optimistic updates of all clients in a process, which would otherwise conflict and retry.
- * A `Turn` is a local lock on some keys.
+ * A `UpdateLock` is a local lock on some keys.
  *
- * The locks are only an optimization. Each expires after `turnMsMax`, even if its holder is still working or waits for another key.
+ * The locks are only an optimization. Each expires after `updateLockMsMax`, even if its holder is still working or waits for another key.
  */
 
-const turnMsMax = 1_000;
+const updateLockMsMax = 1_000;
 
-export interface Turn {
+export interface UpdateLock {
   /** Resolves when all earlier holders have released the keys. */
   readonly begun: Promise<void>;
   /** Releases the lock. Must be called once, even if the lock was never acquired. */
   readonly end: () => void;
 }
 
-export class UpdateTurns {
+export class UpdateQueues {
   readonly #after: (delayMs: number, callback: () => void) => () => void;
   /** For each key, a promise that resolves when the last caller in its queue is done. */
   readonly #ends = new Map<string, Promise<void>>();
@@ -24,17 +24,17 @@ export class UpdateTurns {
   }
 
   /** Queues for a lock on all of these keys. A caller joins all queues at once, so two callers cannot deadlock. */
-  take(keys: readonly string[]): Turn {
-    const turns = keys.map((key) => this.#takeOne(key));
+  take(keys: readonly string[]): UpdateLock {
+    const locks = keys.map((key) => this.#takeOne(key));
     return {
-      begun: Promise.all(turns.map(({ begun }) => begun)).then(() => undefined),
+      begun: Promise.all(locks.map(({ begun }) => begun)).then(() => undefined),
       end: () => {
-        for (const { end } of turns) end();
+        for (const { end } of locks) end();
       },
     };
   }
 
-  #takeOne(key: string): Turn {
+  #takeOne(key: string): UpdateLock {
     const former = this.#ends.get(key) ?? Promise.resolve();
     let pass = (): void => undefined;
     // A caller that gives up while waiting passes the lock on only after its predecessor is done.
@@ -43,7 +43,7 @@ export class UpdateTurns {
     let cancel = (): void => undefined;
     let isOver = false;
     const begun = former.then(() => {
-      if (!isOver) cancel = this.#after(turnMsMax, pass);
+      if (!isOver) cancel = this.#after(updateLockMsMax, pass);
     });
     const end = (): void => {
       isOver = true;

@@ -108,7 +108,7 @@ export const clientLimits = {
    */
   unpausedMsMax: 1_000,
   /** A script checks the clock after this many Lua loop iterations, which take less than a millisecond. */
-  scriptTurnsUnwatched: 10_000,
+  scriptIterationsUnwatched: 10_000,
   /** Memory of a script, its arguments and their copies included. */
   scriptMemoryBytesMax: 64 * mebibyte,
   /** Scripts that stay loaded, at about 150 KB each: more than a queue library uses regularly. */

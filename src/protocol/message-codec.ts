@@ -41,7 +41,7 @@ import {
   subscriptionsReply,
   subscriptionsRequest,
 } from './channel-messages.ts';
-import { promiseReply, prepareRequest, turnReplies, turnRequests } from './prepare-codec.ts';
+import { promiseReply, prepareRequest, leaseReplies, leaseRequests } from './prepare-codec.ts';
 import { floorReplies, floorRequests } from './floor-messages.ts';
 import { forwardReplies, forwardRequests } from './forward-messages.ts';
 import { healingReplies, healingRequests } from './anti-entropy-messages.ts';
@@ -84,7 +84,7 @@ const requests = new FormTable<Request>([
   ...clientRequests,
   formOf('ping', kinds.ping, encodePing, decodePing),
   prepareRequest,
-  ...turnRequests,
+  ...leaseRequests,
   ...healingRequests,
   ...keyTraceRequests,
   ...floorRequests,
@@ -101,7 +101,7 @@ const replies = new FormTable<Reply>([
   formOf('pong', kinds.pong, encodePong, decodePong),
   formOf('refused', kinds.refused, encodeRefused, decodeRefused),
   promiseReply,
-  ...turnReplies,
+  ...leaseReplies,
   ...healingReplies,
   keyTraceReply,
   ...floorReplies,

@@ -13,7 +13,7 @@ import { limits } from '../core/limits.ts';
 import { tokenOf } from '../core/ring/token.ts';
 import { formsOf, formOf, key, timeoutMs } from './message-form.ts';
 import { beginFrame, bodyReader, invalidFrame, type MessageHeader } from './message-frame.ts';
-import type { PromiseReply, PrepareRequest, RefusedRecord, TurnRequest, TurnReply } from './messages.ts';
+import type { PromiseReply, PrepareRequest, RefusedRecord, LeaseRequest, LeaseReply } from './messages.ts';
 import { longTailOf, readRecord, readRefusal, refusalBytes } from './request-codec.ts';
 import type { FieldReader, FieldWriter } from '../core/field-bytes.ts';
 import { flag } from '../core/fields.ts';
@@ -87,7 +87,7 @@ function decodePromise(bytes: Uint8Array): PromiseReply {
 export const prepareRequest = formOf('claim', kinds.claim, encodePrepare, decodePrepare);
 export const promiseReply = formOf('claimed', kinds.claimed, encodePromise, decodePromise);
 
-const turnFields = {
+const leaseFields = {
   timeoutMs,
   key: {
     bytes: ({ keyLength }: TokenKey) => keyLength,
@@ -99,8 +99,8 @@ const turnFields = {
   },
 };
 
-export const turnRequests = formsOf<TurnRequest>({
-  'take-turn': [6, turnFields],
-  'end-turn': [7, turnFields],
+export const leaseRequests = formsOf<LeaseRequest>({
+  'take-turn': [6, leaseFields],
+  'end-turn': [7, leaseFields],
 });
-export const turnReplies = formsOf<TurnReply>({ turn: [135, { isWanted: flag }] });
+export const leaseReplies = formsOf<LeaseReply>({ turn: [135, { isWanted: flag }] });

@@ -97,16 +97,16 @@ export const replicaLimits = {
   /** How long a key counts as contended, and so needs a lease, after a conflict with another node. */
   contentionMs: 1_000,
   /** How long a node starts further rounds under one lease: each costs half as much as the first, and other nodes wait meanwhile. */
-  turnRoundsMs: 20,
+  leaseRoundsMs: 20,
   /** A lease expires after this time unless it is extended. Rounds take less, even on a busy machine. */
-  turnMsMax: 250,
+  keyLeaseMsMax: 250,
   /**
    * How long to wait for a reply from a node that has already been silent for the usual time. A healthy node that had nothing to send
    * replies within this time.
    */
   silentAnswerMs: 20,
   /** How long a node waits for a lease: by then two other nodes have had theirs, or the granting replica is silent. */
-  turnWaitMsMax: 600,
+  leaseWaitMsMax: 600,
   /** The maximum extension of an update's timeout while the queue ahead of it makes progress. */
   lineWaitMsMax: 10_000,
   /** The grace period of an undecided transaction, before other requests for its keys abort it. Its rounds take less. */

@@ -1,4 +1,4 @@
-import { TurnKeeper } from './peers/lease-keeper.ts';
+import { LeaseKeeper } from './peers/lease-keeper.ts';
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { defaultTiming, type NodeId } from '../core/config.ts';
@@ -82,7 +82,7 @@ async function startHandler(disk = new SimDisk()): Promise<Node> {
     healing,
     floor: { answer: healing.answer },
     pages: { answer: () => Promise.resolve({ kind: 'pages', records: [] }) },
-    turns: new TurnKeeper(clock, defaultTiming),
+    leases: new LeaseKeeper(clock, defaultTiming),
     messages: { answer: () => ({ kind: 'published', deliveries: 2 }), onReply: () => undefined },
     keyWatch: {
       answer: ({ known }) => Promise.resolve({ kind: 'fingerprints', fingerprints: known }),

@@ -30,7 +30,7 @@ import type {
 import type { RecordRequest } from '../protocol/record-messages.ts';
 import { longTailOf } from '../protocol/request-codec.ts';
 import type { HealingRequests } from './repair/anti-entropy-requests.ts';
-import type { TurnKeeper } from './peers/lease-keeper.ts';
+import type { LeaseKeeper } from './peers/lease-keeper.ts';
 import type { KeyWatch } from './pubsub/key-watch.ts';
 import type { MessageExchange } from './pubsub/message-exchange.ts';
 import type { PageExchange } from './pages/page-exchange.ts';
@@ -60,7 +60,7 @@ interface RequestHandlerOptions {
   /** Answers the leaders of stability floors. */
   readonly floor: Pick<StabilityFloor, 'answer'>;
   /** Grants leases on contended keys. */
-  readonly turns: Pick<TurnKeeper, 'take' | 'end'>;
+  readonly leases: Pick<LeaseKeeper, 'take' | 'end'>;
   /** Receives pub/sub messages, in every epoch. */
   readonly messages: Pick<MessageExchange, 'answer' | 'onReply'>;
   /** Answers nodes that watch a key, in every epoch. */
@@ -181,7 +181,7 @@ export class RequestHandler {
     request: Request,
     ageMs: number,
   ): Reply | Promise<Reply> {
-    const { replica, healing, turns, epoch, condition } = this.#options;
+    const { replica, healing, leases, epoch, condition } = this.#options;
     if (request.kind === 'ping') {
       if (request.rumours !== undefined) this.#options.onRumours?.(from.id, request.rumours);
       const pong = healing.onPing(from, request, header.epoch === epoch);
@@ -202,7 +202,7 @@ export class RequestHandler {
       case 'claim':
         return replica.prepare(request.run, { ageMsMax: request.timeoutMs + ageMs });
       case 'take-turn':
-        return turns
+        return leases
           .take(request.key, from.id)
           .then((given) =>
             given === 'none'
@@ -210,7 +210,7 @@ export class RequestHandler {
               : { kind: 'turn', isWanted: given === 'after others' },
           );
       case 'end-turn':
-        turns.end(request.key, from.id);
+        leases.end(request.key, from.id);
         return { kind: 'turn', isWanted: false };
       case 'get':
         return replying(replica.reads.recordsForPeer(request.keys), (held) => ({

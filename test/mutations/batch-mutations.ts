@@ -122,7 +122,7 @@ export const togetherMutations: readonly Mutation[] = [
     name: 'together-owners-take-turns',
     promise: 'batched reads are spread over the replicas that reply equally fast',
     file: 'src/replica/requests/request-groups.ts',
-    find: 'route.orders[route.turn]',
+    find: 'route.orders[route.rotation]',
     replace: 'route.orders[0]',
     tests: ['src/replica/requests/request-groups.test.ts'],
   },

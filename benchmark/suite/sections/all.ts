@@ -6,7 +6,7 @@ import {
   fillAll,
   fillKeys,
   halfReads,
-  measureInTurns,
+  measureAlternately,
   shortValueBytes,
   usualLoad,
   warmUp,
@@ -68,7 +68,7 @@ async function measureWorkloads(bench: Bench): Measured {
         const spec = { ...usualLoad(bench), valueBytes: recordBytes, mix: workloads[name] };
         return { contestant, operation: name, at: 0, spec };
       });
-    const closed = await measureInTurns(bench, plans, profile.rounds);
+    const closed = await measureAlternately(bench, plans, profile.rounds);
     points.push(...closed, ...(await measureOpen(bench, plans, closed, workloadShare)));
   }
   const openLoop = `${workloadShare * 100} % of each server's own throughput`;
@@ -83,7 +83,7 @@ async function measureLatency(bench: Bench): Measured {
   const plans = bench.contestants.map((contestant): PointPlan => {
     return { contestant, operation: 'mix', at: 0, spec: { ...usualLoad(bench), mix: halfReads } };
   });
-  const closed = await measureInTurns(bench, plans, rounds);
+  const closed = await measureAlternately(bench, plans, rounds);
   const points: Point[] = [...closed];
   for (const share of capacityShares) points.push(...(await measureOpen(bench, plans, closed, share)));
   return { points, settings: { ...usualSettings(bench), operations: 'half reads, half updates' } };
@@ -175,8 +175,8 @@ async function measureCounters(bench: Bench): Measured {
       const plans = redis.map((contestant) => ({ contestant, operation, at: keys, spec }));
       // Earlier sections have created the keys of `SET`, and had its code compiled. This run does the same for counters, and doesn't count.
       const warmUp = plans.map((plan) => ({ ...plan, spec: { ...spec, durationMs: 30 * spec.durationMs } }));
-      if (mix === counts && keys > 1) await measureInTurns(bench, warmUp, 1);
-      points.push(...(await measureInTurns(bench, plans, bench.profile.rounds)));
+      if (mix === counts && keys > 1) await measureAlternately(bench, warmUp, 1);
+      points.push(...(await measureAlternately(bench, plans, bench.profile.rounds)));
     }
   }
   const { keys: _, ...settings } = usualSettings(bench);
@@ -196,7 +196,7 @@ async function measurePutsThenGets(bench: Bench, loads: readonly Load[]): Promis
     const plans = loads.map(({ contestant, at, spec, distribution = 'uniform' }): PointPlan => {
       return { contestant, operation, at, spec: { ...spec, mix: { distribution, shares } } };
     });
-    points.push(...(await measureInTurns(bench, plans, bench.profile.rounds)));
+    points.push(...(await measureAlternately(bench, plans, bench.profile.rounds)));
   }
   return points;
 }
@@ -215,7 +215,7 @@ async function measureOpen(
     const spec = { ...plan.spec, durationMs: openRunMs, pace: { kind: 'open', perSecond } } as const;
     return { ...plan, at: share, spec };
   });
-  return await measureInTurns(bench, open, openRounds);
+  return await measureAlternately(bench, open, openRounds);
 }
 
 function usualSettings({ profile }: Bench): Record<string, string> {

@@ -11,7 +11,7 @@ import { startRedis } from '../../redis-process.ts';
 import {
   allStarted,
   fillKeys,
-  measureInTurns,
+  measureAlternately,
   shortValueBytes,
   usualLoad,
   warmUp,
@@ -115,7 +115,7 @@ async function measureStep(
     const plans = grown.map(({ contestant }): PointPlan => {
       return { contestant, operation, at: keys, spec: { ...usualLoad(bench), keys, mix } };
     });
-    const measured = await measureInTurns(bench, plans, rounds);
+    const measured = await measureAlternately(bench, plans, rounds);
     points.push(
       ...measured.map((point, index) => {
         const footprint = footprints[index];

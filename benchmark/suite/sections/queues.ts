@@ -11,7 +11,7 @@ import { Queue, Worker, type Job } from 'bullmq';
 
 import { openPromise } from '../../../src/core/open-promise.ts';
 import { countMs, latencies, percentilesOf } from '../../latencies.ts';
-import { inTurns, type Bench } from '../bench.ts';
+import { alternately, type Bench } from '../bench.ts';
 import type { RunningContestant } from '../contestants.ts';
 import { cpuSecondsOf, machineCpuSeconds } from '../process-stats.ts';
 import type { Point, Run, Section } from '../results.ts';
@@ -34,7 +34,7 @@ export async function measureQueues(bench: Bench): Promise<Pick<Section, 'settin
   // Code gets compiled in these runs, which don't count.
   for (const { contestant } of plans)
     for (let count = 0; count < 2 * rounds; count++) await measureJobs(contestant, { jobs, round: 0 });
-  const points: Point[] = await inTurns(bench, plans, {
+  const points: Point[] = await alternately(bench, plans, {
     rounds,
     run: ({ contestant }, round) => measureJobs(contestant, { jobs, round }),
   });

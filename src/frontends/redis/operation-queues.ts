@@ -11,7 +11,7 @@ import { RenewedMap } from '../../core/renewed-map.ts';
 import type { Span } from '../../ports/tracing.ts';
 import { currentSpan } from './command-span.ts';
 import type { KeyCell } from './key-cell.ts';
-import { joinMsMax, turnMsMax } from './redis-limits.ts';
+import { joinMsMax, batchCpuMsMax } from './redis-limits.ts';
 import { errorReply, type Reply } from './reply.ts';
 import type { ServerView, Session } from './session.ts';
 import { runInOrder, runStep, type WantedStep } from './operation.ts';
@@ -158,7 +158,7 @@ class Line {
     // If the batch has only one request, an error aborts the whole operation, so that nothing is changed.
     if (first !== undefined && parts.length === 1) return afterParts(first.work(cell), (reply) => [reply]);
     const { wallNow, node } = this.#server;
-    const endMs = wallNow() + turnMsMax;
+    const endMs = wallNow() + batchCpuMsMax;
     return runInOrder(
       parts,
       // The node itself drops a batch only if all its clients have disconnected.

@@ -4,7 +4,7 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import { accessWith, usersWith } from '../../../test/support/access/known-users.ts';
 import { ask, multibulk, startRedisHarness } from '../../../test/support/redis/test-harness.ts';
 import { openPromise } from '../../core/open-promise.ts';
-import { joinMsMax, turnMsMax } from './redis-limits.ts';
+import { joinMsMax, batchCpuMsMax } from './redis-limits.ts';
 
 test('an atomic update uses consensus, and a plain write or a read does not', async (context) => {
   const harness = await startRedisHarness(context);
@@ -160,7 +160,7 @@ test('slow pipelined updates are split into several batches, and keep their orde
   const harness = await startRedisHarness(context);
   const { node } = harness;
   let nowMs = node.wallMs;
-  Object.defineProperty(node, 'wallMs', { get: () => (nowMs += turnMsMax / 2) });
+  Object.defineProperty(node, 'wallMs', { get: () => (nowMs += batchCpuMsMax / 2) });
   const change = node.changeRecords.bind(node);
   let changes = 0;
   node.changeRecords = async (request) => {

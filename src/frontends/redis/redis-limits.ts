@@ -29,7 +29,7 @@ export interface RedisLimits extends RequestLimits {
  * The time slice for one batch of queued updates. The node does nothing else meanwhile, and the replicas have two seconds to reach
  * consensus.
  */
-export const turnMsMax = 50;
+export const batchCpuMsMax = 50;
 
 /** A batch that has waited this long accepts no more clients, because the deadline of its first client applies to all. */
 export const joinMsMax = 500;

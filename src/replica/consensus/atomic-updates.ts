@@ -47,7 +47,7 @@ import type { ReadOutcome, WriteOutcome } from '../requests/request-outcomes.ts'
 import { TransactionLedgers } from '../transactions/transaction-ledgers.ts';
 import { KeyLines } from './key-queues.ts';
 import { heldValueOf } from './key-state.ts';
-import { KeyTurns } from './key-leases.ts';
+import { KeyLeases } from './key-leases.ts';
 import { PaxosPhases } from './paxos-phases.ts';
 import { agreedRead } from './quorum-sizes.ts';
 import {
@@ -101,7 +101,7 @@ export class AtomicUpdates implements Agreement {
       ownersOf: this.#ground.ownersOf,
       actor,
       ledgers: this.#ledgers,
-      turns: new KeyTurns(() => this.#nodeContext, this.#holdersOf),
+      leases: new KeyLeases(() => this.#nodeContext, this.#holdersOf),
       read: (key) => this.#read(key),
       problemWithHome: (key) => problemWithDeciding(homes.of(key)),
     };

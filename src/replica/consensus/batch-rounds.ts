@@ -4,7 +4,7 @@ import { sleep } from '../../ports/clock.ts';
 import type { NodeContext } from '../node-context.ts';
 import { replicaLimits } from '../replica-limits.ts';
 import type { Hold } from './key-queues.ts';
-import type { Turns } from './key-leases.ts';
+import type { Leases } from './key-leases.ts';
 import { recordsOf, type PendingUpdate } from './pending-update.ts';
 import { Round, type RoundEnd, type RoundOptions } from './round.ts';
 
@@ -16,14 +16,14 @@ export async function runRounds(hold: Hold<PendingUpdate>, options: RoundOptions
   const { nodeContext } = options.phases();
   const { clock } = nodeContext;
   const records = recordsOf(hold.left);
-  let turns: Turns | undefined;
+  let leases: Leases | undefined;
   const onKept = (): void => hold.onLong();
   let untilMs = 0;
-  if (records.some(options.turns.isContended) && !hold.left.some(isUrgent)) {
-    await options.turns.take(records, (turns = new Map()), onKept);
+  if (records.some(options.leases.isContended) && !hold.left.some(isUrgent)) {
+    await options.leases.take(records, (leases = new Map()), onKept);
     hold.board();
     // Leases on several records last for one round only, since other nodes may be waiting for any of them.
-    if (records.length === 1) untilMs = clock.monotonicNow() + replicaLimits.turnRoundsMs;
+    if (records.length === 1) untilMs = clock.monotonicNow() + replicaLimits.leaseRoundsMs;
   }
   let end: RoundEnd;
   for (;;) {
@@ -33,16 +33,16 @@ export async function runRounds(hold: Hold<PendingUpdate>, options: RoundOptions
     if (end === 'failed' || hold.isFree) break;
     if (end === 'unfinished') {
       // Keep other nodes off the records during a slow change function: taking a lease twice extends it.
-      for (const key of records) options.turns.note(key);
-      await options.turns.take(records, (turns ??= new Map()), onKept);
-      await options.turns.take(records, turns, onKept);
+      for (const key of records) options.leases.note(key);
+      await options.leases.take(records, (leases ??= new Map()), onKept);
+      await options.leases.take(records, leases, onKept);
     } else if (end === 'done') {
       // While the lease lasts, run further rounds for newly queued updates. They can use the fast path.
-      const isInTurn = untilMs > 0 && clock.monotonicNow() < untilMs;
-      if (!isInTurn || hold.left.length > 0 || !hold.board()) break;
+      const hasLease = untilMs > 0 && clock.monotonicNow() < untilMs;
+      if (!hasLease || hold.left.length > 0 || !hold.board()) break;
     }
   }
-  if (turns !== undefined) for (const endTurn of turns.values()) endTurn();
+  if (leases !== undefined) for (const release of leases.values()) release();
   if (end === 'failed') await pause(hold.left, nodeContext);
   hold.end();
 }

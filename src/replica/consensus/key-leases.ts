@@ -9,14 +9,14 @@ import type { Token } from '../../core/ring/token.ts';
 import { sleep } from '../../ports/clock.ts';
 import type { NodeContext } from '../node-context.ts';
 import type { CallResult } from '../peers/remote-calls.ts';
-import type { TurnGiven } from '../peers/lease-keeper.ts';
+import type { LeaseGiven } from '../peers/lease-keeper.ts';
 import { replicaLimits } from '../replica-limits.ts';
 import type { NamedKey } from './pending-update.ts';
 
 /** For each lease that this node holds, by record name, the function that releases it. */
-export type Turns = Map<string, () => void>;
+export type Leases = Map<string, () => void>;
 
-export class KeyTurns {
+export class KeyLeases {
   readonly #nodeContext: () => NodeContext;
   readonly #holdersOf: (token: Token) => Holders;
   /** Until when each record counts as contended, in monotonic time and ascending order. */
@@ -47,20 +47,20 @@ export class KeyTurns {
    * Acquires or extends the lease on each contended record. The records are sorted by name, which prevents deadlocks between nodes.
    * `onKept` is called each time another node extends its lease.
    */
-  async take(records: readonly NamedKey[], turns: Turns, onKept: () => void): Promise<void> {
+  async take(records: readonly NamedKey[], leases: Leases, onKept: () => void): Promise<void> {
     for (const key of records.filter(this.isContended)) {
       const nodeContext = this.#nodeContext();
       const { calls, config, isUp, clock } = nodeContext;
       const nowMs = clock.monotonicNow();
-      const isSilent = (owner: NodeId): boolean => (nodeContext.turns.silentPeers.get(owner) ?? 0) > nowMs;
+      const isSilent = (owner: NodeId): boolean => (nodeContext.leases.silentPeers.get(owner) ?? 0) > nowMs;
       const keeper = this.#holdersOf(key.token).owners.find((owner) => isUp(owner) && !isSilent(owner));
       if (keeper === undefined) continue;
-      const timeoutMs = Math.min(config.timing.requestTimeoutMs / 2, replicaLimits.turnWaitMsMax);
-      let given: TurnGiven;
+      const timeoutMs = Math.min(config.timing.requestTimeoutMs / 2, replicaLimits.leaseWaitMsMax);
+      let given: LeaseGiven;
       while ((given = await ask(nodeContext, { keeper, key, timeoutMs })) === 'none') onKept();
       if (given === 'after others') this.note(key);
-      turns.set(key.name, () => {
-        if (keeper === config.id) nodeContext.turns.end(key, config.id);
+      leases.set(key.name, () => {
+        if (keeper === config.id) nodeContext.leases.end(key, config.id);
         else calls.ask([keeper], { kind: 'end-turn', timeoutMs, key }, timeoutMs, () => undefined);
       });
     }
@@ -70,16 +70,16 @@ export class KeyTurns {
 async function ask(
   nodeContext: NodeContext,
   { keeper, key, timeoutMs }: { readonly keeper: NodeId; readonly key: NamedKey; readonly timeoutMs: number },
-): Promise<TurnGiven> {
-  const { calls, config, turns, clock } = nodeContext;
-  if (keeper === config.id) return await turns.take(key, config.id);
+): Promise<LeaseGiven> {
+  const { calls, config, leases, clock } = nodeContext;
+  if (keeper === config.id) return await leases.take(key, config.id);
   const asked = calls.askOne(keeper, { kind: 'take-turn', timeoutMs, key }, timeoutMs);
   const result = await unlessSilent(nodeContext, keeper, asked);
   if (result.kind === 'turn') return result.isWanted ? 'after others' : 'at once';
   if (result.kind === 'refused' && result.code === 'OVERLOADED') return 'none';
   // Skip this keeper until it has either been marked down or replied again. RPCs that were cancelled by a change of members or settings say
   // nothing about the keeper.
-  if (!calls.isOver) turns.silentPeers.set(keeper, clock.monotonicNow() + config.timing.peerDownAfterMs);
+  if (!calls.isOver) leases.silentPeers.set(keeper, clock.monotonicNow() + config.timing.peerDownAfterMs);
   return 'at once';
 }
 
@@ -89,11 +89,11 @@ async function unlessSilent(
   keeper: NodeId,
   answer: Promise<CallResult>,
 ): Promise<CallResult> {
-  const { turnMsMax } = replicaLimits;
+  const { keyLeaseMsMax } = replicaLimits;
   for (;;) {
-    const patienceMs = Math.max(turnMsMax / 2, turnMsMax - silentMs(keeper));
+    const patienceMs = Math.max(keyLeaseMsMax / 2, keyLeaseMsMax - silentMs(keeper));
     const result = await Promise.race([answer, sleep(clock, patienceMs)]);
     if (result !== undefined) return result;
-    if (silentMs(keeper) >= turnMsMax) return { kind: 'timeout' };
+    if (silentMs(keeper) >= keyLeaseMsMax) return { kind: 'timeout' };
   }
 }

@@ -67,7 +67,7 @@ test('updates with a common record form one batch, and other updates run separat
   assert.deepEqual(played.look(), ['ab b bf']);
   for (const at of played.holds.keys()) played.finish(at);
   assert.deepEqual(
-    [played.look(replicaLimits.turnMsMax), played.lines.isIdle, played.clock.timers],
+    [played.look(replicaLimits.keyLeaseMsMax), played.lines.isIdle, played.clock.timers],
     [[], true, 0],
   );
 });
@@ -127,7 +127,7 @@ test('a record whose round stalls blocks other records only briefly', () => {
   played.look();
   played.add('ab', 'b', 'd');
   assert.deepEqual(played.look(), []);
-  assert.deepEqual(played.look(replicaLimits.turnMsMax).toSorted(), ['b', 'd']);
+  assert.deepEqual(played.look(replicaLimits.keyLeaseMsMax).toSorted(), ['b', 'd']);
   for (const at of [0, 1, 2, 3]) played.finish(at);
   assert.deepEqual(played.look(), ['ab']);
 });
@@ -137,9 +137,9 @@ test('a slow change function keeps its records locked, and extends the timeouts 
   played.add('ab');
   played.look();
   const [behind] = played.add('b');
-  played.look(replicaLimits.turnMsMax - 1);
+  played.look(replicaLimits.keyLeaseMsMax - 1);
   played.holds[0]?.onLong();
-  assert.deepEqual(played.look(replicaLimits.turnMsMax - 1), []);
+  assert.deepEqual(played.look(replicaLimits.keyLeaseMsMax - 1), []);
   played.holds[0]?.onDone();
   assert.deepEqual(behind?.renewed, ['long', 'short']);
 });
@@ -150,5 +150,5 @@ test('an update that times out leaves no queue behind', () => {
   played.look();
   for (const change of played.add('ab')) change.isSettled = true;
   played.finish(0);
-  assert.deepEqual([played.look(replicaLimits.turnMsMax), played.lines.isIdle], [[], true]);
+  assert.deepEqual([played.look(replicaLimits.keyLeaseMsMax), played.lines.isIdle], [[], true]);
 });

@@ -118,7 +118,7 @@ export class KeyLines<Change extends LinedChange> {
   #leaveFree(line: Line<Change>): void {
     if (line.waiting.length === 0) return this.#lookAt(line);
     if (this.#blocked.size === 0) {
-      this.#clock.startTimer(replicaLimits.turnMsMax, () => {
+      this.#clock.startTimer(replicaLimits.keyLeaseMsMax, () => {
         for (const blocked of this.#blocked) this.#lookAt(blocked);
         this.#blocked.clear();
       });
@@ -161,7 +161,7 @@ export class Hold<Change extends LinedChange> {
   }
 
   isSlow(nowMs: number): boolean {
-    return nowMs - (this.#beganAtMs ?? nowMs) >= replicaLimits.turnMsMax;
+    return nowMs - (this.#beganAtMs ?? nowMs) >= replicaLimits.keyLeaseMsMax;
   }
 
   /** Dequeues an update into this batch, and merges in the other batches of its queues. False if the result would not fit a round. */
@@ -248,7 +248,7 @@ export class Hold<Change extends LinedChange> {
   #freeLater(): void {
     if (this.#lines.length < 2) return;
     this.#cancelTimer?.();
-    this.#cancelTimer = this.#all.clock.startTimer(replicaLimits.turnMsMax, () => this.free());
+    this.#cancelTimer = this.#all.clock.startTimer(replicaLimits.keyLeaseMsMax, () => this.free());
   }
 
   /** Unlocks the queues while this batch continues, so that other updates can start. */

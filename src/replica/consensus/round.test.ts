@@ -27,12 +27,12 @@ import type { NodeContext } from '../node-context.ts';
 import type { TreePages } from '../pages/tree-pages.ts';
 import type { TransactionLedgers } from '../transactions/transaction-ledgers.ts';
 import { KeyLines } from './key-queues.ts';
-import { KeyTurns } from './key-leases.ts';
+import { KeyLeases } from './key-leases.ts';
 import type { Promised, PaxosPhases, Accept } from './paxos-phases.ts';
 import { PendingUpdate, type WantedUpdate } from './pending-update.ts';
 import type { RoundOptions } from './round.ts';
 import { runRounds } from './batch-rounds.ts';
-import { TurnKeeper } from '../peers/lease-keeper.ts';
+import { LeaseKeeper } from '../peers/lease-keeper.ts';
 
 const key = new TextEncoder().encode('hits');
 const owners = ['n1', 'n2', 'n3'] as NodeId[];
@@ -91,7 +91,7 @@ class ScriptedOwners {
         },
         promises: { onItsWay: () => undefined },
       },
-      turns: new TurnKeeper(clock, defaultTiming),
+      leases: new LeaseKeeper(clock, defaultTiming),
     } as unknown as NodeContext;
     const rounds = {
       nodeContext,
@@ -117,7 +117,7 @@ class ScriptedOwners {
       ownersOf,
       actor: 'n1.a',
       ledgers: {} as TransactionLedgers,
-      turns: new KeyTurns(
+      leases: new KeyLeases(
         () => nodeContext,
         () => holders,
       ),

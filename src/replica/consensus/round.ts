@@ -37,7 +37,7 @@ import { decide, type Decided, type DecidedPart, type Part } from './decide.ts';
 import type { Hold } from './key-queues.ts';
 import { unreadable } from './key-state.ts';
 import { tombstoneAtCutoff, withLateWrite } from './late-writes.ts';
-import type { KeyTurns } from './key-leases.ts';
+import type { KeyLeases } from './key-leases.ts';
 import type { Promised, PaxosPhases } from './paxos-phases.ts';
 import type { AcceptResult } from './quorum-sizes.ts';
 import {
@@ -54,7 +54,7 @@ export interface RoundOptions extends Pick<PendingGround, 'ownersOf'> {
   readonly holdersOf: (token: Token) => Holders;
   readonly actor: string;
   readonly ledgers: TransactionLedgers;
-  readonly turns: KeyTurns;
+  readonly leases: KeyLeases;
   /** Reads a record from a majority of its replicas. */
   readonly read: (key: NamedKey) => Promise<ReadOutcome>;
   /** The refusal, if clients can't update this record in this region. */
@@ -157,11 +157,11 @@ export class Round {
   }
 
   #chooseMode(changes: readonly PendingUpdate[], records: readonly NamedKey[]): Ballot['mode'] {
-    const { holdersOf, turns } = this.#options;
+    const { holdersOf, leases } = this.#options;
     if (changes.some(({ needsPrepare }) => needsPrepare)) return 'prepared';
     const mustWrite = records.length > 1 || changes.some(isRewrite);
     // On contended records, fast-path writes would abort the transactions of other nodes.
-    if (mustWrite && records.some(turns.isContended)) return 'prepared';
+    if (mustWrite && records.some(leases.isContended)) return 'prepared';
     if (records.every(({ token }) => canUseFastPath(this.#phases, holdersOf(token)))) return 'fast';
     const isOwner = ({ token }: NamedKey): boolean =>
       holdersOf(token).owners.includes(this.#nodeContext.config.id);
@@ -250,7 +250,7 @@ export class Round {
   /** The prepare phase. Resolves to the records for which a quorum promised. */
   async #prepare(records: readonly NamedKey[], dot: Dot): Promise<readonly Part[]> {
     const { checksum, clock, observer } = this.#nodeContext;
-    const { holdersOf, turns } = this.#options;
+    const { holdersOf, leases } = this.#options;
     observer.count('agreement.rounds');
     const span = this.#span;
     const prepares = records.map(async (key): Promise<readonly Part[]> => {
@@ -263,7 +263,7 @@ export class Round {
       const { newest } = promised;
       // Aborting a transaction is expensive, so take the key's lease if another node wrote it recently.
       const isOfOthers = records.length > 1 && newest !== undefined && newest.actor !== dot.actor;
-      if (isOfOthers && clock.wallNow() - newest.wallMs < replicaLimits.contentionMs) turns.note(key);
+      if (isOfOthers && clock.wallNow() - newest.wallMs < replicaLimits.contentionMs) leases.note(key);
       return [this.#partOf(key, promised)];
     });
     const parts = (await Promise.all(prepares)).flat();
@@ -274,8 +274,8 @@ export class Round {
 
   /** Handles a failed prepare. The record is contended, or too few replicas are up: in that case its unsent updates fail immediately. */
   #onRefused(key: NamedKey): void {
-    const { holdersOf, turns, ownersOf } = this.#options;
-    turns.note(key);
+    const { holdersOf, leases, ownersOf } = this.#options;
+    leases.note(key);
     const needed = Math.max(this.#phases.needed.toPrepare, this.#phases.needed.toAccept);
     if (fewestOwners(holdersOf(key.token), this.#nodeContext.isUp) >= needed) return;
     const message = `no quorum: ${needed} replicas of the key must be up (${ownersOf(key)})`;
@@ -499,7 +499,7 @@ export class Round {
     ledger: Uint8Array | undefined,
   ): Promise<AcceptResult> {
     const { checksum, observer } = this.#nodeContext;
-    const { holdersOf, turns } = this.#options;
+    const { holdersOf, leases } = this.#options;
     const isPrepared = ballot.mode === 'prepared';
     assert(ballot.mode !== 'read-only', 'a ballot is prepared or promised before it is proposed');
     const span = this.#span;
@@ -514,7 +514,7 @@ export class Round {
         const onResult = (result: AcceptResult): void => {
           if (result !== 'chosen') {
             worst = result;
-            turns.note(key);
+            leases.note(key);
             if (!isPrepared) observer.count('agreement.quick-missed');
           }
           if (--awaited === 0) resolve(worst);

@@ -131,7 +131,7 @@ export class TreePages implements PageSource {
         else if (isBehind) found.set(text, name);
       }
     };
-    for (let turn = 0; turn < 2 && count > 1; turn++) for (const { root } of this.trees) look(root);
+    for (let pass = 0; pass < 2 && count > 1; pass++) for (const { root } of this.trees) look(root);
     return found.values();
   }
 

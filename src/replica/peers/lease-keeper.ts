@@ -14,11 +14,11 @@ import type { CancelTimer, Clock } from '../../ports/clock.ts';
 import { replicaLimits } from '../replica-limits.ts';
 
 /** When a node got its lease. `none`: it got no lease, and may ask again. */
-export type TurnGiven = 'at once' | 'after others' | 'none';
+export type LeaseGiven = 'at once' | 'after others' | 'none';
 
 interface WaitingNode {
   readonly node: NodeId;
-  readonly tell: (given: TurnGiven) => void;
+  readonly tell: (given: LeaseGiven) => void;
 }
 
 /** An extended lease lasts this many times as long as a new lease. Its holder asks again well within that time. */
@@ -26,7 +26,7 @@ const keptFactor = 4;
 /** A node that waits for an extended lease gets a reply after this time, which shows that this node is alive. */
 const toldAfterMs = 100;
 
-interface KeyTurn {
+interface KeyLease {
   readonly node: NodeId;
   /** In the order of arrival. */
   readonly waiting: WaitingNode[];
@@ -34,14 +34,14 @@ interface KeyTurn {
   readonly cancelEnd: CancelTimer;
 }
 
-export class TurnKeeper {
+export class LeaseKeeper {
   readonly #clock: Clock;
   /** The current leases, by key. */
-  readonly #turns = new Map<string, KeyTurn>();
+  readonly #leases = new Map<string, KeyLease>();
 
   /** Peers that did not answer this node's lease request, and until when they are skipped (monotonic time). */
   readonly silentPeers = new Map<NodeId, number>();
-  readonly #turnMsMax: number;
+  readonly #keyLeaseMsMax: number;
   readonly #silentMs: (node: NodeId) => number;
 
   constructor(
@@ -52,30 +52,30 @@ export class TurnKeeper {
     this.#clock = clock;
     this.#silentMs = silentMs;
     // If a node fails during its lease, the next node must still be able to finish within its timeout.
-    this.#turnMsMax = Math.min(replicaLimits.turnMsMax, requestTimeoutMs / 4);
+    this.#keyLeaseMsMax = Math.min(replicaLimits.keyLeaseMsMax, requestTimeoutMs / 4);
   }
 
   /** Resolves when the node has the lease, or when it should ask again. */
-  take(key: KeyBytes, node: NodeId): Promise<TurnGiven> {
+  take(key: KeyBytes, node: NodeId): Promise<LeaseGiven> {
     const name = keyText(key);
-    const turn = this.#turns.get(name);
-    if (turn === undefined) {
+    const lease = this.#leases.get(name);
+    if (lease === undefined) {
       this.#begin(name, node, []);
       return Promise.resolve('at once');
     }
-    if (turn.node === node) {
-      turn.cancelEnd();
-      for (const { tell } of turn.waiting.splice(0)) tell('none');
-      this.#begin(name, node, turn.waiting, 'kept');
+    if (lease.node === node) {
+      lease.cancelEnd();
+      for (const { tell } of lease.waiting.splice(0)) tell('none');
+      this.#begin(name, node, lease.waiting, 'kept');
       return Promise.resolve('at once');
     }
     return new Promise((resolve) => {
       const waiter = { node, tell: resolve };
-      turn.waiting.push(waiter);
-      if (!turn.isKept) return;
+      lease.waiting.push(waiter);
+      if (!lease.isKept) return;
       this.#clock.startTimer(toldAfterMs, () => {
-        const place = turn.waiting.indexOf(waiter);
-        if (place >= 0) turn.waiting.splice(place, 1);
+        const place = lease.waiting.indexOf(waiter);
+        if (place >= 0) lease.waiting.splice(place, 1);
         resolve('none');
       });
     });
@@ -87,37 +87,37 @@ export class TurnKeeper {
    */
   end(key: KeyBytes, node: NodeId): void {
     const name = keyText(key);
-    const turn = this.#turns.get(name);
-    if (turn?.node === node) return this.#next(name);
-    const place = turn?.waiting.findIndex((waiter) => waiter.node === node) ?? -1;
-    if (place >= 0) turn?.waiting.splice(place, 1)[0]?.tell('none');
+    const lease = this.#leases.get(name);
+    if (lease?.node === node) return this.#next(name);
+    const place = lease?.waiting.findIndex((waiter) => waiter.node === node) ?? -1;
+    if (place >= 0) lease?.waiting.splice(place, 1)[0]?.tell('none');
   }
 
   /** Releases the leases of a node that is down. */
   onDown(node: NodeId): void {
-    for (const [name, turn] of [...this.#turns]) if (turn.node === node) this.#next(name);
+    for (const [name, lease] of [...this.#leases]) if (lease.node === node) this.#next(name);
   }
 
   #next(name: string): void {
-    const turn = this.#turns.get(name);
-    if (turn === undefined) return;
-    turn.cancelEnd();
-    this.#turns.delete(name);
+    const lease = this.#leases.get(name);
+    if (lease === undefined) return;
+    lease.cancelEnd();
+    this.#leases.delete(name);
     // Skip silent nodes, which would hold each lease until it expires.
-    let next = turn.waiting.shift();
-    while (next !== undefined && this.#silentMs(next.node) >= this.#turnMsMax) {
+    let next = lease.waiting.shift();
+    while (next !== undefined && this.#silentMs(next.node) >= this.#keyLeaseMsMax) {
       next.tell('none');
-      next = turn.waiting.shift();
+      next = lease.waiting.shift();
     }
     if (next === undefined) return;
-    this.#begin(name, next.node, turn.waiting);
+    this.#begin(name, next.node, lease.waiting);
     next.tell('after others');
   }
 
   #begin(name: string, node: NodeId, waiting: WaitingNode[], kept?: 'kept'): void {
     const isKept = kept !== undefined;
-    const lastsMs = isKept ? keptFactor * this.#turnMsMax : this.#turnMsMax;
+    const lastsMs = isKept ? keptFactor * this.#keyLeaseMsMax : this.#keyLeaseMsMax;
     const cancelEnd = this.#clock.startTimer(lastsMs, () => this.#next(name));
-    this.#turns.set(name, { node, waiting, isKept, cancelEnd });
+    this.#leases.set(name, { node, waiting, isKept, cancelEnd });
   }
 }

@@ -1,7 +1,7 @@
 /** Which replies a coordinator trusts. The flows themselves are in node-context.test.ts. */
 
 import { openPromise } from '../../core/open-promise.ts';
-import { TurnKeeper } from '../peers/lease-keeper.ts';
+import { LeaseKeeper } from '../peers/lease-keeper.ts';
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SiblingKeys } from '../../core/siblings/sibling-keys.ts';
@@ -134,7 +134,7 @@ async function startCoordinator(
     hedging: new HedgePacing({ delayMsMax: 50, usualMsMax: () => suspicion.usualMsMax }),
     hintAdmission: new HintAdmission(),
     writesUnderWay: new WritesUnderWay(),
-    turns: new TurnKeeper(clock, defaultTiming),
+    leases: new LeaseKeeper(clock, defaultTiming),
     agreement: {
       finish: () => assert.fail('nothing is agreed on here'),
       replay: () => assert.fail('there are no hints'),

@@ -198,7 +198,7 @@ export class Coordinator implements ClientRequests {
     if (problem === undefined && this.gate.tryEnter()) return true;
     const refuse = (reason: Refusal): void =>
       read.onOutcome({ kind: 'unavailable', answered: 0, required: r, ...reason });
-    if (problem === undefined) this.#waitForTurn(this.#reads, { request: read, refuse, quorum: r });
+    if (problem === undefined) this.#waitForAdmission(this.#reads, { request: read, refuse, quorum: r });
     else refuse(problem);
     return false;
   }
@@ -215,7 +215,7 @@ export class Coordinator implements ClientRequests {
     const waiter = { request: write, refuse, quorum: w };
     if (problem !== undefined) refuse(problem);
     else if (isLong) this.#waitWithLong(waiter);
-    else this.#waitForTurn(this.#writes, waiter);
+    else this.#waitForAdmission(this.#writes, waiter);
     return false;
   }
 
@@ -230,7 +230,7 @@ export class Coordinator implements ClientRequests {
     this.#longWrites.enter(write, {
       begin: () => {
         if (this.gate.tryEnter()) this.#beginWrites([write], 0);
-        else this.#waitForTurn(this.#writes, { ...waiter, refuse: refuseBegun });
+        else this.#waitForAdmission(this.#writes, { ...waiter, refuse: refuseBegun });
       },
       refuse: (reason) => refuse(this.#refusalFor(reason)),
     });
@@ -272,7 +272,7 @@ export class Coordinator implements ClientRequests {
   }
 
   /** Queues a request for admission. Requests that are admitted in the same tick start together. */
-  #waitForTurn<Request extends ClientRequest<never>>(
+  #waitForAdmission<Request extends ClientRequest<never>>(
     waiting: RequestQueue<Request>,
     waiter: QueuedRequest<Request>,
   ): void {

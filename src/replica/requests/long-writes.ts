@@ -13,12 +13,12 @@ import type { RefusalReason } from './admission-gate.ts';
 import type { WriteRequest } from './client-request.ts';
 
 /** Exactly one callback is called, once: `begin` when the write is admitted, otherwise `refuse`. */
-interface TurnCallbacks {
+interface AdmissionCallbacks {
   readonly begin: () => void;
   readonly refuse: (reason: RefusalReason) => void;
 }
 
-interface QueuedWrite extends TurnCallbacks {
+interface QueuedWrite extends AdmissionCallbacks {
   readonly bytes: number;
   readonly client: WriteRequest['client'];
   readonly untilMs: number;
@@ -42,10 +42,10 @@ export class LongWrites {
   }
 
   /** Queues a write, which may be admitted during the call. After `begin` the write must call `leave` once. */
-  enter({ value, client, options }: WriteRequest, turn: TurnCallbacks): void {
+  enter({ value, client, options }: WriteRequest, callbacks: AdmissionCallbacks): void {
     const waitMsMax = options?.timeoutMs ?? replicaLimits.longWriteWaitMsMax;
     const untilMs = this.#clock.monotonicNow() + waitMsMax;
-    this.#queue.push({ ...turn, client, untilMs, bytes: value.length });
+    this.#queue.push({ ...callbacks, client, untilMs, bytes: value.length });
     if (this.#queue.length === 1) this.#beginNext();
   }
 

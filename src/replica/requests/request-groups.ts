@@ -28,7 +28,7 @@ export interface Route {
    */
   readonly orders: readonly (readonly NodeId[])[];
   /** The order that was used last. */
-  turn: number;
+  rotation: number;
   readonly holders: Holders;
 }
 
@@ -94,8 +94,8 @@ export class RequestRoutes {
 
   /** The order of nodes for the next batch of reads. */
   takeOrder(route: Route): readonly NodeId[] {
-    route.turn = (route.turn + 1) % route.orders.length;
-    return route.orders[route.turn] ?? route.holders.owners;
+    route.rotation = (route.rotation + 1) % route.orders.length;
+    return route.orders[route.rotation] ?? route.holders.owners;
   }
 
   /**
@@ -136,7 +136,7 @@ export class RequestRoutes {
     const { byNodes } = this.#planned;
     let route = byNodes.get(name);
     if (route === undefined) {
-      route = { orders: this.#orders(nodes, owners, rank), turn: 0, holders };
+      route = { orders: this.#orders(nodes, owners, rank), rotation: 0, holders };
       byNodes.set(name, route);
     }
     return route;
@@ -159,10 +159,10 @@ export class RequestRoutes {
     }
     const equals = nodes.slice(from, to);
     if (equals.length < 2) return [nodes];
-    return equals.map((_, turn) => [
+    return equals.map((_, rotation) => [
       ...nodes.slice(0, from),
-      ...equals.slice(turn),
-      ...equals.slice(0, turn),
+      ...equals.slice(rotation),
+      ...equals.slice(0, rotation),
       ...nodes.slice(to),
     ]);
   }

@@ -158,7 +158,7 @@ export class StoreCaches {
 
   /** Adopts newer settings, and ignores older settings. Durable when it resolves. */
   async follow(settings: CacheSettings): Promise<void> {
-    await this.#inTurn(async () => {
+    await this.#serially(async () => {
       if (compareSettings(settings, this.#settings) <= 0) return;
       await this.#save({ cuts: this.cuts.all, settings });
       this.#settings = settings;
@@ -177,7 +177,7 @@ export class StoreCaches {
    */
   async raise(raised: readonly CacheCut[]): Promise<void> {
     if (this.cuts.higher(raised).length === 0) return;
-    await this.#inTurn(async () => {
+    await this.#serially(async () => {
       const higher = this.cuts.higher(raised);
       const next = new CacheCuts();
       next.raise([...this.cuts.all, ...higher]);
@@ -189,7 +189,7 @@ export class StoreCaches {
   }
 
   /** Changes the file after all earlier changes. */
-  #inTurn(change: () => Promise<void>): Promise<void> {
+  #serially(change: () => Promise<void>): Promise<void> {
     const result = this.#changing.then(() => (this.#stop.signal.aborted ? undefined : change()));
     this.#changing = result.catch(() => undefined);
     return result;

@@ -35,7 +35,7 @@ export class KeyMemory {
   #words: Uint32Array;
   #bytes: Uint8Array;
   #taken = 0;
-  #turn = 0;
+  #rotation = 0;
 
   /** `slotsMax` is a power of two. */
   constructor(slotsMax: number = storageLimits.keysRemembered) {
@@ -124,8 +124,8 @@ export class KeyMemory {
       const slot = first + ((high + way) & (ways - 1));
       if (this.#words[slot * slotWords + 5] === 0) return slot;
     }
-    this.#turn = (this.#turn + 1) & (ways - 1);
-    return first + this.#turn;
+    this.#rotation = (this.#rotation + 1) & (ways - 1);
+    return first + this.#rotation;
   }
 
   /** Doubles the slots. Every set becomes two, so all keys stay. */

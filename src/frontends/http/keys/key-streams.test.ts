@@ -45,13 +45,13 @@ test('a stream names the keys that have changed, and those below a prefix', asyn
 
 test('a client gets the lock on a key when the previous holder releases it', async (t) => {
   const harness = await startHarness(t);
-  const turnAt = async (...keys: readonly string[]): Promise<Stream> =>
+  const lockAt = async (...keys: readonly string[]): Promise<Stream> =>
     await openStream(harness, '/keys/turn', { keys: keys.map((key) => ({ key })) });
-  const first = await turnAt('a', 'b');
+  const first = await lockAt('a', 'b');
   await first.hears('data: {}');
-  const second = await turnAt('b');
+  const second = await lockAt('b');
   await second.hears(': in line');
-  const other = await turnAt('c');
+  const other = await lockAt('c');
   await other.hears('data: {}');
   first.end();
   await second.hears('data: {}');

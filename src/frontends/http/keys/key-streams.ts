@@ -14,7 +14,7 @@
 
 import * as z from 'zod';
 
-import { UpdateTurns } from '../../../client/update-queues.ts';
+import { UpdateQueues } from '../../../client/update-queues.ts';
 import { equalRanges } from '../../../core/bytes.ts';
 import { badRequest, StoreError } from '../../../core/errors.ts';
 import { keyBytes, keyText } from '../../../core/record/key-bytes.ts';
@@ -39,7 +39,7 @@ const watchBody = z.strictObject({
   keys: keys.default([]),
   prefixes: z.array(z.string()).max(keysMax).default([]),
 });
-const turnBody = z.strictObject({ keys: keys.min(1) });
+const lockBody = z.strictObject({ keys: keys.min(1) });
 
 interface KeyStreamsOptions {
   readonly node: NodeApi;
@@ -49,7 +49,7 @@ interface KeyStreamsOptions {
 }
 
 export function keyStreamRoutes({ node, access, streams, heap }: KeyStreamsOptions): readonly Route[] {
-  const turns = new UpdateTurns((delayMs, callback) => {
+  const updateQueues = new UpdateQueues((delayMs, callback) => {
     const timer = setTimeout(callback, delayMs);
     return () => clearTimeout(timer);
   });
@@ -86,11 +86,11 @@ export function keyStreamRoutes({ node, access, streams, heap }: KeyStreamsOptio
     routeWithBody(
       'POST /keys/turn',
       'user',
-      turnBody,
+      lockBody,
       ({ body, reply }) => {
         const names = body.keys.map((fields, index) => keyOfFields(fields, `keys.${index}.`));
         checkMayWrite(reply.user, names);
-        takeTurn(turns, streams, { reply, names });
+        takeLock(updateQueues, streams, { reply, names });
         return undefined;
       },
       bodyBytesMax,
@@ -105,15 +105,15 @@ function checkMayWrite(user: User | undefined, names: readonly Uint8Array[]): vo
   throw new StoreError('PERMISSION_DENIED', 'this user may not write all of these keys');
 }
 
-function takeTurn(
-  turns: UpdateTurns,
+function takeLock(
+  updateQueues: UpdateQueues,
   streams: EventStreams,
   { reply, names }: { readonly reply: ClientReply; readonly names: readonly Uint8Array[] },
 ): void {
   streams.open(reply, { names }, ': in line\n\n', () => {
-    const turn = turns.take(names.map((name) => keyText(keyBytes(name))));
-    void turn.begun.then(() => streams.send(reply, 'data: {}\n\n'));
-    return turn.end;
+    const lock = updateQueues.take(names.map((name) => keyText(keyBytes(name))));
+    void lock.begun.then(() => streams.send(reply, 'data: {}\n\n'));
+    return lock.end;
   });
 }
 

@@ -15,7 +15,7 @@ import type { Span } from '../../../ports/tracing.ts';
 import { clientLimits } from '../../client-limits.ts';
 import { storedKeyOf } from '../database.ts';
 import type { KeyCell, Repeated } from '../key-cell.ts';
-import { turnMsMax } from '../redis-limits.ts';
+import { batchCpuMsMax } from '../redis-limits.ts';
 import { CommandError, errorReply, type ErrorReply, type Reply } from '../reply.ts';
 import type { ServerView, Session, SessionWaiter } from '../session.ts';
 import { runStep, type WantedStep } from '../operation.ts';
@@ -107,7 +107,7 @@ interface Found {
   /** Clients that get a reply without an update. */
   readonly answers: ReadonlyMap<Waiter, Reply>;
   /** The next batch: the first clients for which an update would pop an element. */
-  readonly turn: readonly Waiter[];
+  readonly batch: readonly Waiter[];
 }
 
 /** The elements that one run of an update pops, and the key's expiry before the update. */
@@ -207,8 +207,8 @@ class Line {
     this.problem = undefined;
     for (const [waiter, reply] of found.answers) waiter.end(reply);
     // The queue of another key may have been faster.
-    const turn = found.turn.filter((waiter) => this.#isFree(waiter));
-    if (turn.length > 0) await this.#give(turn);
+    const batch = found.batch.filter((waiter) => this.#isFree(waiter));
+    if (batch.length > 0) await this.#give(batch);
     this.#entering.clear();
     if (this.#waiters.size === 0) return;
     this.#endWatch ??= server.node.watch(
@@ -251,7 +251,7 @@ class Line {
       session.has((user) => user.mayWrite(session.storedKeyOf(this.key))),
     );
     for (const waiter of next) if (!allowed.includes(waiter)) answers.set(waiter, noPermission);
-    return { answers, turn: this.#ofOneUser(allowed) };
+    return { answers, batch: this.#ofOneUser(allowed) };
   }
 
   /** The leading waiters with the same user: every client in a batch needs permission for all keys that the batch writes. */
@@ -275,16 +275,16 @@ class Line {
   }
 
   /** Pops for as many clients as the value has elements for, in one atomic update. */
-  async #give(turn: readonly Waiter[]): Promise<void> {
+  async #give(batch: readonly Waiter[]): Promise<void> {
     const server = this.#server;
-    for (const waiter of turn) waiter.isBusy = true;
+    for (const waiter of batch) waiter.isBusy = true;
     /** The clients for which any run of the update has popped an element. Only the last run counts. */
     const tried = new Set<Waiter>();
     const give: Repeated<Given> = (cell) => {
       const { expiresAtMs } = cell;
-      const endMs = server.wallNow() + turnMsMax;
+      const endMs = server.wallNow() + batchCpuMsMax;
       const taken = new Map<Waiter, Taken>();
-      for (const waiter of turn) {
+      for (const waiter of batch) {
         const given = waiter.isOpen ? this.#takeFor(waiter, cell) : undefined;
         if (given !== undefined) taken.set(waiter, given);
         if (!cell.isThere || server.wallNow() > endMs) break;
@@ -292,14 +292,14 @@ class Line {
       for (const waiter of taken.keys()) tried.add(waiter);
       return { taken, expiresAtMs };
     };
-    const sessions = turn.map(({ session }) => session);
-    const span = turn.find((waiter) => waiter.span !== undefined)?.span;
+    const sessions = batch.map(({ session }) => session);
+    const span = batch.find((waiter) => waiter.span !== undefined)?.span;
     const outcome = await this.#change(sessions, { work: give, span }).catch(replyOfThrown);
     const { taken, expiresAtMs } = 'kind' in outcome ? nothingGiven : outcome;
     const problem = 'kind' in outcome ? outcome : undefined;
     const isUnknown = problem?.text.startsWith('UNKNOWN') === true;
     const lost: Taken[] = [];
-    for (const waiter of turn) {
+    for (const waiter of batch) {
       const given = taken.get(waiter);
       if (isUnknown && tried.has(waiter)) waiter.answer(problem);
       else if (given === undefined) waiter.release();
@@ -311,7 +311,7 @@ class Line {
     if (lost.length > 0) await this.#putBack(lost, expiresAtMs);
     if (problem !== undefined) this.#fail(problem, isUnknown || isTemporary(problem));
     // Elements may be left for other clients.
-    else if (taken.size > 0 || turn.every(({ isAnswered }) => isAnswered)) void this.lookAnew();
+    else if (taken.size > 0 || batch.every(({ isAnswered }) => isAnswered)) void this.lookAnew();
   }
 
   /** Runs an atomic update with an extended timeout, so that a popped element is never lost while its client is connected. */

@@ -52,13 +52,13 @@ export const takingCommands: readonly Command[] = [
     'blmove source destination <LEFT | RIGHT> <LEFT | RIGHT> timeout',
     'list write 6.2.0 denyoom noscript blocking',
     'Like LMOVE, but blocks until there is an element.',
-    (words) => turn(words, endOf(words[3]), endOf(words[4])),
+    (words) => moveElement(words, endOf(words[3]), endOf(words[4])),
   ),
   taking(
     'brpoplpush source destination timeout',
     'list write 2.2.0 denyoom noscript blocking',
     'Like RPOPLPUSH, but blocks until there is an element.',
-    (words) => turn(words, 'tail', 'head'),
+    (words) => moveElement(words, 'tail', 'head'),
   ),
   taking(
     'zmpop numkeys key [key ...] <MIN | MAX> [COUNT count]',
@@ -114,7 +114,7 @@ function turning(
     call,
     traits,
     summary,
-    (cell, words) => turn(words, ...endsOf(words))(cell)?.reply ?? nullReply,
+    (cell, words) => moveElement(words, ...endsOf(words))(cell)?.reply ?? nullReply,
   );
 }
 
@@ -152,7 +152,7 @@ function pushOf(end: End): string {
   return end === 'head' ? 'lpush' : 'rpush';
 }
 
-function turn([, , destination = Buffer.alloc(0)]: Words, from: End, to: End): Take {
+function moveElement([, , destination = Buffer.alloc(0)]: Words, from: End, to: End): Take {
   return (cell) => {
     const items = cell.as('list');
     if (items === undefined) return undefined;

@@ -33,7 +33,7 @@ const channel = Buffer.from('expired-keys');
 /** Keys that expire within this interval are checked together. */
 const bucketMs = 50;
 /** How long a replica waits for the previous replica to raise the event. */
-const turnMs = 1_000;
+const delayPerRankMs = 1_000;
 const retryMs = 500;
 /** Timers don't support much longer delays. */
 const delayMsMax = 2 ** 30;
@@ -127,26 +127,26 @@ export class ExpiredKeys implements KeyNewsListener {
     }
     const { onExpired, isEventWanted } = this.#options;
     onExpired(key);
-    if (isEventWanted()) this.#takeTurn(name, atMs);
+    if (isEventWanted()) this.#announceByRank(name, atMs);
     else this.#expiries.delete(name);
   }
 
-  #takeTurn(name: string, atMs: number): void {
+  #announceByRank(name: string, atMs: number): void {
     const { node, after, wallNow } = this.#server;
     const key = Buffer.from(name, 'latin1');
     const up = new Set(node.peers().flatMap((peer) => (peer.up ? [peer.id] : [])));
     const owners = node.placementOf(key).owners.filter((owner) => owner === node.id || up.has(owner));
-    const turn = owners.includes(node.id) ? owners.indexOf(node.id) : owners.length;
+    const rank = owners.includes(node.id) ? owners.indexOf(node.id) : owners.length;
     // A node that has stalled must first receive the events that other nodes have raised meanwhile.
-    const isLate = wallNow() - atMs > turnMs / 2;
+    const isLate = wallNow() - atMs > delayPerRankMs / 2;
     const tell = (): void => {
       if (this.#expiries.get(name) !== atMs) return;
       const content = Buffer.from(JSON.stringify([name, atMs]));
       void node.messages.publish({ channel, content, isSharded: false, isForNodes: true });
       this.#options.tell(key);
     };
-    if (turn === 0 && !isLate) tell();
-    else after(turnMs * turn + (isLate ? turnMs / 2 : 0), tell);
+    if (rank === 0 && !isLate) tell();
+    else after(delayPerRankMs * rank + (isLate ? delayPerRankMs / 2 : 0), tell);
   }
 
   /** Scans for keys with an expiry, and yields between pages. */

@@ -39,7 +39,7 @@ interface LuaExports extends LuaApi {
     readonly grow: (slots: number) => number;
   };
   readonly __wasm_call_ctors: () => void;
-  readonly turnsLeft: { value: number };
+  readonly iterationsLeft: { value: number };
   readonly lua_newthread: (state: number) => number;
   readonly lua_sethook: (state: number, hook: number, mask: number, count: number) => void;
   readonly lua_yield: (state: number, results: number) => number;
@@ -255,7 +255,7 @@ export class LuaMachine {
     }
     Object.assign(imports['env'] ?? {}, {
       [asks]: () => {
-        this.#lua.turnsLeft.value = clientLimits.scriptTurnsUnwatched;
+        this.#lua.iterationsLeft.value = clientLimits.scriptIterationsUnwatched;
         this.#checkTime();
         return 0;
       },

@@ -14,7 +14,7 @@ const externalKinds = { function: 0, table: 1, memory: 2, global: 3 };
 const i32 = 0x7f;
 
 /** The export name of the counter. It starts at 1, so that the first loop calls the import at once. */
-const turnsLeftExport = 'turnsLeft';
+const iterationsLeftExport = 'iterationsLeft';
 
 /**
  * The module with a counter in its loops. `asks` names an imported function without parameters and with one
@@ -51,7 +51,7 @@ export function meteredModule(module: Uint8Array, asks: string): Uint8Array<Arra
     if (id === sectionIds.global) {
       content = withEntry(section, end, [i32, 1, 0x41, 1, 0x0b]);
     } else if (id === sectionIds.export) {
-      const name = Buffer.from(turnsLeftExport);
+      const name = Buffer.from(iterationsLeftExport);
       content = withEntry(section, end, [name.length, ...name, externalKinds.global, ...unsigned(counter)]);
     } else if (id === sectionIds.code) {
       content = meteredCode(section, Uint8Array.from(check));
