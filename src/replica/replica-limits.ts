@@ -108,7 +108,7 @@ export const replicaLimits = {
   /** How long a node waits for a lease: by then two other nodes have had theirs, or the granting replica is silent. */
   leaseWaitMsMax: 600,
   /** The maximum extension of an update's timeout while the queue ahead of it makes progress. */
-  lineWaitMsMax: 10_000,
+  keyQueueWaitMsMax: 10_000,
   /** The grace period of an undecided transaction, before other requests for its keys abort it. Its rounds take less. */
   transactionGraceMs: 200,
   /** How often those requests check whether the transaction is decided. */

@@ -7,7 +7,7 @@ const contract = 'src/storage/log-store-contract.test.ts';
 const agreement = 'src/replica/consensus/consensus.test.ts';
 const ownersToBe = 'src/replica/consensus/pending-owners.test.ts';
 const rottenKeys = 'src/replica/consensus/corrupt-keys.test.ts';
-const line = 'src/replica/consensus/round.test.ts';
+const round = 'src/replica/consensus/round.test.ts';
 const runs = 'src/replica/consensus/fast-path.test.ts';
 const reservedBallots = 'src/storage/write/reserved-ballots.test.ts';
 
@@ -58,7 +58,7 @@ export const agreementMutations: readonly Mutation[] = [
     file: 'src/replica/consensus/decide.ts',
     find: "if (fate === 'took-effect') return outcome;",
     replace: '',
-    tests: [line],
+    tests: [round],
   },
   {
     name: 'agreement-clients-retry-once',
@@ -66,7 +66,7 @@ export const agreementMutations: readonly Mutation[] = [
     file: 'src/replica/consensus/decide.ts',
     find: "if (fates.includes('took-effect')) return { kind: 'repeated', attempt, held: only?.held };",
     replace: '',
-    tests: [line],
+    tests: [round],
   },
   {
     name: 'agreement-next-round-for-the-rest',
@@ -82,7 +82,7 @@ export const agreementMutations: readonly Mutation[] = [
     file: 'src/replica/consensus/round.ts',
     find: ' || decided.changes.some(({ change }) => change.isSettled)',
     replace: '',
-    tests: [line],
+    tests: [round],
   },
   {
     name: 'agreement-hints-count-for-nothing',
@@ -106,7 +106,7 @@ export const agreementMutations: readonly Mutation[] = [
     file: 'src/replica/consensus/round.ts',
     find: "if (result === 'chosen') return this.#settle(decided, ballot);",
     replace: "if (result === 'chosen' || made.length === 0) return this.#settle(decided, ballot);",
-    tests: [line],
+    tests: [round],
   },
   {
     name: 'agreement-reads-settle',
@@ -250,7 +250,7 @@ export const agreementMutations: readonly Mutation[] = [
     file: 'src/replica/consensus/batch-rounds.ts',
     find: 'else for (const change of hold.left) change.needsPrepare = true;',
     replace: "else for (const change of hold.left) change.needsPrepare = end !== 'failed';",
-    tests: [line],
+    tests: [round],
   },
   {
     name: 'quick-changes-bound-of-former-lives',

@@ -7,7 +7,7 @@ const shared = 'src/replica/transactions/shared-rounds.test.ts';
 const ledgers = 'src/replica/transactions/transaction-ledgers.test.ts';
 const writeIntents = 'src/replica/transactions/write-intents.test.ts';
 const round = 'src/replica/consensus/round.ts';
-const keyLines = 'src/replica/consensus/key-queues.ts';
+const keyQueues = 'src/replica/consensus/key-queues.ts';
 const transactionLedgers = 'src/replica/transactions/transaction-ledgers.ts';
 const ledgerReads = 'src/replica/transactions/ledger-reads.ts';
 
@@ -144,10 +144,10 @@ export const transactionMutations: readonly Mutation[] = [
   {
     name: 'steps-wait-in-line',
     promise: 'a transaction on several busy keys runs before later ones',
-    file: keyLines,
-    find: 'if (!lines.every((other) => other === line || this.#firstOf(other, nowMs) === change)) break;',
+    file: keyQueues,
+    find: 'if (!queues.every((other) => other === queue || this.#firstOf(other, nowMs) === change)) break;',
     replace:
-      'if (lines.some(({ hold }) => hold?.hasBegun)) {\n          line.waiting.push(...line.waiting.splice(0, 1));\n          if (line.waiting[0]?.records.length === 1) continue;\n          break;\n        }',
+      'if (queues.some(({ hold }) => hold?.hasBegun)) {\n          queue.waiting.push(...queue.waiting.splice(0, 1));\n          if (queue.waiting[0]?.records.length === 1) continue;\n          break;\n        }',
     tests: ['src/replica/consensus/key-queues.test.ts'],
   },
   {

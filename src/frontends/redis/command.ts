@@ -92,7 +92,7 @@ export interface Call {
 }
 
 /** The properties that are parsed from a command's definition (`define-command.ts`). */
-export interface CommandLine {
+export interface CommandSpec {
   /** Lower case. */
   readonly name: string;
   /** Number of words, including the name; negative means at least that many. */
@@ -117,7 +117,7 @@ export interface CommandLine {
   readonly isBlocking: boolean;
 }
 
-export interface Command extends CommandLine, Partial<Bodies> {
+export interface Command extends CommandSpec, Partial<Bodies> {
   /** The position of the key, if every call has exactly one key. */
   readonly keyAt?: number;
   /** The keyspace event that `onKey` raises; empty for none. For a write, the default is the command's name. */

@@ -19,7 +19,7 @@ import {
   type CommandFlag,
   type CommandGroup,
   type CommandKeys,
-  type CommandLine,
+  type CommandSpec,
   type KeyHandler,
 } from './command.ts';
 import { takeInStep } from './blocking/take-request.ts';
@@ -35,7 +35,7 @@ type Flags =
 export type Traits = `${CommandGroup} ${Flags}${Version}${'' | ` ${string}`}`;
 
 /** Properties that can't be derived from the definition. `arity` and `keys` override values that the syntax would give wrongly. */
-type Facts = Partial<Omit<Command, keyof Bodies | Exclude<keyof CommandLine, 'arity' | 'keys'>>>;
+type Facts = Partial<Omit<Command, keyof Bodies | Exclude<keyof CommandSpec, 'arity' | 'keys'>>>;
 /** Exactly one kind of handler. */
 type Body = {
   [Kind in keyof Bodies]: Pick<Bodies, Kind> & { [Other in Exclude<keyof Bodies, Kind>]?: never };
@@ -49,8 +49,8 @@ export function defineCommand(
   behaviour: (Facts & Body) | KeyHandler,
 ): Command {
   const given: Facts & Partial<Bodies> = typeof behaviour === 'function' ? { onKey: behaviour } : behaviour;
-  const line = lineOf(call, traits, summary);
-  const command = { ...line, event: '', mayWake: mayWake(line), ...given };
+  const spec = specOf(call, traits, summary);
+  const command = { ...spec, event: '', mayWake: mayWake(spec), ...given };
   const { name, flags, keys, wants, byKey, isAlone, isBlind } = command;
   if (wants !== undefined) {
     const onKey: KeyHandler = (cell, words) => takeInStep(cell, wants(words, keysOf(command, words)));
@@ -65,7 +65,7 @@ export function defineCommand(
   return { ...onKeys, keyAt: keys.first, followsTogether: isWrite && (isAlone ?? isBlind) === undefined };
 }
 
-function lineOf(call: string, traits: Traits, summary: string): CommandLine {
+function specOf(call: string, traits: Traits, summary: string): CommandSpec {
   const [name = ''] = call.split(' ', 1);
   const [group, ...others] = traits.split(' ');
   const versionAt = others.findIndex((word) => /^\d/.test(word));
@@ -84,7 +84,7 @@ function lineOf(call: string, traits: Traits, summary: string): CommandLine {
   };
 }
 
-function mayWake({ name, group, flags, remarks }: CommandLine): boolean {
+function mayWake({ name, group, flags, remarks }: CommandSpec): boolean {
   if (!flags.includes('write')) return false;
   // Redis marks commands that add data with `denyoom`. `XGROUP SETID` can make old entries deliverable again.
   const adds = ['list', 'sorted-set', 'stream'].includes(group) && remarks.includes('denyoom');

@@ -37,33 +37,33 @@ const waitedTooLong = errorReply(
 const tickMs = 1_000;
 
 /** The queues of each database, by name. */
-const linesOf = new WeakMap<ServerView, RenewedMap<string, Line>>();
+const queuesOf = new WeakMap<ServerView, RenewedMap<string, Queue>>();
 
 /** Whether a queue has updates in flight. */
-export function isBusy(server: ServerView, line: string): boolean {
-  return linesOf.get(server)?.has(line) === true;
+export function isBusy(server: ServerView, queue: string): boolean {
+  return queuesOf.get(server)?.has(queue) === true;
 }
 
 /** Queues an update. It runs in one batch with all updates that join the queue before the batch is evaluated. */
-export function changeInLine(
+export function changeInQueue(
   session: Session,
   name: string,
   { keys, work }: Pick<WantedStep, 'keys' | 'work'>,
 ): Promise<Reply> {
   const { server } = session;
-  const lines = linesOf.get(server) ?? new RenewedMap();
-  if (lines.size === 0) linesOf.set(server, lines);
+  const queues = queuesOf.get(server) ?? new RenewedMap();
+  if (queues.size === 0) queuesOf.set(server, queues);
   return new Promise((settle) => {
-    const present = lines.get(name);
-    const line = present ?? new Line(server);
+    const present = queues.get(name);
+    const queue = present ?? new Queue(server);
     const span = server.isTraced ? currentSpan() : undefined;
-    line.waiting.push({ session, keys, work, settle, span, queuedAtMs: line.ageMs });
-    if (present === undefined) void line.run(lines, name);
-    else line.watchWaits();
+    queue.waiting.push({ session, keys, work, settle, span, queuedAtMs: queue.ageMs });
+    if (present === undefined) void queue.run(queues, name);
+    else queue.watchWaits();
   });
 }
 
-class Line {
+class Queue {
   readonly waiting: Part[] = [];
   /** Time since a second request arrived. */
   ageMs = 0;
@@ -78,15 +78,15 @@ class Line {
   }
 
   /** Drains the queue, and removes it in the same tick as the last check. Otherwise a request that arrived in between would never run. */
-  async run(lines: RenewedMap<string, Line>, name: string): Promise<void> {
-    lines.set(name, this);
+  async run(queues: RenewedMap<string, Queue>, name: string): Promise<void> {
+    queues.set(name, this);
     while (this.waiting.length > 0) {
       await this.#next();
       this.#sessions = [];
       this.#refuseLate();
     }
     this.#cancelTick?.();
-    lines.delete(name);
+    queues.delete(name);
   }
 
   watchWaits(): void {

@@ -56,7 +56,7 @@ function withTwoKeys({ command, words }: Call): Call | undefined {
 function planIn(place: Place, call: Call, when?: 'at once'): string {
   const plan = planOf(clientAt(place), call, when);
   if (plan.kind === 'by key') return plan.way ?? plan.kind;
-  return 'line' in plan && plan.line !== undefined ? `${plan.kind} in line` : plan.kind;
+  return 'queue' in plan && plan.queue !== undefined ? `${plan.kind} in line` : plan.kind;
 }
 
 function inTransaction(place: Place, call: Call): string {

@@ -27,7 +27,7 @@ export interface StepPlan {
   readonly kind: Way;
   readonly keys: readonly Buffer[];
   /** The name of a queue (`operation-queues.ts`). Updates that wait in one queue run as one batch, and a read waits for them. */
-  readonly line?: string | undefined;
+  readonly queue?: string | undefined;
 }
 
 /** Plans a call outside a transaction. With `at once`, the call never blocks. Throws `CommandError` for arguments that can't be parsed. */
@@ -48,15 +48,15 @@ export function planOf(session: Session, call: Call, when: 'at once' | 'in time'
   const way = key && isOne ? wayOfKey(session, call, key) : undefined;
   if (way !== undefined) return { kind: way, keys };
   if (command.followsTogether === true)
-    return { kind: 'change', keys, line: `key ${key?.toString('latin1')}` };
+    return { kind: 'change', keys, queue: `key ${key?.toString('latin1')}` };
   const group = key && command.followsInGroup && session.node.groupOf(session.storedKeyOf(key));
-  const line = group && lineOfGroup(session, group);
+  const queue = group && queueOfGroup(session, group);
   const isReading = command.flags.includes('readonly') || command.isReading?.(words) === true;
-  return { ...stepOn(session, keys, isReading ? 'read' : 'change'), line };
+  return { ...stepOn(session, keys, isReading ? 'read' : 'change'), queue };
 }
 
 /** The queue in which one user's scripts and transactions on a key group are batched. Other users may have other permissions. */
-function lineOfGroup({ user }: Session, group: Uint8Array): string {
+function queueOfGroup({ user }: Session, group: Uint8Array): string {
   return `group ${JSON.stringify(user?.name ?? null)} ${textOf(group)}`;
 }
 
@@ -121,7 +121,7 @@ export function planOfTransaction(
     const group = key && session.node.groupOf(session.storedKeyOf(key));
     return {
       ...stepOn(session, keys, isReading ? 'read' : 'change'),
-      line: group && lineOfGroup(session, group),
+      queue: group && queueOfGroup(session, group),
     };
   }
   if (isWatching) throw notTogether(keys);

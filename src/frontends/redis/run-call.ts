@@ -11,7 +11,7 @@ import { planOf, stepOn, type Plan, type StepPlan } from './plan.ts';
 import { CommandError, integerReply, nullReply, type Reply } from './reply.ts';
 import type { Session } from './session.ts';
 import { KeyWanted } from './operation-cells.ts';
-import { changeInLine, isBusy } from './operation-queues.ts';
+import { changeInQueue, isBusy } from './operation-queues.ts';
 import { runStep } from './operation.ts';
 import { replyOfThrown } from './store-replies.ts';
 import { takeAtOnce, takeOrWait } from './blocking/take-by-key.ts';
@@ -59,10 +59,10 @@ function follow(session: Session, call: Call, plan: Plan): Reply | Promise<Reply
 
 /** Runs a call or a transaction as one operation. If the work accesses an undeclared key, it restarts with that key added. */
 export function runPlanned(session: Session, plan: StepPlan, work: Repeated): Promise<Reply> {
-  const { kind: way, keys, line } = plan;
+  const { kind: way, keys, queue } = plan;
   const { server } = session;
-  if (line !== undefined && (way === 'change' || isBusy(server, line)))
-    return changeInLine(session, line, { keys, work });
+  if (queue !== undefined && (way === 'change' || isBusy(server, queue)))
+    return changeInQueue(session, queue, { keys, work });
   const running = runStep(server, [session], { way, keys, work });
   if (way === 'change' && keys.length > 0) return running;
   return running.catch((error: unknown) => {

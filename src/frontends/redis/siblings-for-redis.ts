@@ -25,7 +25,7 @@ export class SingleValues implements ClientRequests {
   readonly #node: NodeApi;
   readonly #siblings: SiblingsApi;
   /** For each key under `newest`, the last write in flight. */
-  readonly #lines = new Map<string, Promise<unknown>>();
+  readonly #queues = new Map<string, Promise<unknown>>();
 
   constructor(node: NodeApi) {
     this.#node = node;
@@ -100,12 +100,12 @@ export class SingleValues implements ClientRequests {
       // Without a quorum for the read, the write becomes a sibling, and is still the newest.
       return await this.#siblings.write(held.kind === 'found' ? { ...write, context: held.context } : write);
     };
-    const written = (this.#lines.get(name) ?? Promise.resolve()).then(replace, replace);
-    this.#lines.set(name, written);
+    const written = (this.#queues.get(name) ?? Promise.resolve()).then(replace, replace);
+    this.#queues.set(name, written);
     try {
       return await written;
     } finally {
-      if (this.#lines.get(name) === written) this.#lines.delete(name);
+      if (this.#queues.get(name) === written) this.#queues.delete(name);
     }
   }
 }

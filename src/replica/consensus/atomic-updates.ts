@@ -45,7 +45,7 @@ import {
 import type { Holders } from '../../core/quorum.ts';
 import type { ReadOutcome, WriteOutcome } from '../requests/request-outcomes.ts';
 import { TransactionLedgers } from '../transactions/transaction-ledgers.ts';
-import { KeyLines } from './key-queues.ts';
+import { KeyQueues } from './key-queues.ts';
 import { heldValueOf } from './key-state.ts';
 import { KeyLeases } from './key-leases.ts';
 import { PaxosPhases } from './paxos-phases.ts';
@@ -67,7 +67,7 @@ export class AtomicUpdates implements Agreement {
   readonly #coordinator: Coordinator;
   readonly #homes: Pick<Homes, 'of' | 'isAgreedHere'>;
   #phases: PaxosPhases;
-  readonly #lines: KeyLines<PendingUpdate>;
+  readonly #queues: KeyQueues<PendingUpdate>;
   readonly #ground: PendingGround;
   readonly #holdersOf = (token: Token): Holders => this.#coordinator.holdersOf(token);
   readonly #ledgers = new TransactionLedgers({
@@ -105,7 +105,7 @@ export class AtomicUpdates implements Agreement {
       read: (key) => this.#read(key),
       problemWithHome: (key) => problemWithDeciding(homes.of(key)),
     };
-    this.#lines = new KeyLines(nodeContext.clock, (hold) => void runRounds(hold, rounds));
+    this.#queues = new KeyQueues(nodeContext.clock, (hold) => void runRounds(hold, rounds));
   }
 
   /** Switches to a new placement. Updates in flight run their next round on the new replicas. */
@@ -215,7 +215,7 @@ export class AtomicUpdates implements Agreement {
       const onOutcome = ({ kind }: ChangeOutcome<unknown>, written?: StoredRecord): void =>
         resolve(kind === 'done' ? written : undefined);
       const request = { key: keyOf(key), decide: changeNothing };
-      this.#lines.add(
+      this.#queues.add(
         new PendingUpdate({ request, purpose: 'settling', timeoutMs, late, onOutcome }, this.#ground),
       );
     });
@@ -261,7 +261,7 @@ export class AtomicUpdates implements Agreement {
     return new Promise((resolve) => {
       // The cast is safe: the outcome carries the answer of `decide`, which has this type.
       const onOutcome = resolve as (outcome: ChangeOutcome<unknown>) => void;
-      this.#lines.add(new PendingUpdate({ request, purpose, timeoutMs, onOutcome }, this.#ground));
+      this.#queues.add(new PendingUpdate({ request, purpose, timeoutMs, onOutcome }, this.#ground));
     });
   }
 

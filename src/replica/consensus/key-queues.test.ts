@@ -3,12 +3,12 @@ import { test } from 'node:test';
 
 import { ManualClock } from '../../../test/support/sim/manual-clock.ts';
 import { replicaLimits } from '../replica-limits.ts';
-import { KeyLines, type Hold, type LinedChange } from './key-queues.ts';
+import { KeyQueues, type Hold, type QueuedUpdate } from './key-queues.ts';
 
 /** An update, named after its records, such as `ab`. A name with `!` needs a prepared round without other records. */
-class Change implements LinedChange {
+class Change implements QueuedUpdate {
   readonly name: string;
-  readonly records: LinedChange['records'];
+  readonly records: QueuedUpdate['records'];
   readonly isSolitary: boolean;
   readonly needsPrepare: boolean;
   readonly renewed: string[] = [];
@@ -28,12 +28,12 @@ class Change implements LinedChange {
 class Played {
   readonly clock = new ManualClock();
   readonly holds: Hold<Change>[] = [];
-  readonly lines = new KeyLines<Change>(this.clock, (hold) => this.holds.push(hold));
+  readonly queues = new KeyQueues<Change>(this.clock, (hold) => this.holds.push(hold));
   #seen = 0;
 
   add(...names: readonly string[]): readonly Change[] {
     const changes = names.map((name) => new Change(name));
-    for (const change of changes) this.lines.add(change);
+    for (const change of changes) this.queues.add(change);
     return changes;
   }
 
@@ -67,7 +67,7 @@ test('updates with a common record form one batch, and other updates run separat
   assert.deepEqual(played.look(), ['ab b bf']);
   for (const at of played.holds.keys()) played.finish(at);
   assert.deepEqual(
-    [played.look(replicaLimits.keyLeaseMsMax), played.lines.isIdle, played.clock.timers],
+    [played.look(replicaLimits.keyLeaseMsMax), played.queues.isIdle, played.clock.timers],
     [[], true, 0],
   );
 });
@@ -150,5 +150,5 @@ test('an update that times out leaves no queue behind', () => {
   played.look();
   for (const change of played.add('ab')) change.isSettled = true;
   played.finish(0);
-  assert.deepEqual([played.look(replicaLimits.keyLeaseMsMax), played.lines.isIdle], [[], true]);
+  assert.deepEqual([played.look(replicaLimits.keyLeaseMsMax), played.queues.isIdle], [[], true]);
 });

@@ -13,26 +13,26 @@ import type { CancelTimer, Clock } from '../../ports/clock.ts';
 import { replicaLimits } from '../replica-limits.ts';
 import type { PendingUpdate } from './pending-update.ts';
 
-export type LinedChange = Pick<PendingUpdate, 'isSettled' | 'isSolitary' | 'needsPrepare' | 'renew'> & {
+export type QueuedUpdate = Pick<PendingUpdate, 'isSettled' | 'isSolitary' | 'needsPrepare' | 'renew'> & {
   readonly records: readonly { readonly name: string }[];
 };
 
-interface Line<Change extends LinedChange> {
+interface Queue<Change extends QueuedUpdate> {
   readonly name: string;
   waiting: Change[];
   hold: Hold<Change> | undefined;
 }
 
-export class KeyLines<Change extends LinedChange> {
+export class KeyQueues<Change extends QueuedUpdate> {
   readonly #clock: Clock;
   readonly #begin: (hold: Hold<Change>) => void;
   /** The queues that are locked or not empty, by record name. */
-  readonly #lines = new RenewedMap<string, Line<Change>>();
+  readonly #queues = new RenewedMap<string, Queue<Change>>();
   /** Queues in which an update may be able to start. */
-  #due: Line<Change>[] = [];
+  #due: Queue<Change>[] = [];
   /** Unlocked queues whose first update waits for another record. */
-  readonly #blocked = new Set<Line<Change>>();
-  readonly #ofHolds: HeldLines<Change>;
+  readonly #blocked = new Set<Queue<Change>>();
+  readonly #ofHolds: LockedQueues<Change>;
 
   /** `begin` must eventually call `end` on its batch. */
   constructor(clock: Clock, begin: (hold: Hold<Change>) => void) {
@@ -40,33 +40,33 @@ export class KeyLines<Change extends LinedChange> {
     this.#begin = begin;
     this.#ofHolds = {
       clock,
-      putBack: (change) => this.#stand(change, 'unshift'),
-      onFree: (line) => this.#lookAt(line),
+      putBack: (change) => this.#enqueue(change, 'unshift'),
+      onFree: (queue) => this.#lookAt(queue),
     };
   }
 
   get isIdle(): boolean {
-    return this.#lines.size === 0;
+    return this.#queues.size === 0;
   }
 
   add(change: Change): void {
-    this.#stand(change, 'push');
+    this.#enqueue(change, 'push');
   }
 
-  #stand(change: Change, place: 'push' | 'unshift'): void {
+  #enqueue(change: Change, place: 'push' | 'unshift'): void {
     for (const { name } of change.records) {
-      let line = this.#lines.get(name);
-      if (line === undefined) this.#lines.set(name, (line = { name, waiting: [], hold: undefined }));
-      line.waiting[place](change);
-      this.#lookAt(line);
+      let queue = this.#queues.get(name);
+      if (queue === undefined) this.#queues.set(name, (queue = { name, waiting: [], hold: undefined }));
+      queue.waiting[place](change);
+      this.#lookAt(queue);
     }
   }
 
-  #lookAt(line: Line<Change>): void {
-    if (line.hold !== undefined) return;
-    if (line.waiting.length > 0) {
-      if (this.#due.push(line) === 1) this.#clock.nextTurn(() => this.#beginDue());
-    } else if (this.#lines.get(line.name) === line) this.#lines.delete(line.name);
+  #lookAt(queue: Queue<Change>): void {
+    if (queue.hold !== undefined) return;
+    if (queue.waiting.length > 0) {
+      if (this.#due.push(queue) === 1) this.#clock.nextTurn(() => this.#beginDue());
+    } else if (this.#queues.get(queue.name) === queue) this.#queues.delete(queue.name);
   }
 
   #beginDue(): void {
@@ -75,74 +75,74 @@ export class KeyLines<Change extends LinedChange> {
     const nowMs = this.#clock.monotonicNow();
     const holds: Hold<Change>[] = [];
     // `due` grows during the loop: starting an update also advances its other queues.
-    for (const line of due) {
+    for (const queue of due) {
       for (
-        let change = this.#firstOf(line, nowMs);
+        let change = this.#firstOf(queue, nowMs);
         change !== undefined;
-        change = this.#firstOf(line, nowMs)
+        change = this.#firstOf(queue, nowMs)
       ) {
-        const lines = this.#linesOf(change, line);
-        if (!lines.every((other) => other === line || this.#firstOf(other, nowMs) === change)) break;
-        if (!this.#take(change, lines, holds)) break;
-        for (const other of lines) if (other !== line) due.push(other);
+        const queues = this.#queuesOf(change, queue);
+        if (!queues.every((other) => other === queue || this.#firstOf(other, nowMs) === change)) break;
+        if (!this.#take(change, queues, holds)) break;
+        for (const other of queues) if (other !== queue) due.push(other);
       }
     }
-    for (const line of due) if (line.hold === undefined) this.#leaveFree(line);
+    for (const queue of due) if (queue.hold === undefined) this.#leaveFree(queue);
     for (const hold of holds) if (hold.begin(nowMs)) this.#begin(hold);
   }
 
-  #linesOf({ records }: Change, known: Line<Change>): readonly Line<Change>[] {
-    return records.length === 1 ? [known] : records.flatMap(({ name }) => this.#lines.get(name) ?? []);
+  #queuesOf({ records }: Change, known: Queue<Change>): readonly Queue<Change>[] {
+    return records.length === 1 ? [known] : records.flatMap(({ name }) => this.#queues.get(name) ?? []);
   }
 
   /** The next update of a queue; undefined while a running batch has locked the queue. */
-  #firstOf(line: Line<Change>, nowMs: number): Change | undefined {
-    if (line.hold?.hasBegun === true) return undefined;
-    while (line.waiting[0]?.isSettled === true) line.waiting.shift();
-    for (const change of line.waiting) {
+  #firstOf(queue: Queue<Change>, nowMs: number): Change | undefined {
+    if (queue.hold?.hasBegun === true) return undefined;
+    while (queue.waiting[0]?.isSettled === true) queue.waiting.shift();
+    for (const change of queue.waiting) {
       const isPassed =
-        change.records.length > 1 && this.#linesOf(change, line).some(({ hold }) => hold?.isSlow(nowMs));
+        change.records.length > 1 && this.#queuesOf(change, queue).some(({ hold }) => hold?.isSlow(nowMs));
       if (!change.isSettled && !isPassed) return change;
     }
     return undefined;
   }
 
   /** Adds an update to the batch of its queues, which may merge several batches. False if the update doesn't fit. */
-  #take(change: Change, lines: readonly Line<Change>[], holds: Hold<Change>[]): boolean {
-    let hold = lines.find((line) => line.hold !== undefined)?.hold;
+  #take(change: Change, queues: readonly Queue<Change>[], holds: Hold<Change>[]): boolean {
+    let hold = queues.find((queue) => queue.hold !== undefined)?.hold;
     if (hold === undefined) holds.push((hold = new Hold(this.#ofHolds)));
-    return hold.take(change, lines);
+    return hold.take(change, queues);
   }
 
   /** Drops an empty queue. Checks a blocked queue again once the batch that it waits for counts as slow. */
-  #leaveFree(line: Line<Change>): void {
-    if (line.waiting.length === 0) return this.#lookAt(line);
+  #leaveFree(queue: Queue<Change>): void {
+    if (queue.waiting.length === 0) return this.#lookAt(queue);
     if (this.#blocked.size === 0) {
       this.#clock.startTimer(replicaLimits.keyLeaseMsMax, () => {
         for (const blocked of this.#blocked) this.#lookAt(blocked);
         this.#blocked.clear();
       });
     }
-    this.#blocked.add(line);
+    this.#blocked.add(queue);
   }
 }
 
-interface HeldLines<Change extends LinedChange> {
+interface LockedQueues<Change extends QueuedUpdate> {
   readonly clock: Clock;
   readonly putBack: (change: Change) => void;
-  readonly onFree: (line: Line<Change>) => void;
+  readonly onFree: (queue: Queue<Change>) => void;
 }
 
 /** A batch: updates that share rounds, and the queues that they lock meanwhile. */
-export class Hold<Change extends LinedChange> {
-  readonly #all: HeldLines<Change>;
+export class Hold<Change extends QueuedUpdate> {
+  readonly #all: LockedQueues<Change>;
   #changes: Change[] = [];
-  #lines: Line<Change>[] = [];
+  #queues: Queue<Change>[] = [];
   /** In monotonic time. */
   #beganAtMs: number | undefined;
   #cancelTimer: CancelTimer | undefined;
 
-  constructor(all: HeldLines<Change>) {
+  constructor(all: LockedQueues<Change>) {
     this.#all = all;
   }
 
@@ -157,7 +157,7 @@ export class Hold<Change extends LinedChange> {
   }
 
   get isFree(): boolean {
-    return this.#lines.length === 0;
+    return this.#queues.length === 0;
   }
 
   isSlow(nowMs: number): boolean {
@@ -165,16 +165,16 @@ export class Hold<Change extends LinedChange> {
   }
 
   /** Dequeues an update into this batch, and merges in the other batches of its queues. False if the result would not fit a round. */
-  take(change: Change, lines: readonly Line<Change>[]): boolean {
+  take(change: Change, queues: readonly Queue<Change>[]): boolean {
     const others: Hold<Change>[] = [];
     let changes = this.#changes.length + 1;
-    let records = this.#lines.length;
-    for (const { hold } of lines) {
+    let records = this.#queues.length;
+    for (const { hold } of queues) {
       if (hold === undefined) records++;
       else if (hold !== this && !others.includes(hold)) {
         others.push(hold);
         changes += hold.#changes.length;
-        records += hold.#lines.length;
+        records += hold.#queues.length;
       }
     }
     if (changes > 1) {
@@ -185,20 +185,20 @@ export class Hold<Change extends LinedChange> {
     }
     for (const other of others) {
       this.#changes.push(...other.#changes.splice(0));
-      for (const line of other.#lines) this.#hold(line);
+      for (const queue of other.#queues) this.#hold(queue);
     }
-    for (const line of lines) {
-      if (line.hold !== this) this.#hold(line);
-      if (line.waiting[0] === change) line.waiting.shift();
-      else line.waiting.splice(line.waiting.indexOf(change), 1);
+    for (const queue of queues) {
+      if (queue.hold !== this) this.#hold(queue);
+      if (queue.waiting[0] === change) queue.waiting.shift();
+      else queue.waiting.splice(queue.waiting.indexOf(change), 1);
     }
     this.#changes.push(change);
     return true;
   }
 
-  #hold(line: Line<Change>): void {
-    line.hold = this;
-    this.#lines.push(line);
+  #hold(queue: Queue<Change>): void {
+    queue.hold = this;
+    this.#queues.push(queue);
   }
 
   /** False if this batch was merged into another. */
@@ -212,18 +212,18 @@ export class Hold<Change extends LinedChange> {
   /** Adds updates that were queued meanwhile, if they need no other records and no prepare phase of their own. */
   board(): boolean {
     const before = this.left.length;
-    const held = new Map(this.#lines.map((line) => [line.name, line]));
-    for (const change of new Set(this.#lines.flatMap(({ waiting }) => waiting))) {
-      const lines = change.records.flatMap(({ name }) => held.get(name) ?? []);
-      if (lines.length < change.records.length || change.needsPrepare || change.isSettled) continue;
-      if (!this.take(change, lines)) break;
+    const held = new Map(this.#queues.map((queue) => [queue.name, queue]));
+    for (const change of new Set(this.#queues.flatMap(({ waiting }) => waiting))) {
+      const queues = change.records.flatMap(({ name }) => held.get(name) ?? []);
+      if (queues.length < change.records.length || change.needsPrepare || change.isSettled) continue;
+      if (!this.take(change, queues)) break;
     }
     return this.#changes.length > before;
   }
 
   /** Extends the timeouts of the queued updates, because a round has succeeded. */
   onDone(): void {
-    for (const { waiting } of this.#lines) {
+    for (const { waiting } of this.#queues) {
       if (waiting.length === 0) continue;
       const nowMs = this.#all.clock.monotonicNow();
       for (const change of waiting) change.renew(nowMs, 'short');
@@ -234,7 +234,7 @@ export class Hold<Change extends LinedChange> {
   onLong(): void {
     const nowMs = this.#all.clock.monotonicNow();
     for (const change of this.#changes) change.renew(nowMs, 'own');
-    for (const { waiting } of this.#lines) for (const change of waiting) change.renew(nowMs, 'long');
+    for (const { waiting } of this.#queues) for (const change of waiting) change.renew(nowMs, 'long');
     this.#freeLater();
   }
 
@@ -246,7 +246,7 @@ export class Hold<Change extends LinedChange> {
   }
 
   #freeLater(): void {
-    if (this.#lines.length < 2) return;
+    if (this.#queues.length < 2) return;
     this.#cancelTimer?.();
     this.#cancelTimer = this.#all.clock.startTimer(replicaLimits.keyLeaseMsMax, () => this.free());
   }
@@ -254,19 +254,19 @@ export class Hold<Change extends LinedChange> {
   /** Unlocks the queues while this batch continues, so that other updates can start. */
   free(): void {
     this.#cancelTimer?.();
-    const lines = this.#lines;
-    this.#lines = [];
-    for (const line of lines) {
-      line.hold = undefined;
-      this.#all.onFree(line);
+    const queues = this.#queues;
+    this.#queues = [];
+    for (const queue of queues) {
+      queue.hold = undefined;
+      this.#all.onFree(queue);
     }
   }
 }
 
-function isSettled(change: LinedChange): boolean {
+function isSettled(change: QueuedUpdate): boolean {
   return change.isSettled;
 }
 
-function isSolitary(change: LinedChange): boolean {
+function isSolitary(change: QueuedUpdate): boolean {
   return change.isSolitary;
 }

@@ -9,7 +9,7 @@ import { PendingUpdate, type Outcome } from './pending-update.ts';
 const timeoutMs = 2_000;
 
 for (const [behind, waitMs] of [
-  ['short', replicaLimits.lineWaitMsMax + timeoutMs],
+  ['short', replicaLimits.keyQueueWaitMsMax + timeoutMs],
   ['long', limits.queueWaitMsMax],
 ] as const) {
   test(`an update times out behind ${behind} ones although they make progress, and is counted`, () => {

@@ -170,13 +170,13 @@ export class PendingUpdate {
   }
 
   /**
-   * Restarts the timeout. The update waits at most `lineWaitMsMax` behind fast updates, and `queueWaitMsMax` behind a slow one.
+   * Restarts the timeout. The update waits at most `keyQueueWaitMsMax` behind fast updates, and `queueWaitMsMax` behind a slow one.
    * A slow change function in its own batch has no limit.
    */
   renew(nowMs: number, behind: 'short' | 'long' | 'own'): void {
     const { timeoutMs } = this.#wanted;
     const waitMsMax = {
-      short: replicaLimits.lineWaitMsMax,
+      short: replicaLimits.keyQueueWaitMsMax,
       long: limits.queueWaitMsMax - timeoutMs,
       own: Infinity,
     }[behind];

@@ -26,7 +26,7 @@ import {
 import type { NodeContext } from '../node-context.ts';
 import type { TreePages } from '../pages/tree-pages.ts';
 import type { TransactionLedgers } from '../transactions/transaction-ledgers.ts';
-import { KeyLines } from './key-queues.ts';
+import { KeyQueues } from './key-queues.ts';
 import { KeyLeases } from './key-leases.ts';
 import type { Promised, PaxosPhases, Accept } from './paxos-phases.ts';
 import { PendingUpdate, type WantedUpdate } from './pending-update.ts';
@@ -47,7 +47,7 @@ type WaitingChange = Omit<ChangeRequest<unknown>, 'key'> & Pick<WantedUpdate, 't
 class ScriptedOwners {
   readonly clock = new ManualClock();
   readonly siblingKeys = new SiblingKeys();
-  readonly #lines: KeyLines<PendingUpdate>;
+  readonly #queues: KeyQueues<PendingUpdate>;
   /** The versions that took effect. */
   readonly versions: StoredRecord[] = [];
   /** The fates of the next accepts. All later accepts succeed. */
@@ -124,7 +124,7 @@ class ScriptedOwners {
       read: () => assert.fail('this node is never sure of its own copy'),
       problemWithHome: () => undefined,
     };
-    this.#lines = new KeyLines(clock, (hold) => void runRounds(hold, options));
+    this.#queues = new KeyQueues(clock, (hold) => void runRounds(hold, options));
   }
 
   /** Pages that are missing once. */
@@ -166,12 +166,12 @@ class ScriptedOwners {
 
   add(change: WaitingChange): void {
     const wanted = { ...change, request: ofOneKey({ ...change, key }), purpose: 'request' } as const;
-    this.#lines.add(new PendingUpdate(wanted, { clock: this.clock, ownersOf, silentOwners: () => [] }));
+    this.#queues.add(new PendingUpdate(wanted, { clock: this.clock, ownersOf, silentOwners: () => [] }));
   }
 
   addTogether(decide: WantedUpdate['request']['decide']): void {
     const wanted = { request: { key, decide }, purpose: 'request', timeoutMs, onOutcome: () => {} } as const;
-    this.#lines.add(new PendingUpdate(wanted, { clock: this.clock, ownersOf, silentOwners: () => [] }));
+    this.#queues.add(new PendingUpdate(wanted, { clock: this.clock, ownersOf, silentOwners: () => [] }));
   }
 
   /** Adds one to the number, and lets time pass until the queue is empty. */

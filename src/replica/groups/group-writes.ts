@@ -46,7 +46,7 @@ type Dots = readonly Dot[];
 export class GroupWrites {
   readonly #options: GroupWritesOptions;
   /** The queued writes, by group and client. A write without a client has its own queue. */
-  readonly #lines = new Map<string, Map<object, QueuedWrite[]>>();
+  readonly #queues = new Map<string, Map<object, QueuedWrite[]>>();
 
   constructor(options: GroupWritesOptions) {
     this.#options = options;
@@ -55,7 +55,7 @@ export class GroupWrites {
   /** Never throws. */
   add(group: Uint8Array, writes: readonly WriteRequest[]): void {
     const name = keyText(keyBytes(group));
-    const lines = this.#lines.get(name) ?? new Map<object, QueuedWrite[]>();
+    const queues = this.#queues.get(name) ?? new Map<object, QueuedWrite[]>();
     const queuedAtMs = this.#options.clock.nowMs();
     for (const write of writes) {
       const problem = problemWithVersion({ valueBytesMax: this.#options.valueBytesMax() }, write);
@@ -64,11 +64,11 @@ export class GroupWrites {
         continue;
       }
       const writer = this.#options.areWhole() ? (write.client ?? write) : this;
-      const line = lines.get(writer);
-      if (line !== undefined) line.push(queued(write, queuedAtMs));
+      const queue = queues.get(writer);
+      if (queue !== undefined) queue.push(queued(write, queuedAtMs));
       else {
-        lines.set(writer, [queued(write, queuedAtMs)]);
-        this.#lines.set(name, lines);
+        queues.set(writer, [queued(write, queuedAtMs)]);
+        this.#queues.set(name, queues);
         // Start after this loop, so that all writes of the call can share an update.
         void Promise.resolve().then(() => this.#writeAll(name, writer));
       }
@@ -76,23 +76,23 @@ export class GroupWrites {
   }
 
   async #writeAll(name: string, writer: object): Promise<void> {
-    const lines = this.#lines.get(name);
-    const line = lines?.get(writer) ?? [];
-    while (line.length > 0) {
-      await this.#write(line.splice(0, countWithin(line, this.#options.valueBytesMax(), bytesOf)));
-      this.#refuseLate(line);
+    const queues = this.#queues.get(name);
+    const queue = queues?.get(writer) ?? [];
+    while (queue.length > 0) {
+      await this.#write(queue.splice(0, countWithin(queue, this.#options.valueBytesMax(), bytesOf)));
+      this.#refuseLate(queue);
     }
-    lines?.delete(writer);
-    if (lines?.size === 0) this.#lines.delete(name);
+    queues?.delete(writer);
+    if (queues?.size === 0) this.#queues.delete(name);
   }
 
-  #refuseLate(line: QueuedWrite[]): void {
-    if (line.length === 0) return;
+  #refuseLate(queue: QueuedWrite[]): void {
+    if (queue.length === 0) return;
     const { clock } = this.#options;
     const lateBeforeMs = clock.nowMs() - limits.queueWaitMsMax;
-    const inTime = line.findIndex(({ queuedAtMs }) => queuedAtMs > lateBeforeMs);
+    const inTime = queue.findIndex(({ queuedAtMs }) => queuedAtMs > lateBeforeMs);
     const message = `waited ${limits.queueWaitMsMax} ms behind other writes to its key group; nothing was changed`;
-    for (const write of line.splice(0, inTime < 0 ? line.length : inTime)) {
+    for (const write of queue.splice(0, inTime < 0 ? queue.length : inTime)) {
       clock.onTimeout();
       write.onOutcome({ kind: 'refused', code: 'OVERLOADED', message });
     }

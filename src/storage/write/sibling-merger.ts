@@ -47,7 +47,7 @@ export interface SiblingMergerOptions {
 export class SiblingMerger {
   readonly #options: SiblingMergerOptions;
   /** The last merge of each key that is being merged. */
-  readonly #lines = new Map<string, Promise<unknown>>();
+  readonly #queues = new Map<string, Promise<unknown>>();
 
   constructor(options: SiblingMergerOptions) {
     this.#options = options;
@@ -55,15 +55,15 @@ export class SiblingMerger {
 
   async merge(space: KeySpace, record: StoredRecord, path: MergePath): Promise<MergeResult> {
     const name = `${space.name} ${keyText(record)}`;
-    const before = this.#lines.get(name) ?? Promise.resolve();
+    const before = this.#queues.get(name) ?? Promise.resolve();
     const merge = (): Promise<MergeResult> =>
       space.isOwn ? this.#mergeOwn(space, record, path) : this.#mergeHint(space, record);
     const merged = before.then(merge, merge);
-    this.#lines.set(name, merged);
+    this.#queues.set(name, merged);
     try {
       return await merged;
     } finally {
-      if (this.#lines.get(name) === merged) this.#lines.delete(name);
+      if (this.#queues.get(name) === merged) this.#queues.delete(name);
     }
   }
 

@@ -1,7 +1,7 @@
 /**
  * Blocking commands, such as `BLPOP`: clients that wait until a key has data for them.
  *
- * Clients wait at their own node, in one queue per key (`Line`). A queue watches its key on the replicas, and reads the key when its
+ * Clients wait at their own node, in one queue per key (`Queue`). A queue watches its key on the replicas, and reads the key when its
  * version changes. If the key has data, one atomic update serves as many clients as possible, in order of arrival. So an empty key causes
  * no writes, however many clients wait. Queues on different nodes compete, and consensus decides between them.
  *
@@ -38,10 +38,10 @@ export class Waiter implements SessionWaiter {
   readonly want: Want;
   readonly span: Span | undefined;
   /** The queues that the client is in, each with the index of its key in `want.keys`. */
-  readonly lines = new Map<Line, number>();
+  readonly queues = new Map<Queue, number>();
   /** A queue is popping for this client, so other queues skip the client. */
   isBusy = false;
-  readonly passedOver = new Set<Line>();
+  readonly passedOver = new Set<Queue>();
   cancelTimer: () => void = () => undefined;
   readonly #settle: (reply: Reply) => void;
   #isAnswered = false;
@@ -69,7 +69,7 @@ export class Waiter implements SessionWaiter {
     this.#isAnswered = true;
     this.cancelTimer();
     this.session.waiter = undefined;
-    for (const line of this.lines.keys()) line.leave(this);
+    for (const queue of this.queues.keys()) queue.leave(this);
     this.#settle(reply);
   }
 
@@ -97,7 +97,7 @@ export class Waiter implements SessionWaiter {
   release(): void {
     this.isBusy = false;
     this.#last?.();
-    for (const line of this.passedOver) void line.lookAnew();
+    for (const queue of this.passedOver) void queue.lookAnew();
     this.passedOver.clear();
   }
 }
@@ -119,7 +119,7 @@ interface Given {
 const nothingGiven: Given = { taken: new Map(), expiresAtMs: 0 };
 
 /** The queue of clients that are blocked on one key. */
-class Line {
+class Queue {
   readonly key: Buffer;
   /** Why the last read failed. */
   problem: Reply | undefined;
@@ -148,7 +148,7 @@ class Line {
   join(waiter: Waiter, at: number): Promise<void> {
     this.#waiters.add(waiter);
     this.#arrived.add(waiter);
-    waiter.lines.set(this, at);
+    waiter.queues.set(this, at);
     return this.look();
   }
 
@@ -229,7 +229,7 @@ class Line {
     /** The cached result for each set of equivalent clients (`Want.alike`). */
     const known = new Map<string, Taken | undefined>();
     const tryFor = (waiter: Waiter): Taken | undefined => {
-      const name = waiter.want.alike(waiter.lines.get(this) ?? 0);
+      const name = waiter.want.alike(waiter.queues.get(this) ?? 0);
       // Only a new client gets an error for a key of another type.
       if (this.#entering.has(waiter) || name === undefined) return this.#takeFor(waiter, cell);
       if (!known.has(name)) known.set(name, this.#takeFor(waiter, cell));
@@ -266,7 +266,7 @@ class Line {
   #takeFor(waiter: Waiter, cell: KeyCell): Taken | undefined {
     const isNew = this.#entering.has(waiter);
     try {
-      return waiter.want.take(cell, waiter.lines.get(this) ?? 0, isNew ? 'first' : 'later');
+      return waiter.want.take(cell, waiter.queues.get(this) ?? 0, isNew ? 'first' : 'later');
     } catch (error) {
       if (!(error instanceof CommandError)) throw error;
       // A client that is already blocked keeps waiting until the key has the right type.
@@ -351,7 +351,7 @@ class Line {
 
 export class WaitingClients {
   /** The queues by key. */
-  readonly #lines = new Map<string, Line>();
+  readonly #queues = new Map<string, Queue>();
 
   /** Resolves once one of the keys has had data for the client, or the client's timeout has expired. */
   take(session: Session, want: Want): Promise<Reply> {
@@ -370,8 +370,8 @@ export class WaitingClients {
     const { wallNow } = server;
     const beganAtMs = wallNow();
     for (const [at, key] of keys.entries()) {
-      const line = this.#lineOf(key, server);
-      if (!waiter.lines.has(line)) await line.join(waiter, at);
+      const queue = this.#queueOf(key, server);
+      if (!waiter.queues.has(queue)) await queue.join(waiter, at);
       if (waiter.isAnswered) return;
     }
     if (timeoutMs === 0) return;
@@ -388,19 +388,19 @@ export class WaitingClients {
   }
 
   async #timeOut(waiter: Waiter): Promise<void> {
-    const lines = [...waiter.lines.keys()];
-    for (const line of lines) await line.look();
-    const failed = lines.find((line) => line.problem !== undefined);
+    const queues = [...waiter.queues.keys()];
+    for (const queue of queues) await queue.look();
+    const failed = queues.find((queue) => queue.problem !== undefined);
     waiter.end(failed?.problem ?? nothingTaken);
   }
 
-  #lineOf(key: Buffer, server: ServerView): Line {
+  #queueOf(key: Buffer, server: ServerView): Queue {
     const name = key.toString('latin1');
-    const known = this.#lines.get(name);
+    const known = this.#queues.get(name);
     if (known !== undefined) return known;
     // Copy the key: it is a view into a larger request, which would otherwise stay in memory.
-    const line: Line = new Line(server, Buffer.from(key), () => this.#lines.delete(name));
-    this.#lines.set(name, line);
-    return line;
+    const queue: Queue = new Queue(server, Buffer.from(key), () => this.#queues.delete(name));
+    this.#queues.set(name, queue);
+    return queue;
   }
 }

@@ -34,10 +34,10 @@ const defaultCount = 10;
 /** A script runs again for each page that it lists, so its pages are larger. */
 const scriptCountMin = 100;
 
-const scanLine = 'scan cursor [MATCH pattern] [COUNT count] [TYPE type]';
+const scanSyntax = 'scan cursor [MATCH pattern] [COUNT count] [TYPE type]';
 const noKeys = { first: 0, last: 0, step: 0, among: () => [] };
 const scanInScripts = defineCommand(
-  scanLine,
+  scanSyntax,
   'generic readonly 2.8.0',
   'Returns one page of the key group of a script, or of all keys if the script has no key group.',
   { keys: noKeys, onKey: scanInScript },
@@ -57,7 +57,7 @@ const keysInScripts = defineCommand('keys pattern', 'generic readonly 1.0.0', 'R
 
 export const scanCommands: readonly Command[] = [
   defineCommand(
-    scanLine,
+    scanSyntax,
     'generic readonly 2.8.0 request_policy:special response_policy:special nondeterministic_output needs:user',
     'Examines about COUNT keys, at most 1,000, and returns those that match with the next cursor.',
     { run: scan, inScripts: scanInScripts },

@@ -25,7 +25,7 @@ interface Request {
   readonly store: Buffer | undefined;
 }
 
-const line = 'key [BY pattern] [LIMIT offset count] [GET pattern [GET pattern ...]] [ASC | DESC] [ALPHA]';
+const syntax = 'key [BY pattern] [LIMIT offset count] [GET pattern [GET pattern ...]] [ASC | DESC] [ALPHA]';
 /** The sorted key, and the key after `STORE`. */
 const storedKeys: CommandKeys = {
   first: 1,
@@ -40,13 +40,13 @@ const storedKeys: CommandKeys = {
 
 export const sortCommands: readonly Command[] = [
   defineCommand(
-    `sort ${line} [STORE destination]`,
+    `sort ${syntax} [STORE destination]`,
     'generic write 1.0.0 denyoom @set @sortedset @list @dangerous',
     'Sorts the elements of a list, set or sorted set, and returns or stores them.',
     { keys: storedKeys, onKey: sort },
   ),
   defineCommand(
-    `sort_ro ${line}`,
+    `sort_ro ${syntax}`,
     'generic readonly 7.0.0 @set @sortedset @list @dangerous',
     'Like SORT, without STORE.',
     {

@@ -50,10 +50,10 @@ export function scriptCommands(runner: ScriptRunner): readonly Command[] {
       if (runner.idle.length === 0) runner.prepare();
       return fetching;
     };
-    const line = `${name} ${name.startsWith('evalsha') ? 'sha1' : 'script'} numkeys [key [arg ...]]`;
+    const syntax = `${name} ${name.startsWith('evalsha') ? 'sha1' : 'script'} numkeys [key [arg ...]]`;
     const traits =
       `scripting ${isReadOnly ? (`readonly ${since} needs:script` as const) : (`write ${since}` as const)} noscript skip_monitor no_mandatory_keys stale` as const;
-    return defineCommand(line, traits, summary, {
+    return defineCommand(syntax, traits, summary, {
       // A script that only reads does not queue with scripts that write.
       followsInGroup: (words) => !isUnknown(words) && !isReading(words),
       isReading,
