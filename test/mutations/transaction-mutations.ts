@@ -147,7 +147,7 @@ export const transactionMutations: readonly Mutation[] = [
     file: keyQueues,
     find: 'if (!queues.every((other) => other === queue || this.#firstOf(other, nowMs) === change)) break;',
     replace:
-      'if (queues.some(({ hold }) => hold?.hasBegun)) {\n          queue.waiting.push(...queue.waiting.splice(0, 1));\n          if (queue.waiting[0]?.records.length === 1) continue;\n          break;\n        }',
+      'if (queues.some(({ batch }) => batch?.hasBegun)) {\n          queue.waiting.push(...queue.waiting.splice(0, 1));\n          if (queue.waiting[0]?.records.length === 1) continue;\n          break;\n        }',
     tests: ['src/replica/consensus/key-queues.test.ts'],
   },
   {

@@ -105,7 +105,7 @@ export class AtomicUpdates implements Agreement {
       read: (key) => this.#read(key),
       problemWithHome: (key) => problemWithDeciding(homes.of(key)),
     };
-    this.#queues = new KeyQueues(nodeContext.clock, (hold) => void runRounds(hold, rounds));
+    this.#queues = new KeyQueues(nodeContext.clock, (batch) => void runRounds(batch, rounds));
   }
 
   /** Switches to a new placement. Updates in flight run their next round on the new replicas. */

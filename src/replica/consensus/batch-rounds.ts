@@ -3,7 +3,7 @@
 import { sleep } from '../../ports/clock.ts';
 import type { NodeContext } from '../node-context.ts';
 import { replicaLimits } from '../replica-limits.ts';
-import type { Hold } from './key-queues.ts';
+import type { Batch } from './key-queues.ts';
 import type { Leases } from './key-leases.ts';
 import { recordsOf, type PendingUpdate } from './pending-update.ts';
 import { Round, type RoundEnd, type RoundOptions } from './round.ts';
@@ -12,25 +12,25 @@ import { Round, type RoundEnd, type RoundOptions } from './round.ts';
 const failuresWithoutPause = 2;
 
 /** Releases the batch after a round has succeeded or failed. Pending updates return to their queues. Never rejects. */
-export async function runRounds(hold: Hold<PendingUpdate>, options: RoundOptions): Promise<void> {
+export async function runRounds(batch: Batch<PendingUpdate>, options: RoundOptions): Promise<void> {
   const { nodeContext } = options.phases();
   const { clock } = nodeContext;
-  const records = recordsOf(hold.left);
+  const records = recordsOf(batch.pending);
   let leases: Leases | undefined;
-  const onKept = (): void => hold.onLong();
+  const onKept = (): void => batch.onLong();
   let untilMs = 0;
-  if (records.some(options.leases.isContended) && !hold.left.some(isUrgent)) {
+  if (records.some(options.leases.isContended) && !batch.pending.some(isUrgent)) {
     await options.leases.take(records, (leases = new Map()), onKept);
-    hold.board();
+    batch.addQueued();
     // Leases on several records last for one round only, since other nodes may be waiting for any of them.
     if (records.length === 1) untilMs = clock.monotonicNow() + replicaLimits.leaseRoundsMs;
   }
   let end: RoundEnd;
   for (;;) {
-    end = isClockUnchecked(options) ? 'failed' : await new Round(options, hold).run();
-    if (end === 'done') hold.onDone();
-    else for (const change of hold.left) change.needsPrepare = true;
-    if (end === 'failed' || hold.isFree) break;
+    end = isClockUnchecked(options) ? 'failed' : await new Round(options, batch).run();
+    if (end === 'done') batch.onDone();
+    else for (const change of batch.pending) change.needsPrepare = true;
+    if (end === 'failed' || batch.isFree) break;
     if (end === 'unfinished') {
       // Keep other nodes off the records during a slow change function: taking a lease twice extends it.
       for (const key of records) options.leases.note(key);
@@ -39,12 +39,12 @@ export async function runRounds(hold: Hold<PendingUpdate>, options: RoundOptions
     } else if (end === 'done') {
       // While the lease lasts, run further rounds for newly queued updates. They can use the fast path.
       const hasLease = untilMs > 0 && clock.monotonicNow() < untilMs;
-      if (!hasLease || hold.left.length > 0 || !hold.board()) break;
+      if (!hasLease || batch.pending.length > 0 || !batch.addQueued()) break;
     }
   }
   if (leases !== undefined) for (const release of leases.values()) release();
-  if (end === 'failed') await pause(hold.left, nodeContext);
-  hold.end();
+  if (end === 'failed') await pause(batch.pending, nodeContext);
+  batch.end();
 }
 
 /** A proposer mints no ballot until it has heard a peer's time: a ballot from a wrong clock would block later writes. */

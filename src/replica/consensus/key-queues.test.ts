@@ -3,7 +3,7 @@ import { test } from 'node:test';
 
 import { ManualClock } from '../../../test/support/sim/manual-clock.ts';
 import { replicaLimits } from '../replica-limits.ts';
-import { KeyQueues, type Hold, type QueuedUpdate } from './key-queues.ts';
+import { KeyQueues, type Batch, type QueuedUpdate } from './key-queues.ts';
 
 /** An update, named after its records, such as `ab`. A name with `!` needs a prepared round without other records. */
 class Change implements QueuedUpdate {
@@ -27,8 +27,8 @@ class Change implements QueuedUpdate {
 
 class Played {
   readonly clock = new ManualClock();
-  readonly holds: Hold<Change>[] = [];
-  readonly queues = new KeyQueues<Change>(this.clock, (hold) => this.holds.push(hold));
+  readonly batches: Batch<Change>[] = [];
+  readonly queues = new KeyQueues<Change>(this.clock, (batch) => this.batches.push(batch));
   #seen = 0;
 
   add(...names: readonly string[]): readonly Change[] {
@@ -39,22 +39,22 @@ class Played {
 
   /** Finishes a batch with an outcome for each of its updates. */
   finish(at: number): void {
-    for (const change of this.holds[at]?.left ?? []) change.isSettled = true;
-    this.holds[at]?.end();
+    for (const change of this.batches[at]?.pending ?? []) change.isSettled = true;
+    this.batches[at]?.end();
   }
 
   /** Finishes the tick, and returns the batches that have started since the last call. */
   look(afterMs = 0): readonly string[] {
     this.clock.advance(afterMs);
     this.clock.advance(0);
-    const begun = this.holds.slice(this.#seen);
-    this.#seen = this.holds.length;
+    const begun = this.batches.slice(this.#seen);
+    this.#seen = this.batches.length;
     return begun.map(textOf);
   }
 }
 
-function textOf(hold: Hold<Change> | undefined): string {
-  return hold?.left.map(({ name }) => name).join(' ') ?? '';
+function textOf(batch: Batch<Change> | undefined): string {
+  return batch?.pending.map(({ name }) => name).join(' ') ?? '';
 }
 
 test('updates with a common record form one batch, and other updates run separately', () => {
@@ -65,7 +65,7 @@ test('updates with a common record form one batch, and other updates run separat
   assert.deepEqual(played.look(), ['gh']);
   played.finish(0);
   assert.deepEqual(played.look(), ['ab b bf']);
-  for (const at of played.holds.keys()) played.finish(at);
+  for (const at of played.batches.keys()) played.finish(at);
   assert.deepEqual(
     [played.look(replicaLimits.keyLeaseMsMax), played.queues.isIdle, played.clock.timers],
     [[], true, 0],
@@ -88,7 +88,7 @@ test('updates without an outcome stay at the head of their queues', () => {
   played.add('ab', 'b');
   played.look();
   played.add('bc');
-  played.holds[0]?.end();
+  played.batches[0]?.end();
   assert.deepEqual(played.look(), ['ab b bc']);
 });
 
@@ -97,11 +97,11 @@ test('later updates join a batch if they need no other records and no prepare of
   played.add('ab');
   played.look();
   played.add('bc', 'a', 'ab', 'a!');
-  assert.equal(played.holds[0]?.board(), true);
-  assert.equal(textOf(played.holds[0]), 'ab a ab');
+  assert.equal(played.batches[0]?.addQueued(), true);
+  assert.equal(textOf(played.batches[0]), 'ab a ab');
   played.finish(0);
   assert.deepEqual(played.look().toSorted(), ['a!', 'bc']);
-  assert.equal(played.holds[0]?.board(), false);
+  assert.equal(played.batches[0]?.addQueued(), false);
 });
 
 test('a solitary update shares its round only with updates of its one record', () => {
@@ -138,9 +138,9 @@ test('a slow change function keeps its records locked, and extends the timeouts 
   played.look();
   const [behind] = played.add('b');
   played.look(replicaLimits.keyLeaseMsMax - 1);
-  played.holds[0]?.onLong();
+  played.batches[0]?.onLong();
   assert.deepEqual(played.look(replicaLimits.keyLeaseMsMax - 1), []);
-  played.holds[0]?.onDone();
+  played.batches[0]?.onDone();
   assert.deepEqual(behind?.renewed, ['long', 'short']);
 });
 

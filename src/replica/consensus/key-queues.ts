@@ -3,7 +3,7 @@
  * optimization, since concurrent rounds of one node would refuse each other. Safety comes from Paxos alone.
  *
  * - At the end of a tick, every update starts that is at the head of all its queues, if none of them is locked. Updates with a common
- *   record form one batch (`Hold`), which shares a round.
+ *   record form one batch (`Batch`), which shares a round.
  * - A record whose replicas are down must not block other records. So a batch of several records unlocks its queues after a short time, and
  *   an update that waits for a slow batch lets later updates pass in its other queues.
  */
@@ -20,25 +20,25 @@ export type QueuedUpdate = Pick<PendingUpdate, 'isSettled' | 'isSolitary' | 'nee
 interface Queue<Change extends QueuedUpdate> {
   readonly name: string;
   waiting: Change[];
-  hold: Hold<Change> | undefined;
+  batch: Batch<Change> | undefined;
 }
 
 export class KeyQueues<Change extends QueuedUpdate> {
   readonly #clock: Clock;
-  readonly #begin: (hold: Hold<Change>) => void;
+  readonly #begin: (batch: Batch<Change>) => void;
   /** The queues that are locked or not empty, by record name. */
   readonly #queues = new RenewedMap<string, Queue<Change>>();
   /** Queues in which an update may be able to start. */
   #due: Queue<Change>[] = [];
   /** Unlocked queues whose first update waits for another record. */
   readonly #blocked = new Set<Queue<Change>>();
-  readonly #ofHolds: LockedQueues<Change>;
+  readonly #ofBatches: LockedQueues<Change>;
 
   /** `begin` must eventually call `end` on its batch. */
-  constructor(clock: Clock, begin: (hold: Hold<Change>) => void) {
+  constructor(clock: Clock, begin: (batch: Batch<Change>) => void) {
     this.#clock = clock;
     this.#begin = begin;
-    this.#ofHolds = {
+    this.#ofBatches = {
       clock,
       putBack: (change) => this.#enqueue(change, 'unshift'),
       onFree: (queue) => this.#lookAt(queue),
@@ -56,14 +56,14 @@ export class KeyQueues<Change extends QueuedUpdate> {
   #enqueue(change: Change, place: 'push' | 'unshift'): void {
     for (const { name } of change.records) {
       let queue = this.#queues.get(name);
-      if (queue === undefined) this.#queues.set(name, (queue = { name, waiting: [], hold: undefined }));
+      if (queue === undefined) this.#queues.set(name, (queue = { name, waiting: [], batch: undefined }));
       queue.waiting[place](change);
       this.#lookAt(queue);
     }
   }
 
   #lookAt(queue: Queue<Change>): void {
-    if (queue.hold !== undefined) return;
+    if (queue.batch !== undefined) return;
     if (queue.waiting.length > 0) {
       if (this.#due.push(queue) === 1) this.#clock.nextTurn(() => this.#beginDue());
     } else if (this.#queues.get(queue.name) === queue) this.#queues.delete(queue.name);
@@ -73,7 +73,7 @@ export class KeyQueues<Change extends QueuedUpdate> {
     const due = this.#due;
     this.#due = [];
     const nowMs = this.#clock.monotonicNow();
-    const holds: Hold<Change>[] = [];
+    const batches: Batch<Change>[] = [];
     // `due` grows during the loop: starting an update also advances its other queues.
     for (const queue of due) {
       for (
@@ -83,12 +83,12 @@ export class KeyQueues<Change extends QueuedUpdate> {
       ) {
         const queues = this.#queuesOf(change, queue);
         if (!queues.every((other) => other === queue || this.#firstOf(other, nowMs) === change)) break;
-        if (!this.#take(change, queues, holds)) break;
+        if (!this.#take(change, queues, batches)) break;
         for (const other of queues) if (other !== queue) due.push(other);
       }
     }
-    for (const queue of due) if (queue.hold === undefined) this.#leaveFree(queue);
-    for (const hold of holds) if (hold.begin(nowMs)) this.#begin(hold);
+    for (const queue of due) if (queue.batch === undefined) this.#leaveFree(queue);
+    for (const batch of batches) if (batch.begin(nowMs)) this.#begin(batch);
   }
 
   #queuesOf({ records }: Change, known: Queue<Change>): readonly Queue<Change>[] {
@@ -97,21 +97,21 @@ export class KeyQueues<Change extends QueuedUpdate> {
 
   /** The next update of a queue; undefined while a running batch has locked the queue. */
   #firstOf(queue: Queue<Change>, nowMs: number): Change | undefined {
-    if (queue.hold?.hasBegun === true) return undefined;
+    if (queue.batch?.hasBegun === true) return undefined;
     while (queue.waiting[0]?.isSettled === true) queue.waiting.shift();
     for (const change of queue.waiting) {
       const isPassed =
-        change.records.length > 1 && this.#queuesOf(change, queue).some(({ hold }) => hold?.isSlow(nowMs));
+        change.records.length > 1 && this.#queuesOf(change, queue).some(({ batch }) => batch?.isSlow(nowMs));
       if (!change.isSettled && !isPassed) return change;
     }
     return undefined;
   }
 
   /** Adds an update to the batch of its queues, which may merge several batches. False if the update doesn't fit. */
-  #take(change: Change, queues: readonly Queue<Change>[], holds: Hold<Change>[]): boolean {
-    let hold = queues.find((queue) => queue.hold !== undefined)?.hold;
-    if (hold === undefined) holds.push((hold = new Hold(this.#ofHolds)));
-    return hold.take(change, queues);
+  #take(change: Change, queues: readonly Queue<Change>[], batches: Batch<Change>[]): boolean {
+    let batch = queues.find((queue) => queue.batch !== undefined)?.batch;
+    if (batch === undefined) batches.push((batch = new Batch(this.#ofBatches)));
+    return batch.take(change, queues);
   }
 
   /** Drops an empty queue. Checks a blocked queue again once the batch that it waits for counts as slow. */
@@ -134,7 +134,7 @@ interface LockedQueues<Change extends QueuedUpdate> {
 }
 
 /** A batch: updates that share rounds, and the queues that they lock meanwhile. */
-export class Hold<Change extends QueuedUpdate> {
+export class Batch<Change extends QueuedUpdate> {
   readonly #all: LockedQueues<Change>;
   #changes: Change[] = [];
   #queues: Queue<Change>[] = [];
@@ -147,7 +147,7 @@ export class Hold<Change extends QueuedUpdate> {
   }
 
   /** The updates that have no outcome yet. */
-  get left(): readonly Change[] {
+  get pending(): readonly Change[] {
     if (this.#changes.some(isSettled)) this.#changes = this.#changes.filter((change) => !change.isSettled);
     return this.#changes;
   }
@@ -166,29 +166,29 @@ export class Hold<Change extends QueuedUpdate> {
 
   /** Dequeues an update into this batch, and merges in the other batches of its queues. False if the result would not fit a round. */
   take(change: Change, queues: readonly Queue<Change>[]): boolean {
-    const others: Hold<Change>[] = [];
+    const others: Batch<Change>[] = [];
     let changes = this.#changes.length + 1;
     let records = this.#queues.length;
-    for (const { hold } of queues) {
-      if (hold === undefined) records++;
-      else if (hold !== this && !others.includes(hold)) {
-        others.push(hold);
-        changes += hold.#changes.length;
-        records += hold.#queues.length;
+    for (const { batch } of queues) {
+      if (batch === undefined) records++;
+      else if (batch !== this && !others.includes(batch)) {
+        others.push(batch);
+        changes += batch.#changes.length;
+        records += batch.#queues.length;
       }
     }
     if (changes > 1) {
       if (changes > replicaLimits.changesPerRound || records > replicaLimits.recordsPerTransaction)
         return false;
-      const hasSolitary = (hold: Hold<Change>): boolean => hold.#changes.some(isSolitary);
+      const hasSolitary = (batch: Batch<Change>): boolean => batch.#changes.some(isSolitary);
       if (records > 1 && (change.isSolitary || [this, ...others].some(hasSolitary))) return false;
     }
     for (const other of others) {
       this.#changes.push(...other.#changes.splice(0));
-      for (const queue of other.#queues) this.#hold(queue);
+      for (const queue of other.#queues) this.#lock(queue);
     }
     for (const queue of queues) {
-      if (queue.hold !== this) this.#hold(queue);
+      if (queue.batch !== this) this.#lock(queue);
       if (queue.waiting[0] === change) queue.waiting.shift();
       else queue.waiting.splice(queue.waiting.indexOf(change), 1);
     }
@@ -196,8 +196,8 @@ export class Hold<Change extends QueuedUpdate> {
     return true;
   }
 
-  #hold(queue: Queue<Change>): void {
-    queue.hold = this;
+  #lock(queue: Queue<Change>): void {
+    queue.batch = this;
     this.#queues.push(queue);
   }
 
@@ -210,8 +210,8 @@ export class Hold<Change extends QueuedUpdate> {
   }
 
   /** Adds updates that were queued meanwhile, if they need no other records and no prepare phase of their own. */
-  board(): boolean {
-    const before = this.left.length;
+  addQueued(): boolean {
+    const before = this.pending.length;
     const held = new Map(this.#queues.map((queue) => [queue.name, queue]));
     for (const change of new Set(this.#queues.flatMap(({ waiting }) => waiting))) {
       const queues = change.records.flatMap(({ name }) => held.get(name) ?? []);
@@ -241,7 +241,7 @@ export class Hold<Change extends QueuedUpdate> {
   /** Unlocks the queues. Updates without an outcome return to the head of their queues. */
   end(): void {
     if (!this.#changes.every(isSettled))
-      for (const change of this.left.toReversed()) this.#all.putBack(change);
+      for (const change of this.pending.toReversed()) this.#all.putBack(change);
     this.free();
   }
 
@@ -257,7 +257,7 @@ export class Hold<Change extends QueuedUpdate> {
     const queues = this.#queues;
     this.#queues = [];
     for (const queue of queues) {
-      queue.hold = undefined;
+      queue.batch = undefined;
       this.#all.onFree(queue);
     }
   }

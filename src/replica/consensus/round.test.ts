@@ -124,7 +124,7 @@ class ScriptedOwners {
       read: () => assert.fail('this node is never sure of its own copy'),
       problemWithHome: () => undefined,
     };
-    this.#queues = new KeyQueues(clock, (hold) => void runRounds(hold, options));
+    this.#queues = new KeyQueues(clock, (batch) => void runRounds(batch, options));
   }
 
   /** Pages that are missing once. */

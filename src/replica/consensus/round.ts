@@ -34,7 +34,7 @@ import { clockIsAhead, keepsSiblings, refusalOf, type Refusal } from '../request
 import type { TransactionLedgers } from '../transactions/transaction-ledgers.ts';
 import { canUseFastPath } from './accept-batch.ts';
 import { decide, type Decided, type DecidedPart, type Part } from './decide.ts';
-import type { Hold } from './key-queues.ts';
+import type { Batch } from './key-queues.ts';
 import { unreadable } from './key-state.ts';
 import { tombstoneAtCutoff, withLateWrite } from './late-writes.ts';
 import type { KeyLeases } from './key-leases.ts';
@@ -84,7 +84,7 @@ interface Ballot {
 
 export class Round {
   readonly #options: RoundOptions;
-  readonly #hold: Hold<PendingUpdate>;
+  readonly #batch: Batch<PendingUpdate>;
   readonly #phases: PaxosPhases;
   readonly #nodeContext: NodeContext;
   /** A local copy is an intent, which the round must replace even if nothing changes. */
@@ -92,9 +92,9 @@ export class Round {
   /** Records whose local copies would not keep plain writes out after a crash. Their promises must go to disk (F6). */
   #unguarded: NamedKey[] | undefined;
 
-  constructor(options: RoundOptions, hold: Hold<PendingUpdate>) {
+  constructor(options: RoundOptions, batch: Batch<PendingUpdate>) {
     this.#options = options;
-    this.#hold = hold;
+    this.#batch = batch;
     this.#phases = options.phases();
     this.#nodeContext = this.#phases.nodeContext;
   }
@@ -103,8 +103,8 @@ export class Round {
     const { writesUnderWay, nodeClock, replica } = this.#nodeContext;
     let ballot: Ballot | undefined;
     try {
-      for (const change of this.#hold.left) this.#check(change);
-      const changes = this.#hold.left;
+      for (const change of this.#batch.pending) this.#check(change);
+      const changes = this.#batch.pending;
       if (changes.length === 0) return 'done';
       const records = recordsOf(changes);
       const mode = this.#chooseMode(changes, records);
@@ -124,7 +124,7 @@ export class Round {
       return await this.#carryOut(copies ?? (await this.#prepare(records, ballot.dot)), ballot);
     } catch (error) {
       if (errorCodeOf(error) === 'INTERNAL') this.#onBug(error);
-      for (const change of this.#hold.left) change.fail(refusalOf(error));
+      for (const change of this.#batch.pending) change.fail(refusalOf(error));
       return 'done';
     } finally {
       if (ballot !== undefined) writesUnderWay.end(ballot.dot.wallMs);
@@ -244,7 +244,8 @@ export class Round {
   }
 
   get #span(): Span | undefined {
-    return this.#hold.left.find(({ request }) => request.client?.span !== undefined)?.request.client?.span;
+    return this.#batch.pending.find(({ request }) => request.client?.span !== undefined)?.request.client
+      ?.span;
   }
 
   /** The prepare phase. Resolves to the records for which a quorum promised. */
@@ -268,7 +269,7 @@ export class Round {
     });
     const parts = (await Promise.all(prepares)).flat();
     if (parts.length < records.length) observer.count('agreement.claims-refused');
-    this.#hold.board();
+    this.#batch.addQueued();
     return parts;
   }
 
@@ -279,7 +280,7 @@ export class Round {
     const needed = Math.max(this.#phases.needed.toPrepare, this.#phases.needed.toAccept);
     if (fewestOwners(holdersOf(key.token), this.#nodeContext.isUp) >= needed) return;
     const message = `no quorum: ${needed} replicas of the key must be up (${ownersOf(key)})`;
-    for (const change of this.#hold.left) {
+    for (const change of this.#batch.pending) {
       if (change.attempts.length === 0 && change.records.some(({ name }) => name === key.name))
         change.fail({ code: 'QUORUM_NOT_MET', message });
     }
@@ -288,7 +289,7 @@ export class Round {
   async #carryOut(parts: readonly Part[], ballot: Ballot): Promise<RoundEnd> {
     const isPrepared = ballot.mode === 'prepared';
     const failed = isPrepared ? 'failed' : 'needs prepare';
-    const changes = isPrepared ? this.#withPromises(parts) : this.#hold.left;
+    const changes = isPrepared ? this.#withPromises(parts) : this.#batch.pending;
     // Each update gets its own dot, and even the lowest dot must be above every base.
     const { wallMs, counter, actor } = ballot.dot;
     const first = { wallMs, counter: counter - changes.length + 1, actor };
@@ -347,7 +348,7 @@ export class Round {
   /** The updates for whose records every prepare succeeded. */
   #withPromises(parts: readonly Part[]): readonly PendingUpdate[] {
     const promisedByName = new Map(parts.map(({ key, promised }) => [key.name, promised]));
-    return this.#hold.left.filter((change) => {
+    return this.#batch.pending.filter((change) => {
       const own = change.records.map(({ name }) => promisedByName.get(name));
       if (own.includes(undefined)) return false;
       if (!own.some((promised) => promised?.isUnreadable === true)) return true;
@@ -367,7 +368,7 @@ export class Round {
     parts: readonly Part[],
     { dot }: Ballot,
   ): ReturnType<typeof decide> {
-    const onLong = (): void => this.#hold.onLong();
+    const onLong = (): void => this.#batch.onLong();
     const required = this.#phases.needed.toAccept;
     return decide(changes, { nodeContext: this.#nodeContext, parts, dot, required, onLong });
   }
@@ -379,7 +380,7 @@ export class Round {
   async #confirm(decided: Decided, { key, promised: { newest } }: Part, ballot: Ballot): Promise<RoundEnd> {
     const { clock, checksum } = this.#nodeContext;
     // Unlock the queue first: the read may need a round of its own to clear a promise (P5).
-    this.#hold.free();
+    this.#batch.free();
     const read = await this.#options.read(key);
     if (read.kind === 'unavailable') return 'needs prepare';
     const shown = read.record && plainRecordOf(read.record, clock.wallNow(), checksum);
