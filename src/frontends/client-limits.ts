@@ -99,7 +99,7 @@ export const clientLimits = {
    * CPU time after which a script or transaction is aborted. Typical scripts take less than a millisecond; cleaning up a large
    * queue takes a few seconds. Other updates of the same keys wait meanwhile.
    */
-  stepMsMax: 30_000,
+  operationCpuMsMax: 30_000,
   /** The time slice after which long-running work yields to the event loop. */
   partMsMax: 10,
   /**

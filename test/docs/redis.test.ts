@@ -37,7 +37,7 @@ test('the pages about Redis name the limits that hold', () => {
     `totalling ${clientLimits.redisRequestBytesMax / 1024 ** 2} MiB`,
     `${clientLimits.clientPipelineMax} requests in flight per connection`,
     `up to ${clientLimits.clientOutputBytesMax / 1024 ** 2} MiB`,
-    `may take ${clientLimits.stepMsMax / 1_000} s of CPU time`,
+    `may take ${clientLimits.operationCpuMsMax / 1_000} s of CPU time`,
     `A script has ${clientLimits.unpausedMsMax / 1_000} s where it cannot yield`,
     `for ${clientLimits.clientReadStallMs / 1_000} seconds`,
     `past ${grouped(clientLimits.redisKeysListedMax)} keys`,

@@ -103,8 +103,8 @@ export const redisMutations: readonly Mutation[] = [
     name: 'redis-no-false-transaction',
     promise: 'a transaction on several keys is one step',
     file: 'src/frontends/redis/plan.ts',
-    find: 'if (isStep && !(areCostly && isPlain) && areTogether)',
-    replace: 'if (isStep && session.areGrouped(keys))',
+    find: 'if (isOneOperation && !(areCostly && isPlain) && areTogether)',
+    replace: 'if (isOneOperation && session.areGrouped(keys))',
     tests: ['src/frontends/redis/transactions/transfers.test.ts'],
   },
   {
@@ -385,7 +385,7 @@ export const redisMutations: readonly Mutation[] = [
     file: 'src/frontends/redis/operation.ts',
     find: "if (outcome.kind !== 'done') return replyOfFailure(outcome, way);",
     replace:
-      "if (outcome.kind !== 'done') return step.onDone(outcome as never), replyOfFailure(outcome, way);",
+      "if (outcome.kind !== 'done') return operation.onDone(outcome as never), replyOfFailure(outcome, way);",
     tests: [messages],
   },
   {

@@ -19,7 +19,7 @@ import {
 } from './reply.ts';
 import type { Session } from './session.ts';
 import { distinct, forEachKey, keysAtOnce } from './several-keys.ts';
-import { runStep, type WantedStep } from './operation.ts';
+import { runOperation, type WantedOperation } from './operation.ts';
 
 const { clientOutputBytesMax, clientPipelineMax, redisKeysAtOnceMax } = clientLimits;
 const message = `the values exceed ${sizeText(clientOutputBytesMax)} in total; request fewer keys at once`;
@@ -44,7 +44,7 @@ export async function runPlainly(session: Session, { command, words }: Call, way
   const count = (words.length - 1) / step;
   if (!Number.isInteger(count)) throw wrongArguments(command.name);
   let [bytes, stored] = [0, 0];
-  const counting: Pick<WantedStep, 'onRead' | 'onWritten'> = {
+  const counting: Pick<WantedOperation, 'onRead' | 'onWritten'> = {
     // Drop values as soon as their total size exceeds the limit, since more may be in flight.
     onRead: (read): ReadOutcome => {
       if (byKey === 'list' && read.kind === 'found') bytes += replyBytesOf(read);
@@ -57,8 +57,8 @@ export async function runPlainly(session: Session, { command, words }: Call, way
     const atOnce =
       byKey === 'list' ? keysAtOnce(done, bytes) : byKey === 'all' ? clientPipelineMax : redisKeysAtOnceMax;
     const part = words.slice(0, 1).concat(words.slice(1 + done * step, 1 + (done += atOnce) * step));
-    const work: WantedStep['work'] = (cell) => onKey?.(cell, part) ?? nullReply;
-    const reply = await runStep(session.server, [session], {
+    const work: WantedOperation['work'] = (cell) => onKey?.(cell, part) ?? nullReply;
+    const reply = await runOperation(session.server, [session], {
       ...counting,
       way,
       keys: keysOf(command, part),

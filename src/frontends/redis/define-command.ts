@@ -22,7 +22,7 @@ import {
   type CommandSpec,
   type KeyHandler,
 } from './command.ts';
-import { takeInStep } from './blocking/take-request.ts';
+import { takeInOperation } from './blocking/take-request.ts';
 
 /** A version of Redis, such as `7.0.0`. */
 export type Version = `${number}.${number}.${number}`;
@@ -53,7 +53,7 @@ export function defineCommand(
   const command = { ...spec, event: '', mayWake: mayWake(spec), ...given };
   const { name, flags, keys, wants, byKey, isAlone, isBlind } = command;
   if (wants !== undefined) {
-    const onKey: KeyHandler = (cell, words) => takeInStep(cell, wants(words, keysOf(command, words)));
+    const onKey: KeyHandler = (cell, words) => takeInOperation(cell, wants(words, keysOf(command, words)));
     return { isAlone: always, ...command, onKey };
   }
   if (command.onKey === undefined) return command;

@@ -7,7 +7,7 @@ import type { MaybeParts, Parts } from '../../core/parts.ts';
 import type { Words } from './command-words.ts';
 import type { Call, KeyHandler } from './command.ts';
 import type { KeyCell } from './key-cell.ts';
-import { CommandError, integerReply, StoppedStep, type Reply } from './reply.ts';
+import { CommandError, integerReply, StoppedOperation, type Reply } from './reply.ts';
 
 /** This many elements of a large collection, in any order, take about 100 ms. */
 const elementsAtOnce = 4_000;
@@ -51,7 +51,7 @@ function* partByPart(
       replies.push(onKey(cell, words));
     } catch (error) {
       // The earlier parts must be undone.
-      if (replies.length > 0 && error instanceof CommandError) throw new StoppedStep(error);
+      if (replies.length > 0 && error instanceof CommandError) throw new StoppedOperation(error);
       throw error;
     }
     yield;

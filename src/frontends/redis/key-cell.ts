@@ -25,7 +25,7 @@ import type { Outbox } from './pubsub/outbox.ts';
 import { wrongType, type Reply } from './reply.ts';
 
 /** The context that all cells of one operation (`operation.ts`) share. */
-export interface StepOfCells {
+export interface OperationOfCells {
   /** The time against which expiries are checked. */
   readonly time: TimeBounds;
   /** The maximum value size of the store. A command that would exceed it is refused before it allocates memory. */
@@ -43,7 +43,7 @@ export interface StepOfCells {
   /** Whether a `MONITOR` client watches the commands of scripts. */
   readonly isWatched?: boolean;
   /** Absent in a single-key operation. */
-  readonly group?: GroupInStep | undefined;
+  readonly group?: GroupInOperation | undefined;
   /** Whether this is a dry run, which only finds out whether the operation would change anything. */
   readonly isTrial?: boolean;
   /** Set for read-only commands, which may share a decoded value. */
@@ -74,7 +74,7 @@ export interface CellPlace {
 }
 
 /** The key group of an operation, whose keys the operation may list. */
-export interface GroupInStep {
+export interface GroupInOperation {
   readonly server: { readonly database: Database; readonly scanPlaces: ScanPlaces };
   /** The key of the record that stores the group. */
   readonly name: Uint8Array;
@@ -96,7 +96,7 @@ type ValueOf<Kind extends ValueKind> = Extract<KeyValue, { readonly kind: Kind }
 const nowhere: CellPlace = { name: Buffer.alloc(0), database: 0 };
 
 export class KeyCell {
-  readonly step: StepOfCells;
+  readonly operation: OperationOfCells;
   readonly name: Buffer;
   /** The index of the key's database. */
   readonly database: number;
@@ -111,35 +111,39 @@ export class KeyCell {
   /** How many of the changes only set the expiry. */
   #expiryChanges = 0;
 
-  constructor(held: HeldValue | undefined, step: StepOfCells, { name, database }: CellPlace = nowhere) {
+  constructor(
+    held: HeldValue | undefined,
+    operation: OperationOfCells,
+    { name, database }: CellPlace = nowhere,
+  ) {
     this.#held = held;
-    this.step = step;
+    this.operation = operation;
     this.name = name;
     this.database = database;
   }
 
   get nowMs(): number {
-    return this.step.time.nowMs;
+    return this.operation.time.nowMs;
   }
 
   get time(): TimeBounds {
-    return this.step.time;
+    return this.operation.time;
   }
 
   get valueBytesMax(): number {
-    return this.step.valueBytesMax;
+    return this.operation.valueBytesMax;
   }
 
   get treesFromBytes(): number {
-    return this.step.treesFromBytes ?? Infinity;
+    return this.operation.treesFromBytes ?? Infinity;
   }
 
   get random(): () => number {
-    return this.step.random;
+    return this.operation.random;
   }
 
   get outbox(): Outbox {
-    return this.step.outbox;
+    return this.operation.outbox;
   }
 
   /**
@@ -148,7 +152,7 @@ export class KeyCell {
    */
   beside(key: Buffer, database = this.database): KeyCell {
     if (database === this.database && key.length > 0 && key.equals(this.name)) return this;
-    return this.step.beside?.(key, database) ?? this;
+    return this.operation.beside?.(key, database) ?? this;
   }
 
   /** The cell of the first of `keys`; this cell if there are none. Throws `CommandError` if a key can't join the operation. */
@@ -166,7 +170,7 @@ export class KeyCell {
   #read(): void {
     if (this.#isRead) return;
     const held = this.#held;
-    const value = held && (this.step.lastRead?.valueOf(this, held) ?? valueIn(held));
+    const value = held && (this.operation.lastRead?.valueOf(this, held) ?? valueIn(held));
     this.#value = value;
     this.#expiresAtMs = held?.expiresAtMs ?? 0;
     if (value?.kind === 'hash') {
@@ -186,7 +190,7 @@ export class KeyCell {
 
   /** Throws `NOT_SUPPORTED` if the cluster does not support field expiries yet. */
   checkFieldExpiry(): void {
-    checkFieldExpiry({ storesFieldExpiries: this.step.storesFieldExpiries === true });
+    checkFieldExpiry({ storesFieldExpiries: this.operation.storesFieldExpiries === true });
   }
 
   /** The version that the operation read; undefined for a missing key. */

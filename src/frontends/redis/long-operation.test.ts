@@ -3,7 +3,7 @@ import { test } from 'node:test';
 
 import { hurryProcessorTime } from '../../../test/support/redis/cpu-time.ts';
 import type { Parts } from '../../core/parts.ts';
-import { LongStep } from './long-operation.ts';
+import { LongOperation } from './long-operation.ts';
 
 const at = (counter: number) => (): string => `version ${counter}`;
 
@@ -14,35 +14,35 @@ function* inParts(name: string, count = 3): Parts<string> {
 }
 
 test('an operation resumes while its keys have the same version, and keeps its result', () => {
-  const step = new LongStep<string>();
+  const operation = new LongOperation<string>();
   assert.equal(
-    step.goOn(at(1), () => inParts('first')),
+    operation.goOn(at(1), () => inParts('first')),
     'unfinished',
   );
   assert.equal(
-    step.goOn(at(1), () => inParts('again')),
+    operation.goOn(at(1), () => inParts('again')),
     'unfinished',
   );
   assert.equal(
-    step.goOn(at(1), () => inParts('again')),
+    operation.goOn(at(1), () => inParts('again')),
     'first',
   );
   assert.equal(
-    step.goOn(at(1), () => 'again'),
+    operation.goOn(at(1), () => 'again'),
     'first',
   );
   assert.equal(
-    step.goOn(at(2), () => 'other'),
+    operation.goOn(at(2), () => 'other'),
     'other',
     'a result tells of one version only',
   );
 });
 
 test('an operation on keys without a common version runs without pausing, from the start each time', () => {
-  const step = new LongStep<string>();
+  const operation = new LongOperation<string>();
   for (const name of ['first', 'second']) {
     assert.equal(
-      step.goOn(undefined, () => inParts(name)),
+      operation.goOn(undefined, () => inParts(name)),
       name,
     );
   }
@@ -59,9 +59,9 @@ test('an operation that takes too long is stopped, and releases its resources', 
         isOver = true;
       }
     };
-    const step = new LongStep<string>();
+    const operation = new LongOperation<string>();
     assert.throws(() => {
-      while (step.goOn(versionOf, endless) === 'unfinished') continue;
+      while (operation.goOn(versionOf, endless) === 'unfinished') continue;
     }, /has changed nothing/);
     assert.equal(isOver, true);
   }

@@ -9,13 +9,13 @@
 import { isInParts, type MaybeParts, type Parts } from '../../core/parts.ts';
 import { MissingPages } from '../../core/pages/page-tree.ts';
 import { clientLimits } from '../client-limits.ts';
-import { CommandError, StoppedStep } from './reply.ts';
+import { CommandError, StoppedOperation } from './reply.ts';
 
 /**
  * The clocks that decide when a script or transaction pauses, and when it is stopped. They measure work within one event-loop tick, which
  * takes no virtual time, so the simulator freezes them (sim/kernel/alarm.ts).
  */
-export const stepClock = {
+export const operationClock = {
   /** Milliseconds on the monotonic clock. */
   monotonicMs: (): number => performance.now(),
   /** CPU time of this thread, so that load from other processes does not count. On Node 20 and 22, CPU time of all threads. */
@@ -30,7 +30,7 @@ export const stepClock = {
 /** See `KeysToChange.versionOf`. */
 type VersionOf = () => string | undefined;
 
-export class LongStep<Result> {
+export class LongOperation<Result> {
   /** Set once the first part has run. */
   #versionOf: VersionOf | undefined;
   #parts: Parts<Result> | undefined;
@@ -39,7 +39,7 @@ export class LongStep<Result> {
   #usedMs = 0;
 
   /**
-   * Runs the next time slice. Returns the result if the operation has finished, and `unfinished` otherwise. Throws `StoppedStep` once the
+   * Runs the next time slice. Returns the result if the operation has finished, and `unfinished` otherwise. Throws `StoppedOperation` once the
    * operation exceeds its CPU limit. Without `versionOf`, runs all parts without pausing.
    */
   goOn(versionOf: VersionOf | undefined, begin: () => MaybeParts<Result>): Result | 'unfinished' {
@@ -68,11 +68,11 @@ export class LongStep<Result> {
   }
 
   #nextPart(): Result | 'unfinished' {
-    const beganMs = stepClock.processorMs();
+    const beganMs = operationClock.processorMs();
     const part = this.#parts?.next();
-    this.#usedMs += stepClock.processorMs() - beganMs;
+    this.#usedMs += operationClock.processorMs() - beganMs;
     if (part?.done === true) return (this.#done = { result: part.value }).result;
-    if (this.#usedMs > clientLimits.stepMsMax) throw tookTooLong(clientLimits.stepMsMax);
+    if (this.#usedMs > clientLimits.operationCpuMsMax) throw tookTooLong(clientLimits.operationCpuMsMax);
     return 'unfinished';
   }
 
@@ -84,14 +84,14 @@ export class LongStep<Result> {
   }
 }
 
-/** Runs all parts without pausing. Throws `StoppedStep` if they take too long. */
+/** Runs all parts without pausing. Throws `StoppedOperation` if they take too long. */
 function atOnce<Result>(work: MaybeParts<Result>): Result {
   if (!isInParts(work)) return work;
-  const untilMs = stepClock.processorMs() + clientLimits.unpausedMsMax;
+  const untilMs = operationClock.processorMs() + clientLimits.unpausedMsMax;
   for (;;) {
     const part = work.next();
     if (part.done === true) return part.value;
-    if (stepClock.processorMs() <= untilMs) continue;
+    if (operationClock.processorMs() <= untilMs) continue;
     work.return(undefined as Result);
     throw tookTooLong(clientLimits.unpausedMsMax);
   }
@@ -102,9 +102,9 @@ function isSame(one: VersionOf, other: VersionOf): boolean {
   return version !== undefined && version === other();
 }
 
-function tookTooLong(limitMs: number): StoppedStep {
+function tookTooLong(limitMs: number): StoppedOperation {
   const seconds = limitMs / 1_000;
-  return new StoppedStep(
+  return new StoppedOperation(
     new CommandError(
       `ERR a script or transaction may take ${seconds} s of CPU time. This one was stopped, and has changed ` +
         'nothing: split the work into smaller calls',

@@ -9,7 +9,13 @@ import type { User } from '../access/users.ts';
 import type { Way } from '../execute-operation.ts';
 import { quotedOf } from './command-words.ts';
 import { storedKeyOf } from './database.ts';
-import { KeyCell, type GroupInStep, type KeyListing, type KeyQuery, type StepOfCells } from './key-cell.ts';
+import {
+  KeyCell,
+  type GroupInOperation,
+  type KeyListing,
+  type KeyQuery,
+  type OperationOfCells,
+} from './key-cell.ts';
 import type { LastRead } from './last-read.ts';
 import { Outbox } from './pubsub/outbox.ts';
 import { CommandError, crossSlot } from './reply.ts';
@@ -17,7 +23,7 @@ import { seededRandom } from './seeded-random.ts';
 import { areTogether, type ServerView, type Session } from './session.ts';
 
 /** An access path. `look` is a dry run on a plain read: changes are discarded, and other keys appear to be missing. */
-export type StepWay = Way | 'look';
+export type OperationPath = Way | 'look';
 
 /** Aborts a run that accesses a key which its access path has not read. The operation may restart with this key. */
 export class KeyWanted extends Error {
@@ -39,14 +45,14 @@ export class ListingWanted extends Error {
   }
 }
 
-/** The key of a query in `StepOfClients.listings`. */
+/** The key of a query in `OperationOfClients.listings`. */
 export function nameOfQuery({ cursor, pattern, count }: KeyQuery): string {
   return `${cursor} ${count} ${pattern?.toString('latin1') ?? '*'}`;
 }
 
 /** The state that all runs of an operation share. */
-export interface StepOfClients {
-  readonly way: StepWay;
+export interface OperationOfClients {
+  readonly way: OperationPath;
   /** The declared keys. */
   readonly keys: readonly Buffer[];
   /** The view of the operation's database. */
@@ -66,15 +72,15 @@ export interface CellChange extends KeyChange {
   readonly cell: KeyCell;
 }
 
-interface StepCell {
+interface OperationCell {
   /** The stored name of the cell's key. */
   readonly stored: Uint8Array;
   readonly cell: KeyCell;
 }
 
-const readingWays: ReadonlySet<StepWay> = new Set(['read', 'plain read', 'look', 'no key']);
+const readingWays: ReadonlySet<OperationPath> = new Set(['read', 'plain read', 'look', 'no key']);
 
-export class StepCells implements StepOfCells {
+export class OperationCells implements OperationOfCells {
   readonly time: TimeBounds;
   readonly valueBytesMax: number;
   readonly treesFromBytes: number;
@@ -86,20 +92,20 @@ export class StepCells implements StepOfCells {
   readonly first: KeyCell;
   /** Set once a command has used `outbox`. */
   messages: Outbox | undefined;
-  readonly #step: StepOfClients;
+  readonly #operation: OperationOfClients;
   /** Whether the access path can handle several keys atomically. */
   readonly #isTogether: boolean;
   readonly #held: HeldKeys;
-  readonly #first: StepCell;
+  readonly #first: OperationCell;
   /** The other cells, by stored key as text. Not allocated for a single-key operation. */
-  #others: Map<string, StepCell> | undefined;
+  #others: Map<string, OperationCell> | undefined;
   #random: (() => number) | undefined;
   #seeds = 0;
 
   /** Throws `CommandError` for a key that can't take part in an operation. */
-  constructor(step: StepOfClients, held: HeldKeys, time: TimeBounds) {
-    const { server, way } = step;
-    this.#step = step;
+  constructor(operation: OperationOfClients, held: HeldKeys, time: TimeBounds) {
+    const { server, way } = operation;
+    this.#operation = operation;
     this.#isTogether = way === 'change' || way === 'read';
     this.#held = held;
     this.time = time;
@@ -109,22 +115,22 @@ export class StepCells implements StepOfCells {
     this.isWatched = server.monitors.size > 0;
     this.isTrial = way === 'look';
     this.lastRead = way === 'plain read' ? server.lastRead : undefined;
-    this.#first = this.#cellOf(step.stored, step.key, server.database.index);
+    this.#first = this.#cellOf(operation.stored, operation.key, server.database.index);
     this.first = this.#first.cell;
   }
 
   get random(): () => number {
-    return (this.#random ??= seededRandom(this.#step.seed));
+    return (this.#random ??= seededRandom(this.#operation.seed));
   }
 
   nextSeed(): number {
     // Increments of the golden ratio keep the seeds far apart.
-    return (this.#step.seed + Math.imul(this.#seeds++, 0x9e37_79b9)) | 0;
+    return (this.#operation.seed + Math.imul(this.#seeds++, 0x9e37_79b9)) | 0;
   }
 
   /** Collects pub/sub messages. Every client of the operation needs permission for the channel. */
   get outbox(): Outbox {
-    const { server, sessions } = this.#step;
+    const { server, sessions } = this.#operation;
     return (this.messages ??= new Outbox({
       server,
       node: server.node,
@@ -132,15 +138,15 @@ export class StepCells implements StepOfCells {
     }));
   }
 
-  get group(): GroupInStep | undefined {
-    const { server } = this.#step;
+  get group(): GroupInOperation | undefined {
+    const { server } = this.#operation;
     const name = this.#isTogether ? server.node.groupOf(this.#first.stored) : undefined;
     return name && { server, name, keysAfter: (after, limit) => this.#keysAfter(after, limit) };
   }
 
   /** The cell of a key, by its name in a database. Throws `CommandError` for a key that can't join this operation. */
   beside(name: Buffer, database: number): KeyCell {
-    const { server, way, keys } = this.#step;
+    const { server, way, keys } = this.#operation;
     if (way === 'look') return new KeyCell(undefined, this, { name, database });
     // On a plain access path, multi-key work declares all its keys, so a single-key run has hit an undeclared key.
     if (!this.#isTogether && keys.length < 2) throw new KeyWanted(name);
@@ -162,7 +168,7 @@ export class StepCells implements StepOfCells {
 
   /** Throws `ListingWanted` for a query that no earlier run has made. */
   listKeys(query: KeyQuery): KeyListing {
-    const { listings, server, way } = this.#step;
+    const { listings, server, way } = this.#operation;
     const listing = listings?.get(nameOfQuery(query));
     if (listing === undefined) throw new ListingWanted(query);
     const { cursor, pattern } = query;
@@ -182,12 +188,12 @@ export class StepCells implements StepOfCells {
     return { keys: [...byName.values()].filter(isThere), cursor: listing.cursor };
   }
 
-  #known(stored: Uint8Array): StepCell | undefined {
+  #known(stored: Uint8Array): OperationCell | undefined {
     return equalBytes(stored, this.#first.stored) ? this.#first : this.#others?.get(textOf(stored));
   }
 
-  #cellOf(stored: Uint8Array, name: Buffer, database: number): StepCell {
-    const { server, way } = this.#step;
+  #cellOf(stored: Uint8Array, name: Buffer, database: number): OperationCell {
+    const { server, way } = this.#operation;
     if (this.#isTogether && server.node.siblings.keys.has(keyBytes(stored)))
       throw new CommandError(
         `ERR "${quotedOf(Buffer.from(stored), 128)}" keeps siblings, so it cannot be updated or read atomically`,
@@ -197,15 +203,15 @@ export class StepCells implements StepOfCells {
     return { stored, cell: new KeyCell(this.#held(stored), this, { name, database }) };
   }
 
-  get #cells(): readonly StepCell[] {
+  get #cells(): readonly OperationCell[] {
     return this.#others === undefined ? [this.#first] : [this.#first, ...this.#others.values()];
   }
 
   /** The changes that the store must apply. Throws `CommandError` if a client may not write one of the keys. */
   get changes(): readonly CellChange[] {
     const changes: CellChange[] = [];
-    if (readingWays.has(this.#step.way)) return changes;
-    const { isOpen } = this.#step.server.access;
+    if (readingWays.has(this.#operation.way)) return changes;
+    const { isOpen } = this.#operation.server.access;
     for (const { stored: key, cell } of this.#cells) {
       const { change } = cell;
       if (change.kind === 'keep') continue;
@@ -216,7 +222,7 @@ export class StepCells implements StepOfCells {
   }
 
   /** A page of the key group's keys, including the operation's changes so far. */
-  #keysAfter(after: Uint8Array | undefined, limit: number): ReturnType<GroupInStep['keysAfter']> {
+  #keysAfter(after: Uint8Array | undefined, limit: number): ReturnType<GroupInOperation['keysAfter']> {
     const held = this.#held;
     const listed = held.keysAfter?.(after, limit) ?? [];
     const last = listed.length < limit ? undefined : listed.at(-1);
@@ -235,15 +241,15 @@ export class StepCells implements StepOfCells {
 
   /** Whether every client of the operation may see this key in a listing. */
   #isKnownToAll(key: Uint8Array): boolean {
-    return this.#step.sessions.every((session) => session.has((user) => user.mayRead(key)));
+    return this.#operation.sessions.every((session) => session.has((user) => user.mayRead(key)));
   }
 
   /** Throws `CommandError` if a client lacks this permission for the key. */
   #check(key: Uint8Array, isAllowed: (user: User) => boolean): void {
-    const refused = this.#step.sessions.find((session) => !session.has(isAllowed));
+    const refused = this.#operation.sessions.find((session) => !session.has(isAllowed));
     if (refused === undefined) return;
     const reason = `"${quotedOf(Buffer.from(key), 128)}" without permission`;
-    this.#step.server.access.refused({ user: refused.user?.name, address: refused.host, reason });
+    this.#operation.server.access.refused({ user: refused.user?.name, address: refused.host, reason });
     throw new CommandError('NOPERM No permissions to access a key');
   }
 }

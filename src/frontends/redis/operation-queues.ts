@@ -14,11 +14,11 @@ import type { KeyCell } from './key-cell.ts';
 import { joinMsMax, batchCpuMsMax } from './redis-limits.ts';
 import { errorReply, type Reply } from './reply.ts';
 import type { ServerView, Session } from './session.ts';
-import { runInOrder, runStep, type WantedStep } from './operation.ts';
+import { runInOrder, runOperation, type WantedOperation } from './operation.ts';
 import { isTemporary, replyOfThrown } from './store-replies.ts';
 
 /** One client's request in a batch. */
-interface Part extends Pick<WantedStep, 'keys' | 'work'> {
+interface Part extends Pick<WantedOperation, 'keys' | 'work'> {
   readonly session: Session;
   readonly span: Span | undefined;
   readonly settle: (reply: Reply) => void;
@@ -48,7 +48,7 @@ export function isBusy(server: ServerView, queue: string): boolean {
 export function changeInQueue(
   session: Session,
   name: string,
-  { keys, work }: Pick<WantedStep, 'keys' | 'work'>,
+  { keys, work }: Pick<WantedOperation, 'keys' | 'work'>,
 ): Promise<Reply> {
   const { server } = session;
   const queues = queuesOf.get(server) ?? new RenewedMap();
@@ -119,7 +119,7 @@ class Queue {
     const { waiting } = this;
     this.#joinUntilMs = this.#server.wallNow() + joinMsMax;
     this.#join();
-    const answer = await runStep(this.#server, this.#sessions, {
+    const answer = await runOperation(this.#server, this.#sessions, {
       way: 'change',
       keys: waiting.flatMap(({ keys }, at) => (at === 0 ? keys : keys.slice(1))),
       work: (cell) => this.#runAll(cell),
@@ -170,6 +170,6 @@ class Queue {
   /** A request that failed in a batch may succeed alone. */
   #runAlone(part: Part): Promise<Reply> {
     if (this.#isLate(part)) return Promise.resolve(this.#timeOut());
-    return runStep(this.#server, [part.session], { ...part, way: 'change' }).catch(replyOfThrown);
+    return runOperation(this.#server, [part.session], { ...part, way: 'change' }).catch(replyOfThrown);
   }
 }

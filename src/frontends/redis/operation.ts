@@ -20,27 +20,27 @@ import { currentSpan } from './command-span.ts';
 import { storedKeyOf } from './database.ts';
 import type { KeyListing, Repeated } from './key-cell.ts';
 import { listKeys } from './keys/key-pages.ts';
-import { LongStep } from './long-operation.ts';
+import { LongOperation } from './long-operation.ts';
 import { listingsMax } from './redis-limits.ts';
-import { errorReply, StoppedStep, type ErrorReply, type Reply } from './reply.ts';
+import { errorReply, StoppedOperation, type ErrorReply, type Reply } from './reply.ts';
 import { seedsMax } from './seeded-random.ts';
 import type { ServerView, Session } from './session.ts';
 import {
   KeyWanted,
   ListingWanted,
   nameOfQuery,
-  StepCells,
+  OperationCells,
   type CellChange,
-  type StepOfClients,
-  type StepWay,
+  type OperationOfClients,
+  type OperationPath,
 } from './operation-cells.ts';
 import { replyOfFailure, replyOfThrown } from './store-replies.ts';
 
-export interface WantedStep<Answer = Reply> extends Pick<
+export interface WantedOperation<Answer = Reply> extends Pick<
   Work<Answer>,
   'patienceMs' | 'options' | 'onRead' | 'onWritten'
 > {
-  readonly way: StepWay;
+  readonly way: OperationPath;
   /** The declared keys. `work` receives the cell of the first key. */
   readonly keys: readonly Buffer[];
   readonly work: Repeated<Answer>;
@@ -58,28 +58,28 @@ const noKey = Buffer.alloc(0);
  * Runs an operation. It is skipped if it has clients and all of them have disconnected. Rejects with `KeyWanted` if the work accesses a key
  * that its access path can't provide.
  */
-export async function runStep<Answer>(
+export async function runOperation<Answer>(
   server: ServerView,
   sessions: readonly Session[],
-  wanted: WantedStep<Answer>,
+  wanted: WantedOperation<Answer>,
 ): Promise<Answer | ErrorReply> {
-  const step = new Step(server, sessions, wanted);
-  const way: Way = step.way === 'look' ? 'plain read' : step.way;
+  const operation = new Operation(server, sessions, wanted);
+  const way: Way = operation.way === 'look' ? 'plain read' : operation.way;
   const outcome = await carryOut(server, {
     way,
-    key: step.stored,
+    key: operation.stored,
     keys: wanted.keys.slice(1).map((other) => storedKeyOf(server.database, other)),
-    client: (way === 'change' ? undefined : sessions[0]) ?? step,
-    decide: step.decide,
+    client: (way === 'change' ? undefined : sessions[0]) ?? operation,
+    decide: operation.decide,
     patienceMs: wanted.patienceMs,
     options: wanted.options,
-    onRead: (read) => step.onRead(read),
-    onWritten: (written, at) => step.onWritten(written, at),
+    onRead: (read) => operation.onRead(read),
+    onWritten: (written, at) => operation.onWritten(written, at),
   });
   if (outcome.kind !== 'done') return replyOfFailure(outcome, way);
   const { answer } = outcome;
   if (answer instanceof ListingWanted) return await runWithListing(server, sessions, wanted, answer);
-  step.onDone(outcome);
+  operation.onDone(outcome);
   return answer;
 }
 
@@ -87,7 +87,7 @@ export async function runStep<Answer>(
 async function runWithListing<Answer>(
   server: ServerView,
   sessions: readonly Session[],
-  wanted: WantedStep<Answer>,
+  wanted: WantedOperation<Answer>,
   { query }: ListingWanted,
 ): Promise<Answer | ErrorReply> {
   const listings = new Map(wanted.listings);
@@ -97,32 +97,32 @@ async function runWithListing<Answer>(
   const listing = await listKeys(session, query).catch(replyOfThrown);
   if ('kind' in listing) return listing;
   listings.set(nameOfQuery(query), listing);
-  return await runStep(server, sessions, { ...wanted, join: undefined, listings });
+  return await runOperation(server, sessions, { ...wanted, join: undefined, listings });
 }
 
 const tooManyListings = errorReply(
   `ERR a script may list ${listingsMax} pages of keys. Nothing was changed: return the cursor from the script, and call it again`,
 );
 
-type StepDecision<Answer> = DecisionOnKeys<Answer | ErrorReply | ListingWanted>;
+type OperationDecision<Answer> = DecisionOnKeys<Answer | ErrorReply | ListingWanted>;
 
-class Step<Answer> implements StepOfClients, WaitingClient {
+class Operation<Answer> implements OperationOfClients, WaitingClient {
   readonly server: ServerView;
   readonly sessions: readonly Session[];
-  readonly way: StepWay;
+  readonly way: OperationPath;
   readonly keys: readonly Buffer[];
   readonly key: Buffer;
   readonly stored: Uint8Array;
   readonly seed: number;
   readonly listings: ReadonlyMap<string, KeyListing> | undefined;
   readonly span: Span | undefined;
-  readonly #wanted: WantedStep<Answer>;
-  readonly #work = new LongStep<StepDecision<Answer>>();
+  readonly #wanted: WantedOperation<Answer>;
+  readonly #work = new LongOperation<OperationDecision<Answer>>();
   /** The cells and changes of the last run; empty if the run failed. */
-  #cells: StepCells | undefined;
+  #cells: OperationCells | undefined;
   #changes: readonly CellChange[] = [];
 
-  constructor(server: ServerView, sessions: readonly Session[], wanted: WantedStep<Answer>) {
+  constructor(server: ServerView, sessions: readonly Session[], wanted: WantedOperation<Answer>) {
     const [key = noKey] = wanted.keys;
     this.server = server;
     this.sessions = sessions;
@@ -145,7 +145,7 @@ class Step<Answer> implements StepOfClients, WaitingClient {
     return this.sessions.reduce((latest, { sentAfterStalls = 0 }) => Math.max(latest, sentAfterStalls), 0);
   }
 
-  readonly decide = (held: KeysToChange, time: TimeBounds): StepDecision<Answer> | 'unfinished' => {
+  readonly decide = (held: KeysToChange, time: TimeBounds): OperationDecision<Answer> | 'unfinished' => {
     try {
       return this.#work.goOn(held.versionOf, () => this.#run(held, time));
     } catch (error) {
@@ -156,10 +156,10 @@ class Step<Answer> implements StepOfClients, WaitingClient {
     }
   };
 
-  #run(held: KeysToChange, time: TimeBounds): MaybeParts<StepDecision<Answer>> {
+  #run(held: KeysToChange, time: TimeBounds): MaybeParts<OperationDecision<Answer>> {
     this.#cells = undefined;
     this.#wanted.join?.();
-    const cells = new StepCells(this, held, time);
+    const cells = new OperationCells(this, held, time);
     return afterParts(this.#wanted.work(cells.first), (answer) => {
       this.#changes = cells.changes;
       this.#cells = cells;
@@ -205,7 +205,7 @@ interface Written {
 }
 
 /**
- * Runs the parts of an operation in order. An error becomes the reply of its part, except that a `StoppedStep` aborts all parts.
+ * Runs the parts of an operation in order. An error becomes the reply of its part, except that a `StoppedOperation` aborts all parts.
  * `afterEach` decides whether to continue, pause or stop.
  */
 export function* runInOrder<Part>(
@@ -221,7 +221,7 @@ export function* runInOrder<Part>(
       const work = run(part);
       reply = isInParts(work) ? yield* work : work;
     } catch (error) {
-      if (error instanceof StoppedStep || error instanceof KeyWanted || error instanceof ListingWanted)
+      if (error instanceof StoppedOperation || error instanceof KeyWanted || error instanceof ListingWanted)
         throw error;
       // Continue, so that later parts report their missing pages too and all pages can be fetched at once.
       if (error instanceof MissingPages) missing ??= error;

@@ -20,10 +20,10 @@ export type Plan =
   | { readonly kind: 'wait' | 'take'; readonly wants: Bodies['wants']; readonly keys: readonly Buffer[] }
   /** Split by key: in batches of plain reads or writes if `way` is set, and otherwise as one separately planned call per key. */
   | { readonly kind: 'by key'; readonly way: Way | undefined }
-  | StepPlan;
+  | OperationPlan;
 
 /** One operation, on one of the store's access paths (`Way`). */
-export interface StepPlan {
+export interface OperationPlan {
   readonly kind: Way;
   readonly keys: readonly Buffer[];
   /** The name of a queue (`operation-queues.ts`). Updates that wait in one queue run as one batch, and a read waits for them. */
@@ -52,7 +52,7 @@ export function planOf(session: Session, call: Call, when: 'at once' | 'in time'
   const group = key && command.followsInGroup && session.node.groupOf(session.storedKeyOf(key));
   const queue = group && queueOfGroup(session, group);
   const isReading = command.flags.includes('readonly') || command.isReading?.(words) === true;
-  return { ...stepOn(session, keys, isReading ? 'read' : 'change'), queue };
+  return { ...operationOn(session, keys, isReading ? 'read' : 'change'), queue };
 }
 
 /** The queue in which one user's scripts and transactions on a key group are batched. Other users may have other permissions. */
@@ -81,7 +81,11 @@ function wayOfKey(session: Session, call: Call, key: Buffer): Way | undefined {
 }
 
 /** Plans work that may turn out to need further keys. A read of one key outside any key group starts as a plain read. */
-export function stepOn(session: Session, keys: readonly Buffer[], way: 'read' | 'change'): StepPlan {
+export function operationOn(
+  session: Session,
+  keys: readonly Buffer[],
+  way: 'read' | 'change',
+): OperationPlan {
   return { kind: way === 'read' && keys.length <= 1 && !session.areGrouped(keys) ? 'plain read' : way, keys };
 }
 
@@ -99,7 +103,7 @@ export interface CallsOfTransaction {
 export function planOfTransaction(
   session: Session,
   { calls, keys, isWatching }: CallsOfTransaction,
-): StepPlan | { readonly kind: 'by call' } {
+): OperationPlan | { readonly kind: 'by call' } {
   const onKeys = calls.filter(({ command }) => command.keys !== undefined);
   const { transactions } = session.server;
   // A transaction on keys of no common key group is slower than its commands run separately.
@@ -110,17 +114,17 @@ export function planOfTransaction(
   const isPlain = !isWatching && onKeys.every(mayRunTwice);
   // A pub/sub message must be sent only if the writes of its transaction take effect.
   const isTelling = calls.some(({ command }) => command.isSentAhead === true);
-  const isStep = isWatching || isTelling || onKeys.length > 1 || keys.length > 1;
+  const isOneOperation = isWatching || isTelling || onKeys.length > 1 || keys.length > 1;
   // Scripts may access keys that they have not declared.
   const areTogether =
     keys.length === 0 ? onKeys.length > 1 && session.node.supportsTransactions : session.areTogether(keys);
   const isReading = !isWatching && calls.every(({ command }) => command.flags.includes('readonly'));
-  if (isStep && !(areCostly && isPlain) && areTogether) {
+  if (isOneOperation && !(areCostly && isPlain) && areTogether) {
     // `WATCH` compares the versions from before a batch, so it would miss changes by other clients in the same batch.
     const [key] = !isWatching && !isReading && session.areGrouped(keys) ? keys : [];
     const group = key && session.node.groupOf(session.storedKeyOf(key));
     return {
-      ...stepOn(session, keys, isReading ? 'read' : 'change'),
+      ...operationOn(session, keys, isReading ? 'read' : 'change'),
       queue: group && queueOfGroup(session, group),
     };
   }

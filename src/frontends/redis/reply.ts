@@ -75,7 +75,7 @@ export class CommandError extends Error {
 }
 
 /** Aborts a running operation, such as a script that takes too long. All changes of the operation are discarded. */
-export class StoppedStep extends CommandError {
+export class StoppedOperation extends CommandError {
   constructor({ message, reply }: CommandError) {
     super(message, reply.encoding);
   }

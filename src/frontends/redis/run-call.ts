@@ -7,12 +7,12 @@ import { inElementParts } from './element-parts.ts';
 import { sendCall, sendCallAtOnce } from './home/sent-calls.ts';
 import type { KeyCell, Repeated } from './key-cell.ts';
 import { Outbox } from './pubsub/outbox.ts';
-import { planOf, stepOn, type Plan, type StepPlan } from './plan.ts';
+import { planOf, operationOn, type Plan, type OperationPlan } from './plan.ts';
 import { CommandError, integerReply, nullReply, type Reply } from './reply.ts';
 import type { Session } from './session.ts';
 import { KeyWanted } from './operation-cells.ts';
 import { changeInQueue, isBusy } from './operation-queues.ts';
-import { runStep } from './operation.ts';
+import { runOperation } from './operation.ts';
 import { replyOfThrown } from './store-replies.ts';
 import { takeAtOnce, takeOrWait } from './blocking/take-by-key.ts';
 
@@ -58,16 +58,20 @@ function follow(session: Session, call: Call, plan: Plan): Reply | Promise<Reply
 }
 
 /** Runs a call or a transaction as one operation. If the work accesses an undeclared key, it restarts with that key added. */
-export function runPlanned(session: Session, plan: StepPlan, work: Repeated): Promise<Reply> {
+export function runPlanned(session: Session, plan: OperationPlan, work: Repeated): Promise<Reply> {
   const { kind: way, keys, queue } = plan;
   const { server } = session;
   if (queue !== undefined && (way === 'change' || isBusy(server, queue)))
     return changeInQueue(session, queue, { keys, work });
-  const running = runStep(server, [session], { way, keys, work });
+  const running = runOperation(server, [session], { way, keys, work });
   if (way === 'change' && keys.length > 0) return running;
   return running.catch((error: unknown) => {
     if (!(error instanceof KeyWanted)) throw error;
-    return runPlanned(session, stepOn(session, [...keys, error.key], way === 'change' ? way : 'read'), work);
+    return runPlanned(
+      session,
+      operationOn(session, [...keys, error.key], way === 'change' ? way : 'read'),
+      work,
+    );
   });
 }
 

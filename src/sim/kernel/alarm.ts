@@ -6,7 +6,7 @@
  */
 
 import { StoreError } from '../../core/errors.ts';
-import { stepClock } from '../../frontends/redis/long-operation.ts';
+import { operationClock } from '../../frontends/redis/long-operation.ts';
 
 type Restore = () => void;
 
@@ -26,7 +26,7 @@ export function armAlarm(): Restore {
     ...globalNames.map((name) => replace(globalThis, name, forbidden(name))),
     replace(globalThis, 'Date', guardedDate(Date)),
     ...methods().map(([path, holder, name]) => replace(holder, name, forbidden(path))),
-    ...Object.keys(stepClock).map((name) => replace(stepClock, name, () => 0)),
+    ...Object.keys(operationClock).map((name) => replace(operationClock, name, () => 0)),
   ];
   return () => {
     for (const restore of restores.reverse()) restore();

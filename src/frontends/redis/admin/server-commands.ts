@@ -268,12 +268,12 @@ function settingsOf(session: Session): Readonly<Record<string, string | number>>
   const { all, policy } = memoryStatusOf(session.node);
   return {
     appendonly: 'yes',
-    'busy-reply-threshold': clientLimits.stepMsMax,
+    'busy-reply-threshold': clientLimits.operationCpuMsMax,
     'cluster-enabled': 'no',
     databases: databaseCount,
     ...encodingSettings,
     'latency-monitor-threshold': 0,
-    'lua-time-limit': clientLimits.stepMsMax,
+    'lua-time-limit': clientLimits.operationCpuMsMax,
     maxmemory: all?.bytes ?? 0,
     'maxmemory-policy': policy,
     'min-replicas-to-write': session.node.ring().quorum.w - 1,

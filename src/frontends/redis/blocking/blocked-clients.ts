@@ -18,7 +18,7 @@ import type { KeyCell, Repeated } from '../key-cell.ts';
 import { batchCpuMsMax } from '../redis-limits.ts';
 import { CommandError, errorReply, type ErrorReply, type Reply } from '../reply.ts';
 import type { ServerView, Session, SessionWaiter } from '../session.ts';
-import { runStep, type WantedStep } from '../operation.ts';
+import { runOperation, type WantedOperation } from '../operation.ts';
 import { isTemporary, replyOfThrown } from '../store-replies.ts';
 import { nothingTaken, WaitIsOver, type Taken, type Want } from './take-request.ts';
 import { newestOf } from '../../../replica/requests/request-outcomes.ts';
@@ -186,7 +186,7 @@ class Queue {
     this.#arrived.clear();
     let known: VersionDigest | undefined;
     let asking = this.#entering;
-    const found = await runStep(server, [], {
+    const found = await runOperation(server, [], {
       way: 'look',
       keys: [this.key],
       options: { quorumMode: 'strict' },
@@ -317,10 +317,10 @@ class Queue {
   /** Runs an atomic update with an extended timeout, so that a popped element is never lost while its client is connected. */
   #change<Answer>(
     sessions: readonly Session[],
-    wanted: Pick<WantedStep<Answer>, 'work' | 'span'>,
+    wanted: Pick<WantedOperation<Answer>, 'work' | 'span'>,
   ): Promise<Answer | ErrorReply> {
     const patienceMs = clientLimits.redisTakenPatienceMs;
-    return runStep(this.#server, sessions, { ...wanted, way: 'change', keys: [this.key], patienceMs });
+    return runOperation(this.#server, sessions, { ...wanted, way: 'change', keys: [this.key], patienceMs });
   }
 
   /**

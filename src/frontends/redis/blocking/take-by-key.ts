@@ -3,8 +3,8 @@
 import { CommandError, type Reply } from '../reply.ts';
 import type { Session } from '../session.ts';
 import { forEachKey } from '../several-keys.ts';
-import { notTogether, type StepWay } from '../operation-cells.ts';
-import { runStep } from '../operation.ts';
+import { notTogether, type OperationPath } from '../operation-cells.ts';
+import { runOperation } from '../operation.ts';
 import { nothingTaken, replyOfTaken, type Want } from './take-request.ts';
 
 /** Resolves once one of the keys has had data for the client, or the timeout has expired. Throws `CommandError`. */
@@ -21,8 +21,8 @@ export async function takeOrWait(session: Session, keys: readonly Buffer[], want
 }
 
 export async function takeAtOnce(session: Session, want: Want): Promise<Reply> {
-  const take = (way: StepWay, [at, key]: readonly [number, Buffer]): Promise<Reply> =>
-    runStep(session.server, [session], {
+  const take = (way: OperationPath, [at, key]: readonly [number, Buffer]): Promise<Reply> =>
+    runOperation(session.server, [session], {
       way,
       keys: [key],
       work: (cell) => want.take(cell, at, 'first')?.reply ?? nothingTaken,

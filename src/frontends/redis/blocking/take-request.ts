@@ -54,7 +54,7 @@ export function orEndWait<Result>(look: () => Result): Result {
 }
 
 /** Takes within an operation that covers all the keys. `cell` is the cell of any of these keys. */
-export function takeInStep(cell: KeyCell, want: Want): Reply {
+export function takeInOperation(cell: KeyCell, want: Want): Reply {
   for (const [at, key] of want.keys.entries()) want.check?.(cell.beside(key), at);
   const replies: Reply[] = [];
   for (const [at, key] of want.keys.entries()) {

@@ -17,7 +17,7 @@ import {
   textReply,
   type Reply,
 } from '../reply.ts';
-import { stepClock } from '../long-operation.ts';
+import { operationClock } from '../long-operation.ts';
 import { callOfScript, countedWords, runningScripts } from '../scripts/script-calls.ts';
 import type { ScriptCall } from '../scripts/script-machine.ts';
 import type { RunningScript, ScriptRunner } from '../scripts/script-runner.ts';
@@ -202,7 +202,7 @@ function runningReply({ call: { script, keys, args }, beganMs }: RunningScript):
   return mapReply({
     name: textReply(script.sha),
     command: arrayReply([...command, ...words]),
-    duration_ms: integerReply(Math.round(stepClock.monotonicMs() - beganMs)),
+    duration_ms: integerReply(Math.round(operationClock.monotonicMs() - beganMs)),
   });
 }
 

@@ -2,9 +2,9 @@
 
 import type { Parts } from '../../../core/parts.ts';
 import { exactTime } from '../../../core/time-bounds.ts';
-import { KeyCell, type StepOfCells } from '../key-cell.ts';
+import { KeyCell, type OperationOfCells } from '../key-cell.ts';
 import { Outbox } from '../pubsub/outbox.ts';
-import { StoppedStep, type Reply } from '../reply.ts';
+import { StoppedOperation, type Reply } from '../reply.ts';
 import type { Script } from '../scripts/script-cache.ts';
 import type { ScriptRunner } from '../scripts/script-runner.ts';
 import { libraryNameOf, type Library, type LibraryFunction } from './library.ts';
@@ -12,7 +12,7 @@ import { refusal } from '../scripts/script-header.ts';
 
 const beginning = Buffer.from('return _LIBRARY(function(...)');
 /** While it loads, a library can't access keys or publish. */
-const nowhere: StepOfCells = {
+const nowhere: OperationOfCells = {
   time: exactTime(0),
   valueBytesMax: 0,
   random: () => 0,
@@ -43,7 +43,7 @@ function resultOf(work: Parts<Reply>): Reply {
     while (part.done !== true) part = work.next();
     return part.value;
   } catch (error) {
-    if (error instanceof StoppedStep && error.message.includes('stopped after')) {
+    if (error instanceof StoppedOperation && error.message.includes('stopped after')) {
       throw refusal('Error registering functions: ERR FUNCTION LOAD timeout');
     }
     throw error;

@@ -12,7 +12,7 @@ import { Hash } from '../../values/collections/hash.ts';
 import type { KeyCell } from '../key-cell.ts';
 import { CommandError, nullReply, okReply, type Reply } from '../reply.ts';
 import type { ServerView } from '../session.ts';
-import { runStep } from '../operation.ts';
+import { runOperation } from '../operation.ts';
 import type { Libraries, Library } from './library.ts';
 import { inFirstDatabase } from '../databases.ts';
 
@@ -66,7 +66,7 @@ export class StoredLibraries {
       const wanted = edit(libraries);
       checkSize(wanted);
       const work = (cell: KeyCell): Reply => (stampIn(cell) === stamp ? put(cell, wanted) : nullReply);
-      const reply = await runStep(inFirstDatabase(server), [], {
+      const reply = await runOperation(inFirstDatabase(server), [], {
         way: 'change',
         keys: [storedLibrariesKey],
         work,
@@ -93,7 +93,7 @@ export class StoredLibraries {
       const stamp = stampIn(cell);
       return { stamp, fields: stamp === known.stamp ? undefined : new Map(cell.as('hash')) };
     };
-    const found = await runStep(inFirstDatabase(server), [], {
+    const found = await runOperation(inFirstDatabase(server), [], {
       way: 'look',
       keys: [storedLibrariesKey],
       work,

@@ -15,11 +15,11 @@ export interface CallsHead {
   readonly protocol: ProtocolVersion;
   /** The client's permissions, if its region has users: a script may access keys that its call does not declare. */
   readonly rights: User['rights'] | undefined;
-  readonly steps: readonly StepHead[];
+  readonly steps: readonly OperationHead[];
 }
 
 /** A call, or a transaction, which has one reply. */
-interface StepHead {
+interface OperationHead {
   /** How many words each call has. */
   readonly words: readonly number[];
   /** Set for a transaction: the version of each watched key, or null for a key that was missing. */

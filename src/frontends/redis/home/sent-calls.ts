@@ -19,7 +19,7 @@ import { leftWaiting } from '../blocking/blocked-clients.ts';
 import { callsService, type AnswersHead, type CallsHead } from './calls-content.ts';
 
 /** A call, or a transaction. */
-interface SentStep {
+interface SentOperation {
   readonly region: string;
   readonly calls: readonly Call[];
   /** Set for a transaction. */
@@ -35,7 +35,7 @@ const waitMsMax = 2 ** 31 - 1;
 
 /** Runs a call in another region. */
 export function sendCall(session: Session, region: string, call: Call): Promise<Reply> {
-  return sentStepsOf(session).run({ region, calls: [call] });
+  return sentOperationsOf(session).run({ region, calls: [call] });
 }
 
 /**
@@ -50,30 +50,33 @@ export async function sendCallAtOnce(session: Session, region: string, call: Cal
 }
 
 /** Runs a transaction in another region. */
-export function sendTransaction(session: Session, transaction: Omit<SentStep, 'settle'>): Promise<Reply> {
-  return sentStepsOf(session).run(transaction);
+export function sendTransaction(
+  session: Session,
+  transaction: Omit<SentOperation, 'settle'>,
+): Promise<Reply> {
+  return sentOperationsOf(session).run(transaction);
 }
 
-const stepsBySession = new WeakMap<Session, SentSteps>();
+const operationsBySession = new WeakMap<Session, SentOperations>();
 
-function sentStepsOf(session: Session): SentSteps {
-  const known = stepsBySession.get(session) ?? new SentSteps(session);
-  stepsBySession.set(session, known);
+function sentOperationsOf(session: Session): SentOperations {
+  const known = operationsBySession.get(session) ?? new SentOperations(session);
+  operationsBySession.set(session, known);
   return known;
 }
 
-class SentSteps {
+class SentOperations {
   readonly #session: Session;
-  readonly #waiting: SentStep[] = [];
+  readonly #waiting: SentOperation[] = [];
   #isSending = false;
 
   constructor(session: Session) {
     this.#session = session;
   }
 
-  run(step: Omit<SentStep, 'settle'>): Promise<Reply> {
+  run(operation: Omit<SentOperation, 'settle'>): Promise<Reply> {
     return new Promise((settle) => {
-      this.#waiting.push({ ...step, settle });
+      this.#waiting.push({ ...operation, settle });
       if (!this.#isSending) void this.#sendAll();
     });
   }
@@ -83,40 +86,41 @@ class SentSteps {
     // Let the rest of a pipeline arrive, which happens within this tick.
     await Promise.resolve();
     while (this.#waiting.length > 0) {
-      const steps = this.#takeNext();
-      const replies = await sendSteps(this.#session, steps).catch((thrown: unknown) =>
-        steps.map(() => replyOfThrownWrite(thrown)),
+      const operations = this.#takeNext();
+      const replies = await sendOperations(this.#session, operations).catch((thrown: unknown) =>
+        operations.map(() => replyOfThrownWrite(thrown)),
       );
-      for (const [index, reply] of replies.entries()) steps[index]?.settle(reply);
-      this.#waiting.unshift(...steps.slice(replies.length));
+      for (const [index, reply] of replies.entries()) operations[index]?.settle(reply);
+      this.#waiting.unshift(...operations.slice(replies.length));
     }
     this.#isSending = false;
   }
 
   /** Takes the longest prefix of the queue that can be sent as one batch. */
-  #takeNext(): readonly SentStep[] {
+  #takeNext(): readonly SentOperation[] {
     const [first] = this.#waiting;
     const end = this.#waiting.findIndex(
-      (step, index) => index > 0 && (step.region !== first?.region || mayWait(step) || mayWait(first)),
+      (operation, index) =>
+        index > 0 && (operation.region !== first?.region || mayWait(operation) || mayWait(first)),
     );
     return this.#waiting.splice(0, end < 0 ? this.#waiting.length : end);
   }
 }
 
 /** Whether a call may block on its keys. */
-function mayWait({ calls: [call], watched }: SentStep): boolean {
+function mayWait({ calls: [call], watched }: SentOperation): boolean {
   return watched === undefined && call?.command.isBlocking === true;
 }
 
-function sendSteps(session: Session, steps: readonly SentStep[]): Promise<readonly Reply[]> {
-  const [first] = steps;
-  return first !== undefined && mayWait(first) ? sendWaiting(session, steps) : send(session, steps);
+function sendOperations(session: Session, operations: readonly SentOperation[]): Promise<readonly Reply[]> {
+  const [first] = operations;
+  return first !== undefined && mayWait(first) ? sendWaiting(session, operations) : send(session, operations);
 }
 
-/** Resolves to the replies to a non-empty prefix of `steps`. `signal` aborts once the client has disconnected. */
+/** Resolves to the replies to a non-empty prefix of `operations`. `signal` aborts once the client has disconnected. */
 async function send(
   session: Session,
-  steps: readonly SentStep[],
+  operations: readonly SentOperation[],
   signal?: AbortSignal,
 ): Promise<readonly Reply[]> {
   const { node, server } = session;
@@ -126,25 +130,27 @@ async function send(
     database: server.database.index,
     protocol: session.protocol,
     rights: users && session.userOf(users)?.rights,
-    steps: steps.map(({ calls, watched }) => ({
+    steps: operations.map(({ calls, watched }) => ({
       words: calls.map(({ words }) => words.length),
       ...(watched && { watched: watched.map(({ dot }) => (dot === undefined ? null : formatDot(dot))) }),
     })),
   };
-  const parts = steps.flatMap(({ calls, watched = [] }) => [
+  const parts = operations.flatMap(({ calls, watched = [] }) => [
     ...watched.map(({ key }) => key),
     ...calls.flatMap(({ words }) => words),
   ]);
-  const [key] = steps.flatMap(({ calls }) => calls.flatMap(({ command, words }) => keysOf(command, words)));
+  const [key] = operations.flatMap(({ calls }) =>
+    calls.flatMap(({ command, words }) => keysOf(command, words)),
+  );
   const stored = session.storedKeyOf(key ?? Buffer.alloc(0));
-  const answer = await node.members.regions.home.send(steps[0]?.region ?? '', {
+  const answer = await node.members.regions.home.send(operations[0]?.region ?? '', {
     service: callsService,
     key: node.groupOf(stored) ?? stored,
     content: packed({ head, parts }),
     signal,
     timeoutMs: signal === undefined ? undefined : waitMsMax,
   });
-  if (answer.kind !== 'answered') return steps.map(() => replyOfNoAnswer(answer));
+  if (answer.kind !== 'answered') return operations.map(() => replyOfNoAnswer(answer));
   const { head: told, parts: answered } = unpacked<AnswersHead>(answer.content);
   if (told.holders !== undefined) session.countHolders(told.holders);
   const replies = answered.slice(0, answered.length - told.changed.length).map(replyOfBytes);
@@ -173,7 +179,10 @@ function replyOfBytes(bytes: Uint8Array): Reply {
 }
 
 /** Sends a blocking call, and cancels it if the client disconnects or is unblocked. */
-async function sendWaiting(session: Session, steps: readonly SentStep[]): Promise<readonly Reply[]> {
+async function sendWaiting(
+  session: Session,
+  operations: readonly SentOperation[],
+): Promise<readonly Reply[]> {
   const leaving = new AbortController();
   /** How to reply if the call is cancelled without an element. The first entry wins. */
   const endings: (() => Reply)[] = [];
@@ -195,11 +204,11 @@ async function sendWaiting(session: Session, steps: readonly SentStep[]): Promis
   const { access } = session.server;
   // The home region uses the permissions that were sent with the call, so later changes must be checked here.
   const endJudging = access.onChange(() => {
-    const [call] = steps.flatMap(({ calls }) => calls);
+    const [call] = operations.flatMap(({ calls }) => calls);
     const refusal = call && refusalOfCall(session, call);
     if (refusal !== undefined) leave(() => refusal);
   });
-  const replies = await send(session, steps, leaving.signal).finally(endJudging);
+  const replies = await send(session, operations, leaving.signal).finally(endJudging);
   session.waiter = undefined;
   const [end] = endings;
   // The home region may have popped an element for the client just before the cancellation.

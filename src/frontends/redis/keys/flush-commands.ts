@@ -18,7 +18,7 @@ import type { KeyCell } from '../key-cell.ts';
 import { pagesOf } from './key-pages.ts';
 import type { Session } from '../session.ts';
 import { forEachKey } from '../several-keys.ts';
-import { runStep } from '../operation.ts';
+import { runOperation } from '../operation.ts';
 import { replyOfThrown } from '../store-replies.ts';
 
 export const flushCommands: readonly Command[] = [
@@ -60,7 +60,7 @@ async function flush(session: Session, words: readonly Buffer[], name: string): 
   const server = isAll ? inFirstDatabase(session.server) : session.server;
   const deleteKey = async ({ key, digest }: KeyEntry): Promise<void> => {
     const wanted = { keys: [Buffer.from(key)], options: { context: digest.dot }, work: deleteOn };
-    const reply = await runStep(server, [session], { way: 'plain write', ...wanted });
+    const reply = await runOperation(server, [session], { way: 'plain write', ...wanted });
     if (reply.kind === 'error') throw new CommandError(reply.text);
     deleted++;
   };

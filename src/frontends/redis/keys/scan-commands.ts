@@ -19,7 +19,7 @@ import type { Command } from '../command.ts';
 import { optionOf, syntaxError, type Words } from '../command-words.ts';
 import { nameIn } from '../database.ts';
 import { defineCommand } from '../define-command.ts';
-import type { GroupInStep, KeyCell, KeyListing, KeyQuery } from '../key-cell.ts';
+import type { GroupInOperation, KeyCell, KeyListing, KeyQuery } from '../key-cell.ts';
 import { integerOf } from '../numbers.ts';
 import { matchesGlob } from '../../../core/glob.ts';
 import { arrayReply, CommandError, integerReply, nullReply, textReply, type Reply } from '../reply.ts';
@@ -28,7 +28,7 @@ import { livingIn, LivingKeys } from './living-keys.ts';
 import { cursorOf, isAfter, tokenOfCursor } from './scan-cursor.ts';
 import type { Session } from '../session.ts';
 import { forEachKey } from '../several-keys.ts';
-import { runStep } from '../operation.ts';
+import { runOperation } from '../operation.ts';
 
 const defaultCount = 10;
 /** A script runs again for each page that it lists, so its pages are larger. */
@@ -105,7 +105,7 @@ async function scan(session: Session, words: Words): Promise<Reply> {
 }
 
 function scanInScript(cell: KeyCell, words: Words): Reply {
-  const { group } = cell.step;
+  const { group } = cell.operation;
   const cursor = words[1]?.toString('latin1') ?? '';
   // Throws for an invalid cursor, which the script may catch.
   tokenOfCursor(cursor);
@@ -121,13 +121,13 @@ function scanInScript(cell: KeyCell, words: Words): Reply {
   ]);
 }
 
-function listed({ step }: KeyCell, query: KeyQuery): KeyListing {
-  if (step.listKeys === undefined) throw new CommandError('ERR keys cannot be listed in this context');
-  return step.listKeys(query);
+function listed({ operation }: KeyCell, query: KeyQuery): KeyListing {
+  if (operation.listKeys === undefined) throw new CommandError('ERR keys cannot be listed in this context');
+  return operation.listKeys(query);
 }
 
 function listedInGroup(
-  { server, name, keysAfter }: GroupInStep,
+  { server, name, keysAfter }: GroupInOperation,
   { cursor, pattern, count }: KeyQuery,
 ): KeyListing {
   const { from, cutsGroups } = server.scanPlaces.placeOf(cursor);
@@ -294,7 +294,11 @@ async function keysOfType(
 ): Promise<readonly Uint8Array[]> {
   const types = await forEachKey(keys, async (key) => {
     const work = (cell: KeyCell) => ({ type: cell.value?.kind });
-    const found = await runStep(session.server, [session], { way: 'look', keys: [Buffer.from(key)], work });
+    const found = await runOperation(session.server, [session], {
+      way: 'look',
+      keys: [Buffer.from(key)],
+      work,
+    });
     if (!('kind' in found)) return found.type;
     if (found.text.startsWith('SIBLINGS ')) return 'string';
     throw new CommandError(found.text);

@@ -13,7 +13,7 @@ import { readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { clientLimits } from '../../client-limits.ts';
 import { CommandError } from '../reply.ts';
-import { stepClock } from '../long-operation.ts';
+import { operationClock } from '../long-operation.ts';
 import { LuaError, LuaMemory, LuaStack, outOfMemory, type LuaApi } from './lua-stack.ts';
 import { meteredModule } from './metered-module.ts';
 
@@ -195,8 +195,8 @@ export class LuaMachine {
     this.#mayPause = false;
     this.#hasPaused = false;
     this.#memory.copiedBytes = 0;
-    this.#beganMs = stepClock.processorMs();
-    this.#checkMs = stepClock.monotonicMs() + clientLimits.partMsMax;
+    this.#beganMs = operationClock.processorMs();
+    this.#checkMs = operationClock.monotonicMs() + clientLimits.partMsMax;
   }
 
   /** Whether a run has made the memory grow. Memory is released only with the whole VM. */
@@ -217,10 +217,10 @@ export class LuaMachine {
   }
 
   #checkTime(): void {
-    const nowMs = stepClock.monotonicMs();
+    const nowMs = operationClock.monotonicMs();
     if (nowMs <= this.#checkMs) return;
     this.#checkMs = nowMs + clientLimits.partMsMax;
-    if (stepClock.processorMs() - this.#beganMs > clientLimits.unpausedMsMax) {
+    if (operationClock.processorMs() - this.#beganMs > clientLimits.unpausedMsMax) {
       // Keep `stopped after` in this message: `load-library.ts` matches it.
       throw new CommandError(
         `ERR the script was stopped after ${clientLimits.unpausedMsMax} ms of blocking its node, and ` +

@@ -107,11 +107,11 @@ export class ScriptMachine {
     }
   }
 
-  #begin({ keys, args }: ScriptCall, { step }: KeyCell, { compiled, memory }: LoadableScript): void {
+  #begin({ keys, args }: ScriptCall, { operation }: KeyCell, { compiled, memory }: LoadableScript): void {
     const stack = this.lua.start(memory);
     if (memory === undefined) this.#load(compiled);
     stack.pushCopy(randomSeed);
-    stack.push(step.nextSeed?.() ?? 0);
+    stack.push(operation.nextSeed?.() ?? 0);
     stack.call({ arguments: 1, results: 0 });
     for (const [name, words] of [
       ['KEYS', keys],
@@ -200,7 +200,7 @@ export class ScriptMachine {
     if (call.isReadOnly && isChange) {
       throw new CommandError('ERR Write commands are not allowed from read-only scripts.');
     }
-    if (cell.step.isWatched === true) cell.outbox.noteCall({ command, words });
+    if (cell.operation.isWatched === true) cell.outbox.noteCall({ command, words });
     const { anywhere, onKey, event, keyAt } = command;
     if (anywhere !== undefined) return anywhere(cell, words);
     if (onKey === undefined) throw new CommandError('ERR This Redis command is not allowed from script');

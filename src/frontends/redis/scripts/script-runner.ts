@@ -8,8 +8,8 @@
 import type { Parts } from '../../../core/parts.ts';
 import { clientLimits } from '../../client-limits.ts';
 import type { KeyCell } from '../key-cell.ts';
-import { CommandError, StoppedStep, type Reply } from '../reply.ts';
-import { stepClock } from '../long-operation.ts';
+import { CommandError, StoppedOperation, type Reply } from '../reply.ts';
+import { operationClock } from '../long-operation.ts';
 import type { KeptMemory } from './lua-machine.ts';
 import type { Script } from './script-cache.ts';
 import {
@@ -58,11 +58,11 @@ export class ScriptRunner {
   }
 
   /**
-   * Runs a script. The result is deterministic, given the same values and random numbers. Throws `StoppedStep` if the script was aborted.
+   * Runs a script. The result is deterministic, given the same values and random numbers. Throws `StoppedOperation` if the script was aborted.
    */
   *run(call: ScriptCall, cell: KeyCell): Parts<Reply> {
     const machine = this.#take();
-    const running = { call, beganMs: stepClock.monotonicMs() };
+    const running = { call, beganMs: operationClock.monotonicMs() };
     this.#running.add(running);
     let script: LoadableScript | undefined;
     try {
@@ -77,7 +77,7 @@ export class ScriptRunner {
       }
     } catch (error) {
       // A script that does not compile has changed nothing, so its transaction continues.
-      throw error instanceof CommandError && script !== undefined ? new StoppedStep(error) : error;
+      throw error instanceof CommandError && script !== undefined ? new StoppedOperation(error) : error;
     } finally {
       this.#running.delete(running);
       this.#giveBack(machine);

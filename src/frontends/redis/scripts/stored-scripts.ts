@@ -14,7 +14,7 @@ import { chooseOne } from '../collections/random-elements.ts';
 import { keptPrefix } from '../database.ts';
 import { arrayReply, okReply, type Reply } from '../reply.ts';
 import type { ServerView } from '../session.ts';
-import { runStep } from '../operation.ts';
+import { runOperation } from '../operation.ts';
 import { replyOfThrown } from '../store-replies.ts';
 import type { Script } from './script-cache.ts';
 import { inFirstDatabase } from '../databases.ts';
@@ -67,5 +67,7 @@ export function forgetScripts(server: ServerView): Promise<Reply> {
 }
 
 function onScripts(server: ServerView, way: 'look' | 'change', work: Repeated): Promise<Reply> {
-  return runStep(inFirstDatabase(server), [], { way, keys: [storedScriptsKey], work }).catch(replyOfThrown);
+  return runOperation(inFirstDatabase(server), [], { way, keys: [storedScriptsKey], work }).catch(
+    replyOfThrown,
+  );
 }

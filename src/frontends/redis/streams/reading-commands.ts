@@ -85,7 +85,7 @@ function readForGroup(words: Words): Want {
     const after = afterOf(ids[at]);
     if (after === greatestId && !hasNews(on.stream, on.group)) return undefined;
     // Delivering is expensive, and a dry run only needs to know whether there are entries.
-    return cell.step.isTrial === true ? { reply: okReply } : deliver(cell, { ...on, after }, asked);
+    return cell.operation.isTrial === true ? { reply: okReply } : deliver(cell, { ...on, after }, asked);
   };
   const check: Want['check'] = (cell, at) => {
     groupOn(cell, group);

@@ -6,7 +6,7 @@ import { CommandError, okReply, type Reply } from '../reply.ts';
 import type { OpenTransaction, Session } from '../session.ts';
 import { distinct, forEachKey } from '../several-keys.ts';
 import { notTogether } from '../operation-cells.ts';
-import { runStep } from '../operation.ts';
+import { runOperation } from '../operation.ts';
 import { Transaction } from './transaction.ts';
 
 export const transactionCommands: readonly Command[] = [
@@ -88,7 +88,7 @@ async function watch(session: Session, words: readonly Buffer[]): Promise<Reply>
     throw refusal;
   }
   const added = await forEachKey(keys.slice(watched.length), async (key) => {
-    const seen = await runStep(session.server, [session], {
+    const seen = await runOperation(session.server, [session], {
       way: 'look',
       keys: [key],
       work: ({ dot }) => ({ key, dot }),
