@@ -13,7 +13,7 @@ test('a task runs an iteration, waits for the returned time, and continues', asy
     name: 'test',
     clock,
     observer: silentObserver,
-    step: () => Promise.resolve(rounds++ === 0 ? 50 : 1_000),
+    iterate: () => Promise.resolve(rounds++ === 0 ? 50 : 1_000),
     pauseAfterErrorMs: 10,
   });
   task.start();
@@ -38,7 +38,7 @@ test('a failed iteration is reported, and retried after its pause', async () => 
     name: 'test',
     clock,
     observer: silentObserver,
-    step: () => (rounds++ === 0 ? Promise.reject(new Error('no luck')) : Promise.resolve(1_000)),
+    iterate: () => (rounds++ === 0 ? Promise.reject(new Error('no luck')) : Promise.resolve(1_000)),
     pauseAfterErrorMs: 10,
   });
   task.start();
@@ -58,7 +58,7 @@ test('a nudge during an iteration is not lost', async () => {
     name: 'test',
     clock,
     observer: silentObserver,
-    step: () => {
+    iterate: () => {
       if (rounds++ === 0) task.nudge();
       return Promise.resolve(1_000);
     },

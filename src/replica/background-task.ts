@@ -1,7 +1,7 @@
 /**
  * The common form of every background loop: named, owned, abortable, and awaited by `stop()`.
  *
- * Each iteration (`step`) returns how long to wait until the next, and `nudge` cuts the wait short. An iteration that throws is counted,
+ * Each iteration returns how long to wait until the next, and `nudge` cuts the wait short. An iteration that throws is counted,
  * shown to the operator as `lastError`, and retried after a pause, so no loop dies silently.
  */
 
@@ -13,7 +13,7 @@ export class BackgroundTask {
   readonly name: string;
   readonly #clock: Clock;
   readonly #observer: Observer;
-  readonly #step: (signal: AbortSignal) => Promise<number>;
+  readonly #iterate: (signal: AbortSignal) => Promise<number>;
   readonly #pauseAfterErrorMs: number;
   readonly #firstAfterMs: number;
   readonly #abort = new AbortController();
@@ -27,7 +27,7 @@ export class BackgroundTask {
     readonly clock: Clock;
     readonly observer: Observer;
     /** Runs one iteration, and returns the milliseconds to wait before the next. */
-    readonly step: (signal: AbortSignal) => Promise<number>;
+    readonly iterate: (signal: AbortSignal) => Promise<number>;
     readonly pauseAfterErrorMs: number;
     /** The delay before the first iteration, such as the time that peers need to connect. A nudge cuts it short too. */
     readonly firstAfterMs?: number;
@@ -35,7 +35,7 @@ export class BackgroundTask {
     this.name = options.name;
     this.#clock = options.clock;
     this.#observer = options.observer;
-    this.#step = options.step;
+    this.#iterate = options.iterate;
     this.#pauseAfterErrorMs = options.pauseAfterErrorMs;
     this.#firstAfterMs = options.firstAfterMs ?? 0;
   }
@@ -66,7 +66,7 @@ export class BackgroundTask {
     if (this.#firstAfterMs > 0) await this.#wait(this.#firstAfterMs);
     while (!this.#abort.signal.aborted) {
       this.#nudged = false;
-      const pauseMs = await this.#stepOnce();
+      const pauseMs = await this.#iterateOnce();
       if (this.#nudged || this.#abort.signal.aborted) continue;
       await this.#wait(pauseMs);
     }
@@ -83,9 +83,9 @@ export class BackgroundTask {
     });
   }
 
-  async #stepOnce(): Promise<number> {
+  async #iterateOnce(): Promise<number> {
     try {
-      const pauseMs = await this.#step(this.#abort.signal);
+      const pauseMs = await this.#iterate(this.#abort.signal);
       this.#lastError = '';
       return pauseMs;
     } catch (error) {

@@ -50,7 +50,7 @@ export class ServiceLog {
       name: 'service-log',
       firstAfterMs: pauseMs,
       pauseAfterErrorMs: pauseMs,
-      step: () => {
+      iterate: () => {
         this.look();
         return Promise.resolve(pauseMs);
       },

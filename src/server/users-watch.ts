@@ -42,7 +42,7 @@ export class UsersWatch {
       name: 'users-watch',
       firstAfterMs: pauseMs,
       pauseAfterErrorMs: pauseMs,
-      step: () => this.look().then(() => pauseMs),
+      iterate: () => this.look().then(() => pauseMs),
     });
     this.#task.start();
   }

@@ -86,14 +86,14 @@ export function historyAfter(
     return { ancestors: [], isWhole: held === undefined, repeats: false };
   // Read once, since each access decodes it.
   const { history, wallMs, counter, actor } = held;
-  const { repetitions, steps } = partsOf(history);
+  const { repetitions, chain } = partsOf(history);
   const repeatsAgain = repeats && history?.repeats === true;
-  const newest = repeatsAgain ? steps[0] : ancestorOf(held);
+  const newest = repeatsAgain ? chain[0] : ancestorOf(held);
   const ancestors: Ancestor[] = [];
   if (newest !== undefined) {
     ancestors.push(newest);
     if (repeatsAgain) ancestors.push(ancestorOf(held), ...repetitions.slice(0, repetitionsMax - 1));
-    for (const earlier of steps) if (earlier !== newest) ancestors.push(earlier);
+    for (const earlier of chain) if (earlier !== newest) ancestors.push(earlier);
   }
   const isWhole = history?.isWhole === true && ancestors.length <= countMax;
   if (ancestors.length > countMax) ancestors.length = countMax;
@@ -107,20 +107,20 @@ export function historyAfter(
   };
 }
 
-/** Separates the links of the chain (`steps`) from the rewrites of its newest link (`repetitions`). */
-function partsOf(history: History | undefined): Record<'repetitions' | 'steps', readonly Ancestor[]> {
-  if (history === undefined) return { repetitions: [], steps: [] };
+/** Separates the links of the chain from the rewrites of its newest link (`repetitions`). */
+function partsOf(history: History | undefined): Record<'repetitions' | 'chain', readonly Ancestor[]> {
+  if (history === undefined) return { repetitions: [], chain: [] };
   const { ancestors, repeats } = history;
   const newest = ancestors[0];
-  if (!repeats || newest === undefined) return { repetitions: [], steps: ancestors };
-  const isStep = (dot: Ancestor): boolean => compareTimes(dot, newest) <= 0;
-  return { repetitions: ancestors.filter((dot) => !isStep(dot)), steps: ancestors.filter(isStep) };
+  if (!repeats || newest === undefined) return { repetitions: [], chain: ancestors };
+  const isInChain = (dot: Ancestor): boolean => compareTimes(dot, newest) <= 0;
+  return { repetitions: ancestors.filter((dot) => !isInChain(dot)), chain: ancestors.filter(isInChain) };
 }
 
 /** The version that this version was built on, or rewrites; undefined if there was none. */
 export function baseOf({ history }: VersionWithHistory): Ancestor | undefined {
-  const { repetitions, steps } = partsOf(history);
-  return repetitions[0] ?? steps[0];
+  const { repetitions, chain } = partsOf(history);
+  return repetitions[0] ?? chain[0];
 }
 
 /** Whether `held` is `base` or an earlier version. */
@@ -133,13 +133,13 @@ export function isUpToBase(held: Dot, base: Ancestor | undefined): boolean {
 /** Whether a value comes from a plain write, followed by nothing but rewrites. */
 export function isPlainValue({ history }: VersionWithHistory): boolean {
   return (
-    history === undefined || (history.repeats && !history.isWhole && partsOf(history).steps.length === 1)
+    history === undefined || (history.repeats && !history.isWhole && partsOf(history).chain.length === 1)
   );
 }
 
 /** The timestamp at which the value was first written, ignoring later rewrites. */
 export function valueTime(held: VersionWithHistory): HlcTime {
-  const [first] = held.history?.repeats === true ? partsOf(held.history).steps : [];
+  const [first] = held.history?.repeats === true ? partsOf(held.history).chain : [];
   return first ?? held;
 }
 
@@ -147,9 +147,9 @@ export function valueTime(held: VersionWithHistory): HlcTime {
 export function isValueOf(held: VersionWithHistory, dot: Dot): boolean {
   if (compareDots(held, dot) === 0) return true;
   if (held.history?.repeats !== true) return false;
-  const { repetitions, steps } = partsOf(held.history);
+  const { repetitions, chain } = partsOf(held.history);
   const seen = ancestorOf(dot);
-  return [...steps.slice(0, 1), ...repetitions].some((name) => isNamed(name, seen));
+  return [...chain.slice(0, 1), ...repetitions].some((name) => isNamed(name, seen));
 }
 
 function isNamed(left: Ancestor, right: Ancestor): boolean {
@@ -172,9 +172,9 @@ export function fateOf(attempt: Dot, held: VersionWithHistory | undefined, floor
   // A plain version doesn't name the version that it replaced.
   if (history === undefined) return 'unknown';
   const named = ancestorOf(attempt);
-  const { steps } = partsOf(history);
-  if (steps.some((ancestor) => isNamed(ancestor, named))) return 'took-effect';
-  const oldest = steps.at(-1);
+  const { chain } = partsOf(history);
+  if (chain.some((ancestor) => isNamed(ancestor, named))) return 'took-effect';
+  const oldest = chain.at(-1);
   if (oldest !== undefined && compareTimes(named, oldest) >= 0) return 'never';
   return history.isWhole ? beforeAll : 'unknown';
 }

@@ -104,8 +104,8 @@ export class CacheTrimmer implements CachesApi {
   constructor(options: CacheTrimmerOptions) {
     this.#options = options;
     const { clock, observer } = options;
-    const step = (): Promise<number> => this.#step();
-    this.#task = new BackgroundTask({ name: 'caches', clock, observer, step, pauseAfterErrorMs: idleMs });
+    const iterate = (): Promise<number> => this.#iterate();
+    this.#task = new BackgroundTask({ name: 'caches', clock, observer, iterate, pauseAfterErrorMs: idleMs });
   }
 
   /** `founding` are the caches of the nodes file, which apply until an operator sets others. */
@@ -221,7 +221,7 @@ export class CacheTrimmer implements CachesApi {
     );
   }
 
-  async #step(): Promise<number> {
+  async #iterate(): Promise<number> {
     const { node, caches } = this.#options;
     const limits = caches.settings.caches;
     const isUsed = limits.length > 0 || caches.settings.setAtMs > 0 || caches.cuts.all.length > 0;

@@ -38,9 +38,9 @@ export class PromiseSweep {
     const { clock, observer, config, homes } = options.nodeContext;
     const { requestTimeoutMs, heartbeatMs } = config.timing;
     const firstAfterMs = homes?.hasToEnd === true ? heartbeatMs : requestTimeoutMs;
-    const step = (signal: AbortSignal): Promise<number> => this.#sweep(signal);
+    const iterate = (signal: AbortSignal): Promise<number> => this.#sweep(signal);
     const timing = { pauseAfterErrorMs: requestTimeoutMs, firstAfterMs };
-    this.#task = new BackgroundTask({ name: 'claims', clock, observer, step, ...timing });
+    this.#task = new BackgroundTask({ name: 'claims', clock, observer, iterate, ...timing });
   }
 
   start(): void {

@@ -78,7 +78,7 @@ export class StabilityFloor {
       name: 'stability-floor',
       clock,
       observer,
-      step: (signal) => this.#step(signal),
+      iterate: (signal) => this.#iterate(signal),
       pauseAfterErrorMs: floorMs,
       // At the start, members may not have connected yet. A short pause spares operators a false alarm, and the floor a
       // whole period.
@@ -127,7 +127,7 @@ export class StabilityFloor {
     return target.kind === 'blocked' ? target.reason : '';
   }
 
-  async #step(signal: AbortSignal): Promise<number> {
+  async #iterate(signal: AbortSignal): Promise<number> {
     const { floorMs, peerDownAfterMs } = this.#options.nodeContext.config.timing;
     if (this.#led.length === 0) return floorMs;
     const reason = this.#absence();

@@ -47,7 +47,7 @@ export class GroupIntake {
   }
 
   /** Runs one iteration. Resolves to the delay before the next. */
-  async step(): Promise<number> {
+  async iterate(): Promise<number> {
     const { members, keys, wanted, isFirst, isSettled } = this.#options;
     const { record } = members;
     const { groups } = record.settings ?? {};

@@ -69,9 +69,9 @@ test('a scan for keys outside of their groups counts only under the settings wit
         },
       },
     });
-    await intake.step();
+    await intake.iterate();
     assert.deepEqual(node(1).members.settings.wholeGroups, []);
-    await intake.step();
+    await intake.iterate();
     assert.deepEqual(node(1).members.settings.wholeGroups, ['{}']);
   }));
 
@@ -102,13 +102,13 @@ test('the migration is not complete while keys are unreadable, or a removed memb
         scan: () => Promise.resolve({ kind: 'page', entries: [], next: undefined }),
       },
     });
-    await intake.step();
+    await intake.iterate();
     assert.deepEqual(members.settings.wholeGroups, []);
     [isReadable, isAwaited] = [true, true];
-    await intake.step();
+    await intake.iterate();
     assert.deepEqual(members.settings.wholeGroups, []);
     isAwaited = false;
-    await intake.step();
+    await intake.iterate();
     assert.deepEqual(node(1).members.settings.wholeGroups, ['{}']);
   }));
 

@@ -66,7 +66,7 @@ export class NodeGroups extends GroupedKeys {
       name: 'group-intake',
       clock,
       observer,
-      step: () => intake.step(),
+      iterate: () => intake.iterate(),
       pauseAfterErrorMs: replicaLimits.intakeRestMs,
       firstAfterMs: replicaLimits.intakePauseMs,
     });

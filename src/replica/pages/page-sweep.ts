@@ -64,12 +64,12 @@ export class PageSweep {
     this.#trees = options.trees;
     this.#vouchesFor = options.vouchesFor;
     const { clock, observer } = options.nodeContext;
-    const step = (signal: AbortSignal): Promise<number> => this.sweep(signal);
+    const iterate = (signal: AbortSignal): Promise<number> => this.sweep(signal);
     this.#task = new BackgroundTask({
       name: 'pages',
       clock,
       observer,
-      step,
+      iterate,
       pauseAfterErrorMs: lookMs,
       firstAfterMs: lookMs,
     });

@@ -68,7 +68,7 @@ export class RegionHealing {
       name: 'region-healing',
       clock,
       observer,
-      step: async (signal) => {
+      iterate: async (signal) => {
         for (const region of options.regions.heard) await this.#follow(region, signal);
         return this.#homes?.hasToFetch === true ? Math.min(pauseMs, regionLimits.homePauseMs) : pauseMs;
       },

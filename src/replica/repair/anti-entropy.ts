@@ -103,7 +103,7 @@ export class AntiEntropy {
       name: 'anti-entropy',
       clock: nodeContext.clock,
       observer: nodeContext.observer,
-      step: (signal) => this.#step(signal),
+      iterate: (signal) => this.#iterate(signal),
       pauseAfterErrorMs: nodeContext.config.timing.antiEntropyMs,
     });
   }
@@ -218,7 +218,7 @@ export class AntiEntropy {
   }
 
   /** Runs one session with the peer that has waited longest. Returns how long to wait before the next session. */
-  async #step(signal: AbortSignal): Promise<number> {
+  async #iterate(signal: AbortSignal): Promise<number> {
     await this.#settle();
     const owner = this.#nextOwner();
     if (owner === undefined || signal.aborted) return this.#waitMs();

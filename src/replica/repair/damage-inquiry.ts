@@ -82,7 +82,7 @@ export class DamageInquiry {
       name: 'damage-inquiry',
       clock,
       observer,
-      step: (signal) => this.#step(signal),
+      iterate: (signal) => this.#iterate(signal),
       pauseAfterErrorMs: config.timing.antiEntropyMs,
     });
   }
@@ -93,7 +93,7 @@ export class DamageInquiry {
   }
 
   /** Runs an inquiry for all corrupt versions. Returns how long to wait before the next run. */
-  async #step(signal: AbortSignal): Promise<number> {
+  async #iterate(signal: AbortSignal): Promise<number> {
     const { config, clock } = this.#options.nodeContext;
     const found = await this.#find();
     if (found.length === 0) {

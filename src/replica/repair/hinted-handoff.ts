@@ -58,7 +58,7 @@ export class HintedHandoff {
           name: `handoff.${id}`,
           clock,
           observer,
-          step: (signal) => this.#deliver(id, signal),
+          iterate: (signal) => this.#deliver(id, signal),
           pauseAfterErrorMs: hintRetryMsMax,
         }),
       );

@@ -60,7 +60,7 @@ export class OwnershipHygiene {
       name: 'ownership-hygiene',
       clock,
       observer,
-      step: (signal) => this.#step(signal),
+      iterate: (signal) => this.#iterate(signal),
       pauseAfterErrorMs: lookMs,
       // Give the replicas time to connect, or they would count as down.
       firstAfterMs: config.timing.peerDownAfterMs,
@@ -78,7 +78,7 @@ export class OwnershipHygiene {
     };
   }
 
-  async #step(signal: AbortSignal): Promise<number> {
+  async #iterate(signal: AbortSignal): Promise<number> {
     this.#lastError = '';
     // Acknowledged writes may exist only in hints, so hints go first.
     await this.#readdressHints(signal);

@@ -67,7 +67,7 @@ export class ScrubLoop {
       name: 'scrub',
       clock: options.clock,
       observer: options.observer,
-      step: () => this.#step(),
+      iterate: () => this.#iterate(),
       pauseAfterErrorMs: idleMs,
     });
   }
@@ -94,7 +94,7 @@ export class ScrubLoop {
   }
 
   /** Waits in short intervals, because a period may exceed 24 days, the maximum delay of a timer. */
-  async #step(): Promise<number> {
+  async #iterate(): Promise<number> {
     const waitMs = this.#dueAtMs - this.#clock.monotonicNow();
     if (waitMs > 0) return Math.min(waitMs, idleMs);
     this.#dueAtMs = this.#clock.monotonicNow() + Math.min(replicaLimits.scrubDelayMs, this.#periodMs);

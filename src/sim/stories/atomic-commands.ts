@@ -9,7 +9,7 @@ import type { NodeApi } from '../../replica/node-api.ts';
 import type { Change, HeldValue } from '../../replica/requests/change-request.ts';
 
 /** The change function: computes the update and the reply from the current value. */
-export type AgreedStep = (
+export type AtomicCommand = (
   held: string | undefined,
   time: TimeBounds,
 ) => { readonly change: Change; readonly answer: string };
@@ -20,7 +20,7 @@ const lockMs = 10_000;
 const keep: Change = { kind: 'keep' };
 
 /** Adds to a number, unless the result would be below `least`. */
-export function adding(by: number, least: number | undefined): AgreedStep {
+export function adding(by: number, least: number | undefined): AtomicCommand {
   return (held = '0') => {
     const sum = Number(held) + by;
     if (!Number.isSafeInteger(sum)) throw new StoreError('NOT_A_NUMBER', `${held} is not an integer`);
@@ -30,7 +30,7 @@ export function adding(by: number, least: number | undefined): AgreedStep {
 }
 
 /** Compare-and-set: writes a value if the key holds the expected value. */
-export function replacing(expected: string, value: string): AgreedStep {
+export function replacing(expected: string, value: string): AtomicCommand {
   return (held) =>
     held === expected
       ? { change: put(value), answer: 'stored' }
@@ -38,7 +38,7 @@ export function replacing(expected: string, value: string): AgreedStep {
 }
 
 /** Takes a lock, unless another holder has it. */
-export function locking(holder: string): AgreedStep {
+export function locking(holder: string): AtomicCommand {
   return (held, time) =>
     held === undefined || held === holder
       ? { change: put(holder, ttlStartMs(time) + lockMs), answer: `${holder} has it` }
@@ -46,10 +46,10 @@ export function locking(holder: string): AgreedStep {
 }
 
 /** Runs a command as an atomic update. Resolves to the reply for its client. */
-export async function agree(api: NodeApi, key: Uint8Array, step: AgreedStep): Promise<string> {
+export async function agree(api: NodeApi, key: Uint8Array, command: AtomicCommand): Promise<string> {
   const outcome = await api.change({
     key,
-    decide: (held, time) => step(textOf(held), time),
+    decide: (held, time) => command(textOf(held), time),
   });
   switch (outcome.kind) {
     case 'done':

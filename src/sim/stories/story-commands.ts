@@ -9,7 +9,7 @@ import { errorMessageOf, StoreError } from '../../core/errors.ts';
 import type { NodeApi } from '../../replica/node-api.ts';
 import type { ReadOutcome, WriteOutcome } from '../../replica/requests/request-outcomes.ts';
 import type { SimNode } from '../sim-node.ts';
-import { adding, agree, locking, replacing, type AgreedStep } from './atomic-commands.ts';
+import { adding, agree, locking, replacing, type AtomicCommand } from './atomic-commands.ts';
 import { firstRegion, type StoryCluster } from './story-cluster.ts';
 import { problemOfWords, wordsOf } from './story-script.ts';
 
@@ -270,7 +270,7 @@ function answerOf(
 function answerAgreed(
   cluster: StoryCluster,
   [id, key = '']: readonly (string | undefined)[],
-  step: AgreedStep,
+  step: AtomicCommand,
 ): Promise<Lines> {
   return answerOf(cluster, id, async (api) => [await agree(api, bytesOf(key), step)]);
 }
