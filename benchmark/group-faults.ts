@@ -151,7 +151,7 @@ async function write(mebibytes: number, limitMs: number): Promise<number> {
 }
 
 /** Whether a node is in sync with the others, vouches for its partitions, and has no pending hints. */
-async function isLevel(id: string): Promise<boolean> {
+async function isInSync(id: string): Promise<boolean> {
   const pages = cluster.nodes.map(({ address: { host, port } }) =>
     textOf(new URL(`http://${host}:${port}/debug/figures`)),
   );
@@ -202,16 +202,16 @@ try {
   say('n3 is killed', await during('n3', () => cluster.kill('n3')));
   const missed = await write(mebibytes / 5, 2 * faultMs);
   await cluster.start('n3');
-  say(`n3 is back after ${missed} MiB of changes, and level`, await timed(() => isLevel('n3')));
+  say(`n3 is back after ${missed} MiB of changes, and level`, await timed(() => isInSync('n3')));
 
   say('n2 stands still', await during('n2', () => signal('n2', 'SIGSTOP')));
   await signal('n2', 'SIGCONT');
-  say('n2 goes on, and is level', await timed(() => isLevel('n2')));
+  say('n2 goes on, and is level', await timed(() => isInSync('n2')));
 
   await cluster.kill('n3');
   await rm(cluster.dataDirectory('n3'), { recursive: true });
   await cluster.start('n3');
-  say('n3 has an empty disk, and is level', await timed(() => isLevel('n3')));
+  say('n3 has an empty disk, and is level', await timed(() => isInSync('n3')));
 
   await joinHere(cluster.local, 'n4', {});
   await cluster.lookAgain();

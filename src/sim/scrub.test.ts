@@ -80,7 +80,7 @@ describe('a record that is corrupt on one disk', () => {
         assert.deepEqual(await rawRecord(rotten, name), await rawRecord(healthy, name), name);
       }
       const why = await rotten.api?.operator.why(bytes('key-17'));
-      assert.equal(why?.isLevel, true);
+      assert.equal(why?.isInSync, true);
       const own = why.nodes.find(({ id }) => id === rotten.id)?.answer?.copy?.arrival;
       assert.equal(own?.path, 'anti-entropy');
       const again = await rotten.api?.operator.scrub();

@@ -186,14 +186,14 @@ export class TestCluster implements AsyncDisposable {
   async untilLevel(): Promise<void> {
     const running = await this.#running();
     const amiss = await waitUntilConnected(running, waitMs);
-    const isLevel = await waitUntil(
+    const isInSync = await waitUntil(
       async () => {
         const hints = await Promise.all(running.map((node) => new KeyClient(node.address).hintCount()));
         return hints.every((count) => count === 0);
       },
       { boundMs: waitMs },
     );
-    if (amiss.length > 0 || !isLevel) {
+    if (amiss.length > 0 || !isInSync) {
       throw new Error(`the nodes did not get in sync: ${amiss.join('; ') || 'hints are still pending'}`);
     }
   }

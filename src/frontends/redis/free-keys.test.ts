@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
 import { SimulatedRedis } from '../../../test/support/redis/simulated-redis.ts';
-import { areLevel, first, playInRegions, second } from '../../../test/support/sim/two-regions.ts';
+import { areInSync, first, playInRegions, second } from '../../../test/support/sim/two-regions.ts';
 import type { SimCluster } from '../../sim/sim-cluster.ts';
 
 test('sessions are stored, touched and deleted in both regions, but counters and locks are refused on their keys', () =>
@@ -23,16 +23,16 @@ test('sessions are stored, touched and deleted in both regions, but counters and
     assert.equal(await ask(eu, 'EXPIRE sess:7 600'), 1);
     assert.equal(await ask(eu, 'EXPIRE sess:8 600'), 0);
     assert.equal(await ask(eu, 'GETEX sess:7 EX 900'), 'cart');
-    await until(() => areLevel(regions));
+    await until(() => areInSync(regions));
     assert.equal(await ask(us, 'TTL sess:7'), 900);
     // An update of the expiry does not overwrite a concurrent write.
     await Promise.all([ask(us, 'EXPIRE sess:7 60'), ask(eu, 'SETEX sess:7 60 order')]);
-    await until(() => areLevel(regions));
+    await until(() => areInSync(regions));
     assert.equal(await ask(us, 'GET sess:7'), 'order');
     for (const command of ['INCR sess:9', 'SET sess:9 1 NX', 'HSET sess:9 a 1', 'APPEND sess:7 s']) {
       assert.match(String(await ask(us, command)), /NO_HOME/, command);
     }
     assert.equal(await ask(us, 'DEL sess:7'), 1);
-    await until(() => areLevel(regions));
+    await until(() => areInSync(regions));
     assert.equal(await ask(eu, 'EXISTS sess:7'), 0);
   }));

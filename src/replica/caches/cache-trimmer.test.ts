@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
 import {
-  areLevel,
+  areInSync,
   bytes,
   kill,
   playOnStage,
@@ -48,7 +48,7 @@ test('a cache stays within its size by evicting its oldest keys, and keys outsid
       assert.ok(used > 30_000 && used <= 50_000, `${number}: ${used}`);
       assert.ok((goneKeys ?? 0) >= 40);
     }
-    assert.ok(areLevel(stage));
+    assert.ok(areInSync(stage));
   }));
 
 test('a cache stays within its size after clocks were two hours ahead, and keeps what is read', () =>
@@ -88,7 +88,7 @@ test('an old key that is read is not evicted', () =>
     }
     assert.equal(await found(stage, 'other 0 ', 20), 0);
     await world.sleep(10 * second);
-    assert.ok(areLevel(stage));
+    assert.ok(areInSync(stage));
   }));
 
 test('a replica that was down does not bring back evicted keys', () =>
@@ -106,7 +106,7 @@ test('a replica that was down does not bring back evicted keys', () =>
     assert.equal(await found(stage, 'cache:a', 20, 3), 0);
     await world.sleep(20 * second);
     assert.equal(await found(stage, 'cache:a', 20, 3), 0);
-    assert.ok(areLevel(stage));
+    assert.ok(areInSync(stage));
   }));
 
 test('a command changes the caches on all nodes, including a node that was down', () =>

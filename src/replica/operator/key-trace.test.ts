@@ -7,7 +7,7 @@ import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import type { NodeId } from '../../core/config.ts';
 import type { SimNode } from '../../sim/sim-node.ts';
-import { isLevel, newestOf, type KeyTrace } from './key-trace.ts';
+import { isInSync, newestOf, type KeyTrace } from './key-trace.ts';
 import { apiOf, kill, playOnStage, second } from '../../../test/support/replica/stage-harness-contract.ts';
 
 const key = new TextEncoder().encode('cart');
@@ -33,7 +33,7 @@ describe('why', () => {
       for (const node of nodes) {
         const trace = await apiOf(node).operator.why(key);
         assert.equal(trace.nodes.length, 5);
-        assert.equal(trace.isLevel, true);
+        assert.equal(trace.isInSync, true);
         const owners = trace.nodes.filter(({ role }) => role === 'owner').map(({ id }) => id);
         assert.deepEqual(owners, apiOf(node).placementOf(key).owners);
         for (const [id, way] of Object.entries(ways(trace))) {
@@ -48,7 +48,7 @@ describe('why', () => {
       await world.sleep(3 * second);
       await put(nodes[0]);
       const away = await apiOf(nodes[1]).operator.why(key);
-      assert.equal(away.isLevel, false);
+      assert.equal(away.isInSync, false);
       assert.equal(ways(away)['n3'], 'down');
       const hints = away.nodes.flatMap(({ id, answer }) =>
         (answer?.hints ?? []).map(({ target, copy }) => `${id} for ${target} at ${copy.digest.dot.wallMs}`),
@@ -57,7 +57,7 @@ describe('why', () => {
       cluster.start(nodes[2]);
       await world.sleep(5 * second);
       const back = await apiOf(nodes[2]).operator.why(key);
-      assert.equal(back.isLevel, true);
+      assert.equal(back.isInSync, true);
       assert.deepEqual(ways(back), { n1: 'write from n1', n2: 'write from n1', n3: 'handoff from n1' });
       assert.ok(back.nodes.every(({ answer }) => answer?.hints.length === 0));
     }));
@@ -76,7 +76,7 @@ describe('why', () => {
       await world.sleep(5 * second);
       const trace = await apiOf(n3).operator.why(key);
       assert.equal(ways(trace)['n3'], 'answered');
-      assert.equal(trace.isLevel, true);
+      assert.equal(trace.isInSync, true);
     }));
 
   test('a version from a read repair names the node that read it', () =>
@@ -88,7 +88,7 @@ describe('why', () => {
       cluster.start(n3);
       await world.sleep(5 * second);
       const before = await apiOf(nodes[1]).operator.why(key);
-      assert.equal(before.isLevel, false);
+      assert.equal(before.isInSync, false);
       assert.equal(before.nodes.find(({ id }) => id === 'n3')?.answer?.copy, undefined);
       await apiOf(nodes[1]).get({ key, r: 3 });
       await world.sleep(second);
@@ -99,7 +99,7 @@ describe('why', () => {
     playOnStage({}, async ({ nodes }) => {
       const trace = await apiOf(nodes[0]).operator.why(key);
       assert.equal(trace.newest, undefined);
-      assert.equal(trace.isLevel, true);
+      assert.equal(trace.isInSync, true);
     }));
 });
 
@@ -109,8 +109,8 @@ test('the siblings of a key are listed, with how each arrived', () => {
     await apiOf(nodes[0]).siblings.write({ key, value: new Uint8Array(3) });
     await apiOf(nodes[1]).siblings.write({ key, value: new Uint8Array(4) });
     await world.sleep(second);
-    const { nodes: traced, isLevel: areLevel } = await apiOf(nodes[2]).operator.why(key);
-    assert.equal(areLevel, true);
+    const { nodes: traced, isInSync: areInSync } = await apiOf(nodes[2]).operator.why(key);
+    assert.equal(areInSync, true);
     for (const { answer } of traced) {
       const { siblings = [], arrival: last } = answer?.copy ?? {};
       assert.deepEqual([last?.path, last?.from], ['write', 'n2']);
@@ -145,17 +145,17 @@ test('replicas are in sync only if all answered and hold the newest version with
           : { digest: { ...digest, checksum }, valueBytes: 1, arrival: undefined, siblings: [] },
     },
   });
-  const level = (...nodes: Parameters<typeof isLevel>[0]): boolean => isLevel(nodes, newestOf(nodes));
-  assert.equal(level(node(1), node(1)), true);
-  assert.equal(level(node(1), node(2)), false);
-  assert.equal(level(node(1), node(undefined)), false);
-  assert.equal(level(node(1), node(undefined, 'fallback')), true);
-  assert.equal(level(node(1), { role: 'owner', answer: undefined }), false);
+  const inSync = (...nodes: Parameters<typeof isInSync>[0]): boolean => isInSync(nodes, newestOf(nodes));
+  assert.equal(inSync(node(1), node(1)), true);
+  assert.equal(inSync(node(1), node(2)), false);
+  assert.equal(inSync(node(1), node(undefined)), false);
+  assert.equal(inSync(node(1), node(undefined, 'fallback')), true);
+  assert.equal(inSync(node(1), { role: 'owner', answer: undefined }), false);
   const unreadable = { ...node(undefined).answer, failure: 'RECORD_CORRUPT' as const };
-  assert.equal(level({ role: 'owner', answer: unreadable }), false);
+  assert.equal(inSync({ role: 'owner', answer: unreadable }), false);
   const hinted = {
     ...node(undefined).answer,
     hints: [{ target: 'n2' as NodeId, copy: { digest, valueBytes: 1, arrival: undefined, siblings: [] } }],
   };
-  assert.equal(level({ role: 'owner', answer: hinted }), false);
+  assert.equal(inSync({ role: 'owner', answer: hinted }), false);
 });

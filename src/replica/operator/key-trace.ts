@@ -37,7 +37,7 @@ export interface KeyTrace {
   /** The latest version among all copies and hints. */
   readonly newest: VersionDigest | undefined;
   /** In sync: all replicas replied and hold the newest version with the same checksum, or all hold nothing. */
-  readonly isLevel: boolean;
+  readonly isInSync: boolean;
   /** When the trace was requested. */
   readonly wallMs: number;
 }
@@ -89,7 +89,7 @@ export class KeyTracer {
       ...placement.fallbacks(partition).map((id) => this.#ask(id, 'fallback', key)),
     ]);
     const newest = newestOf(nodes);
-    return { token, partition, nodes, newest, isLevel: isLevel(nodes, newest), wallMs };
+    return { token, partition, nodes, newest, isInSync: isInSync(nodes, newest), wallMs };
   }
 
   async #ask(id: NodeId, role: TracedNode['role'], key: Uint8Array): Promise<TracedNode> {
@@ -176,7 +176,7 @@ export function newestOf(nodes: readonly Pick<TracedNode, 'answer'>[]): VersionD
 }
 
 /** True if the replicas are in sync: every replica replied and holds the newest version. */
-export function isLevel(
+export function isInSync(
   nodes: readonly Pick<TracedNode, 'role' | 'answer'>[],
   newest: VersionDigest | undefined,
 ): boolean {

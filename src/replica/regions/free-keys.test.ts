@@ -5,7 +5,7 @@ import { describe, test } from 'node:test';
 
 import type { SimCluster } from '../../sim/sim-cluster.ts';
 import { bytes, textOf } from '../../../test/support/replica/stage-harness-contract.ts';
-import { areLevel, first, playInRegions, second } from '../../../test/support/sim/two-regions.ts';
+import { areInSync, first, playInRegions, second } from '../../../test/support/sim/two-regions.ts';
 
 const session = bytes('session:7');
 
@@ -28,7 +28,7 @@ describe('active-active keys', () => {
       assert.equal((await first(eu).put({ key: session, value: bytes('from before') })).kind, 'stored');
       await regions.join();
       await freeSessions(regions, until);
-      await until(() => areLevel(regions));
+      await until(() => areInSync(regions));
       regions.cut();
       assert.equal((await first(eu).put({ key: session, value: bytes('in eu') })).kind, 'stored');
       await world.sleep(second);
@@ -36,7 +36,7 @@ describe('active-active keys', () => {
       assert.equal(textOf(await first(eu).get({ key: session })), 'in eu');
       assert.equal((await first(us).put({ key: bytes('other'), value: session })).kind, 'refused');
       regions.mend();
-      await until(() => areLevel(regions));
+      await until(() => areInSync(regions));
       assert.equal(textOf(await first(eu).get({ key: session })), 'in us');
     }));
 
@@ -68,10 +68,10 @@ describe('active-active keys', () => {
       });
       assert.equal(transaction.kind === 'refused' && transaction.code, 'NO_HOME');
       assert.equal((await first(us).put({ key: session, value: bytes('plain') })).kind, 'stored');
-      await until(() => areLevel(regions));
+      await until(() => areInSync(regions));
       assert.equal(textOf(await first(eu).get({ key: session })), 'plain');
       assert.equal((await first(eu).delete({ key: session })).kind, 'stored');
-      await until(() => areLevel(regions));
+      await until(() => areInSync(regions));
       assert.equal((await first(us).get({ key: session })).kind, 'missing');
     }));
 
@@ -91,7 +91,7 @@ describe('active-active keys', () => {
         await world.sleep(second);
       }
       regions.mend();
-      await until(() => areLevel(regions));
+      await until(() => areInSync(regions));
       for (const cluster of [eu, us]) {
         const read = await first(cluster).siblings.read({ key });
         const values =
@@ -105,7 +105,7 @@ describe('active-active keys', () => {
       const { eu, us, until, world } = regions;
       await regions.join();
       await freeSessions(regions, until);
-      await until(() => areLevel(regions));
+      await until(() => areInSync(regions));
       await first(us).put({ key: session, value: bytes('soon') });
       await world.sleep(second / 4);
       assert.equal(textOf(await first(eu).get({ key: session })), 'soon');
@@ -114,7 +114,7 @@ describe('active-active keys', () => {
       assert.equal((await first(us).put({ key: session, value: bytes('late') })).kind, 'stored');
       assert.equal((await first(us).reachRegion({ key: session }))?.code, 'QUORUM_NOT_MET');
       regions.mend();
-      await until(() => areLevel(regions));
+      await until(() => areInSync(regions));
       const others = eu.nodes.slice(1);
       for (const node of others) node.crash({ kind: 'killed', unsynced: 'lose' });
       assert.equal(

@@ -8,7 +8,7 @@ import { meet } from '../../sim/region-clusters.ts';
 import type { SimCluster } from '../../sim/sim-cluster.ts';
 import { bytes, keyOf, textOf } from '../../../test/support/replica/stage-harness-contract.ts';
 import {
-  areLevel,
+  areInSync,
   first,
   playInRegions,
   second,
@@ -79,7 +79,7 @@ describe('a region that another region has removed', () => {
     playInRegions({}, async (regions) => {
       const { eu, us, until } = regions;
       await regions.join();
-      await until(() => areLevel(regions));
+      await until(() => areInSync(regions));
       await first(eu).members.regions.giveKeys(new Map([['cart:', 'any']]));
       const isFree = ({ nodes }: SimCluster): boolean =>
         nodes.every(({ api }) => api?.isFree(bytes('cart:1')) === true);
@@ -100,7 +100,7 @@ describe('a region that another region has removed', () => {
       for (const region of [eu, us]) {
         assert.equal((await first(region).put({ key: bytes('cart:1'), value: bytes('a') })).kind, 'stored');
       }
-      await until(() => areLevel(regions));
+      await until(() => areInSync(regions));
     }));
 });
 
@@ -109,7 +109,7 @@ test('regions reconnect after all nodes of one were replaced while they were apa
     const { eu, us, until } = regions;
     await writeAll(first(eu));
     await regions.join();
-    await until(() => areLevel(regions));
+    await until(() => areInSync(regions));
     // This also applies to the nodes that join.
     const joining = ['e4', 'e5', 'e6'] as NodeId[];
     eu.network.partition(

@@ -5,7 +5,7 @@ import { describe, test } from 'node:test';
 
 import type { NodeId } from '../../core/config.ts';
 import { bytes } from '../../../test/support/replica/stage-harness-contract.ts';
-import { areLevel, first, playInRegions, second } from '../../../test/support/sim/two-regions.ts';
+import { areInSync, first, playInRegions, second } from '../../../test/support/sim/two-regions.ts';
 import type { SimCluster } from '../../sim/sim-cluster.ts';
 import type { NodeApi } from '../node-api.ts';
 import type { ChangeOutcome } from '../requests/change-request.ts';
@@ -59,7 +59,7 @@ describe('a home region', () => {
     playInRegions({}, async (regions) => {
       const { eu, us, until, world } = regions;
       await regions.join();
-      await until(() => areLevel(regions));
+      await until(() => areInSync(regions));
       assert.equal(await sumIn(eu), 1);
       const { regions: api } = first(eu).members;
       await api.giveKeys(new Map([['order:', 'us']]));
@@ -78,7 +78,7 @@ describe('a home region', () => {
       await first(us).members.regions.giveKeys(new Map([['order:', 'eu']]));
       await until(() => homeIn(us, 'order:') === 'eu' && homeIn(eu, 'order:') === 'eu', 15);
       assert.equal(await sumIn(eu), 3);
-      await until(() => areLevel(regions));
+      await until(() => areInSync(regions));
     }));
 
   test('that is lost is replaced by force, and its unreplicated writes are adopted for keys that have not changed', () =>
@@ -87,7 +87,7 @@ describe('a home region', () => {
       await regions.join();
       const [changed, unchanged] = [bytes('order:1'), bytes('order:2')];
       for (const key of [changed, unchanged]) assert.equal(await sumIn(eu, key), 1);
-      await until(() => areLevel(regions));
+      await until(() => areInSync(regions));
       const { regions: api } = first(us).members;
       const taken = new Map([['order:', 'us']]);
       await assert.rejects(api.giveKeys(taken, { acceptLoss: true }), /eu is reachable/);
@@ -101,7 +101,7 @@ describe('a home region', () => {
       await world.sleep(5 * second);
       assert.equal(await sumIn(eu, changed), 3);
       regions.mend();
-      await until(() => homeIn(eu, 'order:') === 'us' && areLevel(regions));
+      await until(() => homeIn(eu, 'order:') === 'us' && areInSync(regions));
       assert.equal(await sumIn(us, changed), 5, 'its own changes stay');
       assert.equal(await sumIn(us, unchanged), 3, 'what only the former home had is there');
       assert.equal(await sumIn(eu), 'HOME_AWAY');
@@ -122,7 +122,7 @@ describe('a home region', () => {
       for (const key of [from, to, lone, late]) assert.equal(await sumIn(eu, key), 1);
       // Updates that both regions have are not lost.
       assert.equal(await move(eu, [from, late]), 'done');
-      await until(() => areLevel(regions));
+      await until(() => areInSync(regions));
       await world.sleep(15 * second);
       regions.cut();
       // Once before the failover, and once after it.
@@ -136,7 +136,7 @@ describe('a home region', () => {
       for (const key of [lone, late]) assert.equal(await sumIn(eu, key), key === lone ? 2 : 12);
       await world.sleep(5 * second);
       regions.mend();
-      await until(() => homeIn(eu, 'order:') === 'us' && areLevel(regions));
+      await until(() => homeIn(eu, 'order:') === 'us' && areInSync(regions));
       assert.deepEqual(await Promise.all(keys.map((key) => sumIn(us, key))), [13, 2, 3, 13, 1]);
     }));
 
@@ -145,7 +145,7 @@ describe('a home region', () => {
       const { eu, us, until, world } = regions;
       await regions.join();
       assert.equal(await sumIn(eu), 1);
-      await until(() => areLevel(regions));
+      await until(() => areInSync(regions));
       const { id, api } = eu.nodes[0] ?? {};
       assert.ok(id !== undefined && api !== undefined);
       const joining = { id: 'e4' as NodeId, weight: 1, zone: '', address: '', clients: '', disk: '' };
@@ -167,7 +167,7 @@ describe('a home region', () => {
       await world.sleep(second);
       assert.equal((await add(node.api)).kind, 'done');
       eu.network.heal();
-      await until(() => homeIn(eu, 'order:') === 'us' && areLevel(regions));
+      await until(() => homeIn(eu, 'order:') === 'us' && areInSync(regions));
       assert.equal(await sumIn(us), 4);
     }));
 });

@@ -7,7 +7,7 @@ import type { NodeId } from '../../core/config.ts';
 import { meet } from '../../sim/region-clusters.ts';
 import type { SimCluster } from '../../sim/sim-cluster.ts';
 import { bytes, keyOf, someValue, textOf } from '../../../test/support/replica/stage-harness-contract.ts';
-import { areLevel, first, playInRegions, second, writeAll } from '../../../test/support/sim/two-regions.ts';
+import { areInSync, first, playInRegions, second, writeAll } from '../../../test/support/sim/two-regions.ts';
 
 describe('a region that follows, while things change', () => {
   test('never shows a partial transaction, and learns of nodes that join its home region', () =>
@@ -43,7 +43,7 @@ describe('a region that follows, while things change', () => {
         await world.sleep(second / 4);
       }
       assert.ok(await eu.startAll(10 * second));
-      await until(() => areLevel(regions));
+      await until(() => areInSync(regions));
       const joining = { id: 'e4' as NodeId, weight: 1, zone: '', address: '', clients: '', disk: '' };
       eu.start(eu.addJoined(joining, await first(eu).members.join([joining])));
       await until(() => first(us).members.regions.status()[0]?.up.includes(joining.id) === true);
@@ -54,7 +54,7 @@ describe('a region that follows, while things change', () => {
       const { eu, us, until } = regions;
       await writeAll(first(eu));
       await regions.join();
-      await until(() => areLevel(regions));
+      await until(() => areInSync(regions));
       for (const node of eu.nodes) node.replaceDisk();
       const { regions: api } = first(us).members;
       await assert.rejects(api.part({ name: 'eu', acceptLoss: false }), /accept the loss/);
@@ -67,7 +67,7 @@ describe('a region that follows, while things change', () => {
       await regions.world.sleep(second);
       await meet(us, eu, ['us', 'eu']);
       await regions.filled(eu);
-      await until(() => areLevel(regions));
+      await until(() => areInSync(regions));
       assert.equal(textOf(await first(eu).get({ key: keyOf(3) })), 'new');
       assert.equal((await first(eu).get({ key: keyOf(4) })).kind, 'missing');
       const write = await first(eu).put({ key: keyOf(3), value: someValue });

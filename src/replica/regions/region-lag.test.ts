@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 
 import { bytes, keyOf, someValue } from '../../../test/support/replica/stage-harness-contract.ts';
-import { areLevel, first, playInRegions, second } from '../../../test/support/sim/two-regions.ts';
+import { areInSync, first, playInRegions, second } from '../../../test/support/sim/two-regions.ts';
 import type { SimCluster } from '../../sim/sim-cluster.ts';
 import type { FollowedRegion } from './regions-api.ts';
 
@@ -15,7 +15,7 @@ describe('the replication lag of a region', () => {
     playInRegions({}, async (regions) => {
       const { eu, us, until, world } = regions;
       await regions.join();
-      await until(() => areLevel(regions));
+      await until(() => areInSync(regions));
       for (let index = 0; index < 6_000; index++) {
         void first(eu).put({ key: keyOf(index % 1_000), value: bytes(`${index}`) });
         await world.sleep(second / 1_000);
@@ -43,7 +43,7 @@ describe('the replication lag of a region', () => {
     playInRegions({}, async (regions) => {
       const { eu, us, until, world } = regions;
       await regions.join();
-      await until(() => areLevel(regions));
+      await until(() => areInSync(regions));
       for (const { hardware } of eu.nodes) hardware.setOffset(7_200_000);
       await world.sleep(10 * second);
       await first(eu).put({ key: keyOf(1), value: someValue });

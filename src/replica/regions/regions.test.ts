@@ -6,7 +6,7 @@ import { describe, test } from 'node:test';
 import type { SimCluster } from '../../sim/sim-cluster.ts';
 import { bytes, keyOf, someValue, textOf } from '../../../test/support/replica/stage-harness-contract.ts';
 import {
-  areLevel,
+  areInSync,
   first,
   keys,
   playInRegions,
@@ -23,10 +23,10 @@ describe('a region that follows', () => {
       const { eu, us, until } = regions;
       await writeAll(first(eu));
       await regions.join();
-      await until(() => areLevel(regions));
+      await until(() => areInSync(regions));
       assert.equal(textOf(await first(us).get({ key: keyOf(3) })), 'a value');
       await first(eu).put({ key: keyOf(3), value: bytes('another') });
-      await until(() => areLevel(regions));
+      await until(() => areInSync(regions));
       assert.equal(textOf(await first(us).get({ key: keyOf(3) })), 'another');
       for (const write of [
         await first(us).put({ key: keyOf(3), value: someValue }),
@@ -45,7 +45,7 @@ describe('a region that follows', () => {
       const { eu, us, until, world } = regions;
       await writeAll(first(eu));
       await regions.join();
-      await until(() => areLevel(regions));
+      await until(() => areInSync(regions));
       regions.cut();
       await world.sleep(10 * second);
       for (let index = 0; index < keys; index++) await first(eu).delete({ key: keyOf(index) });
@@ -69,7 +69,7 @@ describe('a region that follows', () => {
       const { eu, us, until, world } = regions;
       await writeAll(first(eu));
       await regions.join();
-      await until(() => areLevel(regions));
+      await until(() => areInSync(regions));
       const [whole, ...others] = us.nodes;
       whole?.crash({ kind: 'killed', unsynced: 'lose' });
       await first(eu).put({ key: bytes('late'), value: someValue });
@@ -81,7 +81,7 @@ describe('a region that follows', () => {
       await world.sleep(20 * second);
       assert.equal((await first(us).get({ key: bytes('late') })).kind, 'unavailable');
       regions.mend();
-      await until(() => us.nodes.every(({ store }) => store?.status().doubt === false) && areLevel(regions));
+      await until(() => us.nodes.every(({ store }) => store?.status().doubt === false) && areInSync(regions));
       assert.equal(textOf(await first(us).get({ key: bytes('late') })), 'a value');
     }));
 });

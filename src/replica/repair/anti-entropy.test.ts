@@ -13,7 +13,7 @@ import type { DoubtCause } from '../../storage/store.ts';
 import type { ReadOutcome } from '../requests/request-outcomes.ts';
 import {
   apiOf,
-  areLevel,
+  areInSync,
   bytes,
   kill,
   playOnStage,
@@ -64,7 +64,7 @@ describe('replicas converge without hints and without reads', () => {
       for (const key of keysNamed(10)) await apiOf(nodes[1]).delete({ key: bytes(key) });
       assert.equal(counter(nodes, 'hints.written'), 0);
       assert.equal(await cluster.startAll(10 * second), true);
-      assert.equal(await cluster.waitUntil(() => areLevel(stage), 3 * second), true);
+      assert.equal(await cluster.waitUntil(() => areInSync(stage), 3 * second), true);
       const held = await Promise.all(
         ['key-5', 'key-20', 'key-50'].map((key) => apiOf(nodes[2]).local.get(bytes(key))),
       );
@@ -83,7 +83,7 @@ describe('replicas converge without hints and without reads', () => {
       await world.sleep(2 * second);
       const rounds = counter(nodes.slice(0, 2), 'anti-entropy.rounds');
       assert.equal(await cluster.startAll(10 * second), true);
-      assert.equal(await cluster.waitUntil(() => areLevel(stage), 3 * second), true);
+      assert.equal(await cluster.waitUntil(() => areInSync(stage), 3 * second), true);
       await world.sleep(5 * second);
       assert.equal(counter(nodes.slice(0, 2), 'anti-entropy.rounds'), rounds);
       assert.equal(counter([second_], 'anti-entropy.errors'), 0);
@@ -114,7 +114,7 @@ describe('replicas converge without hints and without reads', () => {
       const rounds = counter([first, second_], 'anti-entropy.rounds');
       const startedMicros = world.scheduler.nowMicros;
       assert.equal(await cluster.startAll(10 * second), true);
-      assert.equal(await cluster.waitUntil(() => areLevel(stage), 60 * second), true);
+      assert.equal(await cluster.waitUntil(() => areInSync(stage), 60 * second), true);
       assert.ok(world.scheduler.nowMicros - startedMicros > 4 * second, 'it took several intervals');
       assert.equal(counter([first, second_], 'anti-entropy.rounds'), rounds);
     }));
@@ -127,7 +127,7 @@ describe('replicas converge without hints and without reads', () => {
       await writeAll(first, ['a'], 'new');
       cluster.network.setLink(first.id, last.id, undefined);
       await world.sleep(second);
-      assert.equal(await cluster.waitUntil(() => areLevel(stage), 5 * second), true);
+      assert.equal(await cluster.waitUntil(() => areInSync(stage), 5 * second), true);
     }));
 
   test('both sides of a network partition end up with the writes of the other side', () =>
@@ -140,7 +140,7 @@ describe('replicas converge without hints and without reads', () => {
         await apiOf(nodes[index % 5]).put({ key: bytes(key), value: bytes(`from ${index % 5}`) });
       }
       cluster.network.heal();
-      assert.equal(await cluster.waitUntil(() => areLevel(stage), 20 * second), true);
+      assert.equal(await cluster.waitUntil(() => areInSync(stage), 20 * second), true);
     }));
 
   test('they converge despite lost, duplicated and reordered messages, and crashes', () =>
@@ -164,7 +164,7 @@ describe('replicas converge without hints and without reads', () => {
         await world.sleep(0.05 * second);
       }
       // A tenth of all messages is lost, so sessions fail, and back off longer after each failure.
-      assert.equal(await cluster.waitUntil(() => areLevel(stage), 60 * second), true);
+      assert.equal(await cluster.waitUntil(() => areInSync(stage), 60 * second), true);
     }));
 
   test('a corrupt record is restored from the other replicas', () =>
@@ -181,7 +181,7 @@ describe('replicas converge without hints and without reads', () => {
       assert.equal(await cluster.startAll(10 * second), true);
       assert.equal(causeOf(second_), 'damaged');
       assert.equal(
-        await cluster.waitUntil(() => areLevel(stage) && causeOf(second_) === false, 20 * second),
+        await cluster.waitUntil(() => areInSync(stage) && causeOf(second_) === false, 20 * second),
         true,
       );
       kill(second_);
@@ -218,7 +218,7 @@ describe('a node that lost its disk does not vouch until it is filled again', ()
       assert.equal((await apiOf(empty).local.keys({ limit: 1_000 })).entries.length, 200);
       assert.equal(await cluster.startAll(10 * second), true);
       assert.equal(
-        await cluster.waitUntil(() => causeOf(empty) === false && areLevel(stage), 10 * second),
+        await cluster.waitUntil(() => causeOf(empty) === false && areInSync(stage), 10 * second),
         true,
       );
       assert.equal((await get(empty, 'never written')).kind, 'missing');
@@ -308,7 +308,7 @@ describe('the cost of anti-entropy', () => {
       const fields = { value: bytes('new'), counter: 0, writerId: 'n1', deleted: false };
       const wallMs = first.hardware.wallMs() - 2_000;
       await apiOf(last).local.put({ key: bytes('key-7'), ...fields, wallMs: wallMs + 1_000 });
-      assert.equal(await cluster.waitUntil(() => areLevel(stage), 5 * second), true);
+      assert.equal(await cluster.waitUntil(() => areInSync(stage), 5 * second), true);
       const after = counter(nodes, 'anti-entropy.received-bytes') + counter(nodes, 'anti-entropy.sent-bytes');
       assert.ok(after - before < 24_000, `${after - before} bytes`);
       assert.equal(
@@ -399,7 +399,7 @@ describe("the operator's view and requests", () => {
       await writeAll(first, keysNamed(30), 'v');
       assert.equal(await cluster.startAll(10 * second), true);
       await world.sleep(5 * second);
-      assert.equal(areLevel(stage), false);
+      assert.equal(areInSync(stage), false);
       // Once from the node that lacks everything, and once from a node that lacks nothing: each repair syncs both ends.
       const progress: number[] = [];
       const pulled = await apiOf(last).operator.repair({
@@ -414,7 +414,7 @@ describe("the operator's view and requests", () => {
         30,
       );
       assert.ok(progress.length > 1);
-      assert.equal(areLevel(stage), true);
+      assert.equal(areInSync(stage), true);
       const { partition } = apiOf(first).placementOf(bytes('key-3'));
       const again = await apiOf(first).operator.repair({ partitions: [partition] });
       assert.deepEqual(

@@ -10,7 +10,7 @@ const gain = replicaLimits.catchUpVersionsMin;
 const difference = (low: number): VersionSum => ({ high: 1, low, count: 1 });
 
 /** A pace after this many comparisons that found only writes in flight, each made when it was due. */
-function afterLevel(comparisons: number): ComparisonPace {
+function afterInSync(comparisons: number): ComparisonPace {
   const pace = new ComparisonPace(pauseMs);
   for (let done = 0; done < comparisons; done++) pace.onCompared('level', pace.dueAtMs);
   return pace;
@@ -28,14 +28,14 @@ test('while comparisons find nothing to fetch they become rare, up to a limit', 
 });
 
 test('after a fetch the next comparison comes at the normal interval', () => {
-  const pace = afterLevel(3);
+  const pace = afterInSync(3);
   const nowMs = pace.dueAtMs;
   pace.onCompared('fetched', nowMs);
   assert.equal(pace.dueAtMs, nowMs + pauseMs);
 });
 
 test('a difference that stays the same is not a write in flight, and is compared soon', () => {
-  const pace = afterLevel(3);
+  const pace = afterInSync(3);
   const comparedAtMs = pace.dueAtMs;
   pace.onCompared('level', comparedAtMs);
   pace.onDifference(difference(1));
@@ -54,7 +54,7 @@ test('versions that only the peer lacks cause no early comparison', () => {
 });
 
 test('a peer that has come up is compared at the given time, even after long intervals', () => {
-  const pace = afterLevel(3);
+  const pace = afterInSync(3);
   pace.restart(500, 0);
   assert.equal(pace.dueAtMs, 500);
   pace.onCompared('level', 500);

@@ -23,7 +23,7 @@ import { recordOf } from '../../../test/support/storage/store-contract-records.t
 import { DamageInquiry, mayForget } from './damage-inquiry.ts';
 import { placementFor } from '../../../test/support/core/placement-for.ts';
 import {
-  areLevel,
+  areInSync,
   bytes,
   kill,
   playOnStage,
@@ -83,15 +83,18 @@ describe('a corrupt version that was never acknowledged and has no other copy', 
       await world.sleep(20 * second);
       assert.equal(replacedAt(n1), 0, 'nobody can be asked');
       cluster.network.heal();
-      assert.equal(await cluster.waitUntil(() => replacedAt(n1) === 1 && areLevel(stage), 30 * second), true);
+      assert.equal(
+        await cluster.waitUntil(() => replacedAt(n1) === 1 && areInSync(stage), 30 * second),
+        true,
+      );
       assert.equal(await valueAt(n1), 'everywhere');
       const why = await n1.api?.operator.why(key);
-      assert.equal(why?.isLevel, true);
+      assert.equal(why?.isInSync, true);
       kill(n1);
       assert.equal(await cluster.startAll(10 * second), true);
       await world.sleep(5 * second);
       assert.equal(await valueAt(n1), 'everywhere');
-      assert.equal(areLevel(stage), true);
+      assert.equal(areInSync(stage), true);
     }));
 
   test('is dropped if no other replica has a version of its key', () =>
@@ -101,7 +104,7 @@ describe('a corrupt version that was never acknowledged and has no other copy', 
       cluster.network.heal();
       assert.equal(await cluster.waitUntil(() => replacedAt(n1) === 1, 30 * second), true);
       assert.equal(await valueAt(n1), undefined);
-      assert.equal(areLevel(stage), true);
+      assert.equal(areInSync(stage), true);
       assert.deepEqual(await n1.store?.listVersions({ first: tokenOf(key), last: tokenOf(key) }, 5), {
         versions: [],
         next: undefined,
@@ -124,7 +127,7 @@ describe('a version that may have been acknowledged', () => {
       assert.equal(replacedAt(n1), 0);
       assert.equal(await valueAt(n1), 'unreadable');
       cluster.network.heal();
-      assert.equal(await cluster.waitUntil(() => areLevel(stage), 30 * second), true);
+      assert.equal(await cluster.waitUntil(() => areInSync(stage), 30 * second), true);
       assert.equal(await valueAt(n1), 'acknowledged');
       assert.equal(replacedAt(n1), 0);
     }));
@@ -156,7 +159,7 @@ describe('a version that may have been acknowledged', () => {
         assert.deepEqual(unreadableAt(node), [['the key', 'no other replica has it intact']]);
       }
       assert.equal(await put(n3, 'written again', 3), 'stored');
-      assert.equal(await cluster.waitUntil(() => areLevel(stage), 30 * second), true);
+      assert.equal(await cluster.waitUntil(() => areInSync(stage), 30 * second), true);
       await world.sleep(10 * second);
       assert.deepEqual([unreadableAt(n1), unreadableAt(n2)], [[], []]);
     }));

@@ -61,9 +61,9 @@ for (const [isCommitted, value] of [
       await leaveTransaction(stage, isCommitted);
       const { node, nodes, world } = stage;
       assert.deepEqual(await valuesAt(stage, 2), [value, value]);
-      const { nodes: traced, isLevel } = await node(1).operator.why(keys[0]);
+      const { nodes: traced, isInSync } = await node(1).operator.why(keys[0]);
       const lengths = traced.map(({ answer }) => answer?.copy?.valueBytes);
-      assert.deepEqual([lengths, isLevel], [[3, 3, 3], true], 'operators see no open version either');
+      assert.deepEqual([lengths, isInSync], [[3, 3, 3], true], 'operators see no open version either');
       const outcome = await node(3).change({
         key: keys[0],
         decide: (held) => ({

@@ -39,7 +39,7 @@ export function memoryOperator(node: OperatedNode): OperatorApi {
           { id: 'n2' as NodeId, role: 'owner', ...down },
         ],
         newest: version,
-        isLevel: false,
+        isInSync: false,
         wallMs: node.wallMs,
       };
     },

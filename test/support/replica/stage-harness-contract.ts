@@ -128,7 +128,7 @@ export function kill(node: SimNode | undefined): void {
 }
 
 /** Whether all replicas of each partition are in sync. */
-export function areLevel({ cluster: { placement, nodes } }: Pick<Stage, 'cluster'>): boolean {
+export function areInSync({ cluster: { placement, nodes } }: Pick<Stage, 'cluster'>): boolean {
   return Array.from({ length: placement.partitions }).every((_, partition) => {
     const owners = nodes.filter(({ id }) => placement.owners(partition).includes(id));
     const [first, ...others] = owners.map(({ store }) => store?.partitionSum(partition));

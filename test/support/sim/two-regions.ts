@@ -94,7 +94,7 @@ export async function writeAll(node: NodeApi, value = someValue): Promise<void> 
 }
 
 /** Whether all replicas in both regions are in sync. */
-export function areLevel({ eu, us }: TwoRegions): boolean {
+export function areInSync({ eu, us }: TwoRegions): boolean {
   return Array.from({ length: eu.placement.partitions }).every((_, partition) => {
     const sums = [eu, us].flatMap(({ nodes, placement }) =>
       nodes

@@ -18,13 +18,13 @@ export function whyJson(
   trace: KeyTrace,
   { group, shape }: { readonly group: Uint8Array | undefined; readonly shape: ValueShape | undefined },
 ): Record<string, unknown> {
-  const { token, partition, nodes, newest, isLevel, wallMs } = trace;
+  const { token, partition, nodes, newest, isInSync, wallMs } = trace;
   const page = {
     ...keyFieldsOf(key),
     group: group === undefined ? null : keyNameOf(group),
     token: textOfToken(token),
     partition,
-    level: isLevel,
+    level: isInSync,
     newest: newest === undefined ? null : versionJson(newest, wallMs),
     collection: shape ?? null,
     owners: nodes.filter(({ role }) => role === 'owner').map(({ id }) => id),
