@@ -204,7 +204,7 @@ export const replicaLimits = {
   /** The partitions in the first request for a page of a cluster scan. Later requests use the maximum. */
   scanPartitionsMin: 16,
   /** How often one page of a scan queries the replicas. Then it is returned, even if it has found only deleted keys. */
-  scanRoundsPerPage: 8,
+  scanPassesPerPage: 8,
   /**
    * Recent arrivals that are remembered, a power of two. They take 2 MiB, and a busy node has about as many
    * in a second.

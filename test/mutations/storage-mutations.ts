@@ -687,7 +687,7 @@ export const storageMutations: readonly Mutation[] = [
     name: 'deletes-start-compaction',
     promise: 'the space of deleted values is freed also if nothing is written after them',
     file: 'src/storage/upkeep/maintenance.ts',
-    find: 'if (newBytes >= Math.max(segmentBytesMax, compactionDeadBytesMin)) this.#queueRound();',
+    find: 'if (newBytes >= Math.max(segmentBytesMax, compactionDeadBytesMin)) this.#queuePass();',
     replace: '',
     tests: ['src/storage/upkeep/compaction.test.ts'],
   },

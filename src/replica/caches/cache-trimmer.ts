@@ -74,7 +74,7 @@ interface Heard extends Report {
 
 const channel = new TextEncoder().encode('caches');
 const idleMs = 1_000;
-const roundMs = { min: 1_000, max: 5_000 };
+const intervalMs = { min: 1_000, max: 5_000 };
 /** An upper bound on the bytes that clients write per millisecond. It gives the earliest time at which a cache can be full. */
 const grownBytesPerMs = 200_000;
 /** Measuring may take this share of a node's time. */
@@ -400,6 +400,6 @@ export class CacheTrimmer implements CachesApi {
   /** The delay before the next check. A cache that is nearly full is checked every second. */
   #restMs(): number {
     const room = this.status().caches.map(({ bytes, usedBytes = bytes }) => bytes - usedBytes);
-    return Math.min(roundMs.max, Math.max(roundMs.min, Math.min(...room, Infinity) / grownBytesPerMs));
+    return Math.min(intervalMs.max, Math.max(intervalMs.min, Math.min(...room, Infinity) / grownBytesPerMs));
   }
 }

@@ -16,8 +16,8 @@ import { ownedPartitions } from '../../core/ring/owned-partitions.ts';
 import type { Store } from '../../storage/store.ts';
 import type { NodeCondition, RegionLag } from '../../protocol/messages.ts';
 import { BackgroundTask } from '../background-task.ts';
-import { HealingPace } from '../repair/anti-entropy-pace.ts';
-import { HealingSession, settleMs } from '../repair/anti-entropy-session.ts';
+import { AntiEntropyPace } from '../repair/anti-entropy-pace.ts';
+import { AntiEntropySession, settleMs } from '../repair/anti-entropy-session.ts';
 import { OwnerExchange } from '../repair/owner-exchange.ts';
 import type { NodeContext } from '../node-context.ts';
 import type { WholeTrees } from '../pages/whole-trees.ts';
@@ -41,13 +41,13 @@ export interface RegionHealingOptions {
 }
 
 /** This node's partitions, grouped by the remote replica with which they are compared. */
-type Rounds = Map<NodeId, number[]>;
+type PartitionsByPeer = Map<NodeId, number[]>;
 
 export class RegionHealing {
   readonly task: BackgroundTask;
   readonly #options: RegionHealingOptions;
   readonly #owned: readonly number[];
-  readonly #pace: HealingPace;
+  readonly #pace: AntiEntropyPace;
   /**
    * When this node last had everything that the other region has in a partition, in monotonic time. There is at most one other region
    * (`regionsMax`).
@@ -62,7 +62,7 @@ export class RegionHealing {
     this.#options = options;
     this.#owned = ownedPartitions(placement, config.id).map(({ partition }) => partition);
     this.#formerOwners = new FormerOwners(this.#owned, config.quorum);
-    this.#pace = new HealingPace(clock);
+    this.#pace = new AntiEntropyPace(clock);
     const pauseMs = config.timing.antiEntropyMs;
     this.task = new BackgroundTask({
       name: 'region-healing',
@@ -93,7 +93,7 @@ export class RegionHealing {
   }
 
   async #follow(region: HeardRegion, signal: AbortSignal): Promise<void> {
-    for (const [peer, partitions] of this.#roundsWith(region)) {
+    for (const [peer, partitions] of this.#partitionsByPeer(region)) {
       if (signal.aborted) return;
       try {
         await this.#compare(region, peer, partitions, signal);
@@ -108,9 +108,9 @@ export class RegionHealing {
   }
 
   /** Chooses a remote replica for each partition that needs a comparison. */
-  #roundsWith(region: HeardRegion): Rounds {
+  #partitionsByPeer(region: HeardRegion): PartitionsByPeer {
     const { vouching, regions } = this.#options;
-    const rounds: Rounds = new Map();
+    const byPeer: PartitionsByPeer = new Map();
     const lookedFor = this.#lookedFor();
     const comesHere = this.#homes?.hasToFetch === true && this.#homes.formerHomes.has(region.name);
     for (const partition of this.#owned) {
@@ -119,9 +119,9 @@ export class RegionHealing {
       if (former === undefined && !lookedFor.has(partition)) continue;
       // To vouch again, this node needs replies from several replicas.
       const peer = former ?? up.find((owner) => vouching.needs(partition, owner)) ?? up[0];
-      if (peer !== undefined) rounds.set(peer, [...(rounds.get(peer) ?? []), partition]);
+      if (peer !== undefined) byPeer.set(peer, [...(byPeer.get(peer) ?? []), partition]);
     }
-    return rounds;
+    return byPeer;
   }
 
   /** The partitions that this node compares with other regions, on behalf of all replicas here. */
@@ -162,7 +162,7 @@ export class RegionHealing {
     // The last versions of the former home must be old enough to be compared.
     const latestMs = Math.max(clock.wallNow(), nodeClock.last.wallMs) - settleMs;
     const isForHome = latestMs >= (this.#homes?.formerHomes.get(region.name) ?? Infinity);
-    const session = new HealingSession({
+    const session = new AntiEntropySession({
       parts: { ...this.#options, pace: this.#pace, keep: (records) => arrivals.keep(records, peer) },
       exchange: new OwnerExchange({
         peer,

@@ -29,7 +29,7 @@ export function healingPauseMs(work: HealingWork, turnMs: number): number {
   return Math.max(restMs, byteRateMs, shareMs);
 }
 
-export class HealingPace {
+export class AntiEntropyPace {
   readonly #clock: Clock;
   /** The ticks since the latest pause, and their total length. */
   #turns = 0;

@@ -24,7 +24,7 @@ import type { NodeContext } from '../node-context.ts';
 import type { Vouching } from '../vouching.ts';
 import { adoptFloors } from '../floor/floor-adoption.ts';
 import type { WholeTrees } from '../pages/whole-trees.ts';
-import type { HealingPace } from './anti-entropy-pace.ts';
+import type { AntiEntropyPace } from './anti-entropy-pace.ts';
 import type { OwnerExchange, Records } from './owner-exchange.ts';
 import { listVersions } from './tree-responder.ts';
 import { dropStrays } from '../floor/floor-adoption.ts';
@@ -45,7 +45,7 @@ const ownTroubles: ReadonlySet<ErrorCode> = new Set([
 const lackingRecords: ReadonlySet<ErrorCode> = new Set(['LIMIT_EXCEEDED', 'DISK_READ_FAILED']);
 
 /** The result of a session for one partition. */
-export interface PartitionRound {
+export interface PartitionResult {
   readonly partition: number;
   readonly kind: 'equal' | 'pulled' | 'failed';
   /** Whether the peer vouched for the partition. */
@@ -55,7 +55,7 @@ export interface PartitionRound {
 }
 
 export interface SessionProgress {
-  onPartition(round: PartitionRound): void;
+  onPartition(result: PartitionResult): void;
   onFetched(records: number): void;
   onRefused(records: number): void;
 }
@@ -64,13 +64,13 @@ export interface SessionParts {
   readonly nodeContext: NodeContext;
   readonly store: Store;
   readonly vouching: Vouching;
-  readonly pace: HealingPace;
+  readonly pace: AntiEntropyPace;
   readonly wholeTrees: Pick<WholeTrees, 'fillPartition'>;
   /** Stores fetched records, and resolves to the refused ones. By default it stores them on this node alone. */
   readonly keep?: (records: readonly StoredRecord[]) => Promise<readonly RefusedRecord[]>;
 }
 
-export class HealingSession {
+export class AntiEntropySession {
   readonly #parts: SessionParts;
   readonly #exchange: OwnerExchange;
   readonly #progress: SessionProgress;
@@ -210,15 +210,15 @@ export class HealingSession {
   async #answer(
     walk: TreeWalk,
     question: WalkQuestion,
-    round: { readonly upToMs: number | undefined; readonly fetchedIn: Set<number> },
+    scope: { readonly upToMs: number | undefined; readonly fetchedIn: Set<number> },
   ): Promise<void> {
     const { store, pace } = this.#parts;
     switch (question.kind) {
       case 'sums': {
         const { ranges } = question;
         const [theirs, own] = await Promise.all([
-          this.#exchange.rangeSums(ranges, round.upToMs),
-          store.sumRanges(ranges, round.upToMs ?? wallMsMax),
+          this.#exchange.rangeSums(ranges, scope.upToMs),
+          store.sumRanges(ranges, scope.upToMs ?? wallMsMax),
         ]);
         walk.onSums(own, theirs);
         return;
@@ -240,8 +240,8 @@ export class HealingSession {
         const partition = partitionOf(range.first, this.#parts.nodeContext.placement.partitions);
         const fetched = await this.#fetch([range.first], () => this.#exchange.range(range));
         if (fetched === undefined) return;
-        await this.#merge(fetched.records, round.fetchedIn);
-        round.fetchedIn.add(partition);
+        await this.#merge(fetched.records, scope.fetchedIn);
+        scope.fetchedIn.add(partition);
         walk.onFetched({
           range: fetched.next === undefined ? undefined : { first: fetched.next, last: range.last },
         });
@@ -250,7 +250,7 @@ export class HealingSession {
       case 'tokens': {
         const fetched = await this.#fetch(question.tokens, () => this.#exchange.tokens(question.tokens));
         if (fetched === undefined) return;
-        await this.#merge(fetched.records, round.fetchedIn);
+        await this.#merge(fetched.records, scope.fetchedIn);
         const { next } = fetched;
         const isReached = (token: Token): boolean => next === undefined || compareTokens(token, next) < 0;
         this.#noteMissing(question.tokens.filter(isReached), fetched.records);

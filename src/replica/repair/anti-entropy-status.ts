@@ -4,7 +4,7 @@ import type { NodeId } from '../../core/config.ts';
 import type { UnreadableKey } from './damage-inquiry.ts';
 import type { CatchUp, ComparisonPace } from './comparison-pace.ts';
 import type { Vouching } from '../vouching.ts';
-import type { PartitionRound } from './anti-entropy-session.ts';
+import type { PartitionResult } from './anti-entropy-session.ts';
 import type { HygieneStatus } from './ownership-hygiene.ts';
 
 /** The state of this node's anti-entropy sessions with one peer. */
@@ -12,7 +12,7 @@ export interface ComparedOwner {
   readonly peer: NodeId;
   /** Partitions that both nodes own. */
   readonly partitions: readonly number[];
-  readonly rounds: Map<number, PartitionRound & { readonly atMs: number }>;
+  readonly results: Map<number, PartitionResult & { readonly atMs: number }>;
   /**
    * True while there may be something to compare: a heartbeat showed different sums, the peer has just come up, or the last session failed.
    */
@@ -26,7 +26,7 @@ export interface ComparedOwner {
   readonly catchUp: CatchUp;
   /** When a heartbeat last showed equal sums. */
   equalAtMs: number | undefined;
-  roundsDone: number;
+  sessionsDone: number;
   errors: number;
   lastError: string;
   fetched: number;
@@ -69,7 +69,7 @@ export interface AntiEntropyStatus {
   readonly isEnabled: boolean;
   readonly intervalMs: number;
   readonly doubted: Vouching['doubted'];
-  readonly lastRound:
+  readonly lastSession:
     | {
         readonly peer: NodeId;
         readonly atWallMs: number;
@@ -109,16 +109,16 @@ export function statusOf(options: {
   readonly isEnabled: boolean;
   readonly intervalMs: number;
   readonly nowMs: number;
-  readonly lastRound: AntiEntropyStatus['lastRound'];
+  readonly lastSession: AntiEntropyStatus['lastSession'];
   readonly hygiene: HygieneStatus;
   readonly unreadable: readonly UnreadableKey[];
 }): AntiEntropyStatus {
-  const { owners, doubted, isEnabled, intervalMs, nowMs, lastRound, hygiene, unreadable } = options;
+  const { owners, doubted, isEnabled, intervalMs, nowMs, lastSession, hygiene, unreadable } = options;
   return {
     isEnabled,
     intervalMs,
     doubted,
-    lastRound,
+    lastSession,
     owners: owners.map((owner) => ownerStatus(owner, { isEnabled, nowMs })),
     hygiene,
     unreadable,
@@ -133,16 +133,16 @@ function ownerStatus(
   const different: OwnerStatus['different'][number][] = [];
   let comparedAtMs = owner.equalAtMs;
   for (const partition of partitions) {
-    const round = owner.rounds.get(partition);
-    if (round !== undefined) comparedAtMs = Math.max(comparedAtMs ?? 0, round.atMs);
+    const result = owner.results.get(partition);
+    if (result !== undefined) comparedAtMs = Math.max(comparedAtMs ?? 0, result.atMs);
     // A heartbeat with equal sums covers every partition.
-    if (owner.equalAtMs !== undefined && owner.equalAtMs >= (round?.atMs ?? 0)) continue;
-    if (round?.kind === 'equal') continue;
-    const state = round === undefined ? 'not-compared' : round.kind === 'failed' ? 'unfinished' : 'ahead';
+    if (owner.equalAtMs !== undefined && owner.equalAtMs >= (result?.atMs ?? 0)) continue;
+    if (result?.kind === 'equal') continue;
+    const state = result === undefined ? 'not-compared' : result.kind === 'failed' ? 'unfinished' : 'ahead';
     different.push({
       partition,
       state,
-      lastComparedMs: round === undefined ? undefined : nowMs - round.atMs,
+      lastComparedMs: result === undefined ? undefined : nowMs - result.atMs,
     });
   }
   const count = (state: string): number => different.filter((row) => row.state === state).length;
@@ -154,7 +154,7 @@ function ownerStatus(
     isEqual: different.length === 0 && !owner.isDifferent,
     lacksVersions: different.length > 0 || (owner.isDifferent && (owner.hasFailed || !isEnabled)),
     lastComparedMs: comparedAtMs === undefined ? undefined : nowMs - comparedAtMs,
-    rounds: owner.roundsDone,
+    rounds: owner.sessionsDone,
     errors,
     lastError,
     fetched,

@@ -19,8 +19,8 @@ import { BackgroundTask } from '../background-task.ts';
 import { CatchUp, ComparisonPace, type ComparisonOutcome } from './comparison-pace.ts';
 import type { NodeContext } from '../node-context.ts';
 import { DamageInquiry } from './damage-inquiry.ts';
-import { HealingPace } from './anti-entropy-pace.ts';
-import { HealingSession } from './anti-entropy-session.ts';
+import { AntiEntropyPace } from './anti-entropy-pace.ts';
+import { AntiEntropySession } from './anti-entropy-session.ts';
 import { OwnershipHygiene } from './ownership-hygiene.ts';
 import type { WholeTrees } from '../pages/whole-trees.ts';
 import { OwnerExchange } from './owner-exchange.ts';
@@ -34,7 +34,7 @@ const idleMs = 1_000;
 const pausesAfterRestart = 2;
 
 /** A session that an operator or a peer asked for. It runs even if the sums are equal. */
-export interface ForcedRound {
+export interface ForcedSession {
   readonly session: number;
   readonly partitions: readonly number[];
   state: CompareProgress['state'];
@@ -50,13 +50,13 @@ export class AntiEntropy {
   readonly #wholeTrees: Pick<WholeTrees, 'fillPartition'>;
   readonly #isEnabled: boolean;
   readonly #incarnationOf: (peer: NodeId) => number | undefined;
-  readonly #pace: HealingPace;
+  readonly #pace: AntiEntropyPace;
   readonly #owners = new Map<NodeId, ComparedOwner>();
-  readonly #forced = new Map<NodeId, ForcedRound>();
+  readonly #forced = new Map<NodeId, ForcedSession>();
   readonly #hygiene: OwnershipHygiene;
   readonly #damage: DamageInquiry;
   readonly #task: BackgroundTask;
-  #lastRound: AntiEntropyStatus['lastRound'];
+  #lastSession: AntiEntropyStatus['lastSession'];
 
   constructor(options: {
     readonly nodeContext: NodeContext;
@@ -72,7 +72,7 @@ export class AntiEntropy {
     this.#vouching = options.vouching;
     this.#wholeTrees = options.wholeTrees;
     this.#isEnabled = nodeContext.config.antiEntropy !== false;
-    this.#pace = new HealingPace(nodeContext.clock);
+    this.#pace = new AntiEntropyPace(nodeContext.clock);
     this.#hygiene = new OwnershipHygiene({ nodeContext, store, pace: this.#pace });
     this.#damage = new DamageInquiry({
       nodeContext,
@@ -83,14 +83,14 @@ export class AntiEntropy {
       this.#owners.set(peer, {
         peer,
         partitions,
-        rounds: new Map(),
+        results: new Map(),
         isDifferent: false,
         hasFailed: false,
         pace: new ComparisonPace(nodeContext.config.timing.antiEntropyMs),
         catchUp: new CatchUp(this.#nowMs()),
         incarnation: undefined,
         equalAtMs: undefined,
-        roundsDone: 0,
+        sessionsDone: 0,
         errors: 0,
         lastError: '',
         fetched: 0,
@@ -190,7 +190,7 @@ export class AntiEntropy {
   force(
     peer: NodeId,
     request: { readonly session: number; readonly partitions: readonly number[] },
-  ): ForcedRound | undefined {
+  ): ForcedSession | undefined {
     const owner = this.#owners.get(peer);
     if (owner === undefined) return undefined;
     const { session } = request;
@@ -198,7 +198,14 @@ export class AntiEntropy {
       request.partitions.length === 0
         ? owner.partitions
         : owner.partitions.filter((partition) => request.partitions.includes(partition));
-    const forced: ForcedRound = { session, partitions, state: 'running', compared: 0, fetched: 0, error: '' };
+    const forced: ForcedSession = {
+      session,
+      partitions,
+      state: 'running',
+      compared: 0,
+      fetched: 0,
+      error: '',
+    };
     this.#forced.set(peer, forced);
     this.#task.nudge();
     return forced;
@@ -211,7 +218,7 @@ export class AntiEntropy {
       isEnabled: this.#isEnabled,
       intervalMs: this.#nodeContext.config.timing.antiEntropyMs,
       nowMs: this.#nowMs(),
-      lastRound: this.#lastRound,
+      lastSession: this.#lastSession,
       hygiene: this.#hygiene.status(),
       unreadable: this.#damage.unreadable,
     });
@@ -222,7 +229,7 @@ export class AntiEntropy {
     await this.#settle();
     const owner = this.#nextOwner();
     if (owner === undefined || signal.aborted) return this.#waitMs();
-    await this.#round(owner, signal);
+    await this.#runSession(owner, signal);
     await this.#settle();
     return 0;
   }
@@ -265,7 +272,7 @@ export class AntiEntropy {
     return this.#forced.get(owner.peer)?.state === 'running' ? 0 : owner.pace.dueAtMs;
   }
 
-  async #round(owner: ComparedOwner, signal: AbortSignal): Promise<void> {
+  async #runSession(owner: ComparedOwner, signal: AbortSignal): Promise<void> {
     const nodeContext = this.#nodeContext;
     const { observer } = nodeContext;
     const forced = this.#forced.get(owner.peer);
@@ -277,7 +284,7 @@ export class AntiEntropy {
     let compared = 0;
     // Heartbeats from now on may show differences that this session misses.
     owner.isDifferent = false;
-    const session = new HealingSession({
+    const session = new AntiEntropySession({
       parts: {
         nodeContext,
         store: this.#store,
@@ -288,10 +295,10 @@ export class AntiEntropy {
       exchange,
       signal,
       progress: {
-        onPartition: (round) => {
-          isOwnerBehind ||= round.isOwnerBehind;
+        onPartition: (result) => {
+          isOwnerBehind ||= result.isOwnerBehind;
           compared += 1;
-          owner.rounds.set(round.partition, { ...round, atMs: this.#nowMs() });
+          owner.results.set(result.partition, { ...result, atMs: this.#nowMs() });
           observer.count('anti-entropy.compared');
           if (isForced) forced.compared += 1;
         },
@@ -319,7 +326,7 @@ export class AntiEntropy {
     }
     const fetched = owner.fetched - fetchedBefore;
     this.#account(owner, exchange);
-    this.#lastRound = {
+    this.#lastSession = {
       peer: owner.peer,
       atWallMs: nodeContext.clock.wallNow(),
       tookMs: this.#nowMs() - startMs,
@@ -366,7 +373,7 @@ export class AntiEntropy {
 
   #account(owner: ComparedOwner, exchange: OwnerExchange): void {
     const { observer } = this.#nodeContext;
-    owner.roundsDone += 1;
+    owner.sessionsDone += 1;
     owner.sentBytes += exchange.sentBytes;
     owner.receivedBytes += exchange.receivedBytes;
     observer.count('anti-entropy.rounds');

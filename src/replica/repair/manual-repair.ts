@@ -8,7 +8,7 @@
 
 import { errorMessageOf } from '../../core/errors.ts';
 import { sleep } from '../../ports/clock.ts';
-import type { AntiEntropy, ForcedRound } from './anti-entropy.ts';
+import type { AntiEntropy, ForcedSession } from './anti-entropy.ts';
 import type { RepairedPeer, RepairReport } from './anti-entropy-status.ts';
 import type { NodeContext } from '../node-context.ts';
 import { sharedPartitions } from '../../core/ring/owned-partitions.ts';
@@ -83,13 +83,13 @@ async function repairWith(
 
 async function poll(
   row: RepairedPeer,
-  round: {
-    readonly forced: ForcedRound;
+  manual: {
+    readonly forced: ForcedSession;
     readonly exchange: OwnerExchange;
     readonly request: { readonly session: number; readonly partitions: readonly number[] };
   },
 ): Promise<void> {
-  const { forced, exchange, request } = round;
+  const { forced, exchange, request } = manual;
   const theirs = await exchange.compareNow(request.session, request.partitions);
   row.fetched = forced.fetched;
   row.sent = theirs.fetched;

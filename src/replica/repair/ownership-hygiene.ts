@@ -22,7 +22,7 @@ import { BackgroundTask } from '../background-task.ts';
 import type { NodeContext } from '../node-context.ts';
 import { cutIntoBatches, handOver, isSettled } from './hand-over.ts';
 import { needsQuorum, replayWrites } from './replay-writes.ts';
-import type { HealingPace } from './anti-entropy-pace.ts';
+import type { AntiEntropyPace } from './anti-entropy-pace.ts';
 
 /** The interval between checks for misplaced records. Refused or undelivered records are retried at the next check. */
 const lookMs = 10_000;
@@ -42,7 +42,7 @@ export class OwnershipHygiene {
   readonly task: BackgroundTask;
   readonly #nodeContext: NodeContext;
   readonly #store: Store;
-  readonly #pace: HealingPace;
+  readonly #pace: AntiEntropyPace;
   #strandedHints = 0;
   #handedOver = 0;
   #lastError = '';
@@ -50,7 +50,7 @@ export class OwnershipHygiene {
   constructor(options: {
     readonly nodeContext: NodeContext;
     readonly store: Store;
-    readonly pace: HealingPace;
+    readonly pace: AntiEntropyPace;
   }) {
     const { clock, observer, config } = options.nodeContext;
     this.#nodeContext = options.nodeContext;

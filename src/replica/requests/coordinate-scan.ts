@@ -97,7 +97,7 @@ export async function coordinateScan(
     Math.max(request.limit, replicaLimits.scanPartitionsMin),
     limits.treeRangesPerRequest,
   );
-  for (let rounds = 0; rounds < replicaLimits.scanRoundsPerPage; rounds++) {
+  for (let passes = 0; passes < replicaLimits.scanPassesPerPage; passes++) {
     if (from === undefined || entries.length >= request.limit) break;
     const page: ScanOutcome = await scan.read({ from, partitions, limit: request.limit - entries.length });
     // Returns the keys found so far. The next page begins at the failure, and reports it.

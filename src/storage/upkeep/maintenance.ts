@@ -90,7 +90,7 @@ export class Maintenance {
   #nextRoomMs = 0;
   /** Dead bytes that the last maintenance pass left. */
   #deadBytesLeft = 0;
-  #isRoundQueued = false;
+  #isPassQueued = false;
   /** Whether a segment was finished after the last batch. */
   #hasSealed = false;
   #compactions = 0;
@@ -128,14 +128,14 @@ export class Maintenance {
     }
     if (!this.#hasSealed && this.#bytesSinceCheckpoint < this.#dueAfterBytes) return;
     this.#hasSealed = false;
-    this.#queueRound();
+    this.#queuePass();
   }
 
   /** Starts a maintenance pass if deletes have left enough dead bytes; they hardly lengthen the log. To be called about once a second. */
   checkDeadBytes(): void {
     const { segmentBytesMax, compactionDeadBytesMin } = this.#options;
     const newBytes = this.#deadBytes - this.#deadBytesLeft;
-    if (newBytes >= Math.max(segmentBytesMax, compactionDeadBytesMin)) this.#queueRound();
+    if (newBytes >= Math.max(segmentBytesMax, compactionDeadBytesMin)) this.#queuePass();
   }
 
   get #deadBytes(): number {
@@ -271,15 +271,15 @@ export class Maintenance {
     return result;
   }
 
-  #queueRound(): void {
-    if (this.#isRoundQueued || this.#stop.signal.aborted) return;
-    this.#isRoundQueued = true;
+  #queuePass(): void {
+    if (this.#isPassQueued || this.#stop.signal.aborted) return;
+    this.#isPassQueued = true;
     // A maintenance pass reports its own failures.
-    this.#enqueue(() => this.#round()).catch(() => undefined);
+    this.#enqueue(() => this.#pass()).catch(() => undefined);
   }
 
-  async #round(): Promise<void> {
-    this.#isRoundQueued = false;
+  async #pass(): Promise<void> {
+    this.#isPassQueued = false;
     await this.#attempt('checkpoint', async () => {
       if (this.#isCheckpointDue()) await this.#checkpoint();
     });

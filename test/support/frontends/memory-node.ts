@@ -451,7 +451,7 @@ export class MemoryNode implements NodeApi {
       isEnabled: true,
       intervalMs: 1_000,
       doubted: { cause: 'lost', partitions: 2 },
-      lastRound: {
+      lastSession: {
         peer: 'n2' as NodeId,
         atWallMs: 1_700_000_000_500,
         tookMs: 3.4,

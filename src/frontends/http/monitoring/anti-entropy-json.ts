@@ -12,7 +12,7 @@ const unreadableShownMax = 100;
 
 /** Lists only the keys that `user` may read; all keys if there is no user. */
 export function antiEntropyJson(status: AntiEntropyStatus, user?: User): Record<string, unknown> {
-  const { isEnabled, intervalMs, doubted, lastRound, owners, hygiene, unreadable } = status;
+  const { isEnabled, intervalMs, doubted, lastSession, owners, hygiene, unreadable } = status;
   const named =
     user === undefined || user.mayReadAll
       ? unreadable
@@ -23,12 +23,12 @@ export function antiEntropyJson(status: AntiEntropyStatus, user?: User): Record<
     enabled: isEnabled,
     interval_ms: intervalMs,
     // Counts partitions: keys are compared one by one only where a partition differs.
-    last_compared: lastRound?.compared ?? 0,
-    last_dur_ms: Math.round(lastRound?.tookMs ?? 0),
-    last_error: lastRound?.error ?? '',
-    last_peer: lastRound?.peer ?? '',
-    last_pulled: lastRound?.fetched ?? 0,
-    last_run_unix: Math.floor((lastRound?.atWallMs ?? 0) / 1_000),
+    last_compared: lastSession?.compared ?? 0,
+    last_dur_ms: Math.round(lastSession?.tookMs ?? 0),
+    last_error: lastSession?.error ?? '',
+    last_peer: lastSession?.peer ?? '',
+    last_pulled: lastSession?.fetched ?? 0,
+    last_run_unix: Math.floor((lastSession?.atWallMs ?? 0) / 1_000),
     // There is no limit per tick: all differing records are fetched, as fast as the client load allows.
     max_per_tick: 0,
     total_errors: total((owner) => owner.errors),
