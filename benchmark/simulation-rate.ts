@@ -65,7 +65,7 @@ async function play(from: number, count: number, plan: SwarmPlan | undefined): P
   for (let seed = from; seed < from + count; seed++) {
     const verdict = await inMacrotask(() => judgeSeed(seed, { plan }));
     const [broken] = verdict.broken;
-    if (broken !== undefined) throw new Error(`seed ${seed} breaks ${broken.promise}: ${broken.message}`);
+    if (broken !== undefined) throw new Error(`seed ${seed} breaks ${broken.guarantee}: ${broken.message}`);
     operations += verdict.operations;
     virtualMicros += verdict.virtualMicros;
   }

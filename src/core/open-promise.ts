@@ -1,13 +1,13 @@
-export interface OpenPromise<Value> {
+export interface Deferred<Value> {
   readonly promise: Promise<Value>;
   readonly resolve: (value: Value | PromiseLike<Value>) => void;
   readonly reject: (reason?: unknown) => void;
 }
 
 /** A promise with the functions that settle it: `Promise.withResolvers`, which Node 20 lacks. */
-export function openPromise<Value>(): OpenPromise<Value> {
-  let resolve: OpenPromise<Value>['resolve'] = () => {};
-  let reject: OpenPromise<Value>['reject'] = () => {};
+export function createDeferred<Value>(): Deferred<Value> {
+  let resolve: Deferred<Value>['resolve'] = () => {};
+  let reject: Deferred<Value>['reject'] = () => {};
   const promise = new Promise<Value>((...settle) => {
     [resolve, reject] = settle;
   });

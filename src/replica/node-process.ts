@@ -14,7 +14,7 @@ import { errorMessageOf, StoreError } from '../core/errors.ts';
 import { presetClusterId } from '../core/ring/cluster-id.ts';
 import { firstLevel, levelFor } from '../core/ring/cluster-level.ts';
 import { describeKnownLife, describeLife, type NodeLife } from '../core/node-life.ts';
-import { openPromise } from '../core/open-promise.ts';
+import { createDeferred } from '../core/open-promise.ts';
 import {
   foundingRecord,
   foundingVersion,
@@ -192,7 +192,7 @@ export class NodeProcess {
     const [file, knownPeers, cluster] = [this.#clusterFile, this.#knownPeers, this.#clusterIdentity];
     const { self } = identity;
     // A peer may refuse this life before it serves. The next life still waits until this one has begun.
-    const begun = openPromise<void>();
+    const begun = createDeferred<void>();
     const admission = new LifeAdmission({
       self,
       memory: knownPeers,

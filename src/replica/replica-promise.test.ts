@@ -22,17 +22,17 @@ import {
 } from '../../test/support/replica/replica-harness-contract.ts';
 
 const n2 = 'n2' as NodeId;
-const promisedMs = wallMs - 100;
+const closedMs = wallMs - 100;
 
 async function start(): Promise<{ store: LogStore; replica: Replica; counters: Counters }> {
   const store = await openTestStore(new SimDisk());
   const counters = silentCounters();
-  const promise = {
+  const closedTimestamp = {
     check: (timestamp: number): void => {
-      if (timestamp <= promisedMs) throw new StoreError('STALE_VERSION', 'promised away');
+      if (timestamp <= closedMs) throw new StoreError('STALE_VERSION', 'promised away');
     },
   };
-  return { store, replica: replicaOn(store, { observer: counters, promise }), counters };
+  return { store, replica: replicaOn(store, { observer: counters, closedTimestamp }), counters };
 }
 
 function recordAt(timestamp: number): StoredRecord {
@@ -55,26 +55,26 @@ async function refusalOf(
 
 test('a new write at or below the closed timestamp is refused, and not stored', async () => {
   const { replica, store, counters } = await start();
-  assert.equal(await refusalOf(replica, recordAt(promisedMs), fresh), 'STALE_VERSION');
+  assert.equal(await refusalOf(replica, recordAt(closedMs), fresh), 'STALE_VERSION');
   assert.equal(store.status().keys, 0);
-  assert.equal(await refusalOf(replica, recordAt(promisedMs + 1), fresh), undefined);
+  assert.equal(await refusalOf(replica, recordAt(closedMs + 1), fresh), undefined);
   assert.equal(counters.read('floor.late-writes-refused'), 1);
 });
 
 test('a new hint at or below the closed timestamp is refused', async () => {
   const { replica, store } = await start();
-  assert.equal(await refusalOf(replica, recordAt(promisedMs), hint), 'STALE_VERSION');
+  assert.equal(await refusalOf(replica, recordAt(closedMs), hint), 'STALE_VERSION');
   assert.deepEqual(store.hints(), []);
-  assert.equal(await refusalOf(replica, recordAt(promisedMs + 1), hint), undefined);
+  assert.equal(await refusalOf(replica, recordAt(closedMs + 1), hint), undefined);
 });
 
 test('a record from another replica is accepted whatever its timestamp, unless it is below the floor', async () => {
   const { replica, store, counters } = await start();
-  const record = recordAt(promisedMs - 5);
+  const record = recordAt(closedMs - 5);
   assert.equal(await refusalOf(replica, record, { origin: 0 }), undefined);
-  const partition = partitionOf(recordAt(promisedMs - 7).token, pairConfig.partitions);
-  await store.raiseFloors([{ partition, floorMs: promisedMs - 6 }]);
-  assert.equal(await refusalOf(replica, recordAt(promisedMs - 7), { origin: 0 }), 'STALE_VERSION');
+  const partition = partitionOf(recordAt(closedMs - 7).token, pairConfig.partitions);
+  await store.raiseFloors([{ partition, floorMs: closedMs - 6 }]);
+  assert.equal(await refusalOf(replica, recordAt(closedMs - 7), { origin: 0 }), 'STALE_VERSION');
   assert.equal(counters.read('floor.strays-refused'), 1);
   assert.equal(counters.read('floor.late-writes-refused'), 0);
 });

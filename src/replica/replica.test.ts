@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
-import { openPromise } from '../core/open-promise.ts';
+import { createDeferred } from '../core/open-promise.ts';
 import { noPages, PageTree } from '../core/pages/page-tree.ts';
 import { pushToken } from '../core/record/fingerprint.ts';
 import { placementOf } from '../core/ring/placement.ts';
@@ -180,7 +180,7 @@ test('a write that loses to a version which reads reject is not acknowledged', a
 
 test('while a replica fetches a large value, few of its next versions wait, and the rest are refused immediately', async () => {
   const store = await openTestStore(new SimDisk().session());
-  const fetched = openPromise<readonly []>();
+  const fetched = createDeferred<readonly []>();
   const replica = replicaOn(store, { fetch: () => fetched.promise });
   const entries = Array.from({ length: 2_000 }, (_, number) => {
     const value = new TextEncoder().encode(`item ${number}`);

@@ -26,7 +26,7 @@ import type { ClusterFile } from '../storage/node-files/cluster-file.ts';
 import type { Store } from '../storage/store.ts';
 import { PromiseSweep } from './consensus/promise-sweep.ts';
 import { StabilityFloor } from './floor/stability-floor.ts';
-import type { FloorPromise } from './floor/floor-promise.ts';
+import type { ClosedTimestamp } from './floor/floor-promise.ts';
 import { AntiEntropy } from './repair/anti-entropy.ts';
 import { HealingRequests, type OnPeerLog } from './repair/anti-entropy-requests.ts';
 import { HintedHandoff } from './repair/hinted-handoff.ts';
@@ -66,7 +66,7 @@ export interface LastingParts extends Omit<
   readonly transport: Transport;
   readonly observer: Counters;
   readonly health: PeerHealth;
-  readonly promise: FloorPromise;
+  readonly closedTimestamp: ClosedTimestamp;
   readonly messages: MessageExchange;
   readonly keyWatch: KeyWatch;
   readonly groupKeys: GroupKeys;

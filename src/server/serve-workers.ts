@@ -7,7 +7,7 @@
  */
 
 import { StoreError } from '../core/errors.ts';
-import { openPromise } from '../core/open-promise.ts';
+import { createDeferred } from '../core/open-promise.ts';
 import { SystemClock } from '../platform/system-clock.ts';
 import type { Observer } from '../ports/observer.ts';
 import { boundAddressOf, formatAddress, localAddressOf, type Address } from '../program/address.ts';
@@ -89,7 +89,7 @@ export async function serveWorkers(
 
 /** Resolves at the first signal, which starts a clean stop with a timeout. A second signal kills the workers. */
 function stopWhenAsked(supervisor: WorkerSupervisor, observer: Observer): Promise<void> {
-  const asked = openPromise<void>();
+  const asked = createDeferred<void>();
   for (const signal of ['SIGINT', 'SIGTERM'] as const) {
     process.once(signal, () => {
       observer.log('info', 'workers.stopping', `${signal}: stopping all workers`);

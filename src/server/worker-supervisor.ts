@@ -9,7 +9,7 @@
 
 import { exitCodes } from '../program/command-failure.ts';
 import { programLimits } from '../program/program-limits.ts';
-import { openPromise } from '../core/open-promise.ts';
+import { createDeferred } from '../core/open-promise.ts';
 import type { CancelTimer, Clock } from '../ports/clock.ts';
 import type { Observer } from '../ports/observer.ts';
 
@@ -67,8 +67,8 @@ interface Slot {
 export class WorkerSupervisor {
   readonly #options: WorkerSupervisorOptions;
   readonly #slots: readonly Slot[];
-  readonly #started = openPromise<WorkersStart>();
-  readonly #allEnded = openPromise<readonly WorkerEnd[]>();
+  readonly #started = createDeferred<WorkersStart>();
+  readonly #allEnded = createDeferred<readonly WorkerEnd[]>();
   #isStopping = false;
   #failed: { readonly worker: number; readonly end: WorkerEnd } | undefined;
 

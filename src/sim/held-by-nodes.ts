@@ -7,7 +7,7 @@ import { clientLimits } from '../frontends/client-limits.ts';
 import { storageLimits } from '../storage/storage-limits.ts';
 import type { StoredRecord } from '../core/record/record.ts';
 import type { ScanCursor } from '../storage/store.ts';
-import type { BrokenPromise } from './checkers/broken-promise.ts';
+import type { Violation } from './checkers/broken-promise.ts';
 import { copiesAreExactlyN, type KeysOfNode } from './checkers/copies-are-exactly-n.ts';
 import { hintsDrain } from './checkers/hints-drain.ts';
 import type { IndexOfNode } from './checkers/index-survives-restarts.ts';
@@ -88,7 +88,7 @@ export async function keysHeld(cluster: SimCluster): Promise<KeysOfNode[]> {
 export async function misplacedIn(
   cluster: SimCluster,
   { partitions, workload }: Pick<SwarmPlan, 'partitions' | 'workload'>,
-): Promise<BrokenPromise[]> {
+): Promise<Violation[]> {
   const hints = cluster.nodes.map(({ id, store }) => ({ node: id, hints: store?.hints() ?? [] }));
   const holdings = await keysHeld(cluster);
   const copies = await copiesOf(cluster, keyNames(workload));

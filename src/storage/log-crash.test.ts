@@ -27,7 +27,7 @@ const options: TestOptions = {
 };
 
 /** Acknowledged writes, and all writes that were begun. */
-class Promises {
+class Guarantees {
   readonly newest = new Map<string, StoredRecord>();
   readonly begun = new Map<string, StoredRecord[]>();
   readonly hints = new Map<string, 'kept' | 'dropped' | 'unsure'>();
@@ -73,25 +73,25 @@ class Promises {
 }
 
 /** The workload: open, write, close, open again, write. */
-async function live(disk: SimDisk, promises: Promises, more: TestOptions): Promise<void> {
+async function live(disk: SimDisk, guarantees: Guarantees, more: TestOptions): Promise<void> {
   for (let start = 0; start < 2; start++) {
     const store = await openTestStore(disk.session(), { ...options, ...more });
     for (let batch = 0; batch < 8; batch++) {
       const wallMs = 1_000 + start * 100 + batch;
       await Promise.all([
-        promises.merge(store, recordOf({ key: 'hot', value: `hot ${wallMs}`, wallMs })),
-        promises.merge(store, recordOf({ key: `warm ${batch % 3}`, value: `${wallMs}`, wallMs })),
-        promises.merge(store, recordOf({ key: `cold ${start} ${batch}`, wallMs })),
-        promises.hint(store, recordOf({ key: `hint ${start} ${batch}`, wallMs })),
+        guarantees.merge(store, recordOf({ key: 'hot', value: `hot ${wallMs}`, wallMs })),
+        guarantees.merge(store, recordOf({ key: `warm ${batch % 3}`, value: `${wallMs}`, wallMs })),
+        guarantees.merge(store, recordOf({ key: `cold ${start} ${batch}`, wallMs })),
+        guarantees.hint(store, recordOf({ key: `hint ${start} ${batch}`, wallMs })),
       ]);
       if (batch % 4 === 3) {
         const hinted = [batch - 1, batch - 2].map((number) => `hint ${start} ${number}`);
-        await Promise.all(hinted.map((key) => promises.drop(store, recordOf({ key, wallMs: 5_000 }))));
+        await Promise.all(hinted.map((key) => guarantees.drop(store, recordOf({ key, wallMs: 5_000 }))));
       }
       if (batch === 5) await store.checkpoint();
     }
     await store.checkpoint();
-    promises.compactions += store.status().compactions;
+    guarantees.compactions += store.status().compactions;
     await store.close();
   }
 }
@@ -99,13 +99,13 @@ async function live(disk: SimDisk, promises: Promises, more: TestOptions): Promi
 /** Cuts the power before disk operation `at` of the workload; returns the number of its operations. */
 async function liveUntil(at: number, fate: UnsyncedFate, more: TestOptions): Promise<number> {
   const disk = new SimDisk({ random: new SimRandom(at) });
-  const promises = new Promises();
+  const guarantees = new Guarantees();
   disk.crashFate = fate;
   disk.beforeOperation = (_operation, _path, index) => {
     if (index === at) throw new SimulatedCrash();
   };
   const crashed = disk.whenCrashed();
-  await Promise.race([live(disk, promises, more).catch(() => undefined), crashed]);
+  await Promise.race([live(disk, guarantees, more).catch(() => undefined), crashed]);
   const operations = disk.operations;
   // The power also fails during recovery, at a different operation each time, until a recovery completes.
   const second = operations + (at % 17);
@@ -118,11 +118,11 @@ async function liveUntil(at: number, fate: UnsyncedFate, more: TestOptions): Pro
   disk.beforeOperation = undefined;
   disk.crash({ unsynced: fate });
   const store = await openTestStore(disk.session(), { ...options, ...more });
-  await promises.check(store);
-  await promises.merge(store, recordOf({ key: 'hot', value: 'after', wallMs: 9_000 }));
+  await guarantees.check(store);
+  await guarantees.merge(store, recordOf({ key: 'hot', value: 'after', wallMs: 9_000 }));
   await store.close();
   const again = await openTestStore(disk.session(), { ...options, ...more });
-  await promises.check(again);
+  await guarantees.check(again);
   await again.close();
   return operations;
 }
@@ -136,9 +136,9 @@ describe('a power cut', () => {
   ] as const) {
     test(`before any disk operation loses nothing (unsynced bytes: ${fate})`, async () => {
       const disk = new SimDisk();
-      const promises = new Promises();
-      await live(disk, promises, {});
-      assert.ok(promises.compactions >= 2, 'the life is long enough to compact');
+      const guarantees = new Guarantees();
+      await live(disk, guarantees, {});
+      assert.ok(guarantees.compactions >= 2, 'the life is long enough to compact');
       for (let at = first; at < disk.operations; at += step) await liveUntil(at, fate, {});
     });
   }

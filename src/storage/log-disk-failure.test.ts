@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 
 import type { ErrorCode } from '../core/errors.ts';
-import { openPromise } from '../core/open-promise.ts';
+import { createDeferred } from '../core/open-promise.ts';
 import type { StoredRecord } from '../core/record/record.ts';
 import { partitionOf } from '../core/ring/token.ts';
 import { SimDisk } from '../sim/disk/sim-disk.ts';
@@ -306,7 +306,7 @@ describe('a failing fsync', () => {
         return () => undefined;
       },
     };
-    const failed = openPromise<string>();
+    const failed = createDeferred<string>();
     const store = await openTestStore(disk.session(), {
       durability: { mode: 'interval', intervalMs: 10 },
       clock,

@@ -19,7 +19,7 @@ import { rm } from 'node:fs/promises';
 import { parseArgs } from 'node:util';
 
 import { historyJson } from '../../src/sim/linearizability/history-json.ts';
-import type { BrokenPromise } from '../../src/sim/checkers/broken-promise.ts';
+import type { Violation } from '../../src/sim/checkers/broken-promise.ts';
 import { SimRandom } from '../../src/sim/kernel/sim-random.ts';
 import { formerProgram } from '../support/releases/former-release.ts';
 import { supportedReleases, type Release } from '../support/releases/release-list.ts';
@@ -120,7 +120,7 @@ async function tell(story: Story, cluster: FaultCluster): Promise<number> {
       : undefined;
   const { operations } = load.history;
   let playedMs = startedMs;
-  let broken: readonly BrokenPromise[];
+  let broken: readonly Violation[];
   try {
     await story.play(cluster, load);
     await Promise.all([load.stop(), counted.stop(), mixed?.stop()]);
@@ -149,12 +149,12 @@ async function tell(story: Story, cluster: FaultCluster): Promise<number> {
   return conclude(story, broken, cluster);
 }
 
-function conclude(story: Story, broken: readonly BrokenPromise[], cluster: FaultCluster): number {
-  const unseen = (story.breaks ?? []).filter((name) => !broken.some(({ promise }) => promise === name));
+function conclude(story: Story, broken: readonly Violation[], cluster: FaultCluster): number {
+  const unseen = (story.breaks ?? []).filter((name) => !broken.some(({ guarantee }) => guarantee === name));
   for (const name of unseen) console.log(`${name} must be broken here, and no checker says so`);
   if (story.breaks !== undefined) return unseen.length === 0 ? 0 : 1;
-  for (const { promise, key, message } of broken)
-    console.log(`BROKEN ${promise} (${key ?? 'no key'}): ${message}`);
+  for (const { guarantee, key, message } of broken)
+    console.log(`BROKEN ${guarantee} (${key ?? 'no key'}): ${message}`);
   if (broken.length === 0) return 0;
   console.log(cluster.allLogs());
   return 1;

@@ -9,7 +9,7 @@ const byRedis = 'src/frontends/redis/command-admission.test.ts';
 export const accessMutations: readonly Mutation[] = [
   {
     name: 'access-every-key-counts',
-    promise: 'a command on several keys needs the right to each of them',
+    guarantee: 'a command on several keys needs the right to each of them',
     file: 'src/frontends/access/access.ts',
     find: ': keys.every((key) => user.mayWrite(key));',
     replace: ': keys.some((key) => user.mayWrite(key));',
@@ -17,7 +17,7 @@ export const accessMutations: readonly Mutation[] = [
   },
   {
     name: 'access-without-a-key',
-    promise: 'a script that names no key needs the right to write some',
+    guarantee: 'a script that names no key needs the right to write some',
     file: 'src/frontends/access/access.ts',
     find: 'keys.length === 0 ? user.mayWriteSome : keys',
     replace: 'keys',
@@ -25,7 +25,7 @@ export const accessMutations: readonly Mutation[] = [
   },
   {
     name: 'access-no-row-no-answer',
-    promise: 'a command on which nobody has decided is refused',
+    guarantee: 'a command on which nobody has decided is refused',
     file: 'src/frontends/access/access.ts',
     find: `case undefined:
       return false;`,
@@ -35,7 +35,7 @@ export const accessMutations: readonly Mutation[] = [
   },
   {
     name: 'access-plain-lane',
-    promise: 'the quick way of HTTP requests asks for users too',
+    guarantee: 'the quick way of HTTP requests asks for users too',
     file: 'src/frontends/http/http-server.ts',
     find: 'if (users === undefined) return keys.handle(exchange, target);',
     replace: 'if (users !== undefined) return keys.handle(exchange, target);',
@@ -43,7 +43,7 @@ export const accessMutations: readonly Mutation[] = [
   },
   {
     name: 'access-made-up-token',
-    promise: 'a token in a URL lets a browser write by GET only if it was checked',
+    guarantee: 'a token in a URL lets a browser write by GET only if it was checked',
     file: 'src/frontends/http/access/request-admission.ts',
     find: '(user !== undefined && authorizationIn(target) !== undefined)',
     replace: 'authorizationIn(target) !== undefined',
@@ -51,7 +51,7 @@ export const accessMutations: readonly Mutation[] = [
   },
   {
     name: 'access-keys-listed',
-    promise: 'lists leave out keys that the user may not read',
+    guarantee: 'lists leave out keys that the user may not read',
     file: 'src/frontends/redis/keys/scan-commands.ts',
     find: 'return own !== undefined && session.mayRead(own.key);',
     replace: 'return own !== undefined;',
@@ -59,7 +59,7 @@ export const accessMutations: readonly Mutation[] = [
   },
   {
     name: 'access-cursors-tell-nothing',
-    promise: 'a cursor does not tell whether keys exist that its user may not read',
+    guarantee: 'a cursor does not tell whether keys exist that its user may not read',
     file: 'src/frontends/readable-keys.ts',
     find: '.filter(isShown)',
     replace: '',
@@ -67,7 +67,7 @@ export const accessMutations: readonly Mutation[] = [
   },
   {
     name: 'access-transaction-broken',
-    promise: 'a transaction with a refused command does not run',
+    guarantee: 'a transaction with a refused command does not run',
     file: 'src/frontends/redis/connection/redis-connection.ts',
     find: `if (refusal !== undefined) {
         if (transaction !== undefined) transaction.isBroken = true;`,
@@ -76,7 +76,7 @@ export const accessMutations: readonly Mutation[] = [
   },
   {
     name: 'access-transaction-judged-again',
-    promise: 'a user who loses a right does not use it by a transaction begun before',
+    guarantee: 'a user who loses a right does not use it by a transaction begun before',
     file: 'src/frontends/redis/transactions/transaction.ts',
     find: 'this.calls.some((call) => refusalOfCall(session, call) !== undefined)',
     replace: 'this.calls.length < 0',
@@ -84,7 +84,7 @@ export const accessMutations: readonly Mutation[] = [
   },
   {
     name: 'access-secret-changed',
-    promise: 'a connection of a user who has another secret by now has to log in again',
+    guarantee: 'a connection of a user who has another secret by now has to log in again',
     file: 'src/frontends/access/users.ts',
     find: 'return this.password?.text === other.password?.text && this.token === other.token;',
     replace: 'return this.name === other.name;',
@@ -92,7 +92,7 @@ export const accessMutations: readonly Mutation[] = [
   },
   {
     name: 'access-guesses-counted',
-    promise: 'an address that guesses passwords has to wait',
+    guarantee: 'an address that guesses passwords has to wait',
     file: 'src/frontends/access/password-check.ts',
     find: 'if (!isRight) this.#failures.add(address);',
     replace: '',
@@ -100,7 +100,7 @@ export const accessMutations: readonly Mutation[] = [
   },
   {
     name: 'access-guesses-that-wait',
-    promise: 'guesses that came together are not checked once there were too many',
+    guarantee: 'guesses that came together are not checked once there were too many',
     file: 'src/frontends/access/password-check.ts',
     find: 'if ((remembered() ?? blocked()) !== undefined) return;',
     replace: '',
@@ -108,7 +108,7 @@ export const accessMutations: readonly Mutation[] = [
   },
   {
     name: 'access-login-remembered',
-    promise: 'a password is checked once, not with each request',
+    guarantee: 'a password is checked once, not with each request',
     file: 'src/frontends/access/password-check.ts',
     find: 'const known = remembered() ?? blocked();',
     replace: 'const known = blocked();',
@@ -116,7 +116,7 @@ export const accessMutations: readonly Mutation[] = [
   },
   {
     name: 'access-broken-file',
-    promise: 'users that are gone from the file do not open the store to everybody',
+    guarantee: 'users that are gone from the file do not open the store to everybody',
     file: 'src/server/users-watch.ts',
     find: 'throw new Error(`${nodesFile} no longer has users; a restart would turn authentication off`);',
     replace: 'access.users = undefined; return;',
@@ -124,7 +124,7 @@ export const accessMutations: readonly Mutation[] = [
   },
   {
     name: 'access-same-file',
-    promise:
+    guarantee:
       'a file of users stays the same file, so its service may read it and a container sees the change',
     file: 'src/program/rewrite-file.ts',
     find: 'await overwriteOrPutBack(real, bytes);',
@@ -133,7 +133,7 @@ export const accessMutations: readonly Mutation[] = [
   },
   {
     name: 'access-tracked-keys-are-judged',
-    promise: 'a removed user gets no more invalidations',
+    guarantee: 'a removed user gets no more invalidations',
     file: 'src/frontends/redis/tracking/client-tracking.ts',
     find: "tracked !== undefined && this.#mayHearOf(client, Buffer.from(key, 'latin1'))",
     replace: 'tracked !== undefined',
@@ -141,7 +141,7 @@ export const accessMutations: readonly Mutation[] = [
   },
   {
     name: 'access-news-are-judged',
-    promise: 'a user who is removed while it waits for news of a key gets none',
+    guarantee: 'a user who is removed while it waits for news of a key gets none',
     file: 'src/frontends/http/kv/long-poll-exchange.ts',
     find: 'access.users?.presentOf(user)?.mayRead(key) === true',
     replace: 'user.mayRead(key)',

@@ -7,7 +7,7 @@ const together = 'src/replica/requests/coordinator.test.ts';
 export const togetherMutations: readonly Mutation[] = [
   {
     name: 'refusal-of-many-names-its-record',
-    promise: 'the refused record of a batch is named, whichever replica refused it',
+    guarantee: 'the refused record of a batch is named, whichever replica refused it',
     file: 'src/replica/replica.ts',
     find: 'index: indexes[refusal.index] ?? refusal.index',
     replace: 'index: refusal.index',
@@ -15,7 +15,7 @@ export const togetherMutations: readonly Mutation[] = [
   },
   {
     name: 'together-waits-for-w',
-    promise: 'a batched write is acknowledged by W durable copies, not by the first',
+    guarantee: 'a batched write is acknowledged by W durable copies, not by the first',
     file: 'src/replica/requests/coordinate-write.ts',
     find: 'const isMet = this.#tallies.isMet(index);',
     replace: 'const isMet = this.#tallies.agreed(index) > 0;',
@@ -23,7 +23,7 @@ export const togetherMutations: readonly Mutation[] = [
   },
   {
     name: 'together-refusal-is-no-acknowledgement',
-    promise: 'an owner that refuses one of many records has acknowledged the others only',
+    guarantee: 'an owner that refuses one of many records has acknowledged the others only',
     file: 'src/replica/requests/coordinate-write.ts',
     find: 'if (refused?.has(index) === true) continue;',
     replace: '',
@@ -31,7 +31,7 @@ export const togetherMutations: readonly Mutation[] = [
   },
   {
     name: 'together-all-durable',
-    promise: 'records that are merged together are reported as durable only when all of them are',
+    guarantee: 'records that are merged together are reported as durable only when all of them are',
     file: 'src/storage/write/merge-group.ts',
     find: 'if (this.#undecided === 0) this.#resolve(this.#outcomes);',
     replace: 'this.#resolve(this.#outcomes);',
@@ -39,7 +39,7 @@ export const togetherMutations: readonly Mutation[] = [
   },
   {
     name: 'together-hints',
-    promise: 'an owner that misses many writes at once gets a hint for each',
+    guarantee: 'an owner that misses many writes at once gets a hint for each',
     file: 'src/replica/requests/coordinate-write.ts',
     find: 'groups.get(name)?.indexes.push(index) === undefined',
     replace: '!groups.has(name)',
@@ -47,7 +47,7 @@ export const togetherMutations: readonly Mutation[] = [
   },
   {
     name: 'together-differing-replicas',
-    promise: 'a batched read is not answered from one replica when another differs',
+    guarantee: 'a batched read is not answered from one replica when another differs',
     file: 'src/replica/requests/coordinate-read.ts',
     find: 'held.isSure(index) && held.isSame(index, others)',
     replace: 'held.isSure(index)',
@@ -55,7 +55,7 @@ export const togetherMutations: readonly Mutation[] = [
   },
   {
     name: 'together-vouching',
-    promise: 'the reply of a replica that does not vouch counts for no batched read',
+    guarantee: 'the reply of a replica that does not vouch counts for no batched read',
     file: 'src/replica/requests/replica-reads.ts',
     find: 'return owns(partition) && vouchesFor(partition);',
     replace: 'return owns(partition);',
@@ -63,7 +63,7 @@ export const togetherMutations: readonly Mutation[] = [
   },
   {
     name: 'together-unsure-is-no-answer',
-    promise: 'replicas that cannot vouch for their data do not count as agreeing',
+    guarantee: 'replicas that cannot vouch for their data do not count as agreeing',
     file: 'src/replica/requests/coordinate-read.ts',
     find: 'held.isSure(index) && held.isSame(index, others)',
     replace: 'held.isSame(index, others)',
@@ -71,7 +71,7 @@ export const togetherMutations: readonly Mutation[] = [
   },
   {
     name: 'together-vouching-before-the-store',
-    promise: 'what was read before a node vouched again proves nothing',
+    guarantee: 'what was read before a node vouched again proves nothing',
     file: 'src/replica/requests/replica-reads.ts',
     find: '(later) => onlyVouched(later, isVouched)',
     replace: '(later) => later',
@@ -79,7 +79,7 @@ export const togetherMutations: readonly Mutation[] = [
   },
   {
     name: 'together-far-future',
-    promise: 'batched reads do not trust a version from the far future',
+    guarantee: 'batched reads do not trust a version from the far future',
     file: 'src/replica/requests/coordinate-read.ts',
     find: 'if (!isBelievable) {',
     replace: 'if (false) {',
@@ -87,7 +87,7 @@ export const togetherMutations: readonly Mutation[] = [
   },
   {
     name: 'fingerprint-of-one-key',
-    promise: 'a store that holds two keys of one token does not answer for either by the token alone',
+    guarantee: 'a store that holds two keys of one token does not answer for either by the token alone',
     file: 'src/storage/read/log-reader.ts',
     find: 'if (table.isDamagedAt(slot) || table.findNext(slot) >= 0) found',
     replace: 'if (table.isDamagedAt(slot)) found',
@@ -95,7 +95,7 @@ export const togetherMutations: readonly Mutation[] = [
   },
   {
     name: 'fingerprint-of-damage',
-    promise: 'a store does not vouch for a version that it can not read',
+    guarantee: 'a store does not vouch for a version that it can not read',
     file: 'src/storage/read/log-reader.ts',
     find: 'if (table.isDamagedAt(slot) || table.findNext(slot) >= 0) found',
     replace: 'if (table.findNext(slot) >= 0) found',
@@ -103,7 +103,7 @@ export const togetherMutations: readonly Mutation[] = [
   },
   {
     name: 'together-owners-share-a-message',
-    promise:
+    guarantee:
       'requests whose keys have the same replicas share a message, whatever the order of their preference lists',
     file: 'src/replica/requests/request-groups.ts',
     find: 'this.#members.filter((member) => nodes.includes(member))',
@@ -112,7 +112,7 @@ export const togetherMutations: readonly Mutation[] = [
   },
   {
     name: 'together-reads-ask-owners-that-stay',
-    promise: 'reads of partitions that move need no comparison of all their owners',
+    guarantee: 'reads of partitions that move need no comparison of all their owners',
     file: 'src/replica/requests/request-groups.ts',
     find: 'after.includes(node) || rank === 2 ? rank : 1',
     replace: 'rank',
@@ -120,7 +120,7 @@ export const togetherMutations: readonly Mutation[] = [
   },
   {
     name: 'together-owners-take-turns',
-    promise: 'batched reads are spread over the replicas that reply equally fast',
+    guarantee: 'batched reads are spread over the replicas that reply equally fast',
     file: 'src/replica/requests/request-groups.ts',
     find: 'route.orders[route.rotation]',
     replace: 'route.orders[0]',
@@ -128,7 +128,7 @@ export const togetherMutations: readonly Mutation[] = [
   },
   {
     name: 'run-is-summed-on-receipt',
-    promise: 'a run that was corrupt in flight is not stored as it came',
+    guarantee: 'a run that was corrupt in flight is not stored as it came',
     file: 'src/replica/replica.ts',
     find: 'this.#checksum(arrived.source, 0, arrived.start, arrived.end) === arrived.checksum;',
     replace: 'this.#checksum(arrived.source, 0, arrived.start, arrived.end) >= 0;',
@@ -136,7 +136,7 @@ export const togetherMutations: readonly Mutation[] = [
   },
   {
     name: 'refused-record-of-a-run-is-not-copied',
-    promise: 'refused records of a run are not in the log, where a replay would resurrect them',
+    guarantee: 'refused records of a run are not in the log, where a replay would resurrect them',
     file: 'src/storage/write/appender.ts',
     find: 'copy.close();\n      group.decide(at, storeErrorOf(error));',
     replace: 'group.decide(at, storeErrorOf(error));',
@@ -144,7 +144,7 @@ export const togetherMutations: readonly Mutation[] = [
   },
   {
     name: 'row-gives-way-to-others',
-    promise: 'a write is checked against writes of its key in flight, including those in a run',
+    guarantee: 'a write is checked against writes of its key in flight, including those in a run',
     file: 'src/storage/write/appender.ts',
     find: 'const row = space.isOwn ? this.#runs.takeOut(key.token) : undefined;',
     replace: 'const row: StagedEntryParts | undefined = undefined;',
@@ -152,7 +152,7 @@ export const togetherMutations: readonly Mutation[] = [
   },
   {
     name: 'one-row-for-a-key',
-    promise:
+    guarantee:
       'of two versions of a key in one batch the later is stored, and the earlier is not reported as stored',
     file: 'src/storage/write/run-merger.ts',
     find: 'for (const rows of this.#staged) if (rows.find(high, low) >= 0) return false;',
@@ -161,7 +161,7 @@ export const togetherMutations: readonly Mutation[] = [
   },
   {
     name: 'row-takes-its-own-place',
-    promise: 'a version from a run replaces that of its key, wherever the index has moved it meanwhile',
+    guarantee: 'a version from a run replaces that of its key, wherever the index has moved it meanwhile',
     file: 'src/storage/index/index-row.ts',
     find: 'known < 0 || holdsReplaced(table.words, known * slotWords, row, at)',
     replace: 'known < 0 || known >= 0',
@@ -169,7 +169,7 @@ export const togetherMutations: readonly Mutation[] = [
   },
   {
     name: 'row-is-newer',
-    promise: 'a run brings back nothing that was replaced',
+    guarantee: 'a run brings back nothing that was replaced',
     file: 'src/storage/index/index-row.ts',
     find: 'return isEarlierSlot(words, held, row, at) && index',
     replace: 'return index',
@@ -177,7 +177,7 @@ export const togetherMutations: readonly Mutation[] = [
   },
   {
     name: 'refused-run-is-told',
-    promise: 'a run that did not reach the disk is not acknowledged',
+    guarantee: 'a run that did not reach the disk is not acknowledged',
     file: 'src/storage/write/appender.ts',
     find: 'this.#runs.tell(batch, error);',
     replace: 'this.#runs.tell(batch);',
@@ -185,7 +185,7 @@ export const togetherMutations: readonly Mutation[] = [
   },
   {
     name: 'checksum-of-a-whole-run',
-    promise: 'acknowledged records of a run survive a crash, even if only part of the run was accepted',
+    guarantee: 'acknowledged records of a run survive a crash, even if only part of the run was accepted',
     file: 'src/storage/log/batch.ts',
     find: 'isWhole ? checksum : undefined',
     replace: 'checksum',
@@ -193,7 +193,7 @@ export const togetherMutations: readonly Mutation[] = [
   },
   {
     name: 'dot-of-its-own',
-    promise: 'writes that get their timestamps together have distinct dots',
+    guarantee: 'writes that get their timestamps together have distinct dots',
     file: 'src/core/record/record.ts',
     find: 'writeUint16(target, versionStart + 14, counter + ahead);',
     replace: 'writeUint16(target, versionStart + 14, counter);',
@@ -201,7 +201,7 @@ export const togetherMutations: readonly Mutation[] = [
   },
   {
     name: 'dots-together-are-taken',
-    promise: 'no dot that was given to one of many writes is given again',
+    guarantee: 'no dot that was given to one of many writes is given again',
     file: 'src/core/hybrid-logical-clock.ts',
     find: 'this.#counter = first.counter + count - 1;',
     replace: 'this.#counter = first.counter;',
@@ -209,7 +209,7 @@ export const togetherMutations: readonly Mutation[] = [
   },
   {
     name: 'company-is-waited-for-on-slow-disks-alone',
-    promise: 'no write is delayed for group commit where an fsync takes little longer than the delay',
+    guarantee: 'no write is delayed for group commit where an fsync takes little longer than the delay',
     file: 'src/storage/log/group-commit.ts',
     find: 'this.#writeMs >= storageLimits.commitDelayFromWriteMs',
     replace: 'this.#writeMs >= storageLimits.commitDelayMs',
@@ -217,7 +217,7 @@ export const togetherMutations: readonly Mutation[] = [
   },
   {
     name: 'losing-merge-of-the-same-batch-waits',
-    promise: 'a merge that lost against a write of the same batch is answered only when that is durable',
+    guarantee: 'a merge that lost against a write of the same batch is answered only when that is durable',
     file: 'src/storage/log/group-commit.ts',
     find: 'this.#options.write(batch).then(',
     replace: 'batch.settle(undefined); this.#options.write(batch).then(',

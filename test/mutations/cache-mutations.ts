@@ -9,7 +9,7 @@ const ofUsedKeys = ['src/replica/caches/used-keys.test.ts'];
 export const cacheMutations: readonly Mutation[] = [
   {
     name: 'cache-after-read-error',
-    promise: 'a key that was unreadable for a while is evicted like the others',
+    guarantee: 'a key that was unreadable for a while is evicted like the others',
     file: 'src/storage/caches/store-caches.ts',
     find: '    this.#nameReadableAgain();\n',
     replace: '',
@@ -17,7 +17,7 @@ export const cacheMutations: readonly Mutation[] = [
   },
   {
     name: 'cache-after-clocks-ahead',
-    promise: 'a cache stays within its size after all clocks were ahead and set back',
+    guarantee: 'a cache stays within its size after all clocks were ahead and set back',
     file: 'src/replica/peers/node-clock.ts',
     find: '    this.#followTime();\n',
     replace: '',
@@ -25,7 +25,7 @@ export const cacheMutations: readonly Mutation[] = [
   },
   {
     name: 'cache-ages-by-stamps',
-    promise: 'the ages in a cache are differences of timestamps, also after all clocks were set back',
+    guarantee: 'the ages in a cache are differences of timestamps, also after all clocks were set back',
     file: 'src/replica/peers/node-clock.ts',
     find: 'this.isAheadOfMembers ? this.wallNow : this.nextMs',
     replace: 'this.wallNow',
@@ -33,7 +33,7 @@ export const cacheMutations: readonly Mutation[] = [
   },
   {
     name: 'emptied-cache-is-confirmed',
-    promise: 'a size without its unit does not empty a cache',
+    guarantee: 'a size without its unit does not empty a cache',
     file: 'src/replica/caches/confirmed-caches.ts',
     find: 'if (bytes * leastShare >= usedBytes) continue;',
     replace: 'if (usedBytes >= 0) continue;',
@@ -41,7 +41,7 @@ export const cacheMutations: readonly Mutation[] = [
   },
   {
     name: 'steps-use-what-they-read',
-    promise: 'a read in a transaction counts as a use of the cached key',
+    guarantee: 'a read in a transaction counts as a use of the cached key',
     file: 'src/replica/pubsub/key-notifications.ts',
     find: "if (outcome.kind === 'done') for (const { key, dot } of uses.values()) usedKeys?.onUse(key, dot);",
     replace: '',
@@ -49,7 +49,7 @@ export const cacheMutations: readonly Mutation[] = [
   },
   {
     name: 'gone-version-refused',
-    promise: 'a store accepts no evicted version',
+    guarantee: 'a store accepts no evicted version',
     file: 'src/storage/index/log-index.ts',
     find: '    if (space.isOwn) this.cuts.check(version);\n',
     replace: '',
@@ -57,7 +57,7 @@ export const cacheMutations: readonly Mutation[] = [
   },
   {
     name: 'gone-version-hidden',
-    promise: 'an evicted version is not returned, although its slot still exists',
+    guarantee: 'an evicted version is not returned, although its slot still exists',
     file: 'src/storage/read/log-reader.ts',
     find: 'while (slot >= 0 && space.isOwn && this',
     replace: 'while (slot < -1 && space.isOwn && this',
@@ -65,7 +65,7 @@ export const cacheMutations: readonly Mutation[] = [
   },
   {
     name: 'cut-on-disk-first',
-    promise: 'an eviction cutoff survives a crash',
+    guarantee: 'an eviction cutoff survives a crash',
     file: 'src/storage/caches/store-caches.ts',
     find: '      await this.#save({ cuts: next.all, settings: this.#settings });\n',
     replace: '',
@@ -73,7 +73,7 @@ export const cacheMutations: readonly Mutation[] = [
   },
   {
     name: 'intent-is-evicted',
-    promise: 'an intent that a replica has kept does not bring back a value that was deleted and evicted',
+    guarantee: 'an intent that a replica has kept does not bring back a value that was deleted and evicted',
     file: 'src/replica/consensus/paxos-phases.ts',
     find: 'const isEvicted = newest !== undefined &&',
     replace: 'const isEvicted = newest?.isIntent === false &&',
@@ -81,7 +81,7 @@ export const cacheMutations: readonly Mutation[] = [
   },
   {
     name: 'latest-writes-stay-cached',
-    promise: 'no eviction cutoff reaches writes that may still be in flight',
+    guarantee: 'no eviction cutoff reaches writes that may still be in flight',
     file: 'src/replica/caches/cache-trimmer.ts',
     find: 'Math.max(ageMs, this.#youngestMs)',
     replace: 'ageMs',
@@ -89,7 +89,7 @@ export const cacheMutations: readonly Mutation[] = [
   },
   {
     name: 'reads-meet-a-cut',
-    promise: 'an eviction cutoff rises only while every read is sure to reach a member that knows it',
+    guarantee: 'an eviction cutoff rises only while every read is sure to reach a member that knows it',
     file: 'src/replica/caches/cache-trimmer.ts',
     find: 'if (reports === undefined || !isEnough) return false;',
     replace: 'if (reports === undefined) return false;',
@@ -97,7 +97,7 @@ export const cacheMutations: readonly Mutation[] = [
   },
   {
     name: 'reads-wait-for-a-cut',
-    promise: 'a read waits while only some replicas know that its key was evicted',
+    guarantee: 'a read waits while only some replicas know that its key was evicted',
     file: 'src/replica/requests/reconcile-read.ts',
     find: "return this.#hasPast && !this.#expired ? 'past' : this.#unavailable();",
     replace: 'return this.#unavailable();',
@@ -105,7 +105,7 @@ export const cacheMutations: readonly Mutation[] = [
   },
   {
     name: 'ages-by-agreed-time',
-    promise: 'a member whose clock is off does not let a cache grow past its size',
+    guarantee: 'a member whose clock is off does not let a cache grow past its size',
     file: 'src/replica/caches/cache-trimmer.ts',
     find: '      node.timestampNow(),\n    );',
     replace: '    );',
@@ -113,7 +113,7 @@ export const cacheMutations: readonly Mutation[] = [
   },
   {
     name: 'queues-lie-apart',
-    promise: 'a key group that is defined by a prefix is in no cache',
+    guarantee: 'a key group that is defined by a prefix is in no cache',
     file: 'src/replica/caches/cache-trimmer.ts',
     find: 'return { prefix, cutMs, isApart: true };',
     replace: 'return { prefix, cutMs, isApart: false };',

@@ -8,7 +8,7 @@ const ofSetBack = ['src/replica/peers/clocks-set-back.test.ts'];
 export const clockMutations: readonly Mutation[] = [
   {
     name: 'gossip-announces-clock-step',
-    promise: 'in a large cluster all nodes hear at once of a clock that was set',
+    guarantee: 'in a large cluster all nodes hear at once of a clock that was set',
     file: 'src/replica/peers/heartbeat.ts',
     find: 'return isStepped || state',
     replace: 'return state',
@@ -16,7 +16,7 @@ export const clockMutations: readonly Mutation[] = [
   },
   {
     name: 'gossip-spreads-suspicion',
-    promise: 'in a large cluster all nodes know of a silent one as soon as in a small cluster',
+    guarantee: 'in a large cluster all nodes know of a silent one as soon as in a small cluster',
     file: 'src/replica/peers/probe-schedule.ts',
     find: 'rumours.push(peer);',
     replace: '',
@@ -24,7 +24,7 @@ export const clockMutations: readonly Mutation[] = [
   },
   {
     name: 'clock-majorities-intersect',
-    promise: 'the majority of clocks that sets an expiry intersects the majority that checks it',
+    guarantee: 'the majority of clocks that sets an expiry intersects the majority that checks it',
     file: 'src/core/time-bounds.ts',
     find: 'Math.floor(clocks / 2) + 1',
     replace: 'Math.ceil(clocks / 2)',
@@ -32,7 +32,7 @@ export const clockMutations: readonly Mutation[] = [
   },
   {
     name: 'ttl-from-latest-time',
-    promise: 'a TTL counts from a time that a majority of the clocks has not passed',
+    guarantee: 'a TTL counts from a time that a majority of the clocks has not passed',
     file: 'src/replica/peers/majority-clock.ts',
     find: 'Math.max(nowMs, Math.floor(latestMs))',
     replace: 'nowMs',
@@ -40,7 +40,7 @@ export const clockMutations: readonly Mutation[] = [
   },
   {
     name: 'expiry-by-earliest-time',
-    promise: 'a value expires for a round once a majority of the clocks has passed its expiry',
+    guarantee: 'a value expires for a round once a majority of the clocks has passed its expiry',
     file: 'src/replica/consensus/decide.ts',
     find: 'new KeyState(promised, time.earliestMs',
     replace: 'new KeyState(promised, time.nowMs',
@@ -48,7 +48,7 @@ export const clockMutations: readonly Mutation[] = [
   },
   {
     name: 'group-drops-by-earliest-time',
-    promise: 'a key group drops no key before a majority of the clocks has passed its expiry',
+    guarantee: 'a key group drops no key before a majority of the clocks has passed its expiry',
     file: 'src/replica/groups/keys-in-records.ts',
     find: 'nowMs: this.#time.earliestMs',
     replace: 'nowMs: this.#time.nowMs',
@@ -56,7 +56,7 @@ export const clockMutations: readonly Mutation[] = [
   },
   {
     name: 'kept-expiry-by-earliest-time',
-    promise: 'an update that keeps the expiry drops no key early',
+    guarantee: 'an update that keeps the expiry drops no key early',
     file: 'src/frontends/redis/key-cell.ts',
     find: 'hasPassed(expiresAtMs, this.time)',
     replace: 'expiresAtMs <= this.nowMs',
@@ -64,7 +64,7 @@ export const clockMutations: readonly Mutation[] = [
   },
   {
     name: 'earliest-by-fresh-readings',
-    promise: 'an old reading of a clock that was set back expires no lease',
+    guarantee: 'an old reading of a clock that was set back expires no lease',
     file: 'src/replica/peers/majority-clock.ts',
     find: 'if (fresh.length === all.length) return byAll;',
     replace: 'return byAll;',
@@ -72,7 +72,7 @@ export const clockMutations: readonly Mutation[] = [
   },
   {
     name: 'latest-outlasts-step-back',
-    promise: 'a fresh reading from just before a clock step expires no lease',
+    guarantee: 'a fresh reading from just before a clock step expires no lease',
     file: 'src/replica/peers/majority-clock.ts',
     find: 'this.#greatestRecent(mostMs, own)',
     replace: 'mostMs',
@@ -80,7 +80,7 @@ export const clockMutations: readonly Mutation[] = [
   },
   {
     name: 'former-owners-clocks-count',
-    promise: 'a move to owners with other clocks expires no lease',
+    guarantee: 'a move to owners with other clocks expires no lease',
     file: 'src/replica/peers/majority-clock.ts',
     find: 'if (formerMs > -Infinity) earliestMs = Math.min(earliestMs, formerMs);',
     replace: '',
@@ -88,7 +88,7 @@ export const clockMutations: readonly Mutation[] = [
   },
   {
     name: 'confirmed-timestamp-is-adopted',
-    promise: 'a new member issues timestamps above the versions that the cluster stores',
+    guarantee: 'a new member issues timestamps above the versions that the cluster stores',
     file: 'src/replica/peers/node-clock.ts',
     find: '    this.#confirmedMs = Math.max(this.#confirmedMs, confirmedMs);\n',
     replace: '',
@@ -96,7 +96,7 @@ export const clockMutations: readonly Mutation[] = [
   },
   {
     name: 'confirmed-timestamp-is-saved',
-    promise:
+    guarantee:
       'a new member issues timestamps above stored versions, even if the one peer that knows them has restarted',
     file: 'src/replica/peers/node-clock.ts',
     find: 'return this.#sharesConfirmed ? confirmedMs : 0;',
@@ -105,7 +105,7 @@ export const clockMutations: readonly Mutation[] = [
   },
   {
     name: 'lone-timestamp-is-not-confirmed',
-    promise: 'one wrong clock does not take the cluster ahead',
+    guarantee: 'one wrong clock does not take the cluster ahead',
     file: 'src/replica/peers/node-clock.ts',
     find: 'if (this.#members.hasMajority && !this.isAheadOfMembers)',
     replace: '',
@@ -113,7 +113,7 @@ export const clockMutations: readonly Mutation[] = [
   },
   {
     name: 'new-member-waits-for-owner',
-    promise: 'a new member that has reached no owner acknowledges no write',
+    guarantee: 'a new member that has reached no owner acknowledges no write',
     file: 'src/replica/serving.ts',
     find: ' || !this.#options.hasHeardOwner()',
     replace: '',
@@ -121,7 +121,7 @@ export const clockMutations: readonly Mutation[] = [
   },
   {
     name: 'floor-promise-by-checked-clock',
-    promise: 'a closed timestamp uses no clock that a majority has not checked',
+    guarantee: 'a closed timestamp uses no clock that a majority has not checked',
     file: 'src/replica/floor/floor-promise.ts',
     find: 'if (!this.#nodeClock.hasHeardMajority) return 0;',
     replace: '',
@@ -129,7 +129,7 @@ export const clockMutations: readonly Mutation[] = [
   },
   {
     name: 'ballot-by-checked-clock',
-    promise: 'a background round uses no clock that a majority has not checked',
+    guarantee: 'a background round uses no clock that a majority has not checked',
     file: 'src/replica/consensus/batch-rounds.ts',
     find: '!nodeContext.nodeClock.hasHeardPeer && needed.toPrepare > 1',
     replace: 'false',
@@ -137,10 +137,10 @@ export const clockMutations: readonly Mutation[] = [
   },
   {
     name: 'floor-behind-wall-clock',
-    promise: 'the floor drops no value before its expiry',
+    guarantee: 'the floor drops no value before its expiry',
     file: 'src/replica/floor/floor-promise.ts',
-    find: 'Math.min(this.#promisedMs, this.#clock.wallNow() - this.#lagMs)',
-    replace: 'this.#promisedMs',
+    find: 'Math.min(this.#closedMs, this.#clock.wallNow() - this.#lagMs)',
+    replace: 'this.#closedMs',
     tests: ofSetBack,
   },
 ];

@@ -8,7 +8,7 @@ const stories = ['src/replica/peers/cluster-identity.test.ts'];
 export const clusterIdMutations: readonly Mutation[] = [
   {
     name: 'cluster-id-before-lives',
-    promise: 'a node of another cluster is refused before its incarnation is judged or remembered',
+    guarantee: 'a node of another cluster is refused before its incarnation is judged or remembered',
     file: 'src/platform/network/handshake-rules.ts',
     find: 'judgeClusterId(hello, context) ?? judgeNode(hello, context)',
     replace: 'judgeNode(hello, context) ?? judgeClusterId(hello, context)',
@@ -16,7 +16,7 @@ export const clusterIdMutations: readonly Mutation[] = [
   },
   {
     name: 'cluster-id-of-refusals',
-    promise: 'a refusal from another cluster stops no node',
+    guarantee: 'a refusal from another cluster stops no node',
     file: 'src/platform/network/tcp-transport.ts',
     find: 'if (!isExpectedCluster(offer?.clusterId, { own: this.#admission.cluster?.id, region })) return;',
     replace: '',
@@ -24,7 +24,7 @@ export const clusterIdMutations: readonly Mutation[] = [
   },
   {
     name: 'cluster-id-both-directions',
-    promise: 'a node with an empty disk does not join a cluster that reaches it by a stale address',
+    guarantee: 'a node with an empty disk does not join a cluster that reaches it by a stale address',
     file: 'src/replica/peers/cluster-identity.ts',
     find: 'if (this.#offered.inbound.get(peer) !== this.#offered.outbound.get(peer)) return false;',
     replace: '',
@@ -32,7 +32,7 @@ export const clusterIdMutations: readonly Mutation[] = [
   },
   {
     name: 'cluster-id-not-for-foreign-data',
-    promise: 'a data directory of another cluster without an id brings no data in',
+    guarantee: 'a data directory of another cluster without an id brings no data in',
     file: 'src/replica/peers/cluster-identity.ts',
     find: 'if (knownDisk !== undefined) {',
     replace: 'if (knownDisk === null) {',
@@ -40,7 +40,7 @@ export const clusterIdMutations: readonly Mutation[] = [
   },
   {
     name: 'cluster-id-empty-disk-doubts',
-    promise: 'a node with an empty disk carries no data of a foreign node without an id into its cluster',
+    guarantee: 'a node with an empty disk carries no data of a foreign node without an id into its cluster',
     file: 'src/platform/network/address-answers.ts',
     find: "return answer !== 'without-id' && [...this.#answers.values()].includes('with-id');",
     replace: 'return false;',
@@ -48,7 +48,7 @@ export const clusterIdMutations: readonly Mutation[] = [
   },
   {
     name: 'cluster-id-waits-for-all',
-    promise: 'a majority with empty disks does not shut out the member that has the data',
+    guarantee: 'a majority with empty disks does not shut out the member that has the data',
     file: 'src/replica/members/level-rise.ts',
     find: 'return lacksId(record) && record.members.every(({ id }) => spokenBy(id) !== undefined);',
     replace: 'return lacksId(record);',
@@ -56,7 +56,7 @@ export const clusterIdMutations: readonly Mutation[] = [
   },
   {
     name: 'cluster-id-of-regions',
-    promise: 'regions that met before they had ids learn each other’s',
+    guarantee: 'regions that met before they had ids learn each other’s',
     file: 'src/replica/regions/region-peers.ts',
     find: 'return hasGotId || JSON',
     replace: 'return JSON',
@@ -64,7 +64,7 @@ export const clusterIdMutations: readonly Mutation[] = [
   },
   {
     name: 'cluster-id-at-start',
-    promise: 'an answer from another cluster keeps no node from starting',
+    guarantee: 'an answer from another cluster keeps no node from starting',
     file: 'src/server/cluster-check.ts',
     find: ' && ring.cluster_id === clusterId',
     replace: '',

@@ -14,7 +14,7 @@ const reservedBallots = 'src/storage/write/reserved-ballots.test.ts';
 export const agreementMutations: readonly Mutation[] = [
   {
     name: 'direct-write-keeps-order',
-    promise: 'a write that goes straight to consensus is ordered after earlier plain writes of its key',
+    guarantee: 'a write that goes straight to consensus is ordered after earlier plain writes of its key',
     file: 'src/replica/requests/write-order.ts',
     find: 'if (this.#inFlight[slot] === 0) send();',
     replace: 'if (slot >= 0) send();',
@@ -22,7 +22,7 @@ export const agreementMutations: readonly Mutation[] = [
   },
   {
     name: 'agreement-below-claim',
-    promise: 'a replica accepts nothing below a ballot that it has promised',
+    guarantee: 'a replica accepts nothing below a ballot that it has promised',
     file: 'src/core/consensus/acceptor.ts',
     find: 'promise !== undefined && !isHeld && compareDots(dot, promise) < 0 ? claimed(promise) : undefined',
     replace: 'undefined',
@@ -30,7 +30,7 @@ export const agreementMutations: readonly Mutation[] = [
   },
   {
     name: 'agreement-claims-survive',
-    promise: 'a promise survives a restart',
+    guarantee: 'a promise survives a restart',
     file: 'src/storage/index/log-index.ts',
     find: 'if (name === promisesName) return this.storedPromises;',
     replace: '',
@@ -38,7 +38,7 @@ export const agreementMutations: readonly Mutation[] = [
   },
   {
     name: 'agreement-plain-writes',
-    promise: 'a key under consensus takes no plain write outside a round',
+    guarantee: 'a key under consensus takes no plain write outside a round',
     file: 'src/core/consensus/acceptor.ts',
     find: "state.held?.agreed === true ? { code: 'AGREED', dot: state.held.dot } : undefined",
     replace: 'undefined',
@@ -46,7 +46,7 @@ export const agreementMutations: readonly Mutation[] = [
   },
   {
     name: 'agreement-later-is-another',
-    promise: 'a later version does not count as a copy of a consensus version',
+    guarantee: 'a later version does not count as a copy of a consensus version',
     file: 'src/core/consensus/acceptor.ts',
     find: 'isBelow && (agreed || held.agreed) ? claimed(held.dot) : undefined',
     replace: 'undefined',
@@ -54,7 +54,7 @@ export const agreementMutations: readonly Mutation[] = [
   },
   {
     name: 'agreement-retries-look',
-    promise: 'a retried round checks whether its earlier writes took effect',
+    guarantee: 'a retried round checks whether its earlier writes took effect',
     file: 'src/replica/consensus/decide.ts',
     find: "if (fate === 'took-effect') return outcome;",
     replace: '',
@@ -62,7 +62,7 @@ export const agreementMutations: readonly Mutation[] = [
   },
   {
     name: 'agreement-clients-retry-once',
-    promise: 'an update that a client retries is not applied again',
+    guarantee: 'an update that a client retries is not applied again',
     file: 'src/replica/consensus/decide.ts',
     find: "if (fates.includes('took-effect')) return { kind: 'repeated', attempt, held: only?.held };",
     replace: '',
@@ -70,7 +70,7 @@ export const agreementMutations: readonly Mutation[] = [
   },
   {
     name: 'agreement-next-round-for-the-rest',
-    promise: 'updates that do not fit into one round run in the next',
+    guarantee: 'updates that do not fit into one round run in the next',
     file: 'src/replica/consensus/key-queues.ts',
     find: 'for (const change of this.pending.toReversed()) this.#all.putBack(change);',
     replace: '',
@@ -78,7 +78,7 @@ export const agreementMutations: readonly Mutation[] = [
   },
   {
     name: 'agreement-told-of-nothing',
-    promise: 'an update is never applied after its client was told that nothing was changed',
+    guarantee: 'an update is never applied after its client was told that nothing was changed',
     file: 'src/replica/consensus/round.ts',
     find: ' || decided.changes.some(({ change }) => change.isSettled)',
     replace: '',
@@ -86,7 +86,7 @@ export const agreementMutations: readonly Mutation[] = [
   },
   {
     name: 'agreement-hints-count-for-nothing',
-    promise: 'a hint does not count as a vote of its replica',
+    guarantee: 'a hint does not count as a vote of its replica',
     file: 'src/replica/consensus/accept-batch.ts',
     find: 'this.#tallies.add(counts, isHeld, at);\n    }\n    if (toStore',
     replace: 'this.#tallies.add(counts, isHeld || !isStored, at);\n    }\n    if (toStore',
@@ -94,7 +94,7 @@ export const agreementMutations: readonly Mutation[] = [
   },
   {
     name: 'agreement-hints-acknowledge-no-plain-write',
-    promise: 'a plain write of a key under consensus is not acknowledged by a hint alone',
+    guarantee: 'a plain write of a key under consensus is not acknowledged by a hint alone',
     file: 'src/replica/requests/coordinate-write.ts',
     find: 'hintFor === undefined || this.#agreed?.has(index) !== true',
     replace: 'true',
@@ -102,7 +102,7 @@ export const agreementMutations: readonly Mutation[] = [
   },
   {
     name: 'agreement-conditions-are-written',
-    promise: 'a failed condition is confirmed by a rewrite before its client gets the reply',
+    guarantee: 'a failed condition is confirmed by a rewrite before its client gets the reply',
     file: 'src/replica/consensus/round.ts',
     find: "if (result === 'chosen') return this.#settle(decided, ballot);",
     replace: "if (result === 'chosen' || made.length === 0) return this.#settle(decided, ballot);",
@@ -110,7 +110,7 @@ export const agreementMutations: readonly Mutation[] = [
   },
   {
     name: 'agreement-reads-settle',
-    promise: 'a read does not return a version that a later round may still discard',
+    guarantee: 'a read does not return a version that a later round may still discard',
     file: 'src/replica/requests/reconcile-read.ts',
     find: "this.#hasMetPromise ||= refusal?.code === 'CLAIMED';",
     replace: `if (refusal?.code === 'CLAIMED') this.#tally.confirm(from, record.version);`,
@@ -118,7 +118,7 @@ export const agreementMutations: readonly Mutation[] = [
   },
   {
     name: 'agreement-lost-disks-have-no-say',
-    promise: 'a replica that has lost its disk promises nothing before it vouches again',
+    guarantee: 'a replica that has lost its disk promises nothing before it vouches again',
     file: 'src/core/consensus/acceptor.ts',
     find: 'return vouches || isPending;',
     replace: 'return true;',
@@ -126,7 +126,7 @@ export const agreementMutations: readonly Mutation[] = [
   },
   {
     name: 'agreement-owners-to-be-vote',
-    promise: 'updates of a key continue while its pending owners are filled',
+    guarantee: 'updates of a key continue while its pending owners are filled',
     file: 'src/core/consensus/acceptor.ts',
     find: 'return vouches || isPending;',
     replace: 'return vouches;',
@@ -134,7 +134,7 @@ export const agreementMutations: readonly Mutation[] = [
   },
   {
     name: 'agreement-owners-to-be-tell-nothing',
-    promise: 'stale data on a pending owner is not mistaken for the current value',
+    guarantee: 'stale data on a pending owner is not mistaken for the current value',
     file: 'src/replica/replica.ts',
     find: 'promised.filter((index) => this.#tells(records[index]))',
     replace: 'promised',
@@ -142,7 +142,7 @@ export const agreementMutations: readonly Mutation[] = [
   },
   {
     name: 'agreement-claims-are-looked-after',
-    promise: 'the promise of a dead coordinator is eventually cleared',
+    guarantee: 'the promise of a dead coordinator is eventually cleared',
     file: 'src/replica/consensus/promise-sweep.ts',
     find: 'await Promise.all(due.map((promise) => agreement.settle(promise, requestTimeoutMs, signal)));',
     replace: '',
@@ -150,7 +150,7 @@ export const agreementMutations: readonly Mutation[] = [
   },
   {
     name: 'agreement-lost-claims-go',
-    promise: 'a replica that has lost data accepts repairs below its earlier promises',
+    guarantee: 'a replica that has lost data accepts repairs below its earlier promises',
     file: 'src/storage/log-store.ts',
     find: 'if (this.#quarantine.hasLost) this.#index.forgetPromises();',
     replace: '',
@@ -158,7 +158,7 @@ export const agreementMutations: readonly Mutation[] = [
   },
   {
     name: 'agreement-unreadable-gives-way',
-    promise: 'a key whose value nobody can read can be written and deleted',
+    guarantee: 'a key whose value nobody can read can be written and deleted',
     file: 'src/replica/consensus/paxos-phases.ts',
     find: 'if (!readable.isMet() && !promises.isMet()) resolve(undefined);',
     replace: 'if (!readable.isMet()) resolve(undefined);',
@@ -166,7 +166,7 @@ export const agreementMutations: readonly Mutation[] = [
   },
   {
     name: 'agreement-unreadable-decides-nothing',
-    promise: 'no update is based on an older value because the newest is unreadable',
+    guarantee: 'no update is based on an older value because the newest is unreadable',
     file: 'src/replica/consensus/paxos-phases.ts',
     find: 'readable.add(counts, held !== undefined && held.isUnreadable !== true);',
     replace: 'readable.add(counts, held !== undefined);',
@@ -174,7 +174,7 @@ export const agreementMutations: readonly Mutation[] = [
   },
   {
     name: 'agreement-unreadable-is-not-absent',
-    promise: 'a key with an unreadable value is not treated as absent',
+    guarantee: 'a key with an unreadable value is not treated as absent',
     file: 'src/replica/consensus/decide.ts',
     find: "!(kind === 'put' && onNothing === 'put')",
     replace: "kind !== 'put'",
@@ -182,7 +182,7 @@ export const agreementMutations: readonly Mutation[] = [
   },
   {
     name: 'agreement-unreadable-keeps-attempts',
-    promise: 'no earlier attempt is reported as not applied while the value is unreadable',
+    guarantee: 'no earlier attempt is reported as not applied while the value is unreadable',
     file: 'src/replica/consensus/decide.ts',
     find: "if (isUnreadable === true) return isPlain ? 'never' : 'unknown';",
     replace: "if (isUnreadable === true) return 'never';",
@@ -190,7 +190,7 @@ export const agreementMutations: readonly Mutation[] = [
   },
   {
     name: 'quick-changes-in-place-of-their-base',
-    promise: 'a replica takes a fast accept only in place of its base',
+    guarantee: 'a replica takes a fast accept only in place of its base',
     file: 'src/core/consensus/acceptor.ts',
     find: 'if (held !== undefined && !isUpToBase(held.dot, base)) return claimed(held.dot);',
     replace: '',
@@ -198,7 +198,7 @@ export const agreementMutations: readonly Mutation[] = [
   },
   {
     name: 'quick-changes-of-rows',
-    promise: 'the shortcut into the index also checks the base of an update',
+    guarantee: 'the shortcut into the index also checks the base of an update',
     file: 'src/storage/index/index-row.ts',
     find: 'if (isChange && !isBase(index, record, words, held)) return false;',
     replace: '',
@@ -206,7 +206,7 @@ export const agreementMutations: readonly Mutation[] = [
   },
   {
     name: 'quick-changes-below-other-promises',
-    promise: 'a replica with another promise on the key refuses a fast accept',
+    guarantee: 'a replica with another promise on the key refuses a fast accept',
     file: 'src/core/consensus/acceptor.ts',
     find: 'if (isOfOthers) return claimed(promise);',
     replace: '',
@@ -214,7 +214,7 @@ export const agreementMutations: readonly Mutation[] = [
   },
   {
     name: 'quick-changes-are-promised',
-    promise: 'the coordinator of a fast update accepts no other write of the key meanwhile',
+    guarantee: 'the coordinator of a fast update accepts no other write of the key meanwhile',
     file: 'src/storage/write/acceptor-rules.ts',
     find: 'if (promised === undefined || stored === undefined) return promised ?? stored;',
     replace: 'if (promised === undefined || stored === undefined) return stored;',
@@ -222,7 +222,7 @@ export const agreementMutations: readonly Mutation[] = [
   },
   {
     name: 'quick-changes-end-as-claims',
-    promise: 'an abandoned update leaves a promise, which is cleared like any other',
+    guarantee: 'an abandoned update leaves a promise, which is cleared like any other',
     file: 'src/storage/write/appender.ts',
     find: 'this.merge(this.#options.index.storedPromises, promise).then(end, () => undefined);',
     replace: 'end();',
@@ -230,7 +230,7 @@ export const agreementMutations: readonly Mutation[] = [
   },
   {
     name: 'quick-changes-own-copy-comes-last',
-    promise: 'a coordinator stores its copy of an update only after another replica has accepted it',
+    guarantee: 'a coordinator stores its copy of an update only after another replica has accepted it',
     file: 'src/replica/consensus/accept-batch.ts',
     find: 'if (this.#asked.length === 0) this.#storeOwn(',
     replace: "if (path === 'change') this.#storeOwn(",
@@ -238,7 +238,7 @@ export const agreementMutations: readonly Mutation[] = [
   },
   {
     name: 'quick-changes-are-looked-for',
-    promise: 'an update that got no reply is looked up in the history before it is retried',
+    guarantee: 'an update that got no reply is looked up in the history before it is retried',
     file: 'src/replica/consensus/round.ts',
     find: 'change.attempts.push(attempt);',
     replace: "if (ballot.mode === 'prepared') change.attempts.push(attempt);",
@@ -246,7 +246,7 @@ export const agreementMutations: readonly Mutation[] = [
   },
   {
     name: 'quick-changes-never-behind-an-attempt',
-    promise: 'an update that may have been applied is looked up in the history before it is retried',
+    guarantee: 'an update that may have been applied is looked up in the history before it is retried',
     file: 'src/replica/consensus/batch-rounds.ts',
     find: 'else for (const change of batch.pending) change.needsPrepare = true;',
     replace: "else for (const change of batch.pending) change.needsPrepare = end !== 'failed';",
@@ -254,7 +254,7 @@ export const agreementMutations: readonly Mutation[] = [
   },
   {
     name: 'quick-changes-bound-of-former-lives',
-    promise: 'after a crash a node accepts nothing that a lost promise may forbid',
+    guarantee: 'after a crash a node accepts nothing that a lost promise may forbid',
     file: 'src/replica/node.ts',
     find: 'store.followPromises(identity.promisedUntilMs);',
     replace: '',
@@ -262,7 +262,7 @@ export const agreementMutations: readonly Mutation[] = [
   },
   {
     name: 'quick-changes-bound-for-claims',
-    promise: 'after a crash a node promises no ballot that may be below a lost promise',
+    guarantee: 'after a crash a node promises no ballot that may be below a lost promise',
     file: 'src/core/consensus/acceptor.ts',
     find: 'return mayHavePromised(state, ballot) ? lostPromise(state) : undefined;',
     replace: 'return undefined;',
@@ -270,7 +270,7 @@ export const agreementMutations: readonly Mutation[] = [
   },
   {
     name: 'quick-changes-bound-for-plain-writes',
-    promise: 'after a crash no plain write is accepted below a lost promise',
+    guarantee: 'after a crash no plain write is accepted below a lost promise',
     file: 'src/replica/consensus/round.ts',
     find: 'if (stored?.agreed !== true) return false;',
     replace: 'if (stored?.agreed !== true) return true;',
@@ -278,7 +278,7 @@ export const agreementMutations: readonly Mutation[] = [
   },
   {
     name: 'quick-changes-leave-plain-keys',
-    promise: 'after a crash a node accepts the plain versions that it has missed without a round',
+    guarantee: 'after a crash a node accepts the plain versions that it has missed without a round',
     file: 'src/core/consensus/acceptor.ts',
     find: 'if (agreed && mayHavePromised(state, dot))',
     replace: 'if (mayHavePromised(state, dot))',
@@ -286,7 +286,7 @@ export const agreementMutations: readonly Mutation[] = [
   },
   {
     name: 'quick-changes-confirm-outside-of-the-line',
-    promise: 'a read that confirms a condition can clear the promises that it meets',
+    guarantee: 'a read that confirms a condition can clear the promises that it meets',
     file: 'src/replica/consensus/round.ts',
     find: 'this.#batch.free();',
     replace: '',
@@ -294,7 +294,7 @@ export const agreementMutations: readonly Mutation[] = [
   },
   {
     name: 'quick-changes-bound-on-disk',
-    promise: 'no ballot is promised in memory before a bound above it is on disk',
+    guarantee: 'no ballot is promised in memory before a bound above it is on disk',
     file: 'src/replica/peers/node-clock.ts',
     find: 'return wallMs <= this.#promisedUntilMs;',
     replace: 'return wallMs >= 0;',
@@ -302,7 +302,7 @@ export const agreementMutations: readonly Mutation[] = [
   },
   {
     name: 'quick-changes-known-to-all',
-    promise: 'no replica of an earlier release gets a fast accept',
+    guarantee: 'no replica of an earlier release gets a fast accept',
     file: 'src/replica/consensus/accept-batch.ts',
     find: ' &&\n    placement.level >= levelFor.fastPath',
     replace: '',
@@ -310,7 +310,7 @@ export const agreementMutations: readonly Mutation[] = [
   },
   {
     name: 'quick-changes-only-where-two-agree',
-    promise: 'the fast path is not used where two replicas are not a majority',
+    guarantee: 'the fast path is not used where two replicas are not a majority',
     file: 'src/replica/consensus/accept-batch.ts',
     find: 'needed.toPrepare <= fastPathQuorumMax &&',
     replace: '',
@@ -318,7 +318,7 @@ export const agreementMutations: readonly Mutation[] = [
   },
   {
     name: 'quick-changes-not-for-siblings',
-    promise: 'a key that keeps siblings takes no atomic update',
+    guarantee: 'a key that keeps siblings takes no atomic update',
     file: 'src/storage/write/appender.ts',
     find: "else if (path === 'change' || (",
     replace: 'else if ((',
@@ -326,7 +326,7 @@ export const agreementMutations: readonly Mutation[] = [
   },
   {
     name: 'quick-changes-confirmed',
-    promise: "a condition that fails on one node's copy is confirmed by other replicas",
+    guarantee: "a condition that fails on one node's copy is confirmed by other replicas",
     file: 'src/replica/consensus/round.ts',
     find: 'const again = isSame',
     replace: 'const again = isSame || shown !== undefined',
@@ -334,7 +334,7 @@ export const agreementMutations: readonly Mutation[] = [
   },
   {
     name: 'next-claims-refuse-claims',
-    promise: 'no other proposer gets the dots right after a consensus version',
+    guarantee: 'no other proposer gets the dots right after a consensus version',
     file: 'src/core/consensus/acceptor.ts',
     find: 'if (reserved !== undefined) return claimed(reserved);',
     replace: '',
@@ -342,7 +342,7 @@ export const agreementMutations: readonly Mutation[] = [
   },
   {
     name: 'next-claims-refuse-plain-versions',
-    promise: 'no plain version is returned between two updates of one prepare, and then discarded',
+    guarantee: 'no plain version is returned between two updates of one prepare, and then discarded',
     file: 'src/core/consensus/acceptor.ts',
     find: 'if (!agreed && held?.agreed === true && dot.wallMs > floorMs) {',
     replace: 'if (!agreed && held?.agreed === true && dot.wallMs < 0) {',
@@ -350,7 +350,7 @@ export const agreementMutations: readonly Mutation[] = [
   },
   {
     name: 'next-claims-are-looked-after',
-    promise: 'replicas converge although the writer of the last version has died',
+    guarantee: 'replicas converge although the writer of the last version has died',
     file: 'src/storage/write/acceptor-rules.ts',
     find: 'if (nack.needsRound === true) this.#options.note(key, nack.dot);',
     replace: '',

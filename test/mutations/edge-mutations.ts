@@ -5,7 +5,7 @@ import type { Mutation } from './mutation.ts';
 export const edgeMutations: readonly Mutation[] = [
   {
     name: 'lock-refuses-a-second-process',
-    promise: 'two processes never use one data directory',
+    guarantee: 'two processes never use one data directory',
     file: 'src/platform/disk/directory-lock.ts',
     find: 'if (await holds(holder, own, { path, ownPath, staleAfterMs })) {',
     replace: 'if (holder.pid < 0) {',
@@ -13,7 +13,7 @@ export const edgeMutations: readonly Mutation[] = [
   },
   {
     name: 'failed-sync-stays-failed',
-    promise:
+    guarantee:
       'a file whose fsync failed does not report success later, when the kernel has forgotten the error',
     file: 'src/platform/disk/open-file.ts',
     find: 'if (this.#syncFailure !== undefined) return Promise.reject(this.#syncFailure);',
@@ -22,7 +22,7 @@ export const edgeMutations: readonly Mutation[] = [
   },
   {
     name: 'silent-connection-is-made-anew',
-    promise: 'a connection that TCP keeps without carrying anything is given up',
+    guarantee: 'a connection that TCP keeps without carrying anything is given up',
     file: 'src/platform/network/peer-connection.ts',
     find: 'if (this.#silentChecks < silentChecksMax) this.#watch(silentMsMax);',
     replace: 'if (silentMsMax > 0) this.#watch(silentMsMax);',
@@ -30,7 +30,7 @@ export const edgeMutations: readonly Mutation[] = [
   },
   {
     name: 'standing-still-is-no-silence',
-    promise: 'a node does not close its connections because of its own stall',
+    guarantee: 'a node does not close its connections because of its own stall',
     file: 'src/platform/network/peer-connection.ts',
     find: 'const silentChecksMax = 8;',
     replace: 'const silentChecksMax = 1;',
@@ -38,7 +38,7 @@ export const edgeMutations: readonly Mutation[] = [
   },
   {
     name: 'short-write-completed',
-    promise: 'a write that the system took only in part is completed',
+    guarantee: 'a write that the system took only in part is completed',
     file: 'src/platform/disk/open-file.ts',
     find: 'while (restBytes > 0) {',
     replace: 'if (restBytes > 0) {',
@@ -46,7 +46,7 @@ export const edgeMutations: readonly Mutation[] = [
   },
   {
     name: 'frame-cap-before-allocation',
-    promise: 'the length of a frame is checked before anything is allocated for it',
+    guarantee: 'the length of a frame is checked before anything is allocated for it',
     file: 'src/platform/network/frame-reader.ts',
     find: 'if (length === 0 || length > this.#options.frameBytesMax) {',
     replace: 'if (length === 0) {',
@@ -54,7 +54,7 @@ export const edgeMutations: readonly Mutation[] = [
   },
   {
     name: 'piece-cap',
-    promise: 'the length of a chunk of a large frame is checked before anything is allocated for it',
+    guarantee: 'the length of a chunk of a large frame is checked before anything is allocated for it',
     file: 'src/platform/network/frame-reader.ts',
     find: 'if (length === 0 || length > pieceBytesMax) {',
     replace: 'if (length === 0) {',
@@ -62,7 +62,7 @@ export const edgeMutations: readonly Mutation[] = [
   },
   {
     name: 'short-frames-pass-long-ones',
-    promise: 'a large frame is sent in chunks, interleaved with other frames',
+    guarantee: 'a large frame is sent in chunks, interleaved with other frames',
     file: 'src/platform/network/outbound-queue.ts',
     find: 'if (length > limits.peerPieceBytes) {',
     replace: 'if (length < 0) {',
@@ -70,7 +70,7 @@ export const edgeMutations: readonly Mutation[] = [
   },
   {
     name: 'fingerprint-mismatch-refused',
-    promise: 'nodes that place keys differently do not talk',
+    guarantee: 'nodes that place keys differently do not talk',
     file: 'src/platform/network/handshake-rules.ts',
     find: 'if (hello.epoch !== own.epoch || hello.fingerprint !== own.fingerprint) {',
     replace: 'if (hello.epoch !== own.epoch) {',
@@ -78,7 +78,7 @@ export const edgeMutations: readonly Mutation[] = [
   },
   {
     name: 'past-life-refused',
-    promise: 'a node that returns with an old disk is refused by peers that know a later incarnation',
+    guarantee: 'a node that returns with an old disk is refused by peers that know a later incarnation',
     file: 'src/core/node-life.ts',
     find: "    : 'rolled-back';",
     replace: "    : 'welcome';",
@@ -86,7 +86,7 @@ export const edgeMutations: readonly Mutation[] = [
   },
   {
     name: 'no-second-life-beside-the-first',
-    promise: 'a complete copy of a node does not push the original out',
+    guarantee: 'a complete copy of a node does not push the original out',
     file: 'src/core/node-life.ts',
     find: "if (isKnownPresent) return 'id-in-use';",
     replace: '',
@@ -94,7 +94,7 @@ export const edgeMutations: readonly Mutation[] = [
   },
   {
     name: 'shorter-log-refused',
-    promise: 'a node whose log lacks entries that it had is refused, whatever its incarnation',
+    guarantee: 'a node whose log lacks entries that it had is refused, whatever its incarnation',
     file: 'src/core/node-life.ts',
     find: ' && log.entries >= known.entries',
     replace: '',
@@ -102,7 +102,7 @@ export const edgeMutations: readonly Mutation[] = [
   },
   {
     name: 'log-of-another-disk-refused',
-    promise: 'a node whose entries were counted on another disk is refused',
+    guarantee: 'a node whose entries were counted on another disk is refused',
     file: 'src/core/node-life.ts',
     find: 'log.generation === known.generation && ',
     replace: '',
@@ -110,7 +110,7 @@ export const edgeMutations: readonly Mutation[] = [
   },
   {
     name: 'log-of-earlier-generation-refused',
-    promise: 'an incarnation from before its disk was found to be old is refused',
+    guarantee: 'an incarnation from before its disk was found to be old is refused',
     file: 'src/core/node-life.ts',
     find: 'if (log.since !== known.since) return log.since > known.since;',
     replace: '',
@@ -118,7 +118,7 @@ export const edgeMutations: readonly Mutation[] = [
   },
   {
     name: 'same-incarnation-other-life-refused',
-    promise: 'a node that reuses an incarnation is refused',
+    guarantee: 'a node that reuses an incarnation is refused',
     file: 'src/core/node-life.ts',
     find: 'return one.incarnation === other.incarnation && one.life === other.life;',
     replace: 'return one.incarnation === other.incarnation;',
@@ -126,7 +126,7 @@ export const edgeMutations: readonly Mutation[] = [
   },
   {
     name: 'life-remembered-before-welcome',
-    promise: "no frame passes before each side has the other's incarnation on disk",
+    guarantee: "no frame passes before each side has the other's incarnation on disk",
     file: 'src/platform/network/handshake.ts',
     find: 'if (done === undefined) return this.#letIn(hello);',
     replace: 'return this.#letIn(hello);',
@@ -134,7 +134,7 @@ export const edgeMutations: readonly Mutation[] = [
   },
   {
     name: 'overtaken-life-refused',
-    promise: 'an incarnation that was superseded while it was being saved is not admitted',
+    guarantee: 'an incarnation that was superseded while it was being saved is not admitted',
     file: 'src/platform/network/handshake.ts',
     find: 'if (refusal !== undefined) return this.#refuse(refusal);\n    return this.#letIn(hello) ?? this.#readOn();',
     replace: 'return this.#letIn(hello) ?? this.#readOn();',
@@ -142,7 +142,7 @@ export const edgeMutations: readonly Mutation[] = [
   },
   {
     name: 'wrong-cluster-refused',
-    promise: 'nodes of different clusters do not talk',
+    guarantee: 'nodes of different clusters do not talk',
     file: 'src/platform/network/handshake-rules.ts',
     find: 'if (hello.clusterName !== own.clusterName) {',
     replace: 'if (hello.clusterName === undefined) {',
@@ -150,7 +150,7 @@ export const edgeMutations: readonly Mutation[] = [
   },
   {
     name: 'body-limit',
-    promise: 'a chunked body is refused at the limit, while it comes',
+    guarantee: 'a chunked body is refused at the limit, while it comes',
     file: 'src/frontends/http/connection/body-reader.ts',
     find: 'if (length > this.#limits.bodyBytesMax) return this.fail(tooLarge(this.#limits.bodyBytesMax));',
     replace: '',
@@ -158,7 +158,7 @@ export const edgeMutations: readonly Mutation[] = [
   },
   {
     name: 'plain-body-budget',
-    promise: 'a body that arrives in one packet with its headers is refused at the limit too',
+    guarantee: 'a body that arrives in one packet with its headers is refused at the limit too',
     file: 'src/frontends/http/connection/fast-path.ts',
     find: 'load.bodyBytes > bodyBytesInFlightMax',
     replace: 'false',
@@ -166,7 +166,7 @@ export const edgeMutations: readonly Mutation[] = [
   },
   {
     name: 'plain-request-ends-with-its-packet',
-    promise: 'what is not certainly one whole request is left to node:http',
+    guarantee: 'what is not certainly one whole request is left to node:http',
     file: 'src/frontends/http/connection/fast-path-request.ts',
     find: 'packet.length - bodyStart !== this.#bodyBytes',
     replace: 'packet.length - bodyStart < this.#bodyBytes',
@@ -174,7 +174,7 @@ export const edgeMutations: readonly Mutation[] = [
   },
   {
     name: 'body-budget',
-    promise: 'bodies of all connections together have a bound',
+    guarantee: 'bodies of all connections together have a bound',
     file: 'src/frontends/http/connection/body-reader.ts',
     find: 'if (this.#load.bodyBytes + bytes > this.#limits.bodyBytesInFlightMax) return false;',
     replace: '',
@@ -182,7 +182,7 @@ export const edgeMutations: readonly Mutation[] = [
   },
   {
     name: 'given-back-alone',
-    promise: 'a buffer is released only by its sole owner',
+    guarantee: 'a buffer is released only by its sole owner',
     file: 'src/core/byte-pool.ts',
     find: ' || byteLength !== buffer.byteLength',
     replace: '',
@@ -190,7 +190,7 @@ export const edgeMutations: readonly Mutation[] = [
   },
   {
     name: 'chunk-given-back-once-copied',
-    promise: 'a received chunk is given back only once no frame lies in it any more',
+    guarantee: 'a received chunk is given back only once no frame lies in it any more',
     file: 'src/platform/network/frame-reader.ts',
     find: 'if (!this.#isKept) giveBack(chunk);',
     replace: 'giveBack(chunk);',
@@ -198,7 +198,7 @@ export const edgeMutations: readonly Mutation[] = [
   },
   {
     name: 'section-given-back-once-written',
-    promise: 'the memory of a checkpoint is given back only once the disk has taken it',
+    guarantee: 'the memory of a checkpoint is given back only once the disk has taken it',
     file: 'src/storage/recovery/section-file.ts',
     find: 'await this.#file.write(chunks, this.#position);',
     replace: 'void this.#file.write(chunks, this.#position);',
@@ -206,7 +206,7 @@ export const edgeMutations: readonly Mutation[] = [
   },
   {
     name: 'record-lengths-checked',
-    promise: 'lengths inside a record are checked before they are used',
+    guarantee: 'lengths inside a record are checked before they are used',
     file: 'src/core/record/record.ts',
     find: 'if (actorLength === 0 || valueStart + readUint32(bytes, versionStart + 4) !== end) {',
     replace: 'if (actorLength === 0) {',
@@ -214,7 +214,7 @@ export const edgeMutations: readonly Mutation[] = [
   },
   {
     name: 'version-of-a-shared-round',
-    promise: 'each client gets a version that identifies its value for the key',
+    guarantee: 'each client gets a version that identifies its value for the key',
     file: 'src/replica/consensus/decide.ts',
     find: "if (outcome.kind === 'done' && outcome.dot === last) decided.outcome = { ...outcome, dot };",
     replace: '',
@@ -222,7 +222,7 @@ export const edgeMutations: readonly Mutation[] = [
   },
   {
     name: 'earlier-attempts-stay-open',
-    promise: 'a refusal that read nothing does not report earlier attempts as not applied',
+    guarantee: 'a refusal that read nothing does not report earlier attempts as not applied',
     file: 'src/frontends/execute-operation.ts',
     find: "const isOpen = outcome.kind === 'refused' && !isDecided;",
     replace: 'const isOpen = false;',
@@ -230,7 +230,7 @@ export const edgeMutations: readonly Mutation[] = [
   },
   {
     name: 'lost-attempt-remembered',
-    promise: "a conflict after a lost reply may be with the client's own write",
+    guarantee: "a conflict after a lost reply may be with the client's own write",
     file: 'src/client/failover.ts',
     find: "isAnyLost ||= answer.error.outcome === 'unknown' && answer.retryOf === undefined;",
     replace: '',

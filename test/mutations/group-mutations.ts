@@ -10,7 +10,7 @@ const begin = 'src/replica/groups/groups-begin.test.ts';
 export const groupMutations: readonly Mutation[] = [
   {
     name: 'groups-late-writes',
-    promise: 'a write that waited while its group was enabled is not lost outside the group',
+    guarantee: 'a write that waited while its group was enabled is not lost outside the group',
     file: 'src/replica/requests/request-sender.ts',
     find: 'if (this.#isInGroup(write)) {',
     replace: 'if (false) {',
@@ -18,7 +18,7 @@ export const groupMutations: readonly Mutation[] = [
   },
   {
     name: 'groups-writes-under-way',
-    promise:
+    guarantee:
       'a write in flight while its group was enabled is applied in the group, or has already taken effect',
     file: 'src/replica/consensus/atomic-updates.ts',
     find: "if (groupKeys.has(write)) throw new StoreError('BAD_REQUEST', 'the key is in a group now');",
@@ -27,7 +27,7 @@ export const groupMutations: readonly Mutation[] = [
   },
   {
     name: 'groups-steps-once',
-    promise: 'a transaction that is retried after its group was enabled is applied once',
+    guarantee: 'a transaction that is retried after its group was enabled is applied once',
     file: 'src/replica/groups/grouped-keys.ts',
     find: 'retryOf.length > 0 && !this.#keys.isWhole',
     replace: 'retryOf.length < 0',
@@ -35,7 +35,7 @@ export const groupMutations: readonly Mutation[] = [
   },
   {
     name: 'groups-writes-in-line',
-    promise: 'the last write wins while keys are taken into their groups',
+    guarantee: 'the last write wins while keys are taken into their groups',
     file: 'src/replica/groups/group-writes.ts',
     find: 'const writer = this.#options.areWhole() ? (write.client ?? write) : this;',
     replace: 'const writer = write.client ?? write;',
@@ -43,7 +43,7 @@ export const groupMutations: readonly Mutation[] = [
   },
   {
     name: 'groups-later-versions',
-    promise: 'a key that is taken into its group never seems older than before',
+    guarantee: 'a key that is taken into its group never seems older than before',
     file: 'src/replica/groups/outside-keys.ts',
     find: 'isLatest: true,',
     replace: '',
@@ -51,7 +51,7 @@ export const groupMutations: readonly Mutation[] = [
   },
   {
     name: 'groups-late-reads',
-    promise: 'a read that waited while its group was enabled finds the key in the group',
+    guarantee: 'a read that waited while its group was enabled finds the key in the group',
     file: 'src/replica/requests/request-sender.ts',
     find: 'if (this.#isInGroup(read)) {',
     replace: 'if (false) {',
@@ -59,7 +59,7 @@ export const groupMutations: readonly Mutation[] = [
   },
   {
     name: 'groups-late-transactions',
-    promise: 'a multi-key read that waited while its group was enabled finds the keys in the group',
+    guarantee: 'a multi-key read that waited while its group was enabled finds the keys in the group',
     file: 'src/replica/groups/grouped-keys.ts',
     find: "read.kind === 'read' && records.isOutdated ? await this.#readKeys(request) : read",
     replace: 'read',
@@ -67,7 +67,7 @@ export const groupMutations: readonly Mutation[] = [
   },
   {
     name: 'groups-refuse-plain-writes',
-    promise: 'an owner takes no plain write of a key that is in a group',
+    guarantee: 'an owner takes no plain write of a key that is in a group',
     file: 'src/replica/replica.ts',
     find: "if (arrival.path === 'write' && !record.agreed) this.#checkAlone(record);",
     replace: '',
@@ -75,7 +75,7 @@ export const groupMutations: readonly Mutation[] = [
   },
   {
     name: 'groups-of-a-new-cluster',
-    promise: 'a new cluster has its groups from the first write on',
+    guarantee: 'a new cluster has its groups from the first write on',
     file: 'src/replica/groups/node-groups.ts',
     find: '&& isNew())',
     replace: '&& false)',
@@ -83,7 +83,7 @@ export const groupMutations: readonly Mutation[] = [
   },
   {
     name: 'groups-not-begun',
-    promise: 'nobody changes keys of groups before the members have agreed on these',
+    guarantee: 'nobody changes keys of groups before the members have agreed on these',
     file: 'src/replica/groups/grouped-keys.ts',
     find: "if (records.group !== undefined && this.#keys.areAwaited) return { kind: 'refused', ...notBegun };",
     replace: '',
@@ -91,7 +91,7 @@ export const groupMutations: readonly Mutation[] = [
   },
   {
     name: 'groups-of-silent-founders',
-    promise: 'a founding member that starts late may hold keys from before the groups',
+    guarantee: 'a founding member that starts late may hold keys from before the groups',
     file: 'src/replica/members/level-rise.ts',
     find: 'const areWhole = record.members.every(({ id }) => isNew(id) === true);',
     replace: 'const areWhole = true;',
@@ -99,7 +99,7 @@ export const groupMutations: readonly Mutation[] = [
   },
   {
     name: 'serving-latest-record',
-    promise: 'clients of a node that was away wait until it serves the record of the others',
+    guarantee: 'clients of a node that was away wait until it serves the record of the others',
     file: 'src/replica/serving.ts',
     find: ' && !awaitsRecord();',
     replace: ';',
@@ -107,7 +107,7 @@ export const groupMutations: readonly Mutation[] = [
   },
   {
     name: 'groups-look-outside',
-    promise: 'a key from before its group was named is found where it lies',
+    guarantee: 'a key from before its group was named is found where it lies',
     file: 'src/replica/groups/outside-keys.ts',
     find: 'if (!this.#isWhole && !tree.isHere(key)) this.#doubt(key, false);',
     replace: '',
@@ -115,7 +115,7 @@ export const groupMutations: readonly Mutation[] = [
   },
   {
     name: 'groups-delete-outside',
-    promise: 'a deleted key is gone, also where it lay before its group was named',
+    guarantee: 'a deleted key is gone, also where it lay before its group was named',
     file: 'src/replica/groups/outside-keys.ts',
     find: 'if (ends(change) && tree.placeOf(key).mayBeOutside) this.#doubt(key, true);',
     replace: '',
@@ -123,7 +123,7 @@ export const groupMutations: readonly Mutation[] = [
   },
   {
     name: 'groups-mark-stays',
-    promise: 'a late write does not resurface when its key is deleted in its group',
+    guarantee: 'a late write does not resurface when its key is deleted in its group',
     file: 'src/replica/groups/outside-keys.ts',
     find: 'this.#isOpen(key, true) && tree.placeOf(key).mayBeOutside',
     replace: 'this.#isOpen(key, false) && tree.placeOf(key).mayBeOutside',
@@ -131,7 +131,7 @@ export const groupMutations: readonly Mutation[] = [
   },
   {
     name: 'groups-deletes-last',
-    promise: 'a write from before a group that arrives late does not undo a delete',
+    guarantee: 'a write from before a group that arrives late does not undo a delete',
     file: 'src/replica/groups/outside-keys.ts',
     find: "(first.kind === 'missing' && !ends)",
     replace: "first.kind === 'missing'",
@@ -139,7 +139,7 @@ export const groupMutations: readonly Mutation[] = [
   },
   {
     name: 'groups-one-takes-in',
-    promise: 'a delayed move into a group resurrects no key',
+    guarantee: 'a delayed move into a group resurrects no key',
     file: 'src/replica/groups/outside-keys.ts',
     find: 'if (!isOurs) return',
     replace: 'if (false) return',
@@ -147,7 +147,7 @@ export const groupMutations: readonly Mutation[] = [
   },
   {
     name: 'groups-one-group',
-    promise: 'keys of two groups are never changed in what only appears to be one transaction',
+    guarantee: 'keys of two groups are never changed in what only appears to be one transaction',
     file: 'src/replica/groups/keys-in-records.ts',
     find: 'if (!this.#mayHaveOthers) throw ofNoGroup(key);',
     replace: '',
@@ -155,7 +155,7 @@ export const groupMutations: readonly Mutation[] = [
   },
   {
     name: 'groups-own-versions',
-    promise: 'only the write that a key shows has its version',
+    guarantee: 'only the write that a key shows has its version',
     file: 'src/replica/groups/group-writes.ts',
     find: 'const isLast = last.get(keyText(write))?.write === write;',
     replace: 'const isLast = true;',
@@ -163,7 +163,7 @@ export const groupMutations: readonly Mutation[] = [
   },
   {
     name: 'groups-listed-once',
-    promise: 'a scan continues after the last key of a group that it has listed',
+    guarantee: 'a scan continues after the last key of a group that it has listed',
     file: 'src/replica/groups/group-scan.ts',
     find: 'const behind = compareTokens(from, place) === 0 ? from.behind : undefined;',
     replace: 'const behind = undefined;',
@@ -171,7 +171,7 @@ export const groupMutations: readonly Mutation[] = [
   },
   {
     name: 'groups-open-again',
-    promise: 'keys that keep siblings no more are looked for outside of their groups',
+    guarantee: 'keys that keep siblings no more are looked for outside of their groups',
     file: 'src/replica/members/members-requests.ts',
     find: 'before.siblings, before.groups), wholeGroups: [] };',
     replace: 'before.siblings, before.groups) };',
@@ -179,7 +179,7 @@ export const groupMutations: readonly Mutation[] = [
   },
   {
     name: 'groups-unreadable-keys',
-    promise: 'no key becomes invisible because the disk was unreadable while groups were enabled',
+    guarantee: 'no key becomes invisible because the disk was unreadable while groups were enabled',
     file: 'src/replica/groups/group-intake.ts',
     find: ' || (await hasUnreadable())',
     replace: '',
@@ -187,7 +187,7 @@ export const groupMutations: readonly Mutation[] = [
   },
   {
     name: 'groups-removed-members',
-    promise: 'no key that a removed member brings back stays invisible outside its group',
+    guarantee: 'no key that a removed member brings back stays invisible outside its group',
     file: 'src/replica/groups/group-intake.ts',
     find: '(record.removed ?? []).length === 0 && ',
     replace: '',
@@ -195,7 +195,7 @@ export const groupMutations: readonly Mutation[] = [
   },
   {
     name: 'groups-before-siblings',
-    promise: 'keys stay in their groups when others of their prefix begin to keep siblings',
+    guarantee: 'keys stay in their groups when others of their prefix begin to keep siblings',
     file: 'src/core/siblings/sibling-keys.ts',
     find: 'groups.recordOf(key) === undefined,',
     replace: 'true,',
@@ -203,7 +203,7 @@ export const groupMutations: readonly Mutation[] = [
   },
   {
     name: 'groups-restored',
-    promise: 'a key that was taken into its group is restored, and not deleted',
+    guarantee: 'a key that was taken into its group is restored, and not deleted',
     file: 'src/tools/backup/merge-backup.ts',
     find: 'if (isDelete && groupKeys.groupOf(keyBytes(key)) !== undefined) return;',
     replace: '',

@@ -8,7 +8,7 @@ const scenario = ['src/sim/scenarios/home-requests.test.ts'];
 export const homeMutations: readonly Mutation[] = [
   {
     name: 'home-request-runs-once',
-    promise: 'a request that comes twice on its way is carried out once',
+    guarantee: 'a request that comes twice on its way is carried out once',
     file: 'src/replica/regions/home-requests.ts',
     find: 'if (number <= this.#upTo || this.#ahead.has(number)) return false;',
     replace: '',
@@ -16,7 +16,7 @@ export const homeMutations: readonly Mutation[] = [
   },
   {
     name: 'home-lost-answer-is-unknown',
-    promise: 'nobody is told that nothing was changed when an answer was lost',
+    guarantee: 'nobody is told that nothing was changed when an answer was lost',
     file: 'src/replica/regions/home-requests.ts',
     find: "return { kind: 'unknown', message: `the request was forwarded",
     replace: "return { kind: 'refused', code: 'HOME_AWAY', message: `the request was forwarded",
@@ -24,7 +24,7 @@ export const homeMutations: readonly Mutation[] = [
   },
   {
     name: 'home-request-goes-no-further',
-    promise: 'a request never goes to and fro between regions that take each other for the home',
+    guarantee: 'a request never goes to and fro between regions that take each other for the home',
     file: 'src/frontends/http/http-server.ts',
     find: 'keys.handleHere(exchange, target)',
     replace: 'keys.handle(exchange, target)',
@@ -32,7 +32,7 @@ export const homeMutations: readonly Mutation[] = [
   },
   {
     name: 'home-command-goes-no-further',
-    promise: 'the same for Redis commands',
+    guarantee: 'the same for Redis commands',
     file: 'src/frontends/redis/home/served-calls.ts',
     find: 'isFarAway: true',
     replace: 'isFarAway: false',
@@ -40,7 +40,7 @@ export const homeMutations: readonly Mutation[] = [
   },
   {
     name: 'home-knows-rights',
-    promise: 'a script finds no keys at the home that its user may not have',
+    guarantee: 'a script finds no keys at the home that its user may not have',
     file: 'src/frontends/redis/home/served-calls.ts',
     find: 'rights && new Users([rights])',
     replace: 'undefined',
@@ -48,7 +48,7 @@ export const homeMutations: readonly Mutation[] = [
   },
   {
     name: 'home-keeps-order',
-    promise: 'a transaction does not overtake the commands before it on their way',
+    guarantee: 'a transaction does not overtake the commands before it on their way',
     file: 'src/frontends/redis/home/sent-calls.ts',
     find: 'if (!this.#isSending) void this.#sendAll();',
     replace: 'void this.#sendAll();',
@@ -56,7 +56,7 @@ export const homeMutations: readonly Mutation[] = [
   },
   {
     name: 'home-takes-nothing-for-the-lost',
-    promise: 'a blocking command takes nothing for a client that is cut off',
+    guarantee: 'a blocking command takes nothing for a client that is cut off',
     file: 'src/replica/regions/region-peers.ts',
     find: 'this.homeRequests.lost(peer);',
     replace: '',
@@ -64,7 +64,7 @@ export const homeMutations: readonly Mutation[] = [
   },
   {
     name: 'home-hears-who-has-given-up',
-    promise: 'the same for one whose home only stood still',
+    guarantee: 'the same for one whose home only stood still',
     file: 'src/replica/regions/home-requests.ts',
     find: "if (answer.kind === 'unknown') end();",
     replace: '',
@@ -72,7 +72,7 @@ export const homeMutations: readonly Mutation[] = [
   },
   {
     name: 'home-answer-waits-until-shown',
-    promise: 'a client reads nothing older nearby than what it was answered',
+    guarantee: 'a client reads nothing older nearby than what it was answered',
     file: 'src/frontends/shown-here.ts',
     find: 'if (awaited.size === 0) return;',
     replace: 'if (awaited.size >= 0) return;',
@@ -80,7 +80,7 @@ export const homeMutations: readonly Mutation[] = [
   },
   {
     name: 'home-judges-who-waits',
-    promise: 'a user who is removed while it waits far away gets nothing any more',
+    guarantee: 'a user who is removed while it waits far away gets nothing any more',
     file: 'src/frontends/redis/home/sent-calls.ts',
     find: 'if (refusal !== undefined) leave(() => refusal);',
     replace: '',

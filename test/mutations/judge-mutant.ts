@@ -124,7 +124,7 @@ function firstFailure(output: string): string {
 
 /** The seed that violated a guarantee, and that guarantee. */
 function brokenSeed(output: string): string {
-  const [, seed = '?', promise = 'a promise'] =
+  const [, seed = '?', guarantee = 'a promise'] =
     /seed (\d+) breaks ([\w-]+)/.exec(stripVTControlCharacters(output)) ?? [];
-  return `seed ${seed}: ${promise}`;
+  return `seed ${seed}: ${guarantee}`;
 }

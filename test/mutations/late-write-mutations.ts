@@ -13,7 +13,7 @@ const appender = 'src/storage/write/appender.ts';
 export const lateWriteMutations: readonly Mutation[] = [
   {
     name: 'replay-rewrites-keep-written',
-    promise: 'a rewrite keeps the time at which its value was written',
+    guarantee: 'a rewrite keeps the time at which its value was written',
     file: 'src/core/record/history.ts',
     find: 'repeats ? writtenOf({ wallMs, counter, actor, history }) : undefined',
     replace: 'repeats ? { wallMs, counter } : undefined',
@@ -21,7 +21,7 @@ export const lateWriteMutations: readonly Mutation[] = [
   },
   {
     name: 'replay-absent-key-is-not-written',
-    promise: 'the rewrite of an absent key is no delete of a client',
+    guarantee: 'the rewrite of an absent key is no delete of a client',
     file: keyState,
     find: 'base === undefined ? { ...history, written: this.#lastWritten } : history',
     replace: 'history',
@@ -29,7 +29,7 @@ export const lateWriteMutations: readonly Mutation[] = [
   },
   {
     name: 'replay-adopted',
-    promise: 'a round adopts a write that is later than the last write of a client',
+    guarantee: 'a round adopts a write that is later than the last write of a client',
     file: lateWrite,
     find: 'compareTimes(written, writtenOf(base)) > 0',
     replace: 'compareTimes(written, base) > 0',
@@ -37,7 +37,7 @@ export const lateWriteMutations: readonly Mutation[] = [
   },
   {
     name: 'replay-superseded',
-    promise: 'a round adopts no write that a client has overwritten',
+    guarantee: 'a round adopts no write that a client has overwritten',
     file: lateWrite,
     find: 'base === undefined || compareTimes(written, writtenOf(base)) > 0',
     replace: 'dot.wallMs > 0',
@@ -45,7 +45,7 @@ export const lateWriteMutations: readonly Mutation[] = [
   },
   {
     name: 'replay-delete-wins-over-expiry',
-    promise: 'a hinted delete wins over later updates of the expiry',
+    guarantee: 'a hinted delete wins over later updates of the expiry',
     file: keyState,
     find: 'change.isExpiryOnly === true',
     replace: 'false',
@@ -53,7 +53,7 @@ export const lateWriteMutations: readonly Mutation[] = [
   },
   {
     name: 'replay-expiry-of-redis',
-    promise: 'an EXPIRE tells the store that it leaves the value as it is',
+    guarantee: 'an EXPIRE tells the store that it leaves the value as it is',
     file: 'src/frontends/redis/key-cell.ts',
     find: '    this.#expiryChanges++;\n',
     replace: '',
@@ -61,7 +61,7 @@ export const lateWriteMutations: readonly Mutation[] = [
   },
   {
     name: 'replay-hint-waits-for-quorum',
-    promise: 'a hint stays until a quorum has the outcome of its write',
+    guarantee: 'a hint stays until a quorum has the outcome of its write',
     file: replay,
     find: 'if (isTaken || !isSettled(ofTarget)) return ofTarget;',
     replace: 'return ofTarget;',
@@ -69,7 +69,7 @@ export const lateWriteMutations: readonly Mutation[] = [
   },
   {
     name: 'replay-lost-disk-has-no-vote',
-    promise: 'a replica that has lost its disk does not decide the outcome of a replayed write',
+    guarantee: 'a replica that has lost its disk does not decide the outcome of a replayed write',
     file: 'src/replica/replica.ts',
     find: "if (arrival.path === 'replay') this.#checkVote(record);",
     replace: '',
@@ -77,7 +77,7 @@ export const lateWriteMutations: readonly Mutation[] = [
   },
   {
     name: 'replay-w1-has-a-hint',
-    promise: 'a write at fewer replicas than a quorum is in a hint before it is acknowledged',
+    guarantee: 'a write at fewer replicas than a quorum is in a hint before it is acknowledged',
     file: copies,
     find: 'hints === 0 && this.#w >= this.#quorum',
     replace: 'hints === 0',
@@ -85,7 +85,7 @@ export const lateWriteMutations: readonly Mutation[] = [
   },
   {
     name: 'replay-w-hints',
-    promise: 'without a quorum it takes W hints',
+    guarantee: 'without a quorum it takes W hints',
     file: copies,
     find: 'hints >= this.#w',
     replace: 'hints >= 1',
@@ -93,7 +93,7 @@ export const lateWriteMutations: readonly Mutation[] = [
   },
   {
     name: 'replay-cancel-waits-for-quorum',
-    promise: 'the answer of one replica cancels no hint',
+    guarantee: 'the answer of one replica cancels no hint',
     file: 'src/replica/requests/coordinate-write.ts',
     find: 'if (!this.#copies.hasQuorum(index) && needsQuorum(this.#nodeContext, record)) return true;',
     replace: '',
@@ -101,7 +101,7 @@ export const lateWriteMutations: readonly Mutation[] = [
   },
   {
     name: 'replay-hint-is-not-replaced',
-    promise: 'the hint of a consensus version never replaces that of a plain write',
+    guarantee: 'the hint of a consensus version never replaces that of a plain write',
     file: appender,
     find: 'if (record.agreed) return this.#unchanged({ changed: false, held: record.version });',
     replace: '',
@@ -109,7 +109,7 @@ export const lateWriteMutations: readonly Mutation[] = [
   },
   {
     name: 'replay-hint-is-not-hidden',
-    promise: 'a plain write below the hint of a consensus version is refused',
+    guarantee: 'a plain write below the hint of a consensus version is refused',
     file: appender,
     find: "throw new NackError('AGREED', hinted.dot);",
     replace: 'this.#operations++;',
@@ -117,7 +117,7 @@ export const lateWriteMutations: readonly Mutation[] = [
   },
   {
     name: 'replay-after-members-change',
-    promise: 'a hint for a former replica is replayed to a quorum too',
+    guarantee: 'a hint for a former replica is replayed to a quorum too',
     file: 'src/replica/repair/ownership-hygiene.ts',
     find: 'records.filter((record) => needsQuorum(this.#nodeContext, record))',
     replace: 'records.slice(0, 0)',
@@ -125,7 +125,7 @@ export const lateWriteMutations: readonly Mutation[] = [
   },
   {
     name: 'replay-into-groups',
-    promise: 'a late write reaches the group that its key has joined',
+    guarantee: 'a late write reaches the group that its key has joined',
     file: 'src/replica/groups/node-groups.ts',
     find: 'return group === undefined ? Promise',
     replace: 'return group === undefined || write.length > 0 ? Promise',
@@ -133,7 +133,7 @@ export const lateWriteMutations: readonly Mutation[] = [
   },
   {
     name: 'move-keeps-time-outside',
-    promise:
+    guarantee:
       'the move of a key into its group is no update: a late write wins although the moved value has expired',
     file: 'src/replica/groups/outside-keys.ts',
     find: "{ kind: 'delete', written };",
@@ -142,7 +142,7 @@ export const lateWriteMutations: readonly Mutation[] = [
   },
   {
     name: 'move-keeps-time-inside',
-    promise: 'a late write wins over a moved value that was rewritten before',
+    guarantee: 'a late write wins over a moved value that was rewritten before',
     file: 'src/replica/groups/outside-keys.ts',
     find: 'trees: place.copied }, dot, written);',
     replace: 'trees: place.copied }, dot);',
@@ -150,7 +150,7 @@ export const lateWriteMutations: readonly Mutation[] = [
   },
   {
     name: 'replay-import-yields',
-    promise: 'an import has no effect on a key that was written or deleted since',
+    guarantee: 'an import has no effect on a key that was written or deleted since',
     file: 'src/replica/consensus/decide.ts',
     find: 'if (state.supersedes(made)) continue;',
     replace: '',
@@ -158,7 +158,7 @@ export const lateWriteMutations: readonly Mutation[] = [
   },
   {
     name: 'replay-import-yields-in-groups',
-    promise: 'an import does not revive a key that was deleted from its group since the read',
+    guarantee: 'an import does not revive a key that was deleted from its group since the read',
     file: 'src/replica/groups/group-writes.ts',
     find: 'if (held === undefined) return context;',
     replace: 'if (held === undefined) return undefined;',
@@ -166,7 +166,7 @@ export const lateWriteMutations: readonly Mutation[] = [
   },
   {
     name: 'replay-renewal-is-a-rewrite',
-    promise: 'a renewal is no write of a client',
+    guarantee: 'a renewal is no write of a client',
     file: 'src/replica/caches/used-keys.ts',
     find: 'isUsed && isInGroup ? changeTo(held, writtenTime(held.dot))',
     replace: 'isUsed ? changeTo(held)',
@@ -174,7 +174,7 @@ export const lateWriteMutations: readonly Mutation[] = [
   },
   {
     name: 'replay-evicted-base-fast',
-    promise: 'the fast path builds on no evicted version',
+    guarantee: 'the fast path builds on no evicted version',
     file: 'src/core/consensus/acceptor.ts',
     find: 'if (base !== undefined && mayBeForgotten(state, base)) return claimed(ballot);',
     replace: '',
@@ -182,7 +182,7 @@ export const lateWriteMutations: readonly Mutation[] = [
   },
   {
     name: 'replay-evicted-base-prepared',
-    promise: 'a prepared round builds on no evicted version',
+    guarantee: 'a prepared round builds on no evicted version',
     file: 'src/replica/consensus/paxos-phases.ts',
     find: 'isEvicted ? undefined : newest &&',
     replace: 'newest &&',
@@ -190,7 +190,7 @@ export const lateWriteMutations: readonly Mutation[] = [
   },
   {
     name: 'replay-evicted-key-was-written',
-    promise: 'an absent key of a cache may have been written up to the cutoff',
+    guarantee: 'an absent key of a cache may have been written up to the cutoff',
     file: keyState,
     find: 'this.promised.cutoffMs ?? 0',
     replace: '0',
@@ -198,7 +198,7 @@ export const lateWriteMutations: readonly Mutation[] = [
   },
   {
     name: 'replay-intent-keeps-cutoff',
-    promise: 'an intent on an absent key stores the eviction cutoff',
+    guarantee: 'an intent on an absent key stores the eviction cutoff',
     file: 'src/replica/consensus/late-writes.ts',
     find: 'if (cutoffMs === 0) return undefined;',
     replace: 'if (cutoffMs >= 0) return undefined;',
@@ -206,7 +206,7 @@ export const lateWriteMutations: readonly Mutation[] = [
   },
   {
     name: 'replay-intent-needs-cutoff',
-    promise: 'a replica with a cutoff refuses a fast intent on an absent key',
+    guarantee: 'a replica with a cutoff refuses a fast intent on an absent key',
     file: 'src/core/consensus/acceptor.ts',
     find: 'if (base === undefined && mayKeepAbsent && state.cutoffMs > 0) return claimed(ballot);',
     replace: '',
@@ -214,7 +214,7 @@ export const lateWriteMutations: readonly Mutation[] = [
   },
   {
     name: 'replay-evicted-is-no-vote',
-    promise: 'a replica that has evicted a key does not count for the quorum of a replayed write',
+    guarantee: 'a replica that has evicted a key does not count for the quorum of a replayed write',
     file: replay,
     find: 'refusalOf(replica) === undefined)',
     replace: 'isSettled(refusalOf(replica)))',
@@ -222,7 +222,7 @@ export const lateWriteMutations: readonly Mutation[] = [
   },
   {
     name: 'replay-abort-proves-nothing',
-    promise: 'a read does not return a before image merely because the record says aborted',
+    guarantee: 'a read does not return a before image merely because the record says aborted',
     file: 'src/replica/transactions/ledger-reads.ts',
     find: 'if (read.entry?.isCommitted === true) return outcomeOf(after);',
     replace:
@@ -231,7 +231,7 @@ export const lateWriteMutations: readonly Mutation[] = [
   },
   {
     name: 'replay-rebuilding-takes-all',
-    promise: 'a replica that is being rebuilt needs no round to take a version',
+    guarantee: 'a replica that is being rebuilt needs no round to take a version',
     file: 'src/core/consensus/acceptor.ts',
     find: ' || state.isRebuilding === true',
     replace: '',
@@ -239,7 +239,7 @@ export const lateWriteMutations: readonly Mutation[] = [
   },
   {
     name: 'replay-rebuilding-past-promises',
-    promise: 'a restarted founder vouches again although its own promise refuses a version',
+    guarantee: 'a restarted founder vouches again although its own promise refuses a version',
     file: 'src/replica/repair/anti-entropy-session.ts',
     find: "if (refusal.code === 'CLAIMED' && vouching.wasCompleteAtPromises(partition)) continue;",
     replace: '',

@@ -5,7 +5,7 @@ import type { Mutation } from './mutation.ts';
 export const logTailMutations: readonly Mutation[] = [
   {
     name: 'tail-knows-what-it-lost',
-    promise: 'the in-memory log tail returns no bytes that were overwritten',
+    guarantee: 'the in-memory log tail returns no bytes that were overwritten',
     file: 'src/storage/log/byte-ring.ts',
     find: 'if (position < this.#end - this.capacity) return undefined;',
     replace: '',
@@ -13,7 +13,7 @@ export const logTailMutations: readonly Mutation[] = [
   },
   {
     name: 'tail-knows-its-gaps',
-    promise: 'entries that the in-memory log tail omits are read from disk',
+    guarantee: 'entries that the in-memory log tail omits are read from disk',
     file: 'src/storage/log/log-tail.ts',
     find: 'if (offset < segment.tailFrom || offset + length > segment.tailTo) return undefined;',
     replace: '',
@@ -21,7 +21,7 @@ export const logTailMutations: readonly Mutation[] = [
   },
   {
     name: 'damage-is-judged-by-the-disk',
-    promise: 'a copy in memory does not hide corruption that was found on disk',
+    guarantee: 'a copy in memory does not hide corruption that was found on disk',
     file: 'src/storage/read/log-reader.ts',
     find: 'if (this.#hasDamage || table.isDamagedAt(slot)) return undefined;',
     replace: '',
@@ -29,7 +29,7 @@ export const logTailMutations: readonly Mutation[] = [
   },
   {
     name: 'memory-does-not-condemn-the-disk',
-    promise: 'a corrupt copy in memory is not taken for damage of the disk',
+    guarantee: 'a corrupt copy in memory is not taken for damage of the disk',
     file: 'src/storage/read/remembered-record.ts',
     find: 'if (error instanceof StoreError) return undefined;',
     replace: '',
@@ -37,7 +37,7 @@ export const logTailMutations: readonly Mutation[] = [
   },
   {
     name: 'tail-begins-with-the-header',
-    promise: 'the in-memory log tail has each entry at its file offset',
+    guarantee: 'the in-memory log tail has each entry at its file offset',
     file: 'src/storage/log/log-writer.ts',
     find: 'keep(segment, isFirst ? 0 : offset, chunks)',
     replace: 'keep(segment, offset, chunks)',
@@ -45,7 +45,7 @@ export const logTailMutations: readonly Mutation[] = [
   },
   {
     name: 'remembered-record-has-the-key',
-    promise: 'a record in memory is not answered for another key of its token',
+    guarantee: 'a record in memory is not answered for another key of its token',
     file: 'src/storage/read/remembered-record.ts',
     find: 'record?.hasKey(key) !== true || ',
     replace: 'record === undefined || ',
@@ -53,7 +53,7 @@ export const logTailMutations: readonly Mutation[] = [
   },
   {
     name: 'remembered-record-has-the-version',
-    promise: 'a copy in memory is not returned if the index has another version',
+    guarantee: 'a copy in memory is not returned if the index has another version',
     file: 'src/storage/read/remembered-record.ts',
     find: ' || !holdsVersionOf(record, table, slot)',
     replace: '',
@@ -61,7 +61,7 @@ export const logTailMutations: readonly Mutation[] = [
   },
   {
     name: 'remembered-record-is-verified',
-    promise: 'a bit flip in memory is not returned to a client',
+    guarantee: 'a bit flip in memory is not returned to a client',
     file: 'src/storage/read/remembered-record.ts',
     find: 'return verifyRecord(record, checksum) ? record : undefined;',
     replace: 'return record;',

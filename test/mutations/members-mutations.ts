@@ -5,7 +5,7 @@ import type { Mutation } from './mutation.ts';
 export const membersMutations: readonly Mutation[] = [
   {
     name: 'members-leave-without-hints',
-    promise: 'a member that has reported that it holds nothing takes no further hint',
+    guarantee: 'a member that has reported that it holds nothing takes no further hint',
     file: 'src/replica/tenure.ts',
     find: 'refusesHints: terms.isOnItsWayOut,',
     replace: '',
@@ -13,7 +13,7 @@ export const membersMutations: readonly Mutation[] = [
   },
   {
     name: 'nodes-file-gives-partitions',
-    promise:
+    guarantee:
       'after an edited nodes file, a new owner reports no key as missing or stale that an old owner has yet to hand off',
     file: 'src/replica/vouching.ts',
     find: 'return !isFromFile || this.#isHandedOver(partition, doubted, isUp);',
@@ -22,7 +22,7 @@ export const membersMutations: readonly Mutation[] = [
   },
   {
     name: 'nodes-file-takes-out-owners',
-    promise: 'no cluster starts without the nodes that alone have some of its keys',
+    guarantee: 'no cluster starts without the nodes that alone have some of its keys',
     file: 'src/replica/node-process.ts',
     find: 'if (!isGaining) return;',
     replace: 'if (!isGaining || gone.length > 0) return;',
@@ -30,7 +30,7 @@ export const membersMutations: readonly Mutation[] = [
   },
   {
     name: 'level-removed-members-wait',
-    promise: 'a cluster record has no field that some member would drop',
+    guarantee: 'a cluster record has no field that some member would drop',
     file: 'src/core/ring/cluster-record.ts',
     find: ' && record.level >= levelFor.removedMembers',
     replace: '',
@@ -38,7 +38,7 @@ export const membersMutations: readonly Mutation[] = [
   },
   {
     name: 'level-shared-settings-wait',
-    promise: 'no setting travels in the cluster record while some member would drop it',
+    guarantee: 'no setting travels in the cluster record while some member would drop it',
     file: 'src/core/ring/cluster-record.ts',
     find: 'if (record.level < levelFor.sharedSettings) {',
     replace: 'if (record.level < 0) {',
@@ -46,7 +46,7 @@ export const membersMutations: readonly Mutation[] = [
   },
   {
     name: 'level-waits-for-the-operator',
-    promise:
+    guarantee:
       'where one nodes file leaves the rise of the compatibility level to the operator, no member raises it unasked',
     file: 'src/replica/members/level-rise.ts',
     find: 'if (waiting.length === 0) {',
@@ -55,7 +55,7 @@ export const membersMutations: readonly Mutation[] = [
   },
   {
     name: 'level-waits-for-answers',
-    promise: 'a member that does not answer in time may leave the rise to the operator, too',
+    guarantee: 'a member that does not answer in time may leave the rise to the operator, too',
     file: 'src/replica/members/level-rise.ts',
     find: 'if (replies.some(([, reply]) => reply === undefined)) return;',
     replace: '',
@@ -63,7 +63,7 @@ export const membersMutations: readonly Mutation[] = [
   },
   {
     name: 'level-of-a-new-cluster',
-    promise: 'a new cluster does not wait for founding members that never start',
+    guarantee: 'a new cluster does not wait for founding members that never start',
     file: 'src/replica/members/level-rise.ts',
     find: 'const unheard = hasWaited && this.#isFounding(record) ? latestLevel : 0;',
     replace: 'const unheard = 0;',
@@ -71,7 +71,7 @@ export const membersMutations: readonly Mutation[] = [
   },
   {
     name: 'changes-at-one-moment',
-    promise: 'a membership change that lost a race is retried',
+    guarantee: 'a membership change that lost a race is retried',
     file: 'src/replica/members/membership.ts',
     find: 'Math.ceil(attemptMs)',
     replace: 'attemptMs',
@@ -79,7 +79,7 @@ export const membersMutations: readonly Mutation[] = [
   },
   {
     name: 'level-refused-by-earlier-voters',
-    promise: 'an earlier release votes for no cluster record that it would truncate',
+    guarantee: 'an earlier release votes for no cluster record that it would truncate',
     file: 'src/protocol/record-messages.ts',
     find: 'return record.level === firstLevel ?',
     replace: 'return record.level >= firstLevel ?',
@@ -87,7 +87,7 @@ export const membersMutations: readonly Mutation[] = [
   },
   {
     name: 'level-on-disk',
-    promise: 'an earlier program refuses the disk of a cluster whose compatibility level has risen',
+    guarantee: 'an earlier program refuses the disk of a cluster whose compatibility level has risen',
     file: 'src/storage/node-files/cluster-file.ts',
     find: 'return Math.max(...levels);',
     replace: 'return Math.min(firstLevel, ...levels);',
@@ -95,7 +95,7 @@ export const membersMutations: readonly Mutation[] = [
   },
   {
     name: 'members-votes-are-kept',
-    promise: 'a vote is on disk before it is sent',
+    guarantee: 'a vote is on disk before it is sent',
     file: 'src/replica/members/membership.ts',
     find: 'return { ...state, vote };',
     replace: 'return state;',
@@ -103,7 +103,7 @@ export const membersMutations: readonly Mutation[] = [
   },
   {
     name: 'members-accepted-records-are-taken-over',
-    promise: 'a record that may be decided already is proposed again, not replaced',
+    guarantee: 'a record that may be decided already is proposed again, not replaced',
     file: 'src/replica/members/membership.ts',
     find: 'const record = accepted?.record ?? proposed;',
     replace: 'const record = proposed;',
@@ -111,7 +111,7 @@ export const membersMutations: readonly Mutation[] = [
   },
   {
     name: 'members-votes-are-bound-to-disks',
-    promise: 'a replaced disk has no vote before a record names it',
+    guarantee: 'a replaced disk has no vote before a record names it',
     file: 'src/core/ring/ballot.ts',
     find: `return known === '' ? isFirstDisk : known === disk;`,
     replace: 'return true;',
@@ -119,7 +119,7 @@ export const membersMutations: readonly Mutation[] = [
   },
   {
     name: 'members-replaced-disks-are-named',
-    promise: 'a node whose disk was replaced gets its vote back automatically',
+    guarantee: 'a node whose disk was replaced gets its vote back automatically',
     file: 'src/replica/members/membership.ts',
     find: 'return lacksVote ? here(withNextVersion) : undefined;',
     replace: 'return undefined;',
@@ -127,7 +127,7 @@ export const membersMutations: readonly Mutation[] = [
   },
   {
     name: 'members-majority-is-not-removed',
-    promise: 'a majority continues, although the other members have given up on all of its members',
+    guarantee: 'a majority continues, although the other members have given up on all of its members',
     file: 'src/replica/members/membership.ts',
     find: ' || this.#hasMajority()) return;',
     replace: ') return;',
@@ -135,7 +135,7 @@ export const membersMutations: readonly Mutation[] = [
   },
   {
     name: 'members-repeated-write-keeps-its-dot',
-    promise: 'a write that is sent again after the owners have changed takes effect once',
+    guarantee: 'a write that is sent again after the owners have changed takes effect once',
     file: 'src/replica/requests/request-sender.ts',
     find: 'this.#sendPlain([write], spentMs, end, outcome.dot);',
     replace: 'this.#sendPlain([write], spentMs, end);',
@@ -143,7 +143,7 @@ export const membersMutations: readonly Mutation[] = [
   },
   {
     name: 'members-late-answers-are-void',
-    promise: 'an answer that comes after the owners have changed counts for nothing',
+    guarantee: 'an answer that comes after the owners have changed counts for nothing',
     file: 'src/replica/requests/request-sender.ts',
     find: 'return !this.#stopping && (calls.isOver || (calls.isBehind && isFailure));',
     replace: 'return !this.#stopping && (calls.isOver || calls.isBehind) && isFailure;',
@@ -151,7 +151,7 @@ export const membersMutations: readonly Mutation[] = [
   },
   {
     name: 'members-what-was-let-in-is-awaited',
-    promise: 'new owners compare with nobody who is still storing a write of the former epoch',
+    guarantee: 'new owners compare with nobody who is still storing a write of the former epoch',
     file: 'src/replica/tenure.ts',
     find: 'await this.replica.whenIdle();',
     replace: '',
@@ -159,7 +159,7 @@ export const membersMutations: readonly Mutation[] = [
   },
   {
     name: 'members-writes-need-both-sets',
-    promise: 'a write needs W of the owners before and W of those after a move',
+    guarantee: 'a write needs W of the owners before and W of those after a move',
     file: 'src/core/quorum.ts',
     find: 'return Math.min(counts & 0xffff, counts >>> 16);',
     replace: 'return counts & 0xffff;',
@@ -167,7 +167,7 @@ export const membersMutations: readonly Mutation[] = [
   },
   {
     name: 'members-shown-versions-are-held-by-both',
-    promise: 'what a read shows is held by R of the new owners too',
+    guarantee: 'what a read shows is held by R of the new owners too',
     file: 'src/core/quorum.ts',
     find: 'return fewest(this.#count(',
     replace: 'return 0xffff & (this.#count(',
@@ -175,7 +175,7 @@ export const membersMutations: readonly Mutation[] = [
   },
   {
     name: 'members-owners-to-be-vouch-for-nothing',
-    promise: 'only the old owners can report a moving key as missing',
+    guarantee: 'only the old owners can report a moving key as missing',
     file: 'src/core/quorum.ts',
     find: '(before.includes(node) ? inBefore : 0)',
     replace: '(owners.includes(node) ? inBefore : 0)',
@@ -183,7 +183,7 @@ export const membersMutations: readonly Mutation[] = [
   },
   {
     name: 'members-compare-with-enough-owners',
-    promise: 'a new owner has compared its data with old owners that together have every write',
+    guarantee: 'a new owner has compared its data with old owners that together have every write',
     file: 'src/core/ring/cluster-record.ts',
     find: 'return Math.min(owners, n - Math.min(r, w, Math.floor(n / 2) + 1) + 1);',
     replace: 'return Math.min(owners, n - Math.min(r, w, Math.floor(n / 2) + 1));',
@@ -191,7 +191,7 @@ export const membersMutations: readonly Mutation[] = [
   },
   {
     name: 'members-compare-anew-for-each-move',
-    promise: 'what was fetched for an earlier move does not count for the next one',
+    guarantee: 'what was fetched for an earlier move does not count for the next one',
     file: 'src/replica/vouching.ts',
     find: '({ partition, isNew }) => !isNew && vouched.has(partition),',
     replace: '({ partition }) => vouched.has(partition),',
@@ -199,7 +199,7 @@ export const membersMutations: readonly Mutation[] = [
   },
   {
     name: 'members-old-plans-are-refused',
-    promise: 'a plan is applied as it was shown, or not at all',
+    guarantee: 'a plan is applied as it was shown, or not at all',
     file: 'src/core/ring/cluster-record.ts',
     find: 'if (options.version !== record.version) {',
     replace: 'if (options.version > record.version) {',
@@ -207,7 +207,7 @@ export const membersMutations: readonly Mutation[] = [
   },
   {
     name: 'members-lost-copies-are-refused',
-    promise: 'a change that may lose writes is refused, and names the partitions',
+    guarantee: 'a change that may lose writes is refused, and names the partitions',
     file: 'src/replica/members/members-requests.ts',
     find: 'if (lost.length === 0 || options.acceptLoss) return next;',
     replace: 'if (lost.length >= 0 || options.acceptLoss) return next;',
@@ -215,7 +215,8 @@ export const membersMutations: readonly Mutation[] = [
   },
   {
     name: 'members-floors-wait-for-removed-ones',
-    promise: 'a removed member that comes back brings nothing that was deleted meanwhile, and loses nothing',
+    guarantee:
+      'a removed member that comes back brings nothing that was deleted meanwhile, and loses nothing',
     file: 'src/replica/floor/stability-floor.ts',
     find: 'this.#members = [...config.members.map(({ id }) => id), ...options.removed];',
     replace: 'this.#members = config.members.map(({ id }) => id);',
@@ -223,7 +224,7 @@ export const membersMutations: readonly Mutation[] = [
   },
   {
     name: 'members-sloppy-losses-are-told',
-    promise: 'the plan says if removed members may have acknowledged writes among themselves',
+    guarantee: 'the plan says if removed members may have acknowledged writes among themselves',
     file: 'src/core/ring/cluster-record.ts',
     find: `quorumMode === 'sloppy' && lost > 0`,
     replace: 'lost < 0',
@@ -231,7 +232,7 @@ export const membersMutations: readonly Mutation[] = [
   },
   {
     name: 'members-can-always-decide',
-    promise: 'a change of owners leaves members that can decide on the next one',
+    guarantee: 'a change of owners leaves members that can decide on the next one',
     file: 'src/replica/members/membership.ts',
     find: 'areDone && canDecide(next, isUp)',
     replace: 'areDone',

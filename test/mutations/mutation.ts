@@ -10,7 +10,7 @@ export interface Mutation {
   /** Kebab case; `npm run mutants -- --only NAME` runs one. */
   readonly name: string;
   /** The guarantee that the line enforces, as a statement. */
-  readonly promise: string;
+  readonly guarantee: string;
   /** The file, from the root of the repository. */
   readonly file: string;
   /** The text that is replaced; it occurs exactly once in the file. */

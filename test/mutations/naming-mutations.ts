@@ -7,7 +7,7 @@ const tests = ['test/simulation/named-node.test.ts'];
 export const namingMutations: readonly Mutation[] = [
   {
     name: 'named-node-needs-quorum',
-    promise: 'a node that has lost its quorum is not named',
+    guarantee: 'a node that has lost its quorum is not named',
     file: 'src/replica/naming/node-naming.ts',
     find: 'const canServe = hasQuorum && lasting',
     replace: 'const canServe = lasting',
@@ -15,7 +15,7 @@ export const namingMutations: readonly Mutation[] = [
   },
   {
     name: 'named-node-survives-a-broken-link',
-    promise: 'all nodes name the same node while one of them cannot reach it',
+    guarantee: 'all nodes name the same node while one of them cannot reach it',
     file: 'src/replica/naming/choose-named.ts',
     find: 'if (isConfirmed(kept, heard) ||',
     replace: 'if (kept.seesNamed ||',
@@ -23,7 +23,7 @@ export const namingMutations: readonly Mutation[] = [
   },
   {
     name: 'named-node-hands-over',
-    promise: 'a node that is stopped on purpose hands over first',
+    guarantee: 'a node that is stopped on purpose hands over first',
     file: 'src/replica/node-process.ts',
     find: 'await this.#node?.naming.handOver();',
     replace: '',
@@ -31,7 +31,7 @@ export const namingMutations: readonly Mutation[] = [
   },
   {
     name: 'sentinel-channels-carry-no-messages',
-    promise: 'a subscriber without a login gets no message of a client',
+    guarantee: 'a subscriber without a login gets no message of a client',
     file: 'src/frontends/redis/pubsub/session-subscriptions.ts',
     find: 'if (!this.#hasRight(pattern',
     replace: 'if (!this.isAllowed(pattern',

@@ -5,7 +5,7 @@ import type { Mutation } from './mutation.ts';
 export const operatorMutations: readonly Mutation[] = [
   {
     name: 'spare-needs-disks-with-room',
-    promise: 'no node is called spare while the disk of another one is full',
+    guarantee: 'no node is called spare while the disk of another one is full',
     file: 'src/replica/operator/spare-check.ts',
     find: 'if (!takesRecords)',
     replace: 'if (timeoutMs < 0)',
@@ -13,7 +13,7 @@ export const operatorMutations: readonly Mutation[] = [
   },
   {
     name: 'spare-needs-quick-disks',
-    promise: 'no node is called spare while the disk of another one is slow, even if that disk is idle',
+    guarantee: 'no node is called spare while the disk of another one is slow, even if that disk is idle',
     file: 'src/replica/operator/spare-check.ts',
     find: 'if (hasSlowDisk === true) return [slowDisk];',
     replace: '',
@@ -21,7 +21,7 @@ export const operatorMutations: readonly Mutation[] = [
   },
   {
     name: 'slow-disk-is-told',
-    promise: 'an operator hears of a disk that takes long for each write',
+    guarantee: 'an operator hears of a disk that takes long for each write',
     file: 'src/replica/operator/node-status.ts',
     find: 'if (slowCommitMs === undefined) return undefined;',
     replace: 'if (slowCommitMs !== -1) return undefined;',
@@ -29,7 +29,7 @@ export const operatorMutations: readonly Mutation[] = [
   },
   {
     name: 'slow-disk-and-stamps',
-    promise: 'a slow disk does not delay the timestamps of writes that other replicas store quickly',
+    guarantee: 'a slow disk does not delay the timestamps of writes that other replicas store quickly',
     file: 'src/replica/peers/node-clock.ts',
     find: 'savesAhead * (this.monotonicNow - beganAtMs),',
     replace: '0,',
@@ -37,7 +37,7 @@ export const operatorMutations: readonly Mutation[] = [
   },
   {
     name: 'slow-disk-after-a-pause',
-    promise: 'a slow disk does not delay the timestamp of the first write after a pause',
+    guarantee: 'a slow disk does not delay the timestamp of the first write after a pause',
     file: 'src/replica/peers/node-clock.ts',
     find: 'else if (this.#aheadMs > boundAheadMs) this.reserve(this.#hasPromised)?.catch(() => undefined);',
     replace: '',
@@ -45,7 +45,7 @@ export const operatorMutations: readonly Mutation[] = [
   },
   {
     name: 'scrub-by-itself',
-    promise: 'corruption in data that nobody reads is found automatically',
+    guarantee: 'corruption in data that nobody reads is found automatically',
     file: 'src/replica/operator/node-operator.ts',
     find: 'this.#scrubs.start();',
     replace: '',
@@ -53,7 +53,7 @@ export const operatorMutations: readonly Mutation[] = [
   },
   {
     name: 'one-scrub-at-a-time',
-    promise: 'a second scrub does not hide the progress of the first',
+    guarantee: 'a second scrub does not hide the progress of the first',
     file: 'src/replica/repair/scrub-loop.ts',
     find: `if (this.#newest?.state === 'running') {`,
     replace: 'if (this.#completed < 0) {',
@@ -61,7 +61,7 @@ export const operatorMutations: readonly Mutation[] = [
   },
   {
     name: 'one-job-at-a-time',
-    promise: 'a second repair is refused while one is in flight',
+    guarantee: 'a second repair is refused while one is in flight',
     file: 'src/frontends/http/admin/maintenance-job.ts',
     find: `if (this.#state === 'running') {`,
     replace: 'if (this.#number < 0) {',
@@ -69,7 +69,7 @@ export const operatorMutations: readonly Mutation[] = [
   },
   {
     name: 'arrival-of-what-changed',
-    promise: 'why reports how a version first arrived, not who sent it again',
+    guarantee: 'why reports how a version first arrived, not who sent it again',
     file: 'src/replica/replica.ts',
     find: 'if (result.changed) {',
     replace: 'if (!result.changed) this.noteArrival(record, origin, wallMs);\n    if (result.changed) {',
@@ -77,7 +77,7 @@ export const operatorMutations: readonly Mutation[] = [
   },
   {
     name: 'arrival-of-this-very-version',
-    promise: 'the origin of one version is not reported for another',
+    guarantee: 'the origin of one version is not reported for another',
     file: 'src/replica/arrival-memory.ts',
     find: 'sought.every((word, index) => words[at + index] === word)',
     replace: 'sought[1] === words[at + 1]',
@@ -85,7 +85,7 @@ export const operatorMutations: readonly Mutation[] = [
   },
   {
     name: 'level-needs-every-owner',
-    promise: 'a key is reported as in sync only if every replica can read its version',
+    guarantee: 'a key is reported as in sync only if every replica can read its version',
     file: 'src/replica/operator/key-trace.ts',
     find: 'if (answer === undefined || answer.failure !== undefined) return false;',
     replace: 'if (answer === undefined) return true;',

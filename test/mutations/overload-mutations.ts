@@ -5,7 +5,7 @@ import type { Mutation } from './mutation.ts';
 export const overloadMutations: readonly Mutation[] = [
   {
     name: 'admission-limit-holds',
-    promise: 'no request starts while the admission limit is reached',
+    guarantee: 'no request starts while the admission limit is reached',
     file: 'src/replica/requests/admission-gate.ts',
     find: 'if (this.#inFlight >= this.#limitNow) return false;',
     replace: '',
@@ -13,7 +13,7 @@ export const overloadMutations: readonly Mutation[] = [
   },
   {
     name: 'admission-queue-bounded',
-    promise: 'the admission queue never exceeds its bound',
+    guarantee: 'the admission queue never exceeds its bound',
     file: 'src/replica/requests/admission-gate.ts',
     find: 'if (this.queued >= replicaLimits.admissionQueueMax) {',
     replace: 'if (this.queued >= Number.MAX_SAFE_INTEGER) {',
@@ -21,7 +21,7 @@ export const overloadMutations: readonly Mutation[] = [
   },
   {
     name: 'admission-wait-bounded',
-    promise: 'a request that waited too long for admission is refused with that reason',
+    guarantee: 'a request that waited too long for admission is refused with that reason',
     file: 'src/replica/requests/admission-gate.ts',
     find: ' && waiter.sinceMs > tooOldMs',
     replace: '',
@@ -29,7 +29,7 @@ export const overloadMutations: readonly Mutation[] = [
   },
   {
     name: 'admission-deadline-of-the-client',
-    promise: 'a request does not begin after the time that its client gave it',
+    guarantee: 'a request does not begin after the time that its client gave it',
     file: 'src/replica/requests/admission-gate.ts',
     find: 'if (nowMs < waiter.untilMs && ',
     replace: 'if (',
@@ -37,7 +37,7 @@ export const overloadMutations: readonly Mutation[] = [
   },
   {
     name: 'nothing-begins-for-a-client-that-has-gone',
-    promise: 'a write whose client has closed its connection while it waited is not begun',
+    guarantee: 'a write whose client has closed its connection while it waited is not begun',
     file: 'src/replica/requests/admission-gate.ts',
     find: 'if (waiter.client?.isGone === true) {',
     replace: 'if (waiter.client === null) {',
@@ -45,7 +45,7 @@ export const overloadMutations: readonly Mutation[] = [
   },
   {
     name: 'after-a-pause-connections-are-read-to-their-end',
-    promise: 'a write whose client gave up while this process stalled is not begun',
+    guarantee: 'a write whose client gave up while this process stalled is not begun',
     file: 'src/replica/requests/stall-detector.ts',
     find: 'if (stoodMs < standstillMsMin) return;',
     replace: 'if (stoodMs >= 0) return;',
@@ -53,7 +53,7 @@ export const overloadMutations: readonly Mutation[] = [
   },
   {
     name: 'own-pause-refuses-nobody',
-    promise: 'a node refuses no client because of its own stall',
+    guarantee: 'a node refuses no client because of its own stall',
     file: 'src/replica/requests/admission-gate.ts',
     find: 'const isHeldUp = stoodStill || this.#closed > 0;',
     replace: 'const isHeldUp = this.#closed > 0;',
@@ -61,7 +61,7 @@ export const overloadMutations: readonly Mutation[] = [
   },
   {
     name: 'hanging-requests-are-no-load',
-    promise: 'requests that hang on other nodes do not keep the rest from beginning',
+    guarantee: 'requests that hang on other nodes do not keep the rest from beginning',
     file: 'src/core/admission-limit.ts',
     find: 'if (wasReached) this.#set(this.#value * growth.far);\n',
     replace: '\n',
@@ -69,7 +69,7 @@ export const overloadMutations: readonly Mutation[] = [
   },
   {
     name: 'admission-floor',
-    promise: 'however slow a disk or a peer is, some requests are in flight',
+    guarantee: 'however slow a disk or a peer is, some requests are in flight',
     file: 'src/core/admission-limit.ts',
     find: 'Math.max(this.#bounds.min, value)',
     replace: 'value',
@@ -77,7 +77,7 @@ export const overloadMutations: readonly Mutation[] = [
   },
   {
     name: 'expired-questions-dropped',
-    promise: 'a node drops the requests of peers that have given up',
+    guarantee: 'a node drops the requests of peers that have given up',
     file: 'src/replica/request-handler.ts',
     find: 'return ageMs > request.timeoutMs + ageErrorMs;',
     replace: 'return ageMs < 0;',
@@ -85,7 +85,7 @@ export const overloadMutations: readonly Mutation[] = [
   },
   {
     name: 'late-records-are-kept',
-    promise: 'a record is stored however late it comes',
+    guarantee: 'a record is stored however late it comes',
     file: 'src/replica/request-handler.ts',
     find: '    default:\n      return false;',
     replace: "    default:\n      return request.kind === 'put' && ageMs > 1_000;",
@@ -93,7 +93,7 @@ export const overloadMutations: readonly Mutation[] = [
   },
   {
     name: 'later-questions-have-less-time',
-    promise: 'nobody works on a read for longer than its client waits',
+    guarantee: 'nobody works on a read for longer than its client waits',
     file: 'src/replica/requests/read-fan-out.ts',
     find: 'Math.ceil(deadlineMs - clock.monotonicNow())',
     replace: '1_000',
@@ -101,7 +101,7 @@ export const overloadMutations: readonly Mutation[] = [
   },
   {
     name: 'crowded-pipelines-wait',
-    promise: 'a connection that pipelines starts no second request while many wait',
+    guarantee: 'a connection that pipelines starts no second request while many wait',
     file: 'src/frontends/redis/connection/redis-connection.ts',
     find: 'if (this.session.node.isCrowded) return false;',
     replace: '',
@@ -109,7 +109,7 @@ export const overloadMutations: readonly Mutation[] = [
   },
   {
     name: 'long-values-take-turns',
-    promise: 'values that fill the queues of disks and peers are not all begun at once',
+    guarantee: 'values that fill the queues of disks and peers are not all begun at once',
     file: 'src/replica/requests/long-writes.ts',
     find: 'if (this.#bytesUnderWay > 0 && bytes > replicaLimits.longWriteBytesMax) return;',
     replace: '',
@@ -117,7 +117,7 @@ export const overloadMutations: readonly Mutation[] = [
   },
   {
     name: 'waiting-is-no-lagging-clock',
-    promise: 'a write that waited long in flight is stored, and nobody blames the clock of its coordinator',
+    guarantee: 'a write that waited long in flight is stored, and nobody blames the clock of its coordinator',
     file: 'src/replica/request-handler.ts',
     find: 'ageMsMax === undefined ? undefined : ageMsMax + waitedMs',
     replace: 'ageMsMax',

@@ -10,7 +10,7 @@ const sweep = 'src/replica/pages/page-sweep.test.ts';
 export const pageMutations: readonly Mutation[] = [
   {
     name: 'pages-before-versions',
-    promise: 'a version is on the disk with its pages or not at all',
+    guarantee: 'a version is on the disk with its pages or not at all',
     file: 'src/storage/log/group-commit.ts',
     find: 'if (run.pages === undefined && this.#firstPassable() < this.#queue.length) return false;',
     replace: 'if (this.#firstPassable() < this.#queue.length) return false;',
@@ -18,7 +18,7 @@ export const pageMutations: readonly Mutation[] = [
   },
   {
     name: 'pages-no-version-without',
-    promise: 'an owner takes a version only where all its pages are',
+    guarantee: 'an owner takes a version only where all its pages are',
     file: 'src/replica/replica.ts',
     find: 'isTorn ? this.#storeTrees(run, arrival) : ',
     replace: '',
@@ -26,7 +26,7 @@ export const pageMutations: readonly Mutation[] = [
   },
   {
     name: 'pages-leaves-first',
-    promise: 'a replica that has a page has all pages below it',
+    guarantee: 'a replica that has a page has all pages below it',
     file: 'src/replica/pages/whole-trees.ts',
     find: 'if (!(await this.#bring(tree, below, given))) return false;',
     replace: 'void this.#bring(tree, below, given);',
@@ -34,7 +34,7 @@ export const pageMutations: readonly Mutation[] = [
   },
   {
     name: 'pages-of-the-line',
-    promise: 'only versions that were made from a stored one share its older pages',
+    guarantee: 'only versions that were made from a stored one share its older pages',
     file: 'src/replica/pages/whole-trees.ts',
     find: "fateOf(stored, record, 0) === 'took-effect'",
     replace: 'true',
@@ -42,7 +42,7 @@ export const pageMutations: readonly Mutation[] = [
   },
   {
     name: 'pages-of-owners-to-be',
-    promise: 'a pending owner does not vouch before it has complete trees',
+    guarantee: 'a pending owner does not vouch before it has complete trees',
     file: 'src/replica/repair/anti-entropy-session.ts',
     find: '(await wholeTrees.fillPartition(partition, this.#signal, arrived))',
     replace: 'true',
@@ -50,7 +50,7 @@ export const pageMutations: readonly Mutation[] = [
   },
   {
     name: 'pages-marked-from-decided',
-    promise: 'pages are purged only behind a chosen version',
+    guarantee: 'pages are purged only behind a chosen version',
     file: 'src/replica/pages/page-sweep.ts',
     find: 'return (await this.#holds(written)) ? written : undefined;',
     replace: 'return written;',
@@ -58,7 +58,7 @@ export const pageMutations: readonly Mutation[] = [
   },
   {
     name: 'pages-named-later',
-    promise: 'pages that are newer than the mark phase are kept',
+    guarantee: 'pages that are newer than the mark phase are kept',
     file: 'src/storage/pages/log-pages.ts',
     find: 'compareDots(index.dotOf(table, slot), until) > 0',
     replace: 'false',

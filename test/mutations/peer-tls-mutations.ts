@@ -7,7 +7,7 @@ const hostile = 'src/platform/tls/peer-tls.test.ts';
 export const peerTlsMutations: readonly Mutation[] = [
   {
     name: 'tls-certificate-asked-for',
-    promise: 'whoever connects by TLS is asked for a certificate',
+    guarantee: 'whoever connects by TLS is asked for a certificate',
     file: 'src/platform/tls/peer-tls.ts',
     find: 'requestCert: true, rejectUnauthorized: false',
     replace: 'requestCert: false, rejectUnauthorized: false',
@@ -15,7 +15,7 @@ export const peerTlsMutations: readonly Mutation[] = [
   },
   {
     name: 'tls-certificate-believed-when-signed',
-    promise: 'a certificate that is by another authority, or has expired, opens no connection',
+    guarantee: 'a certificate that is by another authority, or has expired, opens no connection',
     file: 'src/platform/tls/peer-tls.ts',
     find: 'if (!socket.authorized) {',
     replace: 'if (socket.destroyed) {',
@@ -23,7 +23,7 @@ export const peerTlsMutations: readonly Mutation[] = [
   },
   {
     name: 'tls-certificate-names-the-node',
-    promise: 'a node with a good certificate is not taken for another node',
+    guarantee: 'a node with a good certificate is not taken for another node',
     file: 'src/platform/tls/peer-tls.ts',
     find: 'if (speaksFor(certificate, wanted)) return undefined;',
     replace: 'if (wanted.length > 0) return undefined;',
@@ -31,7 +31,7 @@ export const peerTlsMutations: readonly Mutation[] = [
   },
   {
     name: 'tls-no-wildcard',
-    promise: 'one certificate for all nodes speaks for none of them',
+    guarantee: 'one certificate for all nodes speaks for none of them',
     file: 'src/platform/tls/peer-certificate.ts',
     find: 'wildcards: false',
     replace: 'wildcards: true',
@@ -39,7 +39,7 @@ export const peerTlsMutations: readonly Mutation[] = [
   },
   {
     name: 'tls-shared-host-names-nobody',
-    promise: 'a host that several nodes share does not tell them apart',
+    guarantee: 'a host that several nodes share does not tell them apart',
     file: 'src/platform/tls/peer-certificate.ts',
     find: 'machinesOf.get(host)?.size === 1',
     replace: 'machinesOf.has(host)',
@@ -47,7 +47,7 @@ export const peerTlsMutations: readonly Mutation[] = [
   },
   {
     name: 'tls-plain-peer-refused',
-    promise: 'where TLS is required nobody is a peer without it',
+    guarantee: 'where TLS is required nobody is a peer without it',
     file: 'src/platform/tls/peer-tls.ts',
     find: "return this.mode === 'optional' ? channel : {",
     replace: "return this.mode !== 'optional' ? channel : {",
@@ -55,7 +55,7 @@ export const peerTlsMutations: readonly Mutation[] = [
   },
   {
     name: 'tls-channel-judged-first',
-    promise: "both sides check the peer's certificate before a connection opens",
+    guarantee: "both sides check the peer's certificate before a connection opens",
     file: 'src/platform/network/handshake-rules.ts',
     find: 'if (refusedChannel !== undefined) return refusedChannel;',
     replace: '',
@@ -63,7 +63,7 @@ export const peerTlsMutations: readonly Mutation[] = [
   },
   {
     name: 'tls-dialler-checks-the-certificate',
-    promise: 'nothing is sent to a peer without a valid certificate',
+    guarantee: 'nothing is sent to a peer without a valid certificate',
     file: 'src/platform/tls/peer-tls.ts',
     find: 'rejectUnauthorized: true,',
     replace: 'rejectUnauthorized: false,',
@@ -71,7 +71,7 @@ export const peerTlsMutations: readonly Mutation[] = [
   },
   {
     name: 'tls-dialler-waits-for-the-certificate',
-    promise: 'a node speaks on a connection only when the other end has shown its certificate',
+    guarantee: 'a node speaks on a connection only when the other end has shown its certificate',
     file: 'src/platform/tls/peer-tls.ts',
     find: "readyEvent: 'secureConnect',",
     replace: 'readyEvent: undefined,',
@@ -79,7 +79,7 @@ export const peerTlsMutations: readonly Mutation[] = [
   },
   {
     name: 'tls-required-is-never-left',
-    promise: 'a node that requires TLS does not try without it, whatever it is answered',
+    guarantee: 'a node that requires TLS does not try without it, whatever it is answered',
     file: 'src/platform/tls/peer-tls.ts',
     find: `if (this.mode === 'optional') {
       socket`,
@@ -89,7 +89,7 @@ export const peerTlsMutations: readonly Mutation[] = [
   },
   {
     name: 'tls-handshake-timeout',
-    promise: 'an incomplete TLS handshake times out',
+    guarantee: 'an incomplete TLS handshake times out',
     file: 'src/platform/tls/tls-acceptor.ts',
     find: 'const cancelTimer = this.#options.clock.startTimer(timeoutMs, () =>',
     replace: 'const cancelTimer = this.#options.clock.startTimer(timeoutMs * 1_000, () =>',
@@ -97,7 +97,7 @@ export const peerTlsMutations: readonly Mutation[] = [
   },
   {
     name: 'tls-handshakes-bounded',
-    promise: 'the number of abandoned TLS handshakes is bounded',
+    guarantee: 'the number of abandoned TLS handshakes is bounded',
     file: 'src/platform/tls/tls-acceptor.ts',
     find: 'if (this.#unfinished.size <= networkLimits.peerHandshakesMax) return;',
     replace: 'if (this.#unfinished.size > 0) return;',
@@ -105,7 +105,7 @@ export const peerTlsMutations: readonly Mutation[] = [
   },
   {
     name: 'handshakes-bounded',
-    promise: 'the number of abandoned handshakes between nodes is bounded',
+    guarantee: 'the number of abandoned handshakes between nodes is bounded',
     file: 'src/platform/network/tcp-transport.ts',
     find: 'if (this.#accepted.size <= networkLimits.peerHandshakesMax) return;',
     replace: 'if (this.#accepted.size > 0) return;',
@@ -113,7 +113,7 @@ export const peerTlsMutations: readonly Mutation[] = [
   },
   {
     name: 'tls-bad-files-not-used',
-    promise: 'invalid new files do not replace a valid certificate',
+    guarantee: 'invalid new files do not replace a valid certificate',
     file: 'src/platform/tls/tls-credentials.ts',
     find: 'if (problems.length > 0) throw refusal(problems, field, retryable);',
     replace: '',
@@ -121,7 +121,7 @@ export const peerTlsMutations: readonly Mutation[] = [
   },
   {
     name: 'tls-client-certificate-wanted',
-    promise: 'where clients need a certificate, nobody is served without a good one',
+    guarantee: 'where clients need a certificate, nobody is served without a good one',
     file: 'src/platform/tls/client-tls.ts',
     find: 'if (reason === undefined) return onSecure(socket);',
     replace: 'return onSecure(socket);',
@@ -129,7 +129,7 @@ export const peerTlsMutations: readonly Mutation[] = [
   },
   {
     name: 'peer-slab-not-reused-early',
-    promise: 'frames that are not with the kernel yet are not overwritten',
+    guarantee: 'frames that are not with the kernel yet are not overwritten',
     file: 'src/platform/network/outbound-queue.ts',
     find: 'if (this.#socket.writableLength === 0) this.#start = this.#end = 0;',
     replace: 'this.#start = this.#end = 0;',

@@ -13,7 +13,7 @@ const messages = 'src/frontends/redis/pubsub/pubsub-commands.test.ts';
 export const redisMutations: readonly Mutation[] = [
   {
     name: 'publish-filter-before-confirmation',
-    promise: 'a subscription is confirmed only once publishers have a filter that includes it',
+    guarantee: 'a subscription is confirmed only once publishers have a filter that includes it',
     file: 'src/replica/pubsub/message-exchange.ts',
     find: 'this.#updating.add(updating);',
     replace: '',
@@ -21,7 +21,7 @@ export const redisMutations: readonly Mutation[] = [
   },
   {
     name: 'publish-filter-after-stall',
-    promise: 'a publisher that has stalled trusts no filter',
+    guarantee: 'a publisher that has stalled trusts no filter',
     file: 'src/replica/pubsub/message-exchange.ts',
     find: ' || this.#wasStalled() ?',
     replace: ' ?',
@@ -29,7 +29,7 @@ export const redisMutations: readonly Mutation[] = [
   },
   {
     name: 'redis-unknown-is-no-failure',
-    promise: 'a Redis client is told that a write which missed its quorum may be there',
+    guarantee: 'a Redis client is told that a write which missed its quorum may be there',
     file: 'src/frontends/redis/store-replies.ts',
     find: "if (kind === 'unknown') return errorReply(",
     replace: 'if (!kind) return errorReply(',
@@ -37,7 +37,7 @@ export const redisMutations: readonly Mutation[] = [
   },
   {
     name: 'redis-no-quorum-is-no-null',
-    promise: 'a read without a quorum is an error for a Redis client, not a null',
+    guarantee: 'a read without a quorum is an error for a Redis client, not a null',
     file: 'src/frontends/execute-operation.ts',
     find: "!(read.code === 'SIBLINGS' && way === 'plain delete')",
     replace: "read.code === 'SIBLINGS' && way !== 'plain delete'",
@@ -45,7 +45,7 @@ export const redisMutations: readonly Mutation[] = [
   },
   {
     name: 'redis-condition-holds',
-    promise: 'SET with a condition that does not hold changes nothing',
+    guarantee: 'SET with a condition that does not hold changes nothing',
     file: 'src/frontends/redis/strings/set-command.ts',
     find: 'if (options.condition !== undefined && !isMet(options.condition, cell)) return old ?? nullReply;',
     replace: '',
@@ -53,7 +53,7 @@ export const redisMutations: readonly Mutation[] = [
   },
   {
     name: 'redis-change-is-agreed-on',
-    promise: 'what decides on the value of a key asks its owners to agree',
+    guarantee: 'what decides on the value of a key asks its owners to agree',
     file: 'src/frontends/redis/strings/set-command.ts',
     find: 'return condition === undefined && !wantsOld && !keepsExpiry;',
     replace: 'return condition === undefined && !wantsOld;',
@@ -61,7 +61,7 @@ export const redisMutations: readonly Mutation[] = [
   },
   {
     name: 'redis-delete-meets-late-writes',
-    promise: 'DEL writes a tombstone also where there seems to be nothing',
+    guarantee: 'DEL writes a tombstone also where there seems to be nothing',
     file: 'src/frontends/redis/key-cell.ts',
     find: "if (this.#value === undefined) return { kind: 'delete' };",
     replace: "if (this.#value === undefined) return { kind: 'keep' };",
@@ -69,7 +69,7 @@ export const redisMutations: readonly Mutation[] = [
   },
   {
     name: 'redis-script-begins-anew',
-    promise: 'a script finds nothing of what ran before it, so it does the same when it runs again',
+    guarantee: 'a script finds nothing of what ran before it, so it does the same when it runs again',
     file: 'src/frontends/redis/scripts/lua-machine.ts',
     find: 'for (const { start, bytes } of memory) this.#memory.bytes.set(bytes, start);',
     replace: '',
@@ -77,7 +77,7 @@ export const redisMutations: readonly Mutation[] = [
   },
   {
     name: 'redis-long-step-begins-anew',
-    promise: 'a long script or transaction rests on what its keys hold when it takes effect',
+    guarantee: 'a long script or transaction rests on what its keys hold when it takes effect',
     file: 'src/frontends/redis/long-operation.ts',
     find: 'if (this.#versionOf === undefined || !isSame(this.#versionOf, versionOf)) {',
     replace: 'if (this.#versionOf === undefined) {',
@@ -85,7 +85,7 @@ export const redisMutations: readonly Mutation[] = [
   },
   {
     name: 'redis-script-memory-ends',
-    promise: 'a script does not fill the memory of its node',
+    guarantee: 'a script does not fill the memory of its node',
     file: 'src/frontends/redis/scripts/lua-machine.ts',
     find: 'if (bytes > clientLimits.scriptMemoryBytesMax) return 0;',
     replace: '',
@@ -93,7 +93,7 @@ export const redisMutations: readonly Mutation[] = [
   },
   {
     name: 'redis-transaction-waits-for-exec',
-    promise: 'no command between MULTI and EXEC is carried out before EXEC',
+    guarantee: 'no command between MULTI and EXEC is carried out before EXEC',
     file: 'src/frontends/redis/connection/redis-connection.ts',
     find: 'if (transaction !== undefined && command?.runsInTransaction !== true) {',
     replace: 'if (transaction?.bytes === -1) {',
@@ -101,7 +101,7 @@ export const redisMutations: readonly Mutation[] = [
   },
   {
     name: 'redis-no-false-transaction',
-    promise: 'a transaction on several keys is one step',
+    guarantee: 'a transaction on several keys is one step',
     file: 'src/frontends/redis/plan.ts',
     find: 'if (isOneOperation && !(areCostly && isPlain) && areTogether)',
     replace: 'if (isOneOperation && session.areGrouped(keys))',
@@ -109,7 +109,7 @@ export const redisMutations: readonly Mutation[] = [
   },
   {
     name: 'redis-watched-key',
-    promise: 'EXEC changes nothing if the watched key has changed',
+    guarantee: 'EXEC changes nothing if the watched key has changed',
     file: 'src/frontends/redis/transactions/transaction.ts',
     find: 'if (watched.some((seen) => !cell.beside(seen.key).isVersion(seen.dot))) return nullArray;',
     replace: '',
@@ -117,7 +117,7 @@ export const redisMutations: readonly Mutation[] = [
   },
   {
     name: 'redis-touch-replaces-no-later-write',
-    promise: 'a new expiry of a key that each region writes brings no older value back',
+    guarantee: 'a new expiry of a key that each region writes brings no older value back',
     file: 'src/frontends/execute-operation.ts',
     find: '[content, change, version?.dot]',
     replace: '[content, change, undefined]',
@@ -125,7 +125,7 @@ export const redisMutations: readonly Mutation[] = [
   },
   {
     name: 'redis-waiters-see-what-came-before',
-    promise: 'a client that begins to wait is judged by a read that began after it came',
+    guarantee: 'a client that begins to wait is judged by a read that began after it came',
     file: 'src/frontends/redis/blocking/blocked-clients.ts',
     find: '!this.#arrived.has(waiter) && ',
     replace: '',
@@ -133,7 +133,7 @@ export const redisMutations: readonly Mutation[] = [
   },
   {
     name: 'redis-last-value-counts',
-    promise: 'of a key that MSET names twice the last value is written',
+    guarantee: 'of a key that MSET names twice the last value is written',
     file: 'src/frontends/redis/operation-cells.ts',
     find: 'if (known !== undefined) return known.cell;',
     replace: 'if (known !== undefined) return this.#cellOf(stored, name, database).cell;',
@@ -141,7 +141,7 @@ export const redisMutations: readonly Mutation[] = [
   },
   {
     name: 'redis-key-order',
-    promise: 'pipelined requests on one key keep their order',
+    guarantee: 'pipelined requests on one key keep their order',
     file: 'src/frontends/redis/connection/redis-connection.ts',
     find: 'return this.#queue.allows(next);',
     replace: 'return true;',
@@ -149,7 +149,7 @@ export const redisMutations: readonly Mutation[] = [
   },
   {
     name: 'redis-alone',
-    promise: 'nothing runs beside a command of several keys',
+    guarantee: 'nothing runs beside a command of several keys',
     file: 'src/frontends/redis/connection/pending-queue.ts',
     find: 'if (this.#runningAlone > 0) return false;',
     replace: '',
@@ -157,7 +157,7 @@ export const redisMutations: readonly Mutation[] = [
   },
   {
     name: 'redis-bits-cover-reads',
-    promise: 'a write waits for the reads of its key that came before it',
+    guarantee: 'a write waits for the reads of its key that came before it',
     file: 'src/frontends/redis/connection/pending-queue.ts',
     find: 'isWrite ? this.#writtenKeys | this.#readKeys : this.#writtenKeys',
     replace: 'this.#writtenKeys',
@@ -165,7 +165,7 @@ export const redisMutations: readonly Mutation[] = [
   },
   {
     name: 'redis-plain-end-checked',
-    promise: 'a plain command is taken the short way only where its arguments end as they said',
+    guarantee: 'a plain command is taken the short way only where its arguments end as they said',
     file: 'src/frontends/redis/protocol/plain-command.ts',
     find: 'if (!isLineEnd(chunk, index) || !isLineEnd(chunk, end)) return -1;',
     replace: '',
@@ -173,7 +173,7 @@ export const redisMutations: readonly Mutation[] = [
   },
   {
     name: 'redis-plain-limits',
-    promise: 'the short way of plain commands has the limits of the parser',
+    guarantee: 'the short way of plain commands has the limits of the parser',
     file: 'src/frontends/redis/protocol/plain-command.ts',
     find: 'if (length > argumentBytesMax || this.requestBytes > requestBytesMax) return -1;',
     replace: '',
@@ -181,7 +181,7 @@ export const redisMutations: readonly Mutation[] = [
   },
   {
     name: 'redis-pipeline-bound',
-    promise: 'no more than so many requests of one Redis connection are under way',
+    guarantee: 'no more than so many requests of one Redis connection are under way',
     file: 'src/frontends/redis/connection/redis-connection.ts',
     find: 'if (this.#blocked || this.#queue.length >= limits.pipelineMax) return undefined;',
     replace: 'if (this.#blocked) return undefined;',
@@ -189,7 +189,7 @@ export const redisMutations: readonly Mutation[] = [
   },
   {
     name: 'redis-slow-reader-held',
-    promise: 'nothing more is fetched for a Redis client that does not take its replies',
+    guarantee: 'nothing more is fetched for a Redis client that does not take its replies',
     file: 'src/frontends/redis/connection/redis-connection.ts',
     find: 'this.#blocked = this.#socket.writableNeedDrain;',
     replace: '',
@@ -197,7 +197,7 @@ export const redisMutations: readonly Mutation[] = [
   },
   {
     name: 'redis-parked-values-let-go',
-    promise: 'values that wait behind a slow reply have a bound',
+    guarantee: 'values that wait behind a slow reply have a bound',
     file: 'src/frontends/redis/connection/redis-connection.ts',
     find: 'pending.parked = true;\n        return;',
     replace: '',
@@ -205,7 +205,7 @@ export const redisMutations: readonly Mutation[] = [
   },
   {
     name: 'redis-requests-bound',
-    promise: 'the requests of all Redis connections together have a bound',
+    guarantee: 'the requests of all Redis connections together have a bound',
     file: 'src/frontends/redis/connection/redis-connection.ts',
     find: 'if (isMore && requestBytes > modestBytes && figures.requestBytes > limits.requestBytesTotalMax) {',
     replace: 'if (requestBytes < 0) {',
@@ -213,7 +213,7 @@ export const redisMutations: readonly Mutation[] = [
   },
   {
     name: 'redis-http-hung-up-on',
-    promise: 'an HTTP request that was smuggled into a Redis connection ends it',
+    guarantee: 'an HTTP request that was smuggled into a Redis connection ends it',
     file: 'src/frontends/redis/connection/redis-connection.ts',
     find: "if (isHttp(pending.words)) return this.#disconnect('http_on_redis');",
     replace: '',
@@ -221,7 +221,7 @@ export const redisMutations: readonly Mutation[] = [
   },
   {
     name: 'redis-argument-limit',
-    promise: 'the length of an argument is checked before it is waited for',
+    guarantee: 'the length of an argument is checked before it is waited for',
     file: 'src/frontends/redis/protocol/request-parser.ts',
     find: 'if (length > argumentBytesMax) {',
     replace: 'if (length < 0) {',
@@ -229,7 +229,7 @@ export const redisMutations: readonly Mutation[] = [
   },
   {
     name: 'redis-request-limit',
-    promise: 'the length of all arguments together is checked before they are waited for',
+    guarantee: 'the length of all arguments together is checked before they are waited for',
     file: 'src/frontends/redis/protocol/request-parser.ts',
     find: '} else if (this.#requestBytes + length > requestBytesMax) {',
     replace: '} else if (length < 0) {',
@@ -237,7 +237,7 @@ export const redisMutations: readonly Mutation[] = [
   },
   {
     name: 'redis-line-limit',
-    promise: 'a line without an end is refused at the limit',
+    guarantee: 'a line without an end is refused at the limit',
     file: 'src/frontends/redis/protocol/request-parser.ts',
     find: 'if (end >= 0 || this.#chunk.length - this.#offset > lineBytesMax) throw new ProtocolError(tooLong);',
     replace: 'if (end >= 0) throw new ProtocolError(tooLong);',
@@ -245,7 +245,7 @@ export const redisMutations: readonly Mutation[] = [
   },
   {
     name: 'redis-argument-end-checked',
-    promise: 'an argument that does not end where it said is not believed',
+    guarantee: 'an argument that does not end where it said is not believed',
     file: 'src/frontends/redis/protocol/request-parser.ts',
     find: 'if (this.#chunk[end] !== carriageReturn || this.#chunk[end + 1] !== lineFeed) {',
     replace: 'if (end < 0) {',
@@ -253,7 +253,7 @@ export const redisMutations: readonly Mutation[] = [
   },
   {
     name: 'redis-slab-not-reused-early',
-    promise: 'replies that are not with the kernel yet are not overwritten',
+    guarantee: 'replies that are not with the kernel yet are not overwritten',
     file: 'src/frontends/redis/connection/redis-connection.ts',
     find: 'if (this.#socket.writableLength === 0) encoder.rewind();',
     replace: 'encoder.rewind();',
@@ -261,7 +261,7 @@ export const redisMutations: readonly Mutation[] = [
   },
   {
     name: 'redis-unread-replies-not-overwritten',
-    promise: 'replies that were not taken yet are not overwritten',
+    guarantee: 'replies that were not taken yet are not overwritten',
     file: 'src/frontends/redis/protocol/reply-encoder.ts',
     find: 'if (this.#start !== this.#end || this.#chunks.length > 0) return;',
     replace: '',
@@ -269,7 +269,7 @@ export const redisMutations: readonly Mutation[] = [
   },
   {
     name: 'scan-counts-who-vouches',
-    promise: 'a scan rests on R owners that vouch for holding all they acknowledged',
+    guarantee: 'a scan rests on R owners that vouch for holding all they acknowledged',
     file: 'src/replica/requests/coordinate-scan.ts',
     find: "return owners.filter((owner) => states.get(owner)?.get(partition)?.vouched === 'yes');",
     replace: 'return owners.filter((owner) => states.has(owner));',
@@ -277,7 +277,7 @@ export const redisMutations: readonly Mutation[] = [
   },
   {
     name: 'scan-alone-only-where-others-hold-the-same',
-    promise: 'a node lists for itself only the partitions of which R owners hold what it holds',
+    guarantee: 'a node lists for itself only the partitions of which R owners hold what it holds',
     file: 'src/replica/requests/coordinate-scan.ts',
     find: 'return equals.length >= this.#r ? equals : undefined;',
     replace: 'return equals.length > 0 ? equals : undefined;',
@@ -285,7 +285,7 @@ export const redisMutations: readonly Mutation[] = [
   },
   {
     name: 'scan-ends-with-the-shortest-answer',
-    promise: 'a page of a scan ends where the first owner stopped, so that no key is passed over',
+    guarantee: 'a page of a scan ends where the first owner stopped, so that no key is passed over',
     file: 'src/replica/requests/coordinate-scan.ts',
     find: 'return compareTokens(left, right) <= 0 ? left : right;',
     replace: 'return compareTokens(left, right) > 0 ? left : right;',
@@ -293,7 +293,7 @@ export const redisMutations: readonly Mutation[] = [
   },
   {
     name: 'redis-first-bytes-wait',
-    promise: 'a connection whose first bytes may become either protocol is decided when they tell',
+    guarantee: 'a connection whose first bytes may become either protocol is decided when they tell',
     file: 'src/platform/network/port-sharing.ts',
     find: "if (claimed === undefined && firstBytes.length < limits.firstBytesMax) return 'undecided';",
     replace: '',
@@ -301,7 +301,7 @@ export const redisMutations: readonly Mutation[] = [
   },
   {
     name: 'collection-has-a-limit',
-    promise: 'a collection beyond its limit is refused',
+    guarantee: 'a collection beyond its limit is refused',
     file: 'src/frontends/values/collection-codec.ts',
     find: 'if (bytes > bytesMax) {',
     replace: 'if (bytes > 2 * bytesMax) {',
@@ -309,7 +309,7 @@ export const redisMutations: readonly Mutation[] = [
   },
   {
     name: 'redis-choice-is-repeated',
-    promise: 'SPOP takes the same member each time that its owners have to decide',
+    guarantee: 'SPOP takes the same member each time that its owners have to decide',
     file: 'src/frontends/redis/collections/random-elements.ts',
     find: 'return elements.at(Math.floor(cell.random() * elements.length)) as Element;',
     replace: 'return elements.at(Math.floor(Math.random() * elements.length)) as Element;',
@@ -317,7 +317,7 @@ export const redisMutations: readonly Mutation[] = [
   },
   {
     name: 'redis-scripts-of-a-batch-have-own-seeds',
-    promise: 'each script of a batch has random numbers of its own',
+    guarantee: 'each script of a batch has random numbers of its own',
     file: 'src/frontends/redis/operation-cells.ts',
     find: 'this.#seeds++',
     replace: 'this.#seeds',
@@ -325,7 +325,8 @@ export const redisMutations: readonly Mutation[] = [
   },
   {
     name: 'redis-waking-write-waits',
-    promise: 'a write that can wake a blocked client takes effect after the earlier writes of its connection',
+    guarantee:
+      'a write that can wake a blocked client takes effect after the earlier writes of its connection',
     file: 'src/frontends/redis/connection/pending-queue.ts',
     find: 'if (next.mayWake && this.#writesOtherThan(next.token)) return false;',
     replace: '',
@@ -333,7 +334,7 @@ export const redisMutations: readonly Mutation[] = [
   },
   {
     name: 'redis-refused-read-takes-nothing',
-    promise: 'XREADGROUP consumes nothing from one stream if it fails on another',
+    guarantee: 'XREADGROUP consumes nothing from one stream if it fails on another',
     file: 'src/frontends/redis/blocking/take-request.ts',
     find: 'want.check?.(cell.beside(key), at);',
     replace: 'void [at, key];',
@@ -341,7 +342,7 @@ export const redisMutations: readonly Mutation[] = [
   },
   {
     name: 'redis-fields-expire-by-the-majority',
-    promise: 'a field lasts its TTL for atomic updates, however the clocks differ',
+    guarantee: 'a field lasts its TTL for atomic updates, however the clocks differ',
     file: 'src/frontends/redis/key-cell.ts',
     find: 'value.hideExpired(this.time.earliestMs)',
     replace: 'value.hideExpired(this.time.nowMs)',
@@ -349,7 +350,7 @@ export const redisMutations: readonly Mutation[] = [
   },
   {
     name: 'redis-field-expiry-waits-for-the-level',
-    promise: 'no field gets an expiry while a member may be unable to read it',
+    guarantee: 'no field gets an expiry while a member may be unable to read it',
     file: 'src/frontends/redis/collections/field-expiry-commands.ts',
     find: 'cell.checkFieldExpiry();',
     replace: '',
@@ -357,7 +358,7 @@ export const redisMutations: readonly Mutation[] = [
   },
   {
     name: 'redis-batch-drops-stalled-requests',
-    promise: 'a request whose client gave up during a stall replaces no newer write, also in a batch',
+    guarantee: 'a request whose client gave up during a stall replaces no newer write, also in a batch',
     file: 'src/frontends/redis/operation-queues.ts',
     find: 'node.isLeftBehind(part.session)',
     replace: 'node === undefined',
@@ -365,7 +366,7 @@ export const redisMutations: readonly Mutation[] = [
   },
   {
     name: 'redis-scripts-have-random-numbers',
-    promise: 'scripts get other random numbers with each request',
+    guarantee: 'scripts get other random numbers with each request',
     file: 'src/frontends/redis/scripts/script-machine.ts',
     find: 'stack.call({ arguments: 1, results: 0 });',
     replace: 'stack.pop(2);',
@@ -373,7 +374,7 @@ export const redisMutations: readonly Mutation[] = [
   },
   {
     name: 'redis-read-only-scripts-read',
-    promise: 'a script that says that it writes nothing can write nothing',
+    guarantee: 'a script that says that it writes nothing can write nothing',
     file: 'src/frontends/redis/scripts/script-calls.ts',
     find: 'isReadOnly: isReadOnly || script.isReadOnly === true',
     replace: 'isReadOnly',
@@ -381,7 +382,7 @@ export const redisMutations: readonly Mutation[] = [
   },
   {
     name: 'messages-follow-their-change',
-    promise: 'what a script publishes leaves only once its change has taken effect',
+    guarantee: 'what a script publishes leaves only once its change has taken effect',
     file: 'src/frontends/redis/operation.ts',
     find: "if (outcome.kind !== 'done') return replyOfFailure(outcome, way);",
     replace:
@@ -390,7 +391,7 @@ export const redisMutations: readonly Mutation[] = [
   },
   {
     name: 'messages-follow-earlier-writes',
-    promise: 'a message leaves after the writes that were sent before it on its connection',
+    guarantee: 'a message leaves after the writes that were sent before it on its connection',
     file: 'src/frontends/redis/connection/pending-queue.ts',
     find: "if (next.access === 'ahead') return false;",
     replace: '',
@@ -398,7 +399,7 @@ export const redisMutations: readonly Mutation[] = [
   },
   {
     name: 'messages-need-a-right',
-    promise: 'a subscriber who has lost the right for a channel gets no message of it',
+    guarantee: 'a subscriber who has lost the right for a channel gets no message of it',
     file: 'src/frontends/redis/pubsub/session-subscriptions.ts',
     find: "return this.#session.hangUp('not_allowed');",
     replace: '',
@@ -406,7 +407,7 @@ export const redisMutations: readonly Mutation[] = [
   },
   {
     name: 'messages-keep-their-order',
-    promise: 'messages of one node reach a subscriber in the order in which they were sent, and once',
+    guarantee: 'messages of one node reach a subscriber in the order in which they were sent, and once',
     file: 'src/replica/pubsub/message-order.ts',
     find: 'if (number < this.#next) return before;',
     replace: 'if (number < this.#next) return [...before, item];',

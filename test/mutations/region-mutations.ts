@@ -7,7 +7,7 @@ const twoRegions = ['src/replica/regions/regions.test.ts'];
 export const regionMutations: readonly Mutation[] = [
   {
     name: 'region-floors-wait-for-all',
-    promise: 'a delete is kept until the owners of all regions have it',
+    guarantee: 'a delete is kept until the owners of all regions have it',
     file: 'src/replica/floor/stability-floor.ts',
     find: 'const regions = beyond === undefined ? [] : beyond.all;',
     replace: 'const regions: readonly HeardRegion[] | undefined = [];',
@@ -15,7 +15,7 @@ export const regionMutations: readonly Mutation[] = [
   },
   {
     name: 'region-empty-disks-prove-nothing',
-    promise: 'owners that have lost too much compare themselves with the other region before they vouch',
+    guarantee: 'owners that have lost too much compare themselves with the other region before they vouch',
     file: 'src/replica/vouching.ts',
     find: '(areAllHeard && beyond(partition)?.every(isEnough) === true)',
     replace: 'areAllHeard',
@@ -23,7 +23,7 @@ export const regionMutations: readonly Mutation[] = [
   },
   {
     name: 'region-absent-owners-are-awaited',
-    promise: 'no other region makes up for an owner that is away, and may have the only copy of a write',
+    guarantee: 'no other region makes up for an owner that is away, and may have the only copy of a write',
     file: 'src/replica/vouching.ts',
     find: '(areAllHeard && beyond(',
     replace: '(beyond(',
@@ -31,7 +31,7 @@ export const regionMutations: readonly Mutation[] = [
   },
   {
     name: 'region-writes-go-home',
-    promise: 'a region that follows makes no version by a write',
+    guarantee: 'a region that follows makes no version by a write',
     file: 'src/replica/requests/request-sender.ts',
     find: '? problemWithHome(homes?.of(write))',
     replace: '? undefined',
@@ -39,7 +39,7 @@ export const regionMutations: readonly Mutation[] = [
   },
   {
     name: 'region-claims-bind-nobody',
-    promise: 'replicas accept the consensus versions of the home region, whatever they hold',
+    guarantee: 'replicas accept the consensus versions of the home region, whatever they hold',
     file: 'src/storage/write/appender.ts',
     find: 'const isAgreedHere = homes.isAgreedHere(record) && ',
     replace: 'const isAgreedHere = homes.away !== "" && ',
@@ -47,7 +47,7 @@ export const regionMutations: readonly Mutation[] = [
   },
   {
     name: 'region-begins-without-floors',
-    promise: 'a new region refuses nothing because of its earlier tombstone floors',
+    guarantee: 'a new region refuses nothing because of its earlier tombstone floors',
     file: 'src/replica/members/membership.ts',
     find: 'if (isFilled) await forgetFloors?.();',
     replace: '',
@@ -55,7 +55,7 @@ export const regionMutations: readonly Mutation[] = [
   },
   {
     name: 'region-begins-in-doubt',
-    promise: 'the "not found" of a new region counts for nothing until it is filled',
+    guarantee: 'the "not found" of a new region counts for nothing until it is filled',
     file: 'src/replica/members/membership.ts',
     find: 'vouched: isFilled ? new Set() : keptVouched',
     replace: 'vouched: keptVouched',
@@ -63,7 +63,7 @@ export const regionMutations: readonly Mutation[] = [
   },
   {
     name: 'region-questions-rest-on-one-record',
-    promise: 'no request is served under other settings than its sender knows',
+    guarantee: 'no request is served under other settings than its sender knows',
     file: 'src/replica/regions/region-peers.ts',
     find: 'if (epoch !== this.#mark) return',
     replace: 'if (epoch === -1) return',
@@ -71,7 +71,7 @@ export const regionMutations: readonly Mutation[] = [
   },
   {
     name: 'region-votes-stay-inside',
-    promise: 'the members of a region alone decide on its record',
+    guarantee: 'the members of a region alone decide on its record',
     file: 'src/replica/regions/region-peers.ts',
     find: ` && request.step === 'ask'`,
     replace: '',
@@ -79,7 +79,7 @@ export const regionMutations: readonly Mutation[] = [
   },
   {
     name: 'region-open-versions-stay-home',
-    promise: 'the other region never shows half of a multi-key transaction',
+    guarantee: 'the other region never shows half of a multi-key transaction',
     file: 'src/replica/regions/region-arrivals.ts',
     find: 'each.isIntent ? decodeIntent(each).before : each',
     replace: 'each.isIntent && decodeIntent(each) === undefined ? undefined : each',
@@ -87,7 +87,7 @@ export const regionMutations: readonly Mutation[] = [
   },
   {
     name: 'region-home-stops-first',
-    promise: 'keys become active-active only once no consensus round can run on them',
+    guarantee: 'keys become active-active only once no consensus round can run on them',
     file: 'src/replica/regions/home-moves.ts',
     find: 'return condition?.epoch === version && condition.isMovingHomes !== true;',
     replace: 'return condition !== undefined;',
@@ -95,7 +95,7 @@ export const regionMutations: readonly Mutation[] = [
   },
   {
     name: 'region-home-grants-no-more',
-    promise: 'a replica that knows of the new home region takes part in no round',
+    guarantee: 'a replica that knows of the new home region takes part in no round',
     file: 'src/storage/write/appender.ts',
     find: 'if (!homes.isAgreedHere(prepare)) throw notAgreedHere();',
     replace: '',
@@ -103,7 +103,7 @@ export const regionMutations: readonly Mutation[] = [
   },
   {
     name: 'region-steps-ask-for-homes',
-    promise: 'no transaction depends on an active-active key, even one that it asks for late',
+    guarantee: 'no transaction depends on an active-active key, even one that it asks for late',
     file: 'src/replica/consensus/round.ts',
     find: 'if (problem !== undefined) change.fail(problem);',
     replace: '',
@@ -111,7 +111,7 @@ export const regionMutations: readonly Mutation[] = [
   },
   {
     name: 'region-has-it-at-w-owners',
-    promise: 'a write with regions=2 outlives the loss of either region',
+    guarantee: 'a write with regions=2 outlives the loss of either region',
     file: 'src/replica/regions/region-arrivals.ts',
     find: 'count >= w ?',
     replace: 'count >= 1 ?',
@@ -119,7 +119,7 @@ export const regionMutations: readonly Mutation[] = [
   },
   {
     name: 'region-sending-is-short',
-    promise: 'a region that does not answer takes no memory',
+    guarantee: 'a region that does not answer takes no memory',
     file: 'src/replica/regions/region-sending.ts',
     find: 'way.bytes + bytes > regionLimits.sendingBytesMax',
     replace: 'way.bytes < 0',
@@ -127,7 +127,7 @@ export const regionMutations: readonly Mutation[] = [
   },
   {
     name: 'region-home-asks-enough-owners',
-    promise: 'a new home region finds every version that the old one has chosen',
+    guarantee: 'a new home region finds every version that the old one has chosen',
     file: 'src/replica/regions/former-owners.ts',
     find: 'every(({ size }) => size >= this.#needed)',
     replace: 'every(({ size }) => size >= 1)',
@@ -135,7 +135,7 @@ export const regionMutations: readonly Mutation[] = [
   },
   {
     name: 'region-home-fetches-first',
-    promise: 'a new home region accepts writes once it has the data that it needs',
+    guarantee: 'a new home region accepts writes once it has the data that it needs',
     file: 'src/core/ring/homes.ts',
     find: 'return this.#hasToEnd || this.#hasToFetch;',
     replace: 'return this.#hasToEnd;',
@@ -143,7 +143,7 @@ export const regionMutations: readonly Mutation[] = [
   },
   {
     name: 'region-terms-name-homes',
-    promise: 'no region acknowledges what a former home region has written since',
+    guarantee: 'no region acknowledges what a former home region has written since',
     file: 'src/core/ring/regions.ts',
     find: 'wholeGroups, regions?.homes ?? []]',
     replace: 'wholeGroups]',
@@ -151,7 +151,7 @@ export const regionMutations: readonly Mutation[] = [
   },
   {
     name: 'region-agrees-on-late-changes',
-    promise: 'a former home region that comes back replaces nothing that was changed since',
+    guarantee: 'a former home region that comes back replaces nothing that was changed since',
     file: 'src/replica/regions/region-arrivals.ts',
     find: 'homes?.lateVersion(record)',
     replace: 'undefined',
@@ -159,7 +159,7 @@ export const regionMutations: readonly Mutation[] = [
   },
   {
     name: 'region-stamps-go-on',
-    promise: 'what is written after a move wins over all that was before',
+    guarantee: 'what is written after a move wins over all that was before',
     file: 'src/replica/regions/home-moves.ts',
     find: 'clock.observe({ wallMs, counter: 0 });',
     replace: 'clock.observe({ wallMs: Math.min(wallMs, 0), counter: 0 });',
@@ -167,7 +167,7 @@ export const regionMutations: readonly Mutation[] = [
   },
   {
     name: 'region-asks-again',
-    promise: 'regions meet again soon after their settings have changed',
+    guarantee: 'regions meet again soon after their settings have changed',
     file: 'src/replica/regions/region-peers.ts',
     find: 'return { ...known, region, isAsked: false };',
     replace: 'return { ...known, region };',
@@ -175,7 +175,7 @@ export const regionMutations: readonly Mutation[] = [
   },
   {
     name: 'region-lag-counts-clocks',
-    promise: 'no keys move to a region whose clocks keep it from accepting the latest writes',
+    guarantee: 'no keys move to a region whose clocks keep it from accepting the latest writes',
     file: 'src/replica/regions/region-anti-entropy.ts',
     find: ' + Math.max(0, regions.clockAheadMs)',
     replace: '',
@@ -183,7 +183,7 @@ export const regionMutations: readonly Mutation[] = [
   },
   {
     name: 'region-add-waits-until-settled',
-    promise: 'the first "regions add" of a new cluster works',
+    guarantee: 'the first "regions add" of a new cluster works',
     file: 'src/cli/commands/regions.ts',
     find: ' && page.groups_taking_in.length === 0',
     replace: '',
@@ -191,7 +191,7 @@ export const regionMutations: readonly Mutation[] = [
   },
   {
     name: 'region-given-up-ends',
-    promise: 'a region that another one has given up takes no more writes',
+    guarantee: 'a region that another one has given up takes no more writes',
     file: 'src/replica/regions/region-peers.ts',
     find: 'if (by !== undefined) return (present) => givenUp(present, by);',
     replace: '',
@@ -199,7 +199,7 @@ export const regionMutations: readonly Mutation[] = [
   },
   {
     name: 'region-ends-for-news-alone',
-    promise: 'a region that follows again is not stopped by its earlier removal',
+    guarantee: 'a region that follows again is not stopped by its earlier removal',
     file: 'src/replica/regions/region-peers.ts',
     find: 'Math.max(strangerSince, former?.since ?? 0) > metAt',
     replace: 'Math.max(strangerSince, former?.since ?? 0) > 0 * metAt',
@@ -207,7 +207,7 @@ export const regionMutations: readonly Mutation[] = [
   },
   {
     name: 'region-ends-without-majority',
-    promise: 'a node that starts alone also stops if its region was removed',
+    guarantee: 'a node that starts alone also stops if its region was removed',
     file: 'src/replica/members/membership.ts',
     find: 'this.#endUnlessTogether(this.#endOfRegion(region));',
     replace: 'void region;',
@@ -215,7 +215,7 @@ export const regionMutations: readonly Mutation[] = [
   },
   {
     name: 'region-lets-new-nodes-in',
-    promise: 'regions meet again after all nodes of one were replaced',
+    guarantee: 'regions meet again after all nodes of one were replaced',
     file: 'src/platform/network/handshake-rules.ts',
     find: 'if (!isMember && terms?.region === undefined) {',
     replace: 'if (!isMember) {',
@@ -223,7 +223,7 @@ export const regionMutations: readonly Mutation[] = [
   },
   {
     name: 'region-keeps-free-keys',
-    promise: 'active-active keys stay so after a failover, and when another region joins',
+    guarantee: 'active-active keys stay so after a failover, and when another region joins',
     file: 'src/core/ring/prefix-homes.ts',
     find: "home === anyRegion && state === 'open'",
     replace: "home === anyRegion && state !== 'open'",
@@ -231,7 +231,7 @@ export const regionMutations: readonly Mutation[] = [
   },
   {
     name: 'region-knows-its-own-nodes',
-    promise: 'a node that has joined a lost home region replaces nothing that was acknowledged since',
+    guarantee: 'a node that has joined a lost home region replaces nothing that was acknowledged since',
     file: 'src/core/ring/homes.ts',
     find: 'this.#ownNodes.has(nodeOfActor(version.actor))',
     replace: `!(this.#regions?.others ?? []).some(({ nodes }) =>
@@ -241,7 +241,7 @@ export const regionMutations: readonly Mutation[] = [
   },
   {
     name: 'region-remembers-its-own-nodes',
-    promise: 'a write by a member that has since left does not count as a write of a lost home region',
+    guarantee: 'a write by a member that has since left does not count as a write of a lost home region',
     file: 'src/replica/members/membership.ts',
     find: 'withFormerNodes(this.#record, record)',
     replace: 'record',
@@ -249,7 +249,7 @@ export const regionMutations: readonly Mutation[] = [
   },
   {
     name: 'region-takes-no-half-steps',
-    promise: 'no part of a multi-key transaction of a lost home region is adopted',
+    guarantee: 'no part of a multi-key transaction of a lost home region is adopted',
     file: 'src/core/ring/homes.ts',
     find: 'version.isIntent || (version.history?.lastTransaction?.wallMs ?? 0) > hadUpToMs',
     replace: 'version.isIntent',
@@ -257,7 +257,7 @@ export const regionMutations: readonly Mutation[] = [
   },
   {
     name: 'region-steps-leave-a-mark',
-    promise: 'a value names the last multi-key transaction that it depends on',
+    guarantee: 'a value names the last multi-key transaction that it depends on',
     file: 'src/core/record/history.ts',
     find: 'lastTransaction: history?.lastTransaction,',
     replace: '',

@@ -5,7 +5,7 @@ import type { Mutation } from './mutation.ts';
 export const healingMutations: readonly Mutation[] = [
   {
     name: 'gained-partitions-are-not-vouched-for',
-    promise: 'a node reports no authoritative "not found" for partitions that it has just gained',
+    guarantee: 'a node reports no authoritative "not found" for partitions that it has just gained',
     file: 'src/replica/vouching.ts',
     find: 'const isGained = saved?.has(partition) !== true;',
     replace: 'const isGained = false;',
@@ -13,7 +13,7 @@ export const healingMutations: readonly Mutation[] = [
   },
   {
     name: 'gained-until-vouched-for',
-    promise: 'a restart does not make a node vouch for what it is still fetching',
+    guarantee: 'a restart does not make a node vouch for what it is still fetching',
     file: 'src/replica/vouching.ts',
     find: 'vouched === undefined ? !isNew : vouched.has(partition),',
     replace: '!isNew,',
@@ -21,7 +21,7 @@ export const healingMutations: readonly Mutation[] = [
   },
   {
     name: 'vouching-needs-enough-owners',
-    promise:
+    guarantee:
       'a node that lost data vouches only after comparing with replicas that must hold its acknowledged writes',
     file: 'src/replica/vouching.ts',
     find: 'sourcesNeeded(owners, quorum) : quorum.n - quorum.w + 1;',
@@ -30,7 +30,7 @@ export const healingMutations: readonly Mutation[] = [
   },
   {
     name: 'vouching-waits-for-the-life-before',
-    promise:
+    guarantee:
       'repair waits for writes that the previous incarnation acknowledged and that are still in flight',
     file: 'src/replica/vouching.ts',
     find: 'comparison.beganAtMs < this.#countsFromMs',
@@ -39,7 +39,7 @@ export const healingMutations: readonly Mutation[] = [
   },
   {
     name: 'vouching-waits-for-owners-that-are-up',
-    promise: 'no owner that could be compared is left out',
+    guarantee: 'no owner that could be compared is left out',
     file: 'src/replica/vouching.ts',
     find: 'if (others.some((owner) => !compared.has(owner) && isUp(owner))) return false;',
     replace: '',
@@ -47,7 +47,7 @@ export const healingMutations: readonly Mutation[] = [
   },
   {
     name: 'failed-comparison-proves-nothing',
-    promise: 'a node that could not take what it lacks does not vouch',
+    guarantee: 'a node that could not take what it lacks does not vouch',
     file: 'src/replica/repair/anti-entropy-session.ts',
     find: 'if (this.#failed.has(partition)) {',
     replace: 'if (this.#failed.has(-1)) {',
@@ -55,7 +55,7 @@ export const healingMutations: readonly Mutation[] = [
   },
   {
     name: 'no-cutoff-before-vouching',
-    promise: 'a node that lost data fetches the youngest versions too',
+    guarantee: 'a node that lost data fetches the youngest versions too',
     file: 'src/replica/repair/anti-entropy-session.ts',
     find: 'const upToMs = urgent ? undefined : this.#cutoffMs();',
     replace: 'const upToMs = this.#cutoffMs();',
@@ -63,7 +63,7 @@ export const healingMutations: readonly Mutation[] = [
   },
   {
     name: 'session-ends-with-the-life-of-the-owner',
-    promise: 'an owner that restarted in the midst of a comparison has not been compared',
+    guarantee: 'an owner that restarted in the midst of a comparison has not been compared',
     file: 'src/replica/repair/owner-exchange.ts',
     find: 'if (!this.#isSameLife()) {',
     replace: 'if (this.#timeoutMs < 0) {',
@@ -71,7 +71,7 @@ export const healingMutations: readonly Mutation[] = [
   },
   {
     name: 'list-of-versions-checked',
-    promise: 'a list that was not asked for is refused',
+    guarantee: 'a list that was not asked for is refused',
     file: 'src/replica/repair/owner-exchange.ts',
     find: `reply.kind !== 'versions' || !isListOf(reply.versions, ranges, reply.next)`,
     replace: `reply.kind !== 'versions'`,
@@ -79,7 +79,7 @@ export const healingMutations: readonly Mutation[] = [
   },
   {
     name: 'unclear-versions-are-fetched',
-    promise: 'repair skips only versions that are provably older on the other replica',
+    guarantee: 'repair skips only versions that are provably older on the other replica',
     file: 'src/core/record/version-difference.ts',
     find: '!isSame(only, version) && (only.joins === true || !isOlder(version, only))',
     replace: 'isOlder(only, version)',
@@ -87,7 +87,7 @@ export const healingMutations: readonly Mutation[] = [
   },
   {
     name: 'lists-bounded-before-allocation',
-    promise: 'the length of a list from a peer is checked before anything is made of it',
+    guarantee: 'the length of a list from a peer is checked before anything is made of it',
     file: 'src/core/field-bytes.ts',
     find: 'if (count > max) {',
     replace: 'if (count < 0) {',
@@ -95,7 +95,7 @@ export const healingMutations: readonly Mutation[] = [
   },
   {
     name: 'handed-over-only-when-all-owners-have-it',
-    promise: 'a node deletes records that it does not own only after every owner has them on disk',
+    guarantee: 'a node deletes records that it does not own only after every owner has them on disk',
     file: 'src/replica/repair/ownership-hygiene.ts',
     find: 'owners.map((owner) => this.#refusedBy(owner, batch))',
     replace: 'owners.slice(1).map((owner) => this.#refusedBy(owner, batch))',
@@ -103,7 +103,7 @@ export const healingMutations: readonly Mutation[] = [
   },
   {
     name: 'handed-over-past-a-promise',
-    promise:
+    guarantee:
       'after an edited nodes file, a promise at one owner does not block the hand-over that the new owners wait for',
     file: 'src/replica/repair/ownership-hygiene.ts',
     find: "codes.has(record) && codes.get(record) !== 'CLAIMED'",
@@ -112,7 +112,7 @@ export const healingMutations: readonly Mutation[] = [
   },
   {
     name: 'stranded-hints-go-to-owners',
-    promise: 'a hint whose target no longer owns the key goes to the owners of today',
+    guarantee: 'a hint whose target no longer owns the key goes to the owners of today',
     file: 'src/replica/repair/ownership-hygiene.ts',
     find: 'await this.#readdressHints(signal);',
     replace: '',
@@ -120,7 +120,7 @@ export const healingMutations: readonly Mutation[] = [
   },
   {
     name: 'only-owners-are-healed-from',
-    promise: 'a node serves sums and records only for partitions that it owns',
+    guarantee: 'a node serves sums and records only for partitions that it owns',
     file: 'src/replica/repair/tree-responder.ts',
     find: 'if (this.#placement.owners(partition).includes(this.#self)) return;',
     replace: 'if (partition >= 0) return;',
@@ -128,7 +128,7 @@ export const healingMutations: readonly Mutation[] = [
   },
   {
     name: 'damage-needs-enough-that-vouch',
-    promise:
+    guarantee:
       'no acknowledged version is dropped: enough replicas to intersect every write quorum must lack it',
     file: 'src/replica/repair/damage-inquiry.ts',
     find: 'vouching >= quorum.n - quorum.w + 1',
@@ -137,7 +137,7 @@ export const healingMutations: readonly Mutation[] = [
   },
   {
     name: 'damage-waits-for-all-owners',
-    promise: 'an owner that is away, and may be the only holder, is waited for',
+    guarantee: 'an owner that is away, and may be the only holder, is waited for',
     file: 'src/replica/repair/damage-inquiry.ts',
     find: 'if (testimony === undefined) return false;',
     replace: 'if (testimony === undefined) continue;',
@@ -145,7 +145,7 @@ export const healingMutations: readonly Mutation[] = [
   },
   {
     name: 'damage-heeds-who-vouches',
-    promise: 'a version that may have been acknowledged stays, unreadable as it is',
+    guarantee: 'a version that may have been acknowledged stays, unreadable as it is',
     file: 'src/replica/repair/damage-inquiry.ts',
     find: 'if (!mayForget(version, testimonies, config.quorum)) continue;',
     replace: '',
@@ -153,7 +153,8 @@ export const healingMutations: readonly Mutation[] = [
   },
   {
     name: 'unacknowledged-damage-gives-way',
-    promise: 'a corrupt version that was never acknowledged is replaced by the version of the other replicas',
+    guarantee:
+      'a corrupt version that was never acknowledged is replaced by the version of the other replicas',
     file: 'src/replica/repair/damage-inquiry.ts',
     find: 'if (!mayForget(version, testimonies, config.quorum)) continue;',
     replace: 'continue;',
@@ -161,7 +162,7 @@ export const healingMutations: readonly Mutation[] = [
   },
   {
     name: 'damaged-here-is-not-vouched-for',
-    promise: 'a replica that cannot read its version of a key does not vouch for that key',
+    guarantee: 'a replica that cannot read its version of a key does not vouch for that key',
     file: 'src/replica/repair/tree-responder.ts',
     find: "vouches: vouched === 'yes' && damaged.length === 0",
     replace: "vouches: vouched === 'yes'",
@@ -169,7 +170,7 @@ export const healingMutations: readonly Mutation[] = [
   },
   {
     name: 'lost-is-not-vouched-for-in-damage',
-    promise: 'a replica that has lost data does not vouch until it is repaired',
+    guarantee: 'a replica that has lost data does not vouch until it is repaired',
     file: 'src/replica/repair/tree-responder.ts',
     find: "vouches: vouched === 'yes' && damaged.length === 0",
     replace: 'vouches: damaged.length === 0',
@@ -177,7 +178,7 @@ export const healingMutations: readonly Mutation[] = [
   },
   {
     name: 'testimony-of-what-was-fetched',
-    promise: 'the replacement of a corrupt version includes everything that the vouching replicas hold',
+    guarantee: 'the replacement of a corrupt version includes everything that the vouching replicas hold',
     file: 'src/replica/repair/damage-inquiry.ts',
     find: 'equalSums(testimony.sum, sum) ? testimony : undefined',
     replace: 'equalSums(sum, sum) ? testimony : undefined',
@@ -185,7 +186,7 @@ export const healingMutations: readonly Mutation[] = [
   },
   {
     name: 'damage-waits-for-what-is-under-way',
-    promise: `whoever had this node's word for a version that rots has brought it to the other owners, or given up`,
+    guarantee: `whoever had this node's word for a version that rots has brought it to the other owners, or given up`,
     file: 'src/replica/repair/damage-inquiry.ts',
     find: 'await sleep(clock, config.timing.requestTimeoutMs, signal);',
     replace: '',
@@ -193,7 +194,7 @@ export const healingMutations: readonly Mutation[] = [
   },
   {
     name: 'lost-against-damage-not-acknowledged',
-    promise: 'a write that loses against an unreadable version is not acknowledged',
+    guarantee: 'a write that loses against an unreadable version is not acknowledged',
     file: 'src/replica/replica.ts',
     find: 'if (result.isDamaged === true && !this.arrivals.isFetched(origin)) throw this.#lostAgainstDamage();',
     replace: '',
@@ -201,7 +202,7 @@ export const healingMutations: readonly Mutation[] = [
   },
   {
     name: 'catching-up-reaches-new-lows',
-    promise: 'a replica that alternately catches up and falls behind is still compared',
+    guarantee: 'a replica that alternately catches up and falls behind is still compared',
     file: 'src/replica/repair/comparison-pace.ts',
     find: 'if (gained > 0) this.#leastLead = versions;',
     replace: 'this.#leastLead = versions;',
@@ -209,7 +210,8 @@ export const healingMutations: readonly Mutation[] = [
   },
   {
     name: 'catching-up-is-trusted-for-a-while',
-    promise: 'an owner that is being filled is compared after a minute, for it may hold what nobody else has',
+    guarantee:
+      'an owner that is being filled is compared after a minute, for it may hold what nobody else has',
     file: 'src/replica/repair/comparison-pace.ts',
     find: 'versions > 0 && nowMs - this.#comparedAtMs < replicaLimits.catchUpMsMax',
     replace: 'versions > 0',
@@ -217,7 +219,7 @@ export const healingMutations: readonly Mutation[] = [
   },
   {
     name: 'standing-difference-is-looked-at',
-    promise: 'a difference that stays is repaired soon, however long comparisons had found nothing before',
+    guarantee: 'a difference that stays is repaired soon, however long comparisons had found nothing before',
     file: 'src/replica/repair/comparison-pace.ts',
     find: "if (!isStanding || this.#latest !== 'level') return;",
     replace: "if (!isStanding || this.#latest === 'level') return;",
@@ -225,7 +227,7 @@ export const healingMutations: readonly Mutation[] = [
   },
   {
     name: 'doubted-goes-on-comparing',
-    promise: 'a node that does not vouch continues comparing where there is nothing to fetch',
+    guarantee: 'a node that does not vouch continues comparing where there is nothing to fetch',
     file: 'src/replica/repair/anti-entropy.ts',
     find: 'fetched > 0 || this.#vouching.doubted !== undefined',
     replace: 'fetched > 0',

@@ -8,7 +8,7 @@ const stories = 'src/sim/stories/stories.test.ts';
 export const replicaMutations: readonly Mutation[] = [
   {
     name: 'merge-order',
-    promise: 'the later version wins',
+    guarantee: 'the later version wins',
     file: 'src/core/record/merge.ts',
     find: 'compareDots(left.dot, right.dot) ||',
     replace: 'compareDots(right.dot, left.dot) ||',
@@ -16,7 +16,7 @@ export const replicaMutations: readonly Mutation[] = [
   },
   {
     name: 'tombstone-order',
-    promise: 'of two versions with one dot the tombstone wins',
+    guarantee: 'of two versions with one dot the tombstone wins',
     file: 'src/core/record/merge.ts',
     find: 'Number(left.tombstone) - Number(right.tombstone) ||',
     replace: '',
@@ -24,7 +24,7 @@ export const replicaMutations: readonly Mutation[] = [
   },
   {
     name: 'merge-decides-by-bytes',
-    promise: 'replicas converge to the same bytes even where all else is equal',
+    guarantee: 'replicas converge to the same bytes even where all else is equal',
     file: 'src/core/record/merge.ts',
     find: 'compareVersions(left.version, right.version) || compareBytes(left.bytes, right.bytes);',
     replace: 'compareVersions(left.version, right.version);',
@@ -32,7 +32,7 @@ export const replicaMutations: readonly Mutation[] = [
   },
   {
     name: 'write-quorum',
-    promise: 'a write is acknowledged by W holders, not fewer',
+    guarantee: 'a write is acknowledged by W holders, not fewer',
     file: 'src/core/quorum.ts',
     find: 'return this.agreed(index) >= this.#required;',
     replace: 'return this.agreed(index) >= this.#required - 1;',
@@ -40,7 +40,7 @@ export const replicaMutations: readonly Mutation[] = [
   },
   {
     name: 'read-quorum',
-    promise: 'a read rests on R answers, not fewer',
+    guarantee: 'a read rests on R answers, not fewer',
     file: 'src/core/quorum.ts',
     find: 'return this.answered >= this.required;',
     replace: 'return this.answered >= this.required - 1;',
@@ -48,7 +48,7 @@ export const replicaMutations: readonly Mutation[] = [
   },
   {
     name: 'read-counts-each-replica-once',
-    promise: 'a replica that answers a read twice counts once',
+    guarantee: 'a replica that answers a read twice counts once',
     file: 'src/core/quorum.ts',
     find: 'this.#answers.set(answer.from, answer);',
     replace: 'this.#answers.set(String(this.#answers.size) as NodeId, answer);',
@@ -56,7 +56,7 @@ export const replicaMutations: readonly Mutation[] = [
   },
   {
     name: 'hint-counts-once',
-    promise: 'a node that holds a write counts once, although it also keeps a hint of it',
+    guarantee: 'a node that holds a write counts once, although it also keeps a hint of it',
     file: 'src/replica/requests/routing.ts',
     find: 'counts: !strict && !holders.has(holder) };',
     replace: 'counts: !strict };',
@@ -64,7 +64,7 @@ export const replicaMutations: readonly Mutation[] = [
   },
   {
     name: 'strict-counts-owners',
-    promise: 'under a strict quorum hints do not count',
+    guarantee: 'under a strict quorum hints do not count',
     file: 'src/replica/requests/routing.ts',
     find: 'counts: !strict && !holders.has(holder) };',
     replace: 'counts: !holders.has(holder) };',
@@ -72,7 +72,7 @@ export const replicaMutations: readonly Mutation[] = [
   },
   {
     name: 'every-owner-gets-a-hint',
-    promise: 'an owner that did not acknowledge gets a hint although the quorum was met',
+    guarantee: 'an owner that did not acknowledge gets a hint although the quorum was met',
     file: 'src/replica/requests/coordinate-write.ts',
     find: 'if (this.#nodeContext.config.hintedHandoff !== false) this.#keepHints(asked, toHint);',
     replace: '',
@@ -80,7 +80,7 @@ export const replicaMutations: readonly Mutation[] = [
   },
   {
     name: 'late-refusal-keeps-the-hint',
-    promise: 'a hint is dropped when its owner acknowledges late, not when it refuses late',
+    guarantee: 'a hint is dropped when its owner acknowledges late, not when it refuses late',
     file: 'src/replica/requests/coordinate-write.ts',
     find: 'new Set(reply.refusals.map(({ index }) => index))',
     replace: 'undefined',
@@ -88,7 +88,7 @@ export const replicaMutations: readonly Mutation[] = [
   },
   {
     name: 'down-owner-gets-every-hint',
-    promise: 'only owners that are up are spared hints: one that is down gets a hint for every write',
+    guarantee: 'only owners that are up are spared hints: one that is down gets a hint for every write',
     file: 'src/replica/requests/coordinate-write.ts',
     find: 'if (!isNeeded && isUp(owner) && !hintAdmission.admit(',
     replace: 'if (!isNeeded && !hintAdmission.admit(',
@@ -96,7 +96,7 @@ export const replicaMutations: readonly Mutation[] = [
   },
   {
     name: 'owners-have-their-time',
-    promise: 'an impatient client does not make hints for owners that answer in their time',
+    guarantee: 'an impatient client does not make hints for owners that answer in their time',
     file: 'src/replica/requests/coordinate-write.ts',
     find: 'Math.max(this.#batch.timeoutMs, config.timing.requestTimeoutMs);',
     replace: 'this.#batch.timeoutMs;',
@@ -104,7 +104,7 @@ export const replicaMutations: readonly Mutation[] = [
   },
   {
     name: 'merge-tells-of-refusals',
-    promise: 'a record of many that is refused is not told as durable',
+    guarantee: 'a record of many that is refused is not told as durable',
     file: 'src/replica/repair/hand-over.ts',
     find: 'for (const { index, code } of refusals) codes[index] = code;',
     replace: '',
@@ -112,7 +112,8 @@ export const replicaMutations: readonly Mutation[] = [
   },
   {
     name: 'handed-over-synced',
-    promise: 'what a node takes over is synced before its giver lets go of it, at every level of durability',
+    guarantee:
+      'what a node takes over is synced before its giver lets go of it, at every level of durability',
     file: 'src/replica/replica.ts',
     find: 'await this.#store.sync();',
     replace: '',
@@ -120,7 +121,7 @@ export const replicaMutations: readonly Mutation[] = [
   },
   {
     name: 'handed-over-sync-failed',
-    promise: 'what a node takes over and cannot sync is refused',
+    guarantee: 'what a node takes over and cannot sync is refused',
     file: 'src/replica/replica.ts',
     find: 'return records.map((_, index) => this.#refusal(index, error));',
     replace: 'return refusals;',
@@ -128,7 +129,7 @@ export const replicaMutations: readonly Mutation[] = [
   },
   {
     name: 'late-acknowledgement-not-synced',
-    promise: 'a hint stays when the late acknowledgement of its owner is for a copy that is not synced',
+    guarantee: 'a hint stays when the late acknowledgement of its owner is for a copy that is not synced',
     file: 'src/replica/replica.ts',
     find: 'if (!this.#store.acknowledgesSynced) return;',
     replace: '',
@@ -136,7 +137,7 @@ export const replicaMutations: readonly Mutation[] = [
   },
   {
     name: 'own-pause-blames-nobody',
-    promise: 'what this node slept through is not held against its peers',
+    guarantee: 'what this node slept through is not held against its peers',
     file: 'src/replica/peers/peer-suspicion.ts',
     find: 'return sentAtMs <= this.#stoodStillUntilMs;',
     replace: 'return sentAtMs < 0;',
@@ -144,7 +145,7 @@ export const replicaMutations: readonly Mutation[] = [
   },
   {
     name: 'silent-replica-replaced',
-    promise: 'a read goes on when a replica falls silent',
+    guarantee: 'a read goes on when a replica falls silent',
     file: 'src/replica/requests/read-fan-out.ts',
     find: 'if (this.#reserve.length > 0 && this.#mayAskAnother()) this.askNext();',
     replace: '',
@@ -152,7 +153,7 @@ export const replicaMutations: readonly Mutation[] = [
   },
   {
     name: 'lost-is-not-vouched-for',
-    promise: 'a node whose disk lost something acknowledged is not vouched for',
+    guarantee: 'a node whose disk lost something acknowledged is not vouched for',
     file: 'src/replica/requests/replica-reads.ts',
     find: 'if (!vouchesFor(partition)) doubt(at);',
     replace: '',
@@ -160,7 +161,7 @@ export const replicaMutations: readonly Mutation[] = [
   },
   {
     name: 'strict-reads-owners',
-    promise: 'under a strict quorum what a fallback holds proves nothing',
+    guarantee: 'under a strict quorum what a fallback holds proves nothing',
     file: 'src/core/quorum.ts',
     find: 'if (!strict && !owners.includes(node))',
     replace: 'if (!owners.includes(node))',
@@ -168,7 +169,7 @@ export const replicaMutations: readonly Mutation[] = [
   },
   {
     name: 'checksum-on-receipt',
-    promise: 'a record that was damaged on the way is refused, not stored',
+    guarantee: 'a record that was damaged on the way is refused, not stored',
     file: 'src/replica/replica.ts',
     find: 'if (verifyRecord(record, this.#checksum)) return;',
     replace: 'if (record.length > 0) return;',
@@ -176,7 +177,7 @@ export const replicaMutations: readonly Mutation[] = [
   },
   {
     name: 'checksum-of-answer',
-    promise: 'a record that was damaged on its way to the coordinator is not shown to the client',
+    guarantee: 'a record that was damaged on its way to the coordinator is not shown to the client',
     file: 'src/replica/requests/reconcile-read.ts',
     find: 'if (from !== config.id && !isIntact(this.#nodeContext, record, key)) return false;',
     replace: '',
@@ -184,7 +185,7 @@ export const replicaMutations: readonly Mutation[] = [
   },
   {
     name: 'owner-check',
-    promise: 'a record is stored only by an owner of its key, or as a hint for one',
+    guarantee: 'a record is stored only by an owner of its key, or as a hint for one',
     file: 'src/replica/replica.ts',
     find: 'if (!this.owns(record.token, owner)) {',
     replace: 'if (record.bytes.length === 0) {',
@@ -192,7 +193,7 @@ export const replicaMutations: readonly Mutation[] = [
   },
   {
     name: 'skew-refused-on-write',
-    promise: 'a version stamped too far ahead is refused, not stored',
+    guarantee: 'a version stamped too far ahead is refused, not stored',
     file: 'src/replica/replica.ts',
     find: 'if (!this.#clock.observe(record, wallMs)) {',
     replace: 'if (!this.#clock.observe(record, wallMs) && record.length === 0) {',
@@ -200,7 +201,7 @@ export const replicaMutations: readonly Mutation[] = [
   },
   {
     name: 'skew-refused-on-read',
-    promise: 'a version stamped too far ahead does not win a read',
+    guarantee: 'a version stamped too far ahead does not win a read',
     file: 'src/replica/requests/reconcile-read.ts',
     find: 'if (!nodeClock.observe(record)) {',
     replace: 'if (!nodeClock.observe(record) && from === undefined) {',
@@ -208,7 +209,7 @@ export const replicaMutations: readonly Mutation[] = [
   },
   {
     name: 'skew-not-adopted',
-    promise: 'a clock reading too far ahead is not adopted',
+    guarantee: 'a clock reading too far ahead is not adopted',
     file: 'src/core/hybrid-logical-clock.ts',
     find: 'if (wallMs > limitMs) return false;',
     replace: '',
@@ -216,7 +217,7 @@ export const replicaMutations: readonly Mutation[] = [
   },
   {
     name: 'skewed-mint-refused',
-    promise: 'a node refuses to stamp what its peers would refuse',
+    guarantee: 'a node refuses to stamp what its peers would refuse',
     file: 'src/core/hybrid-logical-clock.ts',
     find: 'if (first.wallMs > limitMs) return undefined;',
     replace: '',
@@ -224,7 +225,7 @@ export const replicaMutations: readonly Mutation[] = [
   },
   {
     name: 'wrong-clock-outvoted',
-    promise: 'a node whose clock is wrong stamps and judges by those of the others',
+    guarantee: 'a node whose clock is wrong stamps and judges by those of the others',
     file: 'src/replica/peers/member-clocks.ts',
     find: 'if (wallMs > highMs + this.#toleranceMs) return Math.floor(highMs);',
     replace: '',
@@ -232,7 +233,7 @@ export const replicaMutations: readonly Mutation[] = [
   },
   {
     name: 'time-ahead-goes-on',
-    promise: 'writes go on from a time that a majority has reached, although no clock shows it any more',
+    guarantee: 'writes go on from a time that a majority has reached, although no clock shows it any more',
     file: 'src/replica/peers/node-clock.ts',
     find: 'return Math.max(wallMs + this.#clockSkewMsMax, reachedMs + spreadMs);',
     replace: 'return wallMs + this.#clockSkewMsMax + 0 * spreadMs;',
@@ -240,7 +241,7 @@ export const replicaMutations: readonly Mutation[] = [
   },
   {
     name: 'context-observed',
-    promise: 'a write with the context of what it replaces is stamped later than that',
+    guarantee: 'a write with the context of what it replaces is stamped later than that',
     file: 'src/replica/requests/request-sender.ts',
     find: 'if (context !== undefined && !nodeClock.observe(context)) {',
     replace: 'if (context !== undefined && context.wallMs < 0) {',
@@ -248,7 +249,7 @@ export const replicaMutations: readonly Mutation[] = [
   },
   {
     name: 'clock-bound-before-use',
-    promise: 'no clock reading is used before a bound above it is on the disk',
+    guarantee: 'no clock reading is used before a bound above it is on the disk',
     file: 'src/replica/peers/node-clock.ts',
     find: `      await this.#saveBound(bound, promisedUntilMs, this.#confirmedToSave());
       this.#boundMs = Math.max(this.#boundMs, bound);`,
@@ -258,7 +259,7 @@ export const replicaMutations: readonly Mutation[] = [
   },
   {
     name: 'clock-starts-at-bound',
-    promise: 'after a restart the clock goes on from the bound of the life before',
+    guarantee: 'after a restart the clock goes on from the bound of the life before',
     file: 'src/replica/peers/node-clock.ts',
     find: 'this.#hybrid = new HybridLogicalClock({ wallMs: options.boundAtStartMs, counter: 0 });',
     replace: 'this.#hybrid = new HybridLogicalClock();',
@@ -266,7 +267,7 @@ export const replicaMutations: readonly Mutation[] = [
   },
   {
     name: 'incarnation-on-disk-before-use',
-    promise: 'an incarnation is on the disk before anybody hears of it',
+    guarantee: 'an incarnation is on the disk before anybody hears of it',
     file: 'src/replica/peers/node-identity.ts',
     find: `    await saveNodeState(disk, state);
     await keepReserve(disk);`,
@@ -275,7 +276,7 @@ export const replicaMutations: readonly Mutation[] = [
   },
   {
     name: 'next-life-is-a-new-actor',
-    promise: 'a node whose disk was set back never mints a dot again that exists already',
+    guarantee: 'a node whose disk was set back never mints a dot again that exists already',
     file: 'src/replica/peers/node-identity.ts',
     find: '      generation: newGeneration(this.#random),\n',
     replace: '',
@@ -283,7 +284,7 @@ export const replicaMutations: readonly Mutation[] = [
   },
   {
     name: 'next-life-follows-the-known-one',
-    promise: 'the life after a rollback comes after all that its peer knows, so that it is let in',
+    guarantee: 'the life after a rollback comes after all that its peer knows, so that it is let in',
     file: 'src/replica/peers/node-identity.ts',
     find: 'incarnationAfter(Math.max(known.incarnation, this.incarnation))',
     replace: 'incarnationAfter(this.incarnation)',
@@ -291,7 +292,7 @@ export const replicaMutations: readonly Mutation[] = [
   },
   {
     name: 'next-life-counts-anew',
-    promise:
+    guarantee:
       'what peers heard of the log of a disk that was set back is held against its node once, not for ever',
     file: 'src/replica/peers/node-identity.ts',
     find: '      generationSince: incarnation,\n',
@@ -300,7 +301,7 @@ export const replicaMutations: readonly Mutation[] = [
   },
   {
     name: 'heartbeat-tells-of-log',
-    promise:
+    guarantee:
       'peers hear how far the log of a node has come, and so notice a copy from the life that ended last',
     file: 'src/replica/repair/anti-entropy-requests.ts',
     find: 'this.#options.onPeerLog(from, ping.logEntries);',
@@ -309,7 +310,7 @@ export const replicaMutations: readonly Mutation[] = [
   },
   {
     name: 'doubt-before-next-life',
-    promise: 'a node with an old disk does not vouch before it has an incarnation that its peers let in',
+    guarantee: 'a node with an old disk does not vouch before it has an incarnation that its peers let in',
     file: 'src/replica/node-process.ts',
     find: `  await store.stopVouching(store.status().doubt === 'fresh' ? 'lost' : 'rolled-back');
   return await identity.nextLife(known, store.status().logEntries);`,
@@ -320,7 +321,7 @@ export const replicaMutations: readonly Mutation[] = [
   },
   {
     name: 'past-life-saves-nothing',
-    promise: 'a life that is over does not write its state over that of the next',
+    guarantee: 'a life that is over does not write its state over that of the next',
     file: 'src/replica/peers/node-identity.ts',
     find: `if (this.#isOver) throw new StoreError('STOPPING', 'this incarnation of the node has stopped');`,
     replace: '',
@@ -328,7 +329,7 @@ export const replicaMutations: readonly Mutation[] = [
   },
   {
     name: 'taken-out-is-a-new-actor',
-    promise:
+    guarantee:
       'a node that was taken out of the nodes file is believed only after it has compared what it missed',
     file: 'src/storage/node-files/known-peers.ts',
     find: 'log: { ...log, entries: logEntriesMax }',
@@ -337,7 +338,7 @@ export const replicaMutations: readonly Mutation[] = [
   },
   {
     name: 'peer-life-waits-for-its-save',
-    promise: 'a second connection of a life that is being saved waits for the save too',
+    guarantee: 'a second connection of a life that is being saved waits for the save too',
     file: 'src/storage/node-files/known-peers.ts',
     find: 'const durable = this.#durable.get(peer);',
     replace: 'const durable = this.#newest.get(peer);',
@@ -345,7 +346,7 @@ export const replicaMutations: readonly Mutation[] = [
   },
   {
     name: 'heard-log-outlasts-crash',
-    promise: 'a copy of an old disk is noticed also by a peer that lost power since it heard of the log',
+    guarantee: 'a copy of an old disk is noticed also by a peer that lost power since it heard of the log',
     file: 'src/storage/node-files/known-peers.ts',
     find: `    this.#logsSavedMs = nowMs;
     void this.#saveSoon();`,
@@ -354,7 +355,7 @@ export const replicaMutations: readonly Mutation[] = [
   },
   {
     name: 'log-of-its-own-life',
-    promise: 'what a past life said late of its log is not held against the present one',
+    guarantee: 'what a past life said late of its log is not held against the present one',
     file: 'src/storage/node-files/known-peers.ts',
     find: 'if (newest === undefined || !isSameLife(newest, peer)) return;',
     replace: 'if (newest === undefined) return;',
@@ -362,7 +363,7 @@ export const replicaMutations: readonly Mutation[] = [
   },
   {
     name: 'twin-ends-itself',
-    promise: 'of two processes with one id the one that is refused ends, instead of taking turns for ever',
+    guarantee: 'of two processes with one id the one that is refused ends, instead of taking turns for ever',
     file: 'src/replica/peers/life-admission.ts',
     find: 'const isTaken = hasMetAnother || (',
     replace: 'const isTaken = (',
@@ -370,7 +371,7 @@ export const replicaMutations: readonly Mutation[] = [
   },
   {
     name: 'foreign-directory-refused',
-    promise: 'a data directory of another node or cluster is refused',
+    guarantee: 'a data directory of another node or cluster is refused',
     file: 'src/replica/peers/node-identity.ts',
     find: 'if (owner === undefined) return state;',
     replace: 'return state;',
@@ -378,7 +379,7 @@ export const replicaMutations: readonly Mutation[] = [
   },
   {
     name: 'reply-to-a-past-life-void',
-    promise: 'a reply to a past life of this node counts for nothing',
+    guarantee: 'a reply to a past life of this node counts for nothing',
     file: 'src/replica/peers/remote-calls.ts',
     find: 'if (header.incarnation !== this.#header.incarnation || header.epoch !== this.#header.epoch) return;',
     replace: '',
@@ -386,7 +387,7 @@ export const replicaMutations: readonly Mutation[] = [
   },
   {
     name: 'reply-of-whom-was-asked',
-    promise: 'a reply counts only from the incarnation that was asked, and once',
+    guarantee: 'a reply counts only from the incarnation that was asked, and once',
     file: 'src/replica/peers/remote-calls.ts',
     find: '    if (!isAwaited(call.waiting, from)) return;',
     replace: '',
@@ -394,7 +395,7 @@ export const replicaMutations: readonly Mutation[] = [
   },
   {
     name: 'write-back',
-    promise: 'what a read has shown, a later read does not miss',
+    guarantee: 'what a read has shown, a later read does not miss',
     file: 'src/replica/requests/reconcile-read.ts',
     find: 'if (this.#tally.agreeing >= this.#tally.required) return this.#answer();',
     replace: 'return this.#answer();',
@@ -402,7 +403,7 @@ export const replicaMutations: readonly Mutation[] = [
   },
   {
     name: 'write-back-overtaken',
-    promise: 'a read goes on with a version that turns up while an older one is written back',
+    guarantee: 'a read goes on with a version that turns up while an older one is written back',
     file: 'src/replica/requests/reconcile-read.ts',
     find: 'if (this.#heard > heard) return true;',
     replace: '',
@@ -410,7 +411,7 @@ export const replicaMutations: readonly Mutation[] = [
   },
   {
     name: 'read-repair',
-    promise: 'a replica that answered with something older is brought up to date',
+    guarantee: 'a replica that answered with something older is brought up to date',
     file: 'src/replica/requests/reconcile-read.ts',
     find: 'if (this.#newest !== undefined) this.#readRepair.repair(this.#newest, this.#tally.laggards());',
     replace: '',
@@ -418,7 +419,7 @@ export const replicaMutations: readonly Mutation[] = [
   },
   {
     name: 'read-shows-the-newest',
-    promise: 'a read answers with the newest version that any of its replicas named',
+    guarantee: 'a read answers with the newest version that any of its replicas named',
     file: 'src/replica/requests/reconcile-read.ts',
     find: 'this.#newest = this.#merged(record);\n    }\n    const',
     replace: 'this.#newest ??= record;\n    }\n    const',
@@ -427,7 +428,7 @@ export const replicaMutations: readonly Mutation[] = [
   },
   {
     name: 'epoch-mismatch-refused',
-    promise: 'a request of an earlier placement epoch is refused',
+    guarantee: 'a request of an earlier placement epoch is refused',
     file: 'src/replica/request-handler.ts',
     find: 'if (header.epoch < epoch || this.#isOver) {',
     replace: 'if (header.epoch < 0) {',
@@ -435,7 +436,7 @@ export const replicaMutations: readonly Mutation[] = [
   },
   {
     name: 'write-back-waits-for-answers',
-    promise: 'a read is answered while as many as it needs are up, also where one owner can store nothing',
+    guarantee: 'a read is answered while as many as it needs are up, also where one owner can store nothing',
     file: 'src/replica/requests/reconcile-read.ts',
     find: 'if (this.#fanOut.isExhausted) return false;',
     replace: 'return false;',

@@ -63,7 +63,7 @@ async function judgeFrom(queue: Iterable<Mutation>, tree: MutatedTree): Promise<
         console.log(`✔ ${seconds} s  ${mutation.name}: ${judgement.by}`);
         break;
       case 'survived':
-        console.log(`✘ ${seconds} s  ${mutation.name} SURVIVED: nothing misses "${mutation.promise}"`);
+        console.log(`✘ ${seconds} s  ${mutation.name} SURVIVED: nothing misses "${mutation.guarantee}"`);
         break;
       case 'broken':
         console.log(`✘ ${seconds} s  ${mutation.name} does not load:\n${judgement.output}`);

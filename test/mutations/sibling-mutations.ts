@@ -9,7 +9,7 @@ const coreTests = ['src/core/siblings/siblings.test.ts'];
 export const siblingMutations: readonly Mutation[] = [
   {
     name: 'siblings-of-one-key-form-a-line',
-    promise: 'no two merges use the same record as their base',
+    guarantee: 'no two merges use the same record as their base',
     file: merger,
     find: 'const merged = before.then(merge, merge);',
     replace: 'const merged = merge();',
@@ -17,7 +17,7 @@ export const siblingMutations: readonly Mutation[] = [
   },
   {
     name: 'siblings-old-disks-give-way',
-    promise: 'a deleted and purged key does not come back with an old disk',
+    guarantee: 'a deleted and purged key does not come back with an old disk',
     file: merger,
     find: 'const isOutdated = isSettled && !floors.isVouched(partitionOf(record.token, floors.partitions));',
     replace: 'const isOutdated = false;',
@@ -25,7 +25,7 @@ export const siblingMutations: readonly Mutation[] = [
   },
   {
     name: 'siblings-hints-keep-their-age',
-    promise: 'the tombstone floor stays below the oldest write in a hint',
+    guarantee: 'the tombstone floor stays below the oldest write in a hint',
     file: merger,
     find: 'recordOf(record.key, state, nextDot(held), checksum)',
     replace: 'recordOf(record.key, state, dotOf(state, held.version.dot), checksum)',
@@ -33,7 +33,7 @@ export const siblingMutations: readonly Mutation[] = [
   },
   {
     name: 'siblings-hints-outlive-one-acknowledgement',
-    promise: 'a hint that holds several writes stays until it is delivered',
+    guarantee: 'a hint that holds several writes stays until it is delivered',
     file: 'src/storage/log-store.ts',
     find: 'if (held === undefined || compareDots(held.dot, record) !== 0) return;',
     replace: '',
@@ -41,7 +41,7 @@ export const siblingMutations: readonly Mutation[] = [
   },
   {
     name: 'siblings-later-dots-win',
-    promise: 'a replayed log ends with the record that knows most',
+    guarantee: 'a replayed log ends with the record that knows most',
     file: 'src/core/siblings/sibling-record.ts',
     find: 'return nextDot(after);',
     replace: 'return dot;',
@@ -49,7 +49,7 @@ export const siblingMutations: readonly Mutation[] = [
   },
   {
     name: 'siblings-only-what-was-seen',
-    promise: 'a write hides no earlier one of its coordinator that its client had not read',
+    guarantee: 'a write hides no earlier one of its coordinator that its client had not read',
     file: 'src/core/siblings/seen.ts',
     find: 'after: after ?? justBefore(to)',
     replace: 'after: after ?? { wallMs: 0, counter: 0 }',
@@ -57,7 +57,7 @@ export const siblingMutations: readonly Mutation[] = [
   },
   {
     name: 'siblings-only-the-newest-of-before',
-    promise: 'when a key begins to keep siblings, nothing comes back that was overwritten or deleted',
+    guarantee: 'when a key begins to keep siblings, nothing comes back that was overwritten or deleted',
     file: 'src/core/siblings/sibling-state.ts',
     find: '.filter((sibling) => !isOverwritten(sibling))',
     replace: '',
@@ -65,7 +65,7 @@ export const siblingMutations: readonly Mutation[] = [
   },
   {
     name: 'siblings-of-before-a-plain-time',
-    promise: 'siblings that a plain write has replaced do not come back when the key keeps them again',
+    guarantee: 'siblings that a plain write has replaced do not come back when the key keeps them again',
     file: 'src/core/siblings/sibling-state.ts',
     find: 'dot.wallMs < sinceMs || ',
     replace: '',
@@ -73,7 +73,7 @@ export const siblingMutations: readonly Mutation[] = [
   },
   {
     name: 'siblings-of-before-two-plain-times',
-    promise: 'replaced siblings do not come back when a replica sends them while the key is plain',
+    guarantee: 'replaced siblings do not come back when a replica sends them while the key is plain',
     file: 'src/core/siblings/sibling-keys.ts',
     find: 'prefix === undefined ? Infinity : ',
     replace: 'prefix === undefined ? 0 : ',
@@ -81,7 +81,7 @@ export const siblingMutations: readonly Mutation[] = [
   },
   {
     name: 'siblings-are-joined-to-the-end',
-    promise: 'no sibling is lost because siblings were disabled while replicas differed',
+    guarantee: 'no sibling is lost because siblings were disabled while replicas differed',
     file: 'src/core/siblings/sibling-record.ts',
     find: 'one || other : one && other',
     replace: 'one || other : false',
@@ -89,7 +89,7 @@ export const siblingMutations: readonly Mutation[] = [
   },
   {
     name: 'siblings-are-not-agreed-on',
-    promise: 'no earlier promise blocks the writes of a key that began to keep siblings',
+    guarantee: 'no earlier promise blocks the writes of a key that began to keep siblings',
     file: 'src/storage/write/appender.ts',
     find: 'const isAgreedHere = homes.isAgreedHere(record) && !siblingKeys.has(record);',
     replace: 'const isAgreedHere = homes.isAgreedHere(record);',
@@ -97,7 +97,7 @@ export const siblingMutations: readonly Mutation[] = [
   },
   {
     name: 'siblings-after-plain-times',
-    promise: 'the next sibling of a node replaces no plain write that it made in between',
+    guarantee: 'the next sibling of a node replaces no plain write that it made in between',
     file: 'src/replica/siblings/sibling-requests.ts',
     find: 'if (this.#plainTimes !== plainTimes) this.#lastWrites.forget();',
     replace: '',
@@ -105,7 +105,7 @@ export const siblingMutations: readonly Mutation[] = [
   },
   {
     name: 'siblings-begin-while-changes-wait',
-    promise: 'an atomic update that waits while its key begins to keep siblings is refused immediately',
+    guarantee: 'an atomic update that waits while its key begins to keep siblings is refused immediately',
     file: 'src/replica/consensus/round.ts',
     find: 'if (this.#nodeContext.siblingKeys.has(key)) change.fail(keepsSiblings);',
     replace: '',
@@ -113,7 +113,7 @@ export const siblingMutations: readonly Mutation[] = [
   },
   {
     name: 'settings-are-learnt-by-late-nodes',
-    promise: 'a node that was down while a shared setting changed is let in, and learns it',
+    guarantee: 'a node that was down while a shared setting changed is let in, and learns it',
     file: 'src/platform/network/handshake-rules.ts',
     find: ' && !isAgreed',
     replace: '',
@@ -121,7 +121,7 @@ export const siblingMutations: readonly Mutation[] = [
   },
   {
     name: 'settings-change-between-tenures',
-    promise: 'all nodes follow a change of a shared setting',
+    guarantee: 'all nodes follow a change of a shared setting',
     file: 'src/replica/node.ts',
     find: 'followSiblings(this.#options.store.siblingKeys, terms.config, this.#counters);',
     replace: '',
@@ -129,7 +129,7 @@ export const siblingMutations: readonly Mutation[] = [
   },
   {
     name: 'siblings-older-records-may-know-more',
-    promise: 'anti-entropy fetches an older record of a key that keeps siblings',
+    guarantee: 'anti-entropy fetches an older record of a key that keeps siblings',
     file: 'src/core/record/version-difference.ts',
     find: 'only.joins === true || ',
     replace: '',

@@ -5,7 +5,7 @@ import type { Mutation } from './mutation.ts';
 export const spareFileMutations: readonly Mutation[] = [
   {
     name: 'preallocated-piece-awaited',
-    promise: 'preallocated zeros never overwrite a batch',
+    guarantee: 'preallocated zeros never overwrite a batch',
     file: 'src/storage/log/preallocation.ts',
     find: 'const blocking = end > this.#from ? this.#underWay : undefined;',
     replace: 'const blocking = undefined;',
@@ -13,7 +13,7 @@ export const spareFileMutations: readonly Mutation[] = [
   },
   {
     name: 'spare-file-header-first',
-    promise: 'a recycled file has its new header on disk before it gets its new name',
+    guarantee: 'a recycled file has its new header on disk before it gets its new name',
     file: 'src/storage/log/spare-files.ts',
     find: `      await file.write([header], 0);
       await file.sync();`,
@@ -22,7 +22,7 @@ export const spareFileMutations: readonly Mutation[] = [
   },
   {
     name: 'spare-file-of-a-backup',
-    promise: 'no file that a backup links to is overwritten',
+    guarantee: 'no file that a backup links to is overwritten',
     file: 'src/storage/log/spare-files.ts',
     find: 'if (await file.isShared()) return false;',
     replace: '',
@@ -30,7 +30,7 @@ export const spareFileMutations: readonly Mutation[] = [
   },
   {
     name: 'spare-file-being-read',
-    promise: 'no file that is still being read is overwritten',
+    guarantee: 'no file that is still being read is overwritten',
     file: 'src/storage/log/spare-files.ts',
     find: ' && !segment.isBeingRead',
     replace: '',
@@ -38,7 +38,7 @@ export const spareFileMutations: readonly Mutation[] = [
   },
   {
     name: 'spare-file-old-entries',
-    promise: 'the old contents of a recycled file are not trusted where a write is missing',
+    guarantee: 'the old contents of a recycled file are not trusted where a write is missing',
     file: 'src/storage/log/segment-scan.ts',
     find: 'this.#options.isReused === false && ',
     replace: '',
@@ -46,7 +46,7 @@ export const spareFileMutations: readonly Mutation[] = [
   },
   {
     name: 'spare-file-old-batches',
-    promise: 'a recycled file whose header is lost is not mistaken for the old segment',
+    guarantee: 'a recycled file whose header is lost is not mistaken for the old segment',
     file: 'src/storage/recovery/log-replay.ts',
     find: '(isHeaderKnown ? segment.sequence : options.sequence)',
     replace: '(isHeaderKnown ? segment.sequence : 0)',

@@ -5,7 +5,7 @@ import type { Mutation } from './mutation.ts';
 export const storageMutations: readonly Mutation[] = [
   {
     name: 'sync-before-acknowledge',
-    promise: 'a write is synced before it is acknowledged',
+    guarantee: 'a write is synced before it is acknowledged',
     file: 'src/storage/log/log-writer.ts',
     find: `if (this.#options.durability.mode === 'always') await this.#sync(segment, offset + batch.bytes);
     else this.#syncLater();`,
@@ -14,7 +14,7 @@ export const storageMutations: readonly Mutation[] = [
   },
   {
     name: 'sync-is-awaited',
-    promise: 'a write shows, and is acknowledged, only when its sync has ended',
+    guarantee: 'a write shows, and is acknowledged, only when its sync has ended',
     file: 'src/storage/log/log-writer.ts',
     find: `if (this.#options.durability.mode === 'always') await this.#sync(segment, offset + batch.bytes);`,
     replace: `if (this.#options.durability.mode === 'always') this.#sync(segment, offset + batch.bytes).catch(() => undefined);`,
@@ -22,7 +22,7 @@ export const storageMutations: readonly Mutation[] = [
   },
   {
     name: 'losing-merge-waits',
-    promise: 'a merge that lost is answered only when what it lost against is durable',
+    guarantee: 'a merge that lost is answered only when what it lost against is durable',
     file: 'src/storage/write/appender.ts',
     find: 'this.#batch.whenSettled().then(',
     replace: 'Promise.resolve().then(',
@@ -30,7 +30,7 @@ export const storageMutations: readonly Mutation[] = [
   },
   {
     name: 'drop-spares-newer-hint',
-    promise: 'removing a delivered hint leaves a newer one for the same key, in a replay too',
+    guarantee: 'removing a delivered hint leaves a newer one for the same key, in a replay too',
     file: 'src/storage/index/log-index.ts',
     find: 'if (slot < 0 || this.#compareDot(drop, table, slot) < 0) return;',
     replace: 'if (slot < 0) return;',
@@ -38,7 +38,7 @@ export const storageMutations: readonly Mutation[] = [
   },
   {
     name: 'directory-sync-after-create',
-    promise: 'the name of a new segment is durable before anything in it is acknowledged',
+    guarantee: 'the name of a new segment is durable before anything in it is acknowledged',
     file: 'src/storage/log/log-writer.ts',
     find: 'await disk.syncDirectory(logDirectory);',
     replace: '',
@@ -46,7 +46,7 @@ export const storageMutations: readonly Mutation[] = [
   },
   {
     name: 'directory-sync-after-rename',
-    promise: 'a file that was put in the place of another is there after a power cut',
+    guarantee: 'a file that was put in the place of another is there after a power cut',
     file: 'src/storage/node-files/publish-file.ts',
     find: `await disk.syncDirectory(path.slice(0, Math.max(0, path.lastIndexOf('/'))));`,
     replace: '',
@@ -54,7 +54,7 @@ export const storageMutations: readonly Mutation[] = [
   },
   {
     name: 'sync-before-rename',
-    promise: 'a file is whole on the disk before it takes the place of another',
+    guarantee: 'a file is whole on the disk before it takes the place of another',
     file: 'src/storage/node-files/publish-file.ts',
     find: 'await file.sync();',
     replace: '',
@@ -62,7 +62,7 @@ export const storageMutations: readonly Mutation[] = [
   },
   {
     name: 'sealed-file-checksum',
-    promise: 'a damaged state of a node, or memory of its peers, is never believed',
+    guarantee: 'a damaged state of a node, or memory of its peers, is never believed',
     file: 'src/storage/node-files/sealed-file.ts',
     find: "throw new DamagedContent('does not match its checksum');",
     replace: '',
@@ -70,7 +70,7 @@ export const storageMutations: readonly Mutation[] = [
   },
   {
     name: 'failed-sync-is-fatal',
-    promise: 'after a failed sync nothing is written any more until a restart has read the disk',
+    guarantee: 'after a failed sync nothing is written any more until a restart has read the disk',
     file: 'src/storage/log/log-writer.ts',
     find: `      this.#setState('failed', reason);
       this.#options.onFailed(reason);`,
@@ -79,7 +79,7 @@ export const storageMutations: readonly Mutation[] = [
   },
   {
     name: 'full-disk-refuses',
-    promise: 'a write that found the disk full is not acknowledged',
+    guarantee: 'a write that found the disk full is not acknowledged',
     file: 'src/storage/log/log-writer.ts',
     find: 'return await this.#writeWithReserve(batch, frees, await this.#afterFailedWrite(segment, error));',
     replace: 'await this.#afterFailedWrite(segment, error);',
@@ -87,7 +87,7 @@ export const storageMutations: readonly Mutation[] = [
   },
   {
     name: 'failed-write-cut-back',
-    promise: 'a segment that keeps the remains of a failed write is not written on',
+    guarantee: 'a segment that keeps the remains of a failed write is not written on',
     file: 'src/storage/log/log-writer.ts',
     find: `if (!isCutBack || refusal.code !== 'DISK_FULL') this.#abandon(segment);`,
     replace: '',
@@ -95,7 +95,7 @@ export const storageMutations: readonly Mutation[] = [
   },
   {
     name: 'sealed-segment-synced',
-    promise: 'a segment is durable before the next one is begun',
+    guarantee: 'a segment is durable before the next one is begun',
     file: 'src/storage/log/log-writer.ts',
     find: `    await this.sync();
     await this.#cutSurplus(segment);`,
@@ -104,7 +104,7 @@ export const storageMutations: readonly Mutation[] = [
   },
   {
     name: 'batch-checksum',
-    promise: 'a batch whose checksum is wrong is not replayed',
+    guarantee: 'a batch whose checksum is wrong is not replayed',
     file: 'src/storage/log/segment-scan.ts',
     find: 'return checksum === header.checksum ? header : undefined;',
     replace: 'return header;',
@@ -112,7 +112,7 @@ export const storageMutations: readonly Mutation[] = [
   },
   {
     name: 'salvaged-entry-checksum',
-    promise: 'of a damaged batch only entries with a right checksum are believed',
+    guarantee: 'of a damaged batch only entries with a right checksum are believed',
     file: 'src/storage/log/segment-scan.ts',
     find: 'if (entryIsIntact(bytes, entryAt - start, this.#options.checksum)) {',
     replace: 'if (entry.length > 0) {',
@@ -120,7 +120,7 @@ export const storageMutations: readonly Mutation[] = [
   },
   {
     name: 'old-batch-is-not-new',
-    promise: 'an old batch found once more at the end of the log is not taken for a new one',
+    guarantee: 'an old batch found once more at the end of the log is not taken for a new one',
     file: 'src/storage/log/segment-scan.ts',
     find: 'header.sequence >= this.#sequence &&',
     replace: '',
@@ -128,7 +128,7 @@ export const storageMutations: readonly Mutation[] = [
   },
   {
     name: 'missing-entries-noticed',
-    promise: 'a gap in the log is noticed: what was in it is not called absent',
+    guarantee: 'a gap in the log is noticed: what was in it is not called absent',
     file: 'src/storage/recovery/log-replay.ts',
     find: `      quarantine.note({ file: segment.path, offset: 0, bytes: 0, reason });
       await quarantine.noteDoubt('damaged');`,
@@ -137,7 +137,7 @@ export const storageMutations: readonly Mutation[] = [
   },
   {
     name: 'torn-tail-cut',
-    promise: 'a torn tail is cut off before the log is written on',
+    guarantee: 'a torn tail is cut off before the log is written on',
     file: 'src/storage/recovery/recovery.ts',
     find: 'await segment.file.truncate(segment.end);',
     replace: '',
@@ -145,7 +145,7 @@ export const storageMutations: readonly Mutation[] = [
   },
   {
     name: 'recovery-rewrites-tail',
-    promise: 'what a restart reads from the end of the log is made durable before it answers from it',
+    guarantee: 'what a restart reads from the end of the log is made durable before it answers from it',
     file: 'src/storage/recovery/recovery.ts',
     find: 'await rewriteTail(segment, durableEnd);',
     replace: '',
@@ -153,7 +153,7 @@ export const storageMutations: readonly Mutation[] = [
   },
   {
     name: 'nothing-behind-a-checkpoint',
-    promise: 'nothing is written into a segment that a checkpoint takes for finished',
+    guarantee: 'nothing is written into a segment that a checkpoint takes for finished',
     file: 'src/storage/recovery/recovery.ts',
     find: ' && !isBehindCheckpoint;',
     replace: ';',
@@ -161,7 +161,7 @@ export const storageMutations: readonly Mutation[] = [
   },
   {
     name: 'failed-read-tried-again',
-    promise: 'a read that fails once at a start costs nothing',
+    guarantee: 'a read that fails once at a start costs nothing',
     file: 'src/storage/recovery/log-replay.ts',
     find: 'if (attempt === readAttempts) return giveUp(options, error);',
     replace: 'return giveUp(options, error);',
@@ -169,7 +169,7 @@ export const storageMutations: readonly Mutation[] = [
   },
   {
     name: 'unreadable-looked-at-again',
-    promise: 'a version that could not be read once is told when it can be',
+    guarantee: 'a version that could not be read once is told when it can be',
     file: 'src/storage/read/log-reader.ts',
     find: 'return this.#getAgain(space, key, token).then((record) => record?.version);',
     replace: "throw new Error('damaged');",
@@ -177,7 +177,7 @@ export const storageMutations: readonly Mutation[] = [
   },
   {
     name: 'doubted-by-others-cleared',
-    promise: 'a record that reads well is intact, whoever had doubted it',
+    guarantee: 'a record that reads well is intact, whoever had doubted it',
     file: 'src/storage/read/log-reader.ts',
     find: 'if (table.isDamagedAt(slot)) this.#hasDamage = true;',
     replace: '',
@@ -185,7 +185,7 @@ export const storageMutations: readonly Mutation[] = [
   },
   {
     name: 'winner-looked-at-again',
-    promise: 'owners do not bring an older version for ever where the newer could not be read once',
+    guarantee: 'owners do not bring an older version for ever where the newer could not be read once',
     file: 'src/storage/write/appender.ts',
     find: 'this.#options.lookAgain(space, record);',
     replace: '',
@@ -193,7 +193,7 @@ export const storageMutations: readonly Mutation[] = [
   },
   {
     name: 'cut-log-has-lost-data',
-    promise: 'a log that is shorter than its checkpoint saw it makes the node say that data is lost',
+    guarantee: 'a log that is shorter than its checkpoint saw it makes the node say that data is lost',
     file: 'src/storage/recovery/recovery.ts',
     find: `    await quarantine.noteDoubt('damaged');
     return \`the end of`,
@@ -202,7 +202,7 @@ export const storageMutations: readonly Mutation[] = [
   },
   {
     name: 'replay-merges',
-    promise: 'replaying is merging: an older version later in the log does not win',
+    guarantee: 'replaying is merging: an older version later in the log does not win',
     file: 'src/storage/index/log-index.ts',
     find: `      if (order < 0) return;
       const held`,
@@ -211,7 +211,7 @@ export const storageMutations: readonly Mutation[] = [
   },
   {
     name: 'drop-after-its-hint',
-    promise: 'a drop removes only what was placed before it',
+    guarantee: 'a drop removes only what was placed before it',
     file: 'src/storage/index/log-index.ts',
     find: 'if (isLater(place, this.placeOf(table, slot))) this.removeSlot(space, table, slot);',
     replace: 'this.removeSlot(space, table, slot);',
@@ -219,7 +219,7 @@ export const storageMutations: readonly Mutation[] = [
   },
   {
     name: 'checksum-on-read',
-    promise: 'a record is verified whenever it is read, and a damaged one is never served',
+    guarantee: 'a record is verified whenever it is read, and a damaged one is never served',
     file: 'src/storage/log/entry-reader.ts',
     find: 'if (read === length && this.#isIntact(bytes)) return recordAt(bytes, nameLength);',
     replace: 'if (read === length) return recordAt(bytes, nameLength);',
@@ -227,7 +227,7 @@ export const storageMutations: readonly Mutation[] = [
   },
   {
     name: 'damaged-copy-healed',
-    promise: 'writing the very version that is damaged heals it',
+    guarantee: 'writing the very version that is damaged heals it',
     file: 'src/storage/write/appender.ts',
     find: 'if (order < 0 || (order === 0 && !table.isDamagedAt(slot))) {',
     replace: 'if (order <= 0) {',
@@ -235,7 +235,7 @@ export const storageMutations: readonly Mutation[] = [
   },
   {
     name: 'section-checksum',
-    promise: 'a damaged checkpoint is not used',
+    guarantee: 'a damaged checkpoint is not used',
     file: 'src/storage/recovery/section-file.ts',
     find: 'if (readUint32(section, 8) !== running)',
     replace: 'if (running < 0)',
@@ -243,7 +243,7 @@ export const storageMutations: readonly Mutation[] = [
   },
   {
     name: 'checkpoint-syncs-log',
-    promise: 'a checkpoint names nothing in the log that a power cut could take away',
+    guarantee: 'a checkpoint names nothing in the log that a power cut could take away',
     file: 'src/storage/upkeep/checkpointer.ts',
     find: 'await syncLog();',
     replace: '',
@@ -251,7 +251,7 @@ export const storageMutations: readonly Mutation[] = [
   },
   {
     name: 'deleted-after-checkpoint',
-    promise: 'files that a compaction replaced are deleted only after a checkpoint without them is durable',
+    guarantee: 'files that a compaction replaced are deleted only after a checkpoint without them is durable',
     file: 'src/storage/upkeep/maintenance.ts',
     find: 'this.#replaced.push(...run);',
     replace: 'for (const old of run) await this.#options.disk.remove(old.path);',
@@ -259,7 +259,7 @@ export const storageMutations: readonly Mutation[] = [
   },
   {
     name: 'compaction-syncs-log',
-    promise: 'what makes an old entry dead is durable before the old entry goes',
+    guarantee: 'what makes an old entry dead is durable before the old entry goes',
     file: 'src/storage/upkeep/compaction.ts',
     find: 'await this.#options.syncLog();',
     replace: '',
@@ -267,7 +267,7 @@ export const storageMutations: readonly Mutation[] = [
   },
   {
     name: 'compaction-spares-newer',
-    promise: 'a compaction does not point the index back from a newer version to a copy of the old one',
+    guarantee: 'a compaction does not point the index back from a newer version to a copy of the old one',
     file: 'src/storage/upkeep/compaction.ts',
     find: 'const slot = index.slotAt(table, move.token, { segment: source, offset: move.from, length });',
     replace: 'const slot = table.find(move.token);',
@@ -275,7 +275,7 @@ export const storageMutations: readonly Mutation[] = [
   },
   {
     name: 'drop-kept-in-compaction',
-    promise: 'a compaction keeps the drop of a hint as long as an older file may hold the hint',
+    guarantee: 'a compaction keeps the drop of a hint as long as an older file may hold the hint',
     file: 'src/storage/upkeep/compaction.ts',
     find: 'const keepsDrop = keepsDrops && !isOwn;',
     replace: 'const keepsDrop = keepsDrops && !isOwn && payload.length < 0;',
@@ -283,7 +283,7 @@ export const storageMutations: readonly Mutation[] = [
   },
   {
     name: 'disk-tried-again',
-    promise: 'a node whose disk has room again is ready, although nobody writes to it',
+    guarantee: 'a node whose disk has room again is ready, although nobody writes to it',
     file: 'src/replica/node.ts',
     find: 'void this.#options.store.tryDisk();',
     replace: '',
@@ -291,7 +291,7 @@ export const storageMutations: readonly Mutation[] = [
   },
   {
     name: 'compaction-waits',
-    promise: 'dead bytes are let grow before anything is rewritten for them',
+    guarantee: 'dead bytes are let grow before anything is rewritten for them',
     file: 'src/storage/upkeep/compaction-plan.ts',
     find: 'const isDueForDeadBytes = deadBytes(segments) >= deadBytesMin;',
     replace: 'const isDueForDeadBytes = deadBytesMin >= 0;',
@@ -299,7 +299,8 @@ export const storageMutations: readonly Mutation[] = [
   },
   {
     name: 'live-walk-by-token',
-    promise: 'a walk through the index for what is alive misses nothing, though slots move between its turns',
+    guarantee:
+      'a walk through the index for what is alive misses nothing, though slots move between its turns',
     file: 'src/storage/upkeep/live-offsets.ts',
     find: 'let slot = table.seek(from);',
     replace:
@@ -308,7 +309,7 @@ export const storageMutations: readonly Mutation[] = [
   },
   {
     name: 'live-walk-goes-on',
-    promise: 'a walk through the index ends, however many keys have one token',
+    guarantee: 'a walk through the index ends, however many keys have one token',
     file: 'src/storage/upkeep/live-offsets.ts',
     find: ' && !table.isTokenAt(slot, from)',
     replace: '',
@@ -316,7 +317,7 @@ export const storageMutations: readonly Mutation[] = [
   },
   {
     name: 'forgotten-during-walk',
-    promise:
+    guarantee:
       'what is forgotten while compaction looks for what is alive is kept as long as a replay needs it',
     file: 'src/storage/upkeep/compaction.ts',
     find: 'const offsets = this.#isSparse(position) ? live.get(segment) : undefined;',
@@ -325,7 +326,7 @@ export const storageMutations: readonly Mutation[] = [
   },
   {
     name: 'sparse-segment-without-drops',
-    promise: 'a segment whose drops must be kept is read whole',
+    guarantee: 'a segment whose drops must be kept is read whole',
     file: 'src/storage/upkeep/compaction.ts',
     find: 'if (this.#options.keepsDrops && segment.dropBytes > 0) return false;',
     replace: '',
@@ -333,7 +334,7 @@ export const storageMutations: readonly Mutation[] = [
   },
   {
     name: 'repointing-is-not-stopped',
-    promise: 'a close never leaves half of the index pointing to a file that is given up',
+    guarantee: 'a close never leaves half of the index pointing to a file that is given up',
     file: 'src/storage/upkeep/compaction.ts',
     find: 'this.#share.sliceToTheEnd(() => this.#repoint',
     replace: 'this.#share.slice(() => this.#repoint',
@@ -341,7 +342,7 @@ export const storageMutations: readonly Mutation[] = [
   },
   {
     name: 'sparse-entry-verified',
-    promise: 'a damaged entry is not copied, in a segment of which little is alive either',
+    guarantee: 'a damaged entry is not copied, in a segment of which little is alive either',
     file: 'src/storage/log/segment-entries.ts',
     find: "if (!entryIsIntact(window.bytes, at, checksum)) throw corrupt(segment, offset, 'entry');",
     replace: '',
@@ -349,7 +350,7 @@ export const storageMutations: readonly Mutation[] = [
   },
   {
     name: 'compaction-end-marked',
-    promise: 'a compacted file that was cut short is found out',
+    guarantee: 'a compacted file that was cut short is found out',
     file: 'src/storage/recovery/log-replay.ts',
     find: 'if (isCompacted && !result.endsEmpty) {',
     replace: 'if (isCompacted && result.end < 0) {',
@@ -357,7 +358,7 @@ export const storageMutations: readonly Mutation[] = [
   },
   {
     name: 'stale-version-refused',
-    promise: 'what the owners had agreed does not exist is not stored',
+    guarantee: 'what the owners had agreed does not exist is not stored',
     file: 'src/storage/floors/stability-floors.ts',
     find: "if (record.wallMs > floorMs || floorMs === noFloorMs) return 'stored';",
     replace: "if (floorMs >= noFloorMs) return 'stored';",
@@ -365,7 +366,7 @@ export const storageMutations: readonly Mutation[] = [
   },
   {
     name: 'floors-durable-first',
-    promise: 'nothing is forgotten before the floor that refuses what is older is on the disk',
+    guarantee: 'nothing is forgotten before the floor that refuses what is older is on the disk',
     file: 'src/storage/floors/floor-keeper.ts',
     find: 'await publishFloors({ ...this.#options, raises });',
     replace: '',
@@ -373,7 +374,7 @@ export const storageMutations: readonly Mutation[] = [
   },
   {
     name: 'floors-end-no-step',
-    promise: 'a step whose node has gone is ended, however old it is',
+    guarantee: 'a step whose node has gone is ended, however old it is',
     file: 'src/storage/floors/floor-keeper.ts',
     find: '!isIntent && table.wallMsAt(slot)',
     replace: 'table.wallMsAt(slot)',
@@ -381,7 +382,7 @@ export const storageMutations: readonly Mutation[] = [
   },
   {
     name: 'floor-raise-waits-for-decisions',
-    promise: 'what was decided before a floor rose is durable before anything is forgotten',
+    guarantee: 'what was decided before a floor rose is durable before anything is forgotten',
     file: 'src/storage/floors/floor-keeper.ts',
     find: 'await settled();',
     replace: '',
@@ -389,7 +390,7 @@ export const storageMutations: readonly Mutation[] = [
   },
   {
     name: 'replay-forgets-again',
-    promise: 'a tombstone that a replay brings back is forgotten before anybody asks',
+    guarantee: 'a tombstone that a replay brings back is forgotten before anybody asks',
     file: 'src/storage/floors/floor-keeper.ts',
     find: 'await this.#sweep.sweepKnown();',
     replace: '',
@@ -397,7 +398,7 @@ export const storageMutations: readonly Mutation[] = [
   },
   {
     name: 'forgotten-kept-in-compaction',
-    promise: 'a compaction keeps a forgotten entry as long as an older file may hold what it superseded',
+    guarantee: 'a compaction keeps a forgotten entry as long as an older file may hold what it superseded',
     file: 'src/storage/upkeep/compaction.ts',
     find: 'if (token === undefined && !(from.isNeededForReplay && this.#isCollected(entry, part.bytes))) continue;',
     replace: 'if (token === undefined) continue;',
@@ -405,7 +406,7 @@ export const storageMutations: readonly Mutation[] = [
   },
   {
     name: 'expired-kept-in-compaction',
-    promise: 'what was forgotten for its expiry is kept by a compaction as a delete is',
+    guarantee: 'what was forgotten for its expiry is kept by a compaction as a delete is',
     file: 'src/core/record/encoded-record.ts',
     find: 'return (flags & tombstoneFlag) !== 0 || readUint48(bytes, start + recordExpiryOffset(keyLength)) !== 0;',
     replace: 'return (flags & tombstoneFlag) !== 0;',
@@ -413,7 +414,7 @@ export const storageMutations: readonly Mutation[] = [
   },
   {
     name: 'long-record-checksum',
-    promise: 'an entry of a long record has the checksum of its bytes, though they are not read for it',
+    guarantee: 'an entry of a long record has the checksum of its bytes, though they are not read for it',
     file: 'src/core/record/record.ts',
     find: 'const ofValue = checksumOfRest(record.checksum, beforeValue, valueBytes);',
     replace: 'const ofValue = record.checksum;',
@@ -421,7 +422,7 @@ export const storageMutations: readonly Mutation[] = [
   },
   {
     name: 'long-entry-in-batch-checksum',
-    promise: 'a batch with a long entry has the checksum of all its bytes',
+    guarantee: 'a batch with a long entry has the checksum of all its bytes',
     file: 'src/storage/log/batch.ts',
     find: 'checksum = joinChecksums(checksum, pieceChecksum, length);',
     replace: '',
@@ -433,7 +434,7 @@ export const storageMutations: readonly Mutation[] = [
   },
   {
     name: 'clean-after-checkpoint',
-    promise: 'a compacted file counts as clean only once the files it replaced cannot come back',
+    guarantee: 'a compacted file counts as clean only once the files it replaced cannot come back',
     file: 'src/storage/upkeep/maintenance.ts',
     find: 'this.#compactedBytes += bytesRead;',
     replace: 'segment.cleanSequence = sequence;',
@@ -441,7 +442,7 @@ export const storageMutations: readonly Mutation[] = [
   },
   {
     name: 'drops-outlast-pending-compactions',
-    promise: 'a crash that undoes a compaction brings no delivered hint back',
+    guarantee: 'a crash that undoes a compaction brings no delivered hint back',
     file: 'src/storage/upkeep/maintenance.ts',
     find: ' || this.#pending.get(segment)?.replacesHints === true',
     replace: '',
@@ -449,7 +450,7 @@ export const storageMutations: readonly Mutation[] = [
   },
   {
     name: 'checkpoint-keeps-branch-names',
-    promise: 'no branch takes the ordinal of another while a checkpoint is written',
+    guarantee: 'no branch takes the ordinal of another while a checkpoint is written',
     file: 'src/storage/upkeep/checkpointer.ts',
     find: 'branches.keepsNames = true;',
     replace: '',
@@ -457,7 +458,7 @@ export const storageMutations: readonly Mutation[] = [
   },
   {
     name: 'checkpoint-format-waits-for-level',
-    promise: 'a node can go back to the former release until the level has risen',
+    guarantee: 'a node can go back to the former release until the level has risen',
     file: 'src/storage/log-store.ts',
     find: 'isLatest ? checkpointFormat.format : formerCheckpointFormat',
     replace: 'checkpointFormat.format',
@@ -465,7 +466,7 @@ export const storageMutations: readonly Mutation[] = [
   },
   {
     name: 'stale-hint-refused',
-    promise: 'no hint is kept that its target would refuse as stale',
+    guarantee: 'no hint is kept that its target would refuse as stale',
     file: 'src/storage/write/appender.ts',
     find: 'floors.checkHint(record);',
     replace: '',
@@ -473,7 +474,7 @@ export const storageMutations: readonly Mutation[] = [
   },
   {
     name: 'damage-leaves-the-sum',
-    promise: 'what is known to be damaged is in no sum, so that the owners see it missing',
+    guarantee: 'what is known to be damaged is in no sum, so that the owners see it missing',
     file: 'src/storage/index/partition-index.ts',
     find: `    this.#takeFromSum(at);
     this.#words[at + 7] = this.#word(at + 7) | damagedFlag;`,
@@ -482,7 +483,7 @@ export const storageMutations: readonly Mutation[] = [
   },
   {
     name: 'scrub-keeps-the-bytes',
-    promise: 'the bytes of what a scrub finds corrupt are copied aside',
+    guarantee: 'the bytes of what a scrub finds corrupt are copied aside',
     file: 'src/storage/upkeep/scrub.ts',
     find: 'await quarantine.keep({ file: segment.path, offset, bytes: length, reason }, segment.file);',
     replace: '',
@@ -490,7 +491,7 @@ export const storageMutations: readonly Mutation[] = [
   },
   {
     name: 'empty-disk-is-fresh',
-    promise: 'a store that starts on an empty disk says that it may miss what was acknowledged',
+    guarantee: 'a store that starts on an empty disk says that it may miss what was acknowledged',
     file: 'src/storage/recovery/recovery.ts',
     find: `if (found.length === 0 && checkpoints.length === 0) await quarantine.noteDoubt('fresh');`,
     replace: '',
@@ -498,7 +499,7 @@ export const storageMutations: readonly Mutation[] = [
   },
   {
     name: 'first-loss-is-remembered',
-    promise: 'why data was lost is not replaced by what is found out later',
+    guarantee: 'why data was lost is not replaced by what is found out later',
     file: 'src/storage/recovery/quarantine.ts',
     find: 'return this.hasLost || this.#doubt === cause;',
     replace: 'return this.#doubt === cause;',
@@ -506,7 +507,7 @@ export const storageMutations: readonly Mutation[] = [
   },
   {
     name: 'log-counts-what-is-durable',
-    promise:
+    guarantee:
       'peers are told only of entries that a crash leaves, or they would refuse a node for an ordinary restart',
     file: 'src/storage/log/log-writer.ts',
     find: `    if (this.#options.durability.mode === 'always') await this.#sync(segment, offset + batch.bytes);
@@ -521,7 +522,7 @@ export const storageMutations: readonly Mutation[] = [
   },
   {
     name: 'damaged-all-the-time',
-    promise: 'a version that was readable since it was listed is not given up',
+    guarantee: 'a version that was readable since it was listed is not given up',
     file: 'src/storage/write/damage-replacer.ts',
     find: ' || index.recoveries !== damaged.recoveries',
     replace: '',
@@ -529,7 +530,7 @@ export const storageMutations: readonly Mutation[] = [
   },
   {
     name: 'refused-is-not-lost',
-    promise: 'what a disk does not hand out for now is not given up',
+    guarantee: 'what a disk does not hand out for now is not given up',
     file: 'src/storage/write/damage-replacer.ts',
     find: 'if (listed < 0 || !(await reader.isCorrupt(index.own, token, index.placeOf(table, listed)))) return false;',
     replace: 'if (listed < 0) return false;',
@@ -537,7 +538,7 @@ export const storageMutations: readonly Mutation[] = [
   },
   {
     name: 'remembered-key-is-of-that-version',
-    promise: 'a key from memory is taken for that of an index slot only where the version is the same',
+    guarantee: 'a key from memory is taken for that of an index slot only where the version is the same',
     file: 'src/storage/index/key-memory.ts',
     find: 'words[at + 4] !== slots[from + 4] ||',
     replace: '',
@@ -545,7 +546,7 @@ export const storageMutations: readonly Mutation[] = [
   },
   {
     name: 'remembered-key-is-compared',
-    promise: 'two keys with one token are told apart also where one is remembered',
+    guarantee: 'two keys with one token are told apart also where one is remembered',
     file: 'src/storage/index/key-memory.ts',
     find: 'return equalRanges(this.#bytes, 4 * at + keyOffset, source, keyStart, keyLength) ? at : -1;',
     replace: 'return at;',
@@ -553,7 +554,7 @@ export const storageMutations: readonly Mutation[] = [
   },
   {
     name: 'short-entries-stay-behind-their-key',
-    promise: 'an entry does not pass the one of its key that it was decided against on the way to the log',
+    guarantee: 'an entry does not pass the one of its key that it was decided against on the way to the log',
     file: 'src/storage/write/appender.ts',
     find: "const follows = isBehind || replaces instanceof StagedEntry ? 'staged' : 'nothing';",
     replace: "const follows = 'nothing';",
@@ -561,7 +562,7 @@ export const storageMutations: readonly Mutation[] = [
   },
   {
     name: 'claims-stay-behind-their-version',
-    promise: 'whoever is granted a claim reads the version that it was granted on',
+    guarantee: 'whoever is granted a claim reads the version that it was granted on',
     file: 'src/storage/write/appender.ts',
     find: 'const isBehind = space === index.storedPromises && this.#stagedOf(index.own, version) !== undefined;',
     replace: 'const isBehind = false;',
@@ -569,7 +570,7 @@ export const storageMutations: readonly Mutation[] = [
   },
   {
     name: 'known-slot-is-looked-at',
-    promise: 'an index slot that was noted with a place is believed only if it still points there',
+    guarantee: 'an index slot that was noted with a place is believed only if it still points there',
     file: 'src/storage/index/log-index.ts',
     find: 'table.isTokenAt(known, token) && this.#pointsTo(table, known, place)',
     replace: 'table.isTokenAt(known, token)',
@@ -577,7 +578,7 @@ export const storageMutations: readonly Mutation[] = [
   },
   {
     name: 'supplants-only-what-is-damaged',
-    promise: 'what was healed meanwhile stays',
+    guarantee: 'what was healed meanwhile stays',
     file: 'src/storage/index/log-index.ts',
     find: 'if (slot >= 0 && table.isDamagedAt(slot)) this.removeSlot(space, table, slot);',
     replace: 'if (slot >= 0) this.removeSlot(space, table, slot);',
@@ -585,7 +586,7 @@ export const storageMutations: readonly Mutation[] = [
   },
   {
     name: 'replaced-damage-in-a-checkpoint',
-    promise: 'what gave way does not come back with a restart',
+    guarantee: 'what gave way does not come back with a restart',
     file: 'src/storage/log-store.ts',
     find: `    await this.#maintenance.checkpoint();
     return true;`,
@@ -594,7 +595,7 @@ export const storageMutations: readonly Mutation[] = [
   },
   {
     name: 'drops-stay-behind-what-they-drop',
-    promise: 'short entries pass long ones, but never one that they were decided against',
+    guarantee: 'short entries pass long ones, but never one that they were decided against',
     file: 'src/storage/log/group-commit.ts',
     find: `follows === 'nothing' && length`,
     replace: 'length',
@@ -602,7 +603,7 @@ export const storageMutations: readonly Mutation[] = [
   },
   {
     name: 'long-values-are-not-passed-for-ever',
-    promise: 'a long value is written after a few batches of short ones, however many follow',
+    guarantee: 'a long value is written after a few batches of short ones, however many follow',
     file: 'src/storage/log/group-commit.ts',
     find: ' && batch.overtakenBy < storageLimits.longBatchOvertakenMax',
     replace: '',
@@ -610,7 +611,7 @@ export const storageMutations: readonly Mutation[] = [
   },
   {
     name: 'removal-spares-other-names',
-    promise: 'a backup keeps its content when the store removes the file that it shares',
+    guarantee: 'a backup keeps its content when the store removes the file that it shares',
     file: 'src/platform/disk/gradual-removal.ts',
     find: 'if (nlink > 0) return;',
     replace: '',
@@ -618,7 +619,7 @@ export const storageMutations: readonly Mutation[] = [
   },
   {
     name: 'removal-spares-readers',
-    promise: 'a file that is being read while it is removed is read to its end',
+    guarantee: 'a file that is being read while it is removed is read to its end',
     file: 'src/platform/disk/gradual-removal.ts',
     find: 'if (options.isInUse(ino)) return;',
     replace: '',
@@ -626,7 +627,7 @@ export const storageMutations: readonly Mutation[] = [
   },
   {
     name: 'full-disk-takes-deletes',
-    promise: 'a full disk takes deletes',
+    guarantee: 'a full disk takes deletes',
     file: 'src/storage/log/log-writer.ts',
     find: "const mayUseIt = errorCodeOf(refusal) === 'DISK_FULL' && frees();",
     replace: 'const mayUseIt = false;',
@@ -634,7 +635,7 @@ export const storageMutations: readonly Mutation[] = [
   },
   {
     name: 'full-disk-keeps-room-for-deletes',
-    promise: 'no value takes the room that a full disk keeps for deletes',
+    guarantee: 'no value takes the room that a full disk keeps for deletes',
     file: 'src/storage/write/appender.ts',
     find: 'if (reserve.isLent && !freeing.has({ space, record, replaces })) throw refuseForRoom();',
     replace: '',
@@ -642,7 +643,7 @@ export const storageMutations: readonly Mutation[] = [
   },
   {
     name: 'full-disk-keeps-room-for-compaction',
-    promise: 'a full disk can rewrite a segment that is half alive',
+    guarantee: 'a full disk can rewrite a segment that is half alive',
     file: 'src/storage/upkeep/maintenance.ts',
     find: '(await reserve.lendAll()) || ',
     replace: '',
@@ -650,7 +651,7 @@ export const storageMutations: readonly Mutation[] = [
   },
   {
     name: 'full-disk-compacts',
-    promise: 'a full disk frees what was deleted by itself',
+    guarantee: 'a full disk frees what was deleted by itself',
     file: 'src/storage/log-store.ts',
     find: "this.#writer.state === 'full' && (await this.#maintenance.makeRoom(() => this.#seal()))",
     replace: 'false',
@@ -658,7 +659,7 @@ export const storageMutations: readonly Mutation[] = [
   },
   {
     name: 'full-disk-forgets-checkpoints-first',
-    promise: 'no checkpoint stands on files that a full disk has removed',
+    guarantee: 'no checkpoint stands on files that a full disk has removed',
     file: 'src/storage/upkeep/maintenance.ts',
     find: 'await this.#options.checkpointer.removeAll();',
     replace: '',
@@ -666,7 +667,7 @@ export const storageMutations: readonly Mutation[] = [
   },
   {
     name: 'full-disk-raises-floors',
-    promise: 'a full disk forgets deletes that nothing can undo any more',
+    guarantee: 'a full disk forgets deletes that nothing can undo any more',
     file: 'src/storage/floors/stability-floors.ts',
     find: 'await publishVitalFile(options.disk, options.path ?? floorFileName, bytes);',
     replace: `const { disk, path = floorFileName } = options;
@@ -677,7 +678,7 @@ export const storageMutations: readonly Mutation[] = [
   },
   {
     name: 'damaged-segment-rewritten',
-    promise: 'a damaged segment does not stay for ever, and with it all deletes behind it',
+    guarantee: 'a damaged segment does not stay for ever, and with it all deletes behind it',
     file: 'src/storage/log/segment.ts',
     find: 'return !this.damaged || this.liveBytes < this.unreadableLiveBytes;',
     replace: 'return !this.damaged;',
@@ -685,7 +686,7 @@ export const storageMutations: readonly Mutation[] = [
   },
   {
     name: 'deletes-start-compaction',
-    promise: 'the space of deleted values is freed also if nothing is written after them',
+    guarantee: 'the space of deleted values is freed also if nothing is written after them',
     file: 'src/storage/upkeep/maintenance.ts',
     find: 'if (newBytes >= Math.max(segmentBytesMax, compactionDeadBytesMin)) this.#queuePass();',
     replace: '',

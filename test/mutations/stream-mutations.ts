@@ -8,7 +8,7 @@ const deliveries = 'src/frontends/redis/streams/deliveries.ts';
 export const streamMutations: readonly Mutation[] = [
   {
     name: 'stream-ids-ascend',
-    promise: 'the id of a new entry is above all earlier ids, even with a clock that is behind',
+    guarantee: 'the id of a new entry is above all earlier ids, even with a clock that is behind',
     file: 'src/frontends/values/streams/stream-id.ts',
     find: 'return now > last ? now : idAfter(last);',
     replace: 'return now;',
@@ -16,7 +16,7 @@ export const streamMutations: readonly Mutation[] = [
   },
   {
     name: 'stream-entry-for-one-consumer',
-    promise: 'an entry that a consumer got is given to no other one of its group',
+    guarantee: 'an entry that a consumer got is given to no other one of its group',
     file: deliveries,
     find: 'group.moveTo({ lastId, entriesRead });',
     replace: '',
@@ -24,7 +24,7 @@ export const streamMutations: readonly Mutation[] = [
   },
   {
     name: 'stream-pending-until-acknowledged',
-    promise: 'an entry is pending until its consumer acknowledges it',
+    guarantee: 'an entry is pending until its consumer acknowledges it',
     file: deliveries,
     find: 'if (isPending) {',
     replace: 'if (!isPending) {',

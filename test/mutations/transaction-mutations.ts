@@ -14,7 +14,8 @@ const ledgerReads = 'src/replica/transactions/ledger-reads.ts';
 export const transactionMutations: readonly Mutation[] = [
   {
     name: 'steps-open-what-they-read',
-    promise: "two transactions that each read a key that the other writes cannot both miss the other's write",
+    guarantee:
+      "two transactions that each read a key that the other writes cannot both miss the other's write",
     file: round,
     find: 'const after = isChanged ? record : before;',
     replace: 'const after = record;\n        if (ledger !== undefined && !isChanged) return void awaited--;',
@@ -22,7 +23,7 @@ export const transactionMutations: readonly Mutation[] = [
   },
   {
     name: 'steps-enter-when-all-is-held',
-    promise: 'a transaction commits only once a quorum holds each of its intents',
+    guarantee: 'a transaction commits only once a quorum holds each of its intents',
     file: round,
     find: 'worst = result;',
     replace: 'if (ledger === undefined) worst = result;',
@@ -30,7 +31,7 @@ export const transactionMutations: readonly Mutation[] = [
   },
   {
     name: 'steps-are-ended-first',
-    promise: 'a writer aborts the transaction of an intent before it overwrites that intent',
+    guarantee: 'a writer aborts the transaction of an intent before it overwrites that intent',
     file: transactionLedgers,
     find: 'if (waitedMs >= (isSilent ? replicaLimits.silentAnswerMs : patienceMs)) break;',
     replace: `if (waitedMs >= (isSilent ? replicaLimits.silentAnswerMs : patienceMs)) return 'before';`,
@@ -38,7 +39,7 @@ export const transactionMutations: readonly Mutation[] = [
   },
   {
     name: 'steps-that-ended-stay-out',
-    promise: 'an aborted transaction never commits',
+    guarantee: 'an aborted transaction never commits',
     file: transactionLedgers,
     find: 'if (known !== undefined) return { answer: known.isCommitted };',
     replace: '',
@@ -46,7 +47,7 @@ export const transactionMutations: readonly Mutation[] = [
   },
   {
     name: 'steps-ends-are-remembered',
-    promise: 'a ledger keeps an abort for as long as the transaction may still try to commit',
+    guarantee: 'a ledger keeps an abort for as long as the transaction may still try to commit',
     file: transactionLedgers,
     find: "return isCommitted ? state !== 'resolved' : state === 'pending' || state === 'aborting';",
     replace: "return isCommitted && state !== 'resolved';",
@@ -54,7 +55,7 @@ export const transactionMutations: readonly Mutation[] = [
   },
   {
     name: 'steps-enter-in-time',
-    promise:
+    guarantee:
       'no transaction commits once its promises have lapsed, as after a request timeout or a change of owners',
     file: transactionLedgers,
     find: 'if (!isValid()) return { answer: false };',
@@ -63,7 +64,7 @@ export const transactionMutations: readonly Mutation[] = [
   },
   {
     name: 'steps-are-not-hidden',
-    promise: 'a late plain write never replaces an intent, which would hide the transaction',
+    guarantee: 'a late plain write never replaces an intent, which would hide the transaction',
     file: 'src/core/consensus/acceptor.ts',
     find: 'dotAfter(held.isIntent ? held.dot : dot)',
     replace: 'dotAfter(dot)',
@@ -71,7 +72,7 @@ export const transactionMutations: readonly Mutation[] = [
   },
   {
     name: 'steps-below-others-are-ended',
-    promise: 'an update that finds a late plain write above an intent aborts the transaction first',
+    guarantee: 'an update that finds a late plain write above an intent aborts the transaction first',
     file: 'src/replica/consensus/paxos-phases.ts',
     find: 'const intentBelow = value?.agreed === true ? undefined : intent;',
     replace: 'const intentBelow = undefined as StoredRecord | undefined;',
@@ -79,7 +80,7 @@ export const transactionMutations: readonly Mutation[] = [
   },
   {
     name: 'steps-leave-when-closed',
-    promise: 'a transaction record stays until a quorum holds later versions of all its keys',
+    guarantee: 'a transaction record stays until a quorum holds later versions of all its keys',
     file: transactionLedgers,
     find: 'if (!resolved.every(Boolean)) {',
     replace: 'if (resolved.length === 0) {',
@@ -87,7 +88,7 @@ export const transactionMutations: readonly Mutation[] = [
   },
   {
     name: 'steps-of-former-lives-are-closed',
-    promise: 'transaction records are removed even after their node has restarted',
+    guarantee: 'transaction records are removed even after their node has restarted',
     file: transactionLedgers,
     find: 'this.#rollForgottenForward(ledger, left);',
     replace: '',
@@ -95,7 +96,7 @@ export const transactionMutations: readonly Mutation[] = [
   },
   {
     name: 'steps-without-an-answer-are-uncertain',
-    promise: 'a transaction is not retried while its outcome is unknown',
+    guarantee: 'a transaction is not retried while its outcome is unknown',
     file: transactionLedgers,
     find: `if (outcome.kind === 'unknown') {`,
     replace: `if (outcome.kind === 'repeated') {`,
@@ -103,7 +104,7 @@ export const transactionMutations: readonly Mutation[] = [
   },
   {
     name: 'steps-reads-look-again',
-    promise: 'a read after a commit does not return the before image',
+    guarantee: 'a read after a commit does not return the before image',
     file: ledgerReads,
     find: 'const again = await readMajority(nodeContext, intent, deadlineMs);',
     replace: "const again = { kind: 'found', record: intent } as unknown as ReadOutcome;",
@@ -111,7 +112,7 @@ export const transactionMutations: readonly Mutation[] = [
   },
   {
     name: 'steps-look-twice',
-    promise: 'a multi-key read sees all its keys at one moment',
+    guarantee: 'a multi-key read sees all its keys at one moment',
     file: 'src/replica/groups/snapshot-read.ts',
     find: 'const now = keys.length === 1 ? before : await look();',
     replace: 'const now = before;',
@@ -119,7 +120,7 @@ export const transactionMutations: readonly Mutation[] = [
   },
   {
     name: 'steps-remember-wanted-keys',
-    promise: 'a transaction that wants a key of another group never answers without it',
+    guarantee: 'a transaction that wants a key of another group never answers without it',
     file: 'src/replica/consensus/decide.ts',
     find: '    const changed: NamedKey[] = [];',
     replace: '    const changed: NamedKey[] = [];\n    change.wanted = [];',
@@ -127,7 +128,7 @@ export const transactionMutations: readonly Mutation[] = [
   },
   {
     name: 'steps-take-turns',
-    promise: 'nodes that want the same keys let each other finish',
+    guarantee: 'nodes that want the same keys let each other finish',
     file: 'src/replica/consensus/key-leases.ts',
     find: 'records.filter(this.isContended)',
     replace: 'records.slice(0, 0)',
@@ -135,7 +136,8 @@ export const transactionMutations: readonly Mutation[] = [
   },
   {
     name: 'steps-pass-silent-owners',
-    promise: 'an update that its own node has refused meanwhile does not wait for a replica that is cut off',
+    guarantee:
+      'an update that its own node has refused meanwhile does not wait for a replica that is cut off',
     file: 'src/replica/consensus/accept-batch.ts',
     find: 'if (!isHeld) this.#pressOthers(at);',
     replace: '',
@@ -143,7 +145,7 @@ export const transactionMutations: readonly Mutation[] = [
   },
   {
     name: 'steps-wait-in-line',
-    promise: 'a transaction on several busy keys runs before later ones',
+    guarantee: 'a transaction on several busy keys runs before later ones',
     file: keyQueues,
     find: 'if (!queues.every((other) => other === queue || this.#firstOf(other, nowMs) === change)) break;',
     replace:
@@ -152,7 +154,7 @@ export const transactionMutations: readonly Mutation[] = [
   },
   {
     name: 'steps-have-versions-of-their-own',
-    promise: 'transactions that share a round each answer with the version of what they have written',
+    guarantee: 'transactions that share a round each answer with the version of what they have written',
     file: 'src/replica/consensus/decide.ts',
     find: '(isTransaction && isChanged && state.dot) || dot',
     replace: 'dot',
@@ -160,7 +162,7 @@ export const transactionMutations: readonly Mutation[] = [
   },
   {
     name: 'steps-are-found-again',
-    promise: 'a repeated request finds its own transaction, also one that shared its round',
+    guarantee: 'a repeated request finds its own transaction, also one that shared its round',
     file: 'src/replica/consensus/decide.ts',
     find: 'for (const attempt of change.retryOf) {',
     replace: 'for (const attempt of change.records.length > 1 ? [] : change.retryOf) {',
@@ -168,7 +170,7 @@ export const transactionMutations: readonly Mutation[] = [
   },
   {
     name: 'steps-wait-for-backups',
-    promise: 'no transaction commits while the backups of all nodes finish',
+    guarantee: 'no transaction commits while the backups of all nodes finish',
     file: 'src/replica/replica.ts',
     find: 'if (arrived.records.some(isLedger))',
     replace: 'if (false as boolean)',

@@ -5,7 +5,7 @@ import type { Mutation } from './mutation.ts';
 export const workerMutations: readonly Mutation[] = [
   {
     name: 'workers-machine-is-zone',
-    promise: 'two workers of one machine do not hold two copies of a key where there are enough machines',
+    guarantee: 'two workers of one machine do not hold two copies of a key where there are enough machines',
     file: 'src/config/worker-members.ts',
     find: `const zone = entry.zone ?? (machinesAreZones ? entry.id : '');`,
     replace: `const zone = entry.zone ?? '';`,
@@ -13,7 +13,7 @@ export const workerMutations: readonly Mutation[] = [
   },
   {
     name: 'workers-hint-on-another-machine',
-    promise: 'the hint for an owner is not kept on the machine of another copy where there is one without',
+    guarantee: 'the hint for an owner is not kept on the machine of another copy where there is one without',
     file: 'src/replica/requests/routing.ts',
     find: '!taken.has(zones.get(fallback))',
     replace: 'true',
@@ -21,7 +21,7 @@ export const workerMutations: readonly Mutation[] = [
   },
   {
     name: 'workers-read-where-hints-are',
-    promise: 'a read asks the very nodes that a write has given hints to',
+    guarantee: 'a read asks the very nodes that a write has given hints to',
     file: 'src/replica/requests/routing.ts',
     find: 'targets.push(fallback);\n    asked.add(fallback);',
     replace: 'targets.push(fallback);',
@@ -29,7 +29,7 @@ export const workerMutations: readonly Mutation[] = [
   },
   {
     name: 'workers-not-left-behind',
-    promise: 'a node does not start without a worker that has records',
+    guarantee: 'a node does not start without a worker that has records',
     file: 'src/server/worker-folders.ts',
     find: 'worker > workers &&',
     replace: 'worker < 0 &&',
@@ -37,7 +37,7 @@ export const workerMutations: readonly Mutation[] = [
   },
   {
     name: 'workers-fixed-without-copies',
-    promise: 'no worker is added that would report keys stored elsewhere as missing',
+    guarantee: 'no worker is added that would report keys stored elsewhere as missing',
     file: 'src/server/worker-folders.ts',
     find: 'if (before >= workers) return;',
     replace: 'if (before >= 0) return;',
@@ -45,7 +45,7 @@ export const workerMutations: readonly Mutation[] = [
   },
   {
     name: 'workers-started-again',
-    promise: 'a worker that exits is restarted',
+    guarantee: 'a worker that exits is restarted',
     file: 'src/server/worker-supervisor.ts',
     find: 'this.#restartLater(slot, end);\n  }',
     replace: '}',
@@ -53,7 +53,7 @@ export const workerMutations: readonly Mutation[] = [
   },
   {
     name: 'workers-not-restarted-in-a-circle',
-    promise: 'a worker that keeps failing is not restarted in a busy loop',
+    guarantee: 'a worker that keeps failing is not restarted in a busy loop',
     file: 'src/server/worker-supervisor.ts',
     find: 'livedMs >= programLimits.workerStableMs ? 0 : slot.failures + 1',
     replace: '0',
@@ -61,7 +61,7 @@ export const workerMutations: readonly Mutation[] = [
   },
   {
     name: 'workers-end-with-their-node',
-    promise: 'no worker outlives the process that started it',
+    guarantee: 'no worker outlives the process that started it',
     file: 'src/server/worker-channel.ts',
     find: `process.on('disconnect', events.onOrphaned);`,
     replace: '',
@@ -69,7 +69,7 @@ export const workerMutations: readonly Mutation[] = [
   },
   {
     name: 'workers-port-of-nobody-else',
-    promise: 'workers do not share their port with those of another node',
+    guarantee: 'workers do not share their port with those of another node',
     file: 'src/server/serve-workers.ts',
     find: 'await refuseTaken(sharedListen);',
     replace: '',

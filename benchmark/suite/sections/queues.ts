@@ -9,7 +9,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 
 import { Queue, Worker, type Job } from 'bullmq';
 
-import { openPromise } from '../../../src/core/open-promise.ts';
+import { createDeferred } from '../../../src/core/open-promise.ts';
 import { countMs, latencies, percentilesOf } from '../../latencies.ts';
 import { alternately, type Bench } from '../bench.ts';
 import type { RunningContestant } from '../contestants.ts';
@@ -55,7 +55,7 @@ export async function measureJobs(
   const addedAtMs: number[] = [];
   const begun = new Set<number>();
   const waited = latencies();
-  const done = openPromise<void>();
+  const done = createDeferred<void>();
   // A worker may not hear that a job is completed, and then begins it again.
   const work = ({ data }: Job<number>): Promise<void> => {
     if (!begun.has(data)) countMs(waited, performance.now() - (addedAtMs[data] ?? 0));

@@ -5,7 +5,7 @@ import { resolve } from 'node:path';
 
 import { Command } from 'commander';
 
-import { openPromise } from '../../core/open-promise.ts';
+import { createDeferred } from '../../core/open-promise.ts';
 import { nodesMax, TestCluster } from '../../testing/test-cluster.ts';
 import { formatTable, say } from '../../program/terminal.ts';
 import { parseInteger, withExamples, withPrivateFiles } from '../options/command-options.ts';
@@ -30,7 +30,7 @@ export const devCommand = withExamples(
 );
 
 async function dev({ nodes, keep }: DevOptions): Promise<void> {
-  const asked = openPromise<void>();
+  const asked = createDeferred<void>();
   for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => asked.resolve());
   const keepIn = keep === undefined ? undefined : resolve(keep);
   if (keepIn !== undefined) await mkdir(keepIn, { recursive: true });

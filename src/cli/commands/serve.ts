@@ -13,7 +13,7 @@ import { resolve } from 'node:path';
 import { Command, InvalidArgumentError, Option } from 'commander';
 
 import type { Durability } from '../../core/config.ts';
-import { openPromise } from '../../core/open-promise.ts';
+import { createDeferred } from '../../core/open-promise.ts';
 import { errorMessageOf, isError } from '../../core/errors.ts';
 import { programLimits } from '../../program/program-limits.ts';
 import type { Observer } from '../../ports/observer.ts';
@@ -193,7 +193,7 @@ interface Asking {
 }
 
 function askedBySignal(): Asking {
-  const asked = openPromise<string>();
+  const asked = createDeferred<string>();
   let isServing = false;
   for (const signal of ['SIGINT', 'SIGTERM'] as const) {
     process.on(signal, () => {
@@ -212,7 +212,7 @@ function askedBySignal(): Asking {
  */
 function askedAsWorker({ workers }: ServeSettings, { observer, hangup }: OwnProcess): Asking {
   const isInside = workers === 1;
-  const asked = openPromise<string>();
+  const asked = createDeferred<string>();
   let isServing = false;
   const ask = (by: string): void => {
     if (!isServing) process.exit(exitCodes.ok);
@@ -244,7 +244,7 @@ async function untilStopped(
   asking: Asking,
 ): Promise<'asked' | 'gone'> {
   const life: { running?: RunningNode } = {};
-  const gone = openPromise<string>();
+  const gone = createDeferred<string>();
   let outcome: 'asked' | 'gone' = 'asked';
   // Imported late: the modules of a node take half a second to load, and other commands don't need them.
   const { composeNode } = await import('../../server/compose-node.ts');

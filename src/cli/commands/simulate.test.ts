@@ -68,9 +68,9 @@ describe('mini-dynamo simulate', () => {
     const failed = simulate('--scenario', 'deaf.json', '--seeds', '2', '--jobs', '2');
     assert.equal(failed.status, 1, failed.stderr);
     assert.equal(failed.stdout, '');
-    const [, seed = '', promise = ''] =
+    const [, seed = '', guarantee = ''] =
       /✘ seed (\d+) under deaf\.json breaks ([a-z-]+)/.exec(failed.stderr) ?? [];
-    assert.ok(promise !== '', failed.stderr);
+    assert.ok(guarantee !== '', failed.stderr);
     const story = /The story of (key-\d), its last 150 lines:\n +\d+\.\d{3} ms /.exec(failed.stderr);
     const key = story?.[1] ?? '';
     const again = `simulate --seed ${seed} --scenario deaf.json --key ${key}`;

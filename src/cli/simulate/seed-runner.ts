@@ -104,7 +104,7 @@ export class SeedRunner {
 function endedEarly(seed: number, message: string): SeedReport {
   return {
     seed,
-    broken: [{ promise: 'the-run-ends-well', key: undefined, message }],
+    broken: [{ guarantee: 'the-run-ends-well', key: undefined, message }],
     operations: 0,
     acknowledged: 0,
     faults: 0,

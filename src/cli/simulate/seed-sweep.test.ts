@@ -58,7 +58,7 @@ describe('sweeping over seeds', () => {
   });
 
   test('the lowest failing seed is reported, and no block begins after a failure', async () => {
-    const broken = [{ promise: 'p', key: undefined, message: '' }];
+    const broken = [{ guarantee: 'p', key: undefined, message: '' }];
     const newRunner = ruled((seed) => (seed === 5 || seed === 12 ? { broken } : {}));
     const { failure, totals } = await sweep({ seeds: 10_000, jobs: 2, newRunner });
     assert.equal(failure?.seed, 5);
@@ -76,7 +76,7 @@ describe('sweeping over seeds', () => {
   test('a seed whose two runs differ counts as a violation', async () => {
     const newRunner = ruled((seed) => ({ secondTraceHash: seed === 3 ? 'b' : 'a' }));
     const { failure } = await sweep({ newRunner });
-    assert.deepEqual([failure?.seed, failure?.broken[0]?.promise], [3, 'one-seed-is-one-history']);
+    assert.deepEqual([failure?.seed, failure?.broken[0]?.guarantee], [3, 'one-seed-is-one-history']);
   });
 
   test('no block begins after the deadline', async () => {
@@ -91,7 +91,7 @@ describe('sweeping over seeds', () => {
     for (let round = 0; round < 2; round++) await runner.run(task, (report) => reports.push(report));
     await runner.stop();
     assert.deepEqual(
-      reports.map(({ seed, broken }) => [seed, broken[0]?.promise, broken[0]?.message]),
+      reports.map(({ seed, broken }) => [seed, broken[0]?.guarantee, broken[0]?.message]),
       [14, 14].map((seed) => [seed, 'the-run-ends-well', 'the run did not end within 0.001 s']),
     );
     assert.ok(reports.every(({ isTimedOut }) => isTimedOut));

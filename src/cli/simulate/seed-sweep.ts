@@ -112,7 +112,10 @@ function withRepetition(report: SeedReport): SeedReport {
   const { traceHash, secondTraceHash, broken } = report;
   if (secondTraceHash === undefined || secondTraceHash === traceHash) return report;
   const message = `trace ${traceHash}, then ${secondTraceHash}: something outside of the simulation leaks in`;
-  return { ...report, broken: [...broken, { promise: 'one-seed-is-one-history', key: undefined, message }] };
+  return {
+    ...report,
+    broken: [...broken, { guarantee: 'one-seed-is-one-history', key: undefined, message }],
+  };
 }
 
 function digestOf(hashes: ReadonlyMap<number, string>): string {

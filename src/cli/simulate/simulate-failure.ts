@@ -26,7 +26,7 @@ export async function describeFailure(parameters: {
   const key = options.key ?? broken.find((one) => one.key !== undefined)?.key;
   const source = options.scenario === undefined ? '' : ` under ${options.scenario}`;
   const about = first?.key === undefined ? '' : ` for ${first.key}`;
-  const lines = [`\n✘ seed ${seed}${source} breaks ${first?.promise}${about}: ${first?.message}`];
+  const lines = [`\n✘ seed ${seed}${source} breaks ${first?.guarantee}${about}: ${first?.message}`];
   if (broken.length > 1) lines.push(`  and ${broken.length - 1} more`);
   // A run that timed out would hang here too.
   if (failure.isTimedOut !== true) {

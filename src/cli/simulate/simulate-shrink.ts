@@ -28,14 +28,14 @@ export async function shrinkFailure(options: {
   readonly file: string | true;
 }): Promise<void> {
   const { failure, scenario, file } = options;
-  const promise = failure.broken[0]?.promise ?? '';
+  const guarantee = failure.broken[0]?.guarantee ?? '';
   const deadlineMs = performance.now() + shrinkMsMax;
-  remark(`\nLooking for a smaller scenario that breaks ${promise}, for ${shrinkMsMax / 1000} s at most:`);
+  remark(`\nLooking for a smaller scenario that breaks ${guarantee}, for ${shrinkMsMax / 1000} s at most:`);
   const runners = Array.from({ length: options.jobs }, () => new SeedRunner({ seedTimeoutMs }));
   const shrunk = await shrinkPlan({
     plan: scenario.plan,
     seed: scenario.seed,
-    failingSeed: (plan, firstSeed) => failingSeed({ runners, plan, firstSeed, promise, deadlineMs }),
+    failingSeed: (plan, firstSeed) => failingSeed({ runners, plan, firstSeed, guarantee, deadlineMs }),
     isOver: () => performance.now() > deadlineMs,
     onKept: (reduction) => remark(`  ${reduction}`),
   });
@@ -43,7 +43,7 @@ export async function shrinkFailure(options: {
   remark(
     `${shrunk.kept} of ${shrunk.tried} reductions still fail; the smaller scenario has seed ${shrunk.seed}.`,
   );
-  const text = formatScenario({ why: `breaks ${promise}`, seed: shrunk.seed, plan: shrunk.plan });
+  const text = formatScenario({ why: `breaks ${guarantee}`, seed: shrunk.seed, plan: shrunk.plan });
   if (file === true) say(text);
   else {
     await writeFile(file, `${text}\n`).catch((error: unknown) => {
@@ -61,15 +61,15 @@ async function failingSeed(options: {
   readonly runners: readonly SeedRunner[];
   readonly plan: SwarmPlan;
   readonly firstSeed: number;
-  readonly promise: string;
+  readonly guarantee: string;
   readonly deadlineMs: number;
 }): Promise<number | undefined> {
-  const { runners, plan, firstSeed, promise } = options;
+  const { runners, plan, firstSeed, guarantee } = options;
   const last = Math.min(firstSeed + seedsPerPlan - 1, seedMax);
   let next = firstSeed;
   let found: number | undefined;
   const take = (report: SeedReport): void => {
-    const isBroken = report.broken.some((one) => one.promise === promise);
+    const isBroken = report.broken.some((one) => one.guarantee === guarantee);
     if (isBroken && report.seed < (found ?? Infinity)) found = report.seed;
   };
   const work = async (runner: SeedRunner): Promise<void> => {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { tooFewAnswered } from '../../../test/support/frontends/memory-node.ts';
 import { test } from 'node:test';
-import { openPromise } from '../../core/open-promise.ts';
+import { createDeferred } from '../../core/open-promise.ts';
 import { clientLimits } from '../client-limits.ts';
 import {
   requestText,
@@ -446,7 +446,7 @@ test('a repair covers all partitions, one partition, or the partition of a key',
 
 test('maintenance tasks run one at a time, and report their progress and errors', async (t) => {
   const harness = await startHarness(t);
-  const work = openPromise<void>();
+  const work = createDeferred<void>();
   harness.node.work = work.promise;
   for (const path of ['/debug/repair', '/debug/scrub', '/debug/compact']) {
     assert.equal((await post(harness, path, {})).status, 202, path);
@@ -463,7 +463,7 @@ test('maintenance tasks run one at a time, and report their progress and errors'
   assert.deepEqual(await ended(harness, '/debug/scrub'), { ...scrub, state: 'done', records: 12 });
   const compaction = { number: 1, state: 'done', error: '', wal_bytes: 1_000 };
   assert.deepEqual(await ended(harness, '/debug/compact'), compaction);
-  const failing = openPromise<void>();
+  const failing = createDeferred<void>();
   harness.node.work = failing.promise;
   assert.equal((await post(harness, '/debug/scrub', {})).status, 202);
   failing.reject(new Error('the disk is gone'));

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { accessWith, usersWith } from '../../../test/support/access/known-users.ts';
 import { ask, multibulk, startRedisHarness } from '../../../test/support/redis/test-harness.ts';
-import { openPromise } from '../../core/open-promise.ts';
+import { createDeferred } from '../../core/open-promise.ts';
 import { joinMsMax, batchCpuMsMax } from './redis-limits.ts';
 
 test('an atomic update uses consensus, and a plain write or a read does not', async (context) => {
@@ -182,8 +182,8 @@ test('updates of one key by many clients share a batch until it is evaluated, an
   const harness = await startRedisHarness(context);
   const { node } = harness;
   const change = node.changeRecords.bind(node);
-  const begun = [openPromise<void>(), openPromise<void>()];
-  const end = [openPromise<void>(), openPromise<void>()];
+  const begun = [createDeferred<void>(), createDeferred<void>()];
+  const end = [createDeferred<void>(), createDeferred<void>()];
   const gone: boolean[] = [];
   node.changeRecords = async (request) => {
     const at = gone.push(false) - 1;

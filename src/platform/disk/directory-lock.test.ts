@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { withoutLinux } from '../../../test/support/skips.ts';
 import { StoreError } from '../../core/errors.ts';
-import { openPromise } from '../../core/open-promise.ts';
+import { createDeferred } from '../../core/open-promise.ts';
 import { lockDirectory } from './directory-lock.ts';
 import { isRunning, ownIdentity } from './process-identity.ts';
 
@@ -157,7 +157,7 @@ test('files with names similar to lock files are left alone', async () => {
 test('a holder is notified when its lock file is removed', async () => {
   await withDirectory(async (directory) => {
     const own = ownIdentity();
-    const lost = openPromise<string>();
+    const lost = createDeferred<string>();
     const release = await lockDirectory(directory, { touchMs: 5, onLost: lost.resolve });
     // Keeps this process alive, since the lock's own timer doesn't.
     const keepAlive = setInterval(() => {}, 1_000);

@@ -6,7 +6,7 @@ import { errorCodeOf } from '../../core/errors.ts';
 import { formerDot } from '../../core/record/former-dot.ts';
 import { ManualClock } from '../../../test/support/sim/manual-clock.ts';
 import { NodeClock } from '../peers/node-clock.ts';
-import { FloorPromise, WritesUnderWay } from './floor-promise.ts';
+import { ClosedTimestamp, WritesUnderWay } from './floor-promise.ts';
 
 const wallMs = 1_000_000;
 
@@ -14,7 +14,7 @@ interface Made {
   readonly clock: ManualClock;
   readonly nodeClock: NodeClock;
   readonly writesUnderWay: WritesUnderWay;
-  readonly promise: FloorPromise;
+  readonly closedTimestamp: ClosedTimestamp;
   /** The highest bound that was saved. */
   readonly boundMs: () => number;
 }
@@ -42,7 +42,7 @@ async function make(
   });
   await nodeClock.start();
   const writesUnderWay = new WritesUnderWay();
-  const promise = new FloorPromise({
+  const closedTimestamp = new ClosedTimestamp({
     clock,
     nodeClock,
     writesUnderWay,
@@ -50,12 +50,12 @@ async function make(
     identity: { clockBoundAtStartMs: boundMs },
     store: { status: () => ({ floorMaxMs }) },
   });
-  return { clock, nodeClock, writesUnderWay, promise, boundMs: () => saved };
+  return { clock, nodeClock, writesUnderWay, closedTimestamp, boundMs: () => saved };
 }
 
-function isRefused(promise: FloorPromise, timestamp: number): boolean {
+function isRefused(closedTimestamp: ClosedTimestamp, timestamp: number): boolean {
   try {
-    promise.check(timestamp);
+    closedTimestamp.check(timestamp);
     return false;
   } catch (error) {
     assert.equal(errorCodeOf(error), 'STALE_VERSION');
@@ -65,83 +65,87 @@ function isRefused(promise: FloorPromise, timestamp: number): boolean {
 
 describe('the closed timestamp', () => {
   test('stays below the timestamps of imported values, whatever the nodes file says', async () => {
-    const { clock, promise } = await make({ floorLagMs: 1 });
+    const { clock, closedTimestamp } = await make({ floorLagMs: 1 });
     for (let round = 0; round < 20; round++) {
-      await promise.extend();
+      await closedTimestamp.extend();
       const beforeMs = clock.wallNow() - 2 * 100 - 50;
       const { wallMs: timestamp } = formerDot(
         { wallMs: 1, counter: 0, actor: 'n1' },
         { held: undefined, beforeMs, actor: 'n1' },
       );
       clock.advance(100);
-      assert.equal(isRefused(promise, timestamp), false);
+      assert.equal(isRefused(closedTimestamp, timestamp), false);
     }
   });
 
   test('trails the wall clock, and is enforced', async () => {
-    const { clock, promise } = await make();
-    assert.equal(isRefused(promise, 1), false);
-    assert.equal(await promise.extend(), wallMs - 3_000);
-    assert.equal(isRefused(promise, wallMs - 3_000), true);
-    assert.equal(isRefused(promise, wallMs - 2_999), false);
+    const { clock, closedTimestamp } = await make();
+    assert.equal(isRefused(closedTimestamp, 1), false);
+    assert.equal(await closedTimestamp.extend(), wallMs - 3_000);
+    assert.equal(isRefused(closedTimestamp, wallMs - 3_000), true);
+    assert.equal(isRefused(closedTimestamp, wallMs - 2_999), false);
     clock.advance(1_000);
-    assert.equal(await promise.extend(), wallMs - 2_000);
+    assert.equal(await closedTimestamp.extend(), wallMs - 2_000);
   });
 
   test('stays below every write in flight', async () => {
-    const { clock, promise, writesUnderWay } = await make();
+    const { clock, closedTimestamp, writesUnderWay } = await make();
     writesUnderWay.begin(wallMs);
     writesUnderWay.begin(wallMs + 5);
     writesUnderWay.begin(wallMs);
     clock.advance(10_000);
-    assert.equal(await promise.extend(), wallMs - 1);
+    assert.equal(await closedTimestamp.extend(), wallMs - 1);
     writesUnderWay.end(wallMs);
-    assert.equal(await promise.extend(), wallMs - 1, 'one of two is over');
+    assert.equal(await closedTimestamp.extend(), wallMs - 1, 'one of two is over');
     writesUnderWay.end(wallMs);
-    assert.equal(await promise.extend(), wallMs + 4);
+    assert.equal(await closedTimestamp.extend(), wallMs + 4);
     writesUnderWay.end(wallMs + 5);
-    assert.equal(await promise.extend(), wallMs + 7_000);
+    assert.equal(await closedTimestamp.extend(), wallMs + 7_000);
   });
 
   test('takes no reading from a clock that no majority has checked', async () => {
-    const { nodeClock, promise, boundMs } = await make({
+    const { nodeClock, closedTimestamp, boundMs } = await make({
       members: 3,
       clock: new ManualClock(wallMs + 7_200_000),
     });
-    assert.deepEqual([await promise.extend(), nodeClock.last.wallMs, boundMs()], [0, 0, 0]);
+    assert.deepEqual([await closedTimestamp.extend(), nodeClock.last.wallMs, boundMs()], [0, 0, 0]);
     nodeClock.told('n2' as NodeId, wallMs, nodeClock.monotonicNow);
-    assert.ok(Math.abs((await promise.extend()) - (wallMs - 3_000)) <= 1);
+    assert.ok(Math.abs((await closedTimestamp.extend()) - (wallMs - 3_000)) <= 1);
   });
 
   test('never decreases, even if the wall clock does', async () => {
-    const { clock, promise } = await make();
+    const { clock, closedTimestamp } = await make();
     clock.advance(5_000);
-    const promised = await promise.extend();
+    const closed = await closedTimestamp.extend();
     clock.setWall(wallMs - 60_000);
-    assert.equal(await promise.extend(), clock.wallNow() - 3_000, 'the floor stays behind the wall clock');
-    assert.equal(promise.promisedMs, promised);
+    assert.equal(
+      await closedTimestamp.extend(),
+      clock.wallNow() - 3_000,
+      'the floor stays behind the wall clock',
+    );
+    assert.equal(closedTimestamp.closedMs, closed);
   });
 
   test('is enforced after a restart, from the clock bound alone', async () => {
     const first = await make();
     first.clock.advance(7_777);
-    const promised = await first.promise.extend();
+    const closed = await first.closedTimestamp.extend();
     first.clock.advance(2_000);
     const next = await make({ boundMs: first.boundMs(), clock: first.clock });
-    assert.equal(isRefused(next.promise, promised), true);
+    assert.equal(isRefused(next.closedTimestamp, closed), true);
   });
 
   test('is never below a floor that was derived from it', async () => {
-    const { promise } = await make({ floorMaxMs: 12_345 });
-    assert.equal(promise.promisedMs, 12_345);
+    const { closedTimestamp } = await make({ floorMaxMs: 12_345 });
+    assert.equal(closedTimestamp.closedMs, 12_345);
   });
 
   test('is below every later write', async () => {
-    const { nodeClock, promise, clock } = await make();
+    const { nodeClock, closedTimestamp, clock } = await make();
     clock.advance(100);
-    const promised = await promise.extend();
+    const closed = await closedTimestamp.extend();
     clock.setWall(wallMs - 400);
     const timestamp = nodeClock.mint();
-    assert.ok(timestamp !== undefined && timestamp.wallMs > promised);
+    assert.ok(timestamp !== undefined && timestamp.wallMs > closed);
   });
 });

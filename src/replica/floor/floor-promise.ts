@@ -43,12 +43,12 @@ export class WritesUnderWay {
   }
 }
 
-export class FloorPromise {
+export class ClosedTimestamp {
   readonly #clock: Clock;
   readonly #nodeClock: NodeClock;
   readonly #writesUnderWay: WritesUnderWay;
   readonly #lagMs: number;
-  #promisedMs: number;
+  #closedMs: number;
 
   constructor(options: {
     /** Writes and hints that are `floorLagMs` behind the wall clock may be refused. */
@@ -69,11 +69,11 @@ export class FloorPromise {
     // their coordinator would have them.
     this.#lagMs = Math.max(timing.floorLagMs, formerMsMax(timing));
     const formerMs = options.identity.clockBoundAtStartMs - this.#lagMs;
-    this.#promisedMs = Math.max(0, formerMs, options.store.status().floorMaxMs);
+    this.#closedMs = Math.max(0, formerMs, options.store.status().floorMaxMs);
   }
 
-  get promisedMs(): number {
-    return this.#promisedMs;
+  get closedMs(): number {
+    return this.#closedMs;
   }
 
   /**
@@ -87,18 +87,18 @@ export class FloorPromise {
     this.#nodeClock.mint();
     const nowMs = Math.min(this.#clock.wallNow(), this.#nodeClock.last.wallMs);
     const oldestMs = this.#writesUnderWay.oldestMs ?? Number.MAX_SAFE_INTEGER;
-    this.#promisedMs = Math.max(this.#promisedMs, Math.min(nowMs - this.#lagMs, oldestMs - 1));
+    this.#closedMs = Math.max(this.#closedMs, Math.min(nowMs - this.#lagMs, oldestMs - 1));
     // After clocks were set back, the closed timestamp is in the future. A floor there would drop values that have not expired.
-    return Math.max(0, Math.min(this.#promisedMs, this.#clock.wallNow() - this.#lagMs));
+    return Math.max(0, Math.min(this.#closedMs, this.#clock.wallNow() - this.#lagMs));
   }
 
   /** Throws `STALE_VERSION` for a new write or hint at or below the closed timestamp. */
   check(wallMs: number): void {
-    if (wallMs > this.#promisedMs) return;
+    if (wallMs > this.#closedMs) return;
     throw new StoreError(
       'STALE_VERSION',
       `a new write with timestamp ${wallMs} is too old: this node accepts only timestamps above ` +
-        `${this.#promisedMs}. Check the clocks (NTP) of both machines, or raise timing.floorLagMs.`,
+        `${this.#closedMs}. Check the clocks (NTP) of both machines, or raise timing.floorLagMs.`,
     );
   }
 }

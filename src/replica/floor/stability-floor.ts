@@ -32,7 +32,7 @@ import { ownedPartitions } from '../../core/ring/owned-partitions.ts';
 import { askUntilAborted, type CallResult } from '../peers/remote-calls.ts';
 import type { TreeResponder } from '../repair/tree-responder.ts';
 import type { HeardRegion, RegionPeers } from '../regions/region-peers.ts';
-import type { FloorPromise } from './floor-promise.ts';
+import type { ClosedTimestamp } from './floor-promise.ts';
 
 export interface StabilityFloorOptions {
   readonly nodeContext: NodeContext;
@@ -40,7 +40,7 @@ export interface StabilityFloorOptions {
   readonly removed: readonly NodeId[];
   readonly store: Store;
   readonly trees: Pick<TreeResponder, 'answer'>;
-  readonly promise: FloorPromise;
+  readonly closedTimestamp: ClosedTimestamp;
   /** Milliseconds since a peer was last heard; undefined when never. */
   readonly silentMs: (peer: NodeId) => number | undefined;
   /** Other regions; undefined if there are none. */
@@ -98,7 +98,7 @@ export class StabilityFloor {
   }
 
   status(counters: Pick<Counters, 'read'>): FloorStatus {
-    const { store, promise, nodeContext } = this.#options;
+    const { store, closedTimestamp, nodeContext } = this.#options;
     const { collectedKeys, collectedBytes } = store.status();
     const partitions = this.#owned.map((partition) => ({
       partition,
@@ -107,7 +107,7 @@ export class StabilityFloor {
       reason: this.#reasonOf(partition),
     }));
     return {
-      promiseMs: promise.promisedMs,
+      promiseMs: closedTimestamp.closedMs,
       partitions,
       straysRefused: counters.read('floor.strays-refused'),
       straysDropped: counters.read('floor.strays-dropped'),
@@ -275,8 +275,8 @@ export class StabilityFloor {
   }
 
   async #report(): Promise<FloorReport> {
-    const { store, promise } = this.#options;
-    const promiseMs = await promise.extend();
+    const { store, closedTimestamp } = this.#options;
+    const promiseMs = await closedTimestamp.extend();
     // A hint accepted before the closed timestamp advanced may not be in the store yet.
     await store.sync();
     const foreign = this.#foreign.filter((partition) => store.partitionSum(partition).count > 0);

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { openPromise, type OpenPromise } from '../../core/open-promise.ts';
+import { createDeferred, type Deferred } from '../../core/open-promise.ts';
 import { replicaLimits } from '../replica-limits.ts';
 import type { Observer } from '../../ports/observer.ts';
 import { ManualClock } from '../../../test/support/sim/manual-clock.ts';
@@ -13,7 +13,7 @@ const hour = 3_600_000;
 /** A store whose scrubs run until the test finishes them. */
 class Stage {
   readonly clock = new ManualClock();
-  readonly scrubs: (ScrubOptions & OpenPromise<ScrubReport>)[] = [];
+  readonly scrubs: (ScrubOptions & Deferred<ScrubReport>)[] = [];
   readonly logged: string[] = [];
   readonly loop: ScrubLoop;
 
@@ -23,7 +23,7 @@ class Stage {
       count: () => undefined,
     };
     const scrub = (options: ScrubOptions): Promise<ScrubReport> => {
-      const ending = openPromise<ScrubReport>();
+      const ending = createDeferred<ScrubReport>();
       this.scrubs.push({ ...options, ...ending });
       return ending.promise;
     };

@@ -1,6 +1,6 @@
 /** Which replies a coordinator trusts. The flows themselves are in node-context.test.ts. */
 
-import { openPromise } from '../../core/open-promise.ts';
+import { createDeferred } from '../../core/open-promise.ts';
 import { LeaseKeeper } from '../peers/lease-keeper.ts';
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -197,7 +197,7 @@ test('a read returns a newer version that appears while an older one is written 
 
 test('a replica that can store nothing does not fail a read while another is about to answer', async () => {
   const held = recordAt(1, 'held');
-  const late = openPromise<StoredRecord>();
+  const late = createDeferred<StoredRecord>();
   const stage = await startCoordinator(
     (peer) => (peer === n2 ? undefined : late.promise),
     () => 'DISK_FULL',
@@ -213,7 +213,7 @@ test('a replica that can store nothing does not fail a read while another is abo
 
 test('a replica that answers while another refuses the newest version gets the write-back instead', async () => {
   const held = recordAt(1, 'held');
-  const [late, refused] = [openPromise<undefined>(), openPromise<ErrorCode>()];
+  const [late, refused] = [createDeferred<undefined>(), createDeferred<ErrorCode>()];
   const stage = await startCoordinator(
     (peer) => (peer === n2 ? undefined : late.promise),
     (peer) => (peer === n2 ? refused.promise : undefined),
@@ -361,7 +361,7 @@ test('a replica that returned an older version is repaired after the answer', as
 test('a replica that has lost data and returns an older version is repaired too', async () => {
   const [older, newer] = [recordAt(1, 'apples'), recordAt(2, 'pears')];
   const repaired: NodeId[] = [];
-  const heard = openPromise<void>();
+  const heard = createDeferred<void>();
   const stage = await startCoordinator(
     async (peer, want) => {
       if (peer === n3) {

@@ -15,9 +15,9 @@ import {
   type ReadOperation,
   type WriteOperation,
 } from '../clients/history.ts';
-import { byKey, type BrokenPromise } from './broken-promise.ts';
+import { byKey, type Violation } from './broken-promise.ts';
 
-const promise = 'acknowledged-writes-survive';
+const guarantee = 'acknowledged-writes-survive';
 
 /** `finalReads` began after every write of `history` had finished and every node was up. */
 export function acknowledgedWritesSurvive(evidence: {
@@ -25,8 +25,8 @@ export function acknowledgedWritesSurvive(evidence: {
   readonly finalReads: readonly ReadOperation[];
   /** Whether an acknowledged write may be lost; by default none may. */
   readonly mayBeLost?: (write: WriteOperation) => boolean;
-}): BrokenPromise[] {
-  const broken: BrokenPromise[] = [];
+}): Violation[] {
+  const broken: Violation[] = [];
   const mayBeLost = evidence.mayBeLost ?? ((): boolean => false);
   const operationsByKey = byKey(evidence.history.filter((one) => !isWrite(one) || !mayBeLost(one)));
   for (const read of evidence.finalReads) {
@@ -38,7 +38,7 @@ export function acknowledgedWritesSurvive(evidence: {
     const message =
       `#${write.operation.id} (${write.operation.kind} ${formatDot(write.dot)}) was acknowledged, ` +
       `and the final read #${read.id} at ${read.node} answered ${answer}`;
-    broken.push({ promise, key: read.key, message });
+    broken.push({ guarantee, key: read.key, message });
   }
   return broken;
 }

@@ -2,9 +2,9 @@
 
 import type { Operation } from '../clients/history.ts';
 
-export interface BrokenPromise {
+export interface Violation {
   /** The name of the guarantee, which is usually the name of the checker's file. */
-  readonly promise: string;
+  readonly guarantee: string;
   readonly key: string | undefined;
   readonly message: string;
 }

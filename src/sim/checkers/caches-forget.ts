@@ -2,7 +2,7 @@
 
 import { formatDot } from '../../core/record/dot.ts';
 import { isWrite, type Operation } from '../clients/history.ts';
-import type { BrokenPromise } from './broken-promise.ts';
+import type { Violation } from './broken-promise.ts';
 
 /** An eviction cutoff, and the time from which enough nodes knew it that every read quorum includes one of them. */
 export interface AgreedCut {
@@ -15,7 +15,7 @@ export function whatHasGoneStaysAway(evidence: {
   /** In the order of time. */
   readonly cuts: readonly AgreedCut[];
   readonly isCached: (key: string) => boolean;
-}): BrokenPromise[] {
+}): Violation[] {
   return evidence.history.flatMap((read) => {
     const outcome = read.end?.outcome;
     if (isWrite(read) || outcome?.kind !== 'found' || !evidence.isCached(read.key)) return [];
@@ -23,7 +23,7 @@ export function whatHasGoneStaysAway(evidence: {
     const cut = evidence.cuts.findLast(({ micros }) => micros < read.startMicros);
     if (cut === undefined || dot.wallMs > cut.cutMs) return [];
     const message = `read #${read.id} at ${read.node} showed ${formatDot(dot)}, but all versions up to ${cut.cutMs} had been evicted`;
-    return [{ promise: 'what-has-gone-stays-away', key: read.key, message }];
+    return [{ guarantee: 'what-has-gone-stays-away', key: read.key, message }];
   });
 }
 
@@ -31,22 +31,22 @@ export function cachesKeepTheirSize(evidence: {
   readonly bytesMax: number;
   /** The bytes of the cache at the end of the run, with each partition counted once. */
   readonly bytes: number;
-}): BrokenPromise[] {
+}): Violation[] {
   const { bytes, bytesMax } = evidence;
   if (bytes <= bytesMax * 1.1) return [];
   const message = `${bytes} bytes are left in a cache of ${bytesMax}`;
-  return [{ promise: 'caches-keep-their-size', key: undefined, message }];
+  return [{ guarantee: 'caches-keep-their-size', key: undefined, message }];
 }
 
 export function usedKeysStay(evidence: {
   readonly missing: readonly string[];
   readonly isFull: boolean;
-}): BrokenPromise[] {
+}): Violation[] {
   const broken = evidence.missing.map((key) => ({
-    promise: 'used-keys-stay',
+    guarantee: 'used-keys-stay',
     key,
     message: 'the key was evicted although it was read constantly',
   }));
   if (evidence.isFull) return broken;
-  return [...broken, { promise: 'used-keys-stay', key: undefined, message: 'the cache evicted too much' }];
+  return [...broken, { guarantee: 'used-keys-stay', key: undefined, message: 'the cache evicted too much' }];
 }

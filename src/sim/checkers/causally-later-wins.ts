@@ -4,10 +4,10 @@
 
 import { compareDots, formatDot } from '../../core/record/dot.ts';
 import { isWrite, mintedDot, type Operation } from '../clients/history.ts';
-import type { BrokenPromise } from './broken-promise.ts';
+import type { Violation } from './broken-promise.ts';
 
-export function causallyLaterWins(evidence: { readonly history: readonly Operation[] }): BrokenPromise[] {
-  const broken: BrokenPromise[] = [];
+export function causallyLaterWins(evidence: { readonly history: readonly Operation[] }): Violation[] {
+  const broken: Violation[] = [];
   for (const write of evidence.history) {
     const dot = mintedDot(write);
     if (!isWrite(write) || dot === undefined || write.context === undefined) continue;
@@ -15,7 +15,7 @@ export function causallyLaterWins(evidence: { readonly history: readonly Operati
     const message =
       `#${write.id} followed ${formatDot(write.context)} but got the timestamp ${formatDot(dot)} by ${write.node}, ` +
       'which is not later';
-    broken.push({ promise: 'causally-later-wins', key: write.key, message });
+    broken.push({ guarantee: 'causally-later-wins', key: write.key, message });
   }
   return broken;
 }

@@ -10,7 +10,7 @@
  */
 
 import { compareDots, formatDot, type Dot } from '../../core/record/dot.ts';
-import { byKey, type BrokenPromise } from './broken-promise.ts';
+import { byKey, type Violation } from './broken-promise.ts';
 
 export interface ListOperation {
   readonly id: number;
@@ -29,12 +29,12 @@ export interface ListOperation {
   shown?: { readonly dot: Dot; readonly list: readonly number[] };
 }
 
-const promise = 'changes-form-one-line';
+const guarantee = 'changes-form-one-line';
 
-export function changesFormOneLine(operations: readonly ListOperation[]): BrokenPromise[] {
+export function changesFormOneLine(operations: readonly ListOperation[]): Violation[] {
   return [...byKey(operations)].flatMap(([key, ofKey]) =>
     [...forks(ofKey), ...goesBack(ofKey), ...impossible(ofKey), ...lost(ofKey)].map((message) => ({
-      promise,
+      guarantee,
       key,
       message,
     })),

@@ -6,13 +6,13 @@
 import { formatDot } from '../../core/record/dot.ts';
 import { compareTimes } from '../../core/hybrid-logical-clock.ts';
 import { mintedDot, type Operation } from '../clients/history.ts';
-import { grouped, type BrokenPromise } from './broken-promise.ts';
+import { grouped, type Violation } from './broken-promise.ts';
 import { VersionFloor } from './version-floor.ts';
 
-const promise = 'clocks-never-run-back';
+const guarantee = 'clocks-never-run-back';
 
-export function clocksNeverRunBack(evidence: { readonly history: readonly Operation[] }): BrokenPromise[] {
-  const broken: BrokenPromise[] = [];
+export function clocksNeverRunBack(evidence: { readonly history: readonly Operation[] }): Violation[] {
+  const broken: Violation[] = [];
   const byDot = new Map<string, Operation>();
   const stamped = evidence.history.filter((operation) => mintedDot(operation) !== undefined);
   for (const [actor, operations] of grouped(stamped, (operation) => mintedDot(operation)?.actor)) {
@@ -24,7 +24,7 @@ export function clocksNeverRunBack(evidence: { readonly history: readonly Operat
       const twin = byDot.get(name);
       if (twin !== undefined) {
         broken.push({
-          promise,
+          guarantee,
           key: operation.key,
           message: `#${twin.id} and #${operation.id} share ${name}`,
         });
@@ -34,7 +34,7 @@ export function clocksNeverRunBack(evidence: { readonly history: readonly Operat
       const before = floor.before(operation.startMicros);
       if (before === undefined || compareTimes(dot, before.dot) > 0) continue;
       const message = `${actor} gave #${operation.id} the timestamp ${name}, after #${before.operation.id} ${formatDot(before.dot)}`;
-      broken.push({ promise, key: operation.key, message });
+      broken.push({ guarantee, key: operation.key, message });
     }
   }
   return broken;

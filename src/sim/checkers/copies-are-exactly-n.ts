@@ -1,7 +1,7 @@
 /** Checks that, once repair has finished, a record is stored on each of its N replicas and on no other node. */
 
 import type { NodeId } from '../../core/config.ts';
-import { byKey, type BrokenPromise } from './broken-promise.ts';
+import { byKey, type Violation } from './broken-promise.ts';
 
 /** The keys of a node's own records, without hints. */
 export interface KeysOfNode {
@@ -12,7 +12,7 @@ export interface KeysOfNode {
 export function copiesAreExactlyN(evidence: {
   readonly holdings: readonly KeysOfNode[];
   readonly ownersOf: (key: string) => readonly NodeId[];
-}): BrokenPromise[] {
+}): Violation[] {
   const copies = evidence.holdings.flatMap(({ node, keys }) => keys.map((key) => ({ key, node })));
   return [...byKey(copies)].flatMap(([key, held]) => {
     const nodes = held.map(({ node }) => node);
@@ -23,7 +23,7 @@ export function copiesAreExactlyN(evidence: {
     const text = (ids: readonly NodeId[]): string => (ids.length === 0 ? 'nobody' : ids.join(', '));
     return [
       {
-        promise: 'copies-are-exactly-n',
+        guarantee: 'copies-are-exactly-n',
         key,
         message: `its owners are ${text(owners)}; missing on: ${text(missing)}; extra copies on: ${text(strangers)}`,
       },

@@ -6,18 +6,18 @@
 import { compareDots, formatDot } from '../../core/record/dot.ts';
 import { showsDelete } from '../clients/forgotten-deletes.ts';
 import { acknowledgedDot, dotRead, isWrite, type Operation } from '../clients/history.ts';
-import { byKey, type BrokenPromise } from './broken-promise.ts';
+import { byKey, type Violation } from './broken-promise.ts';
 import { VersionFloor } from './version-floor.ts';
 
-const promise = 'deletes-stay';
+const guarantee = 'deletes-stay';
 
 export function deletesStay(evidence: {
   /** Operations of clients whose quorums always intersect. */
   readonly history: readonly Operation[];
   /** Whether any two read quorums share a replica. If so, versions that a read has shown count too. */
   readonly readQuorumsMeet: boolean;
-}): BrokenPromise[] {
-  const broken: BrokenPromise[] = [];
+}): Violation[] {
+  const broken: Violation[] = [];
   for (const [key, operations] of byKey(evidence.history)) {
     const known = new VersionFloor(
       operations,
@@ -33,7 +33,7 @@ export function deletesStay(evidence: {
       const message =
         `#${floor.operation.id} (${floor.operation.kind}) had shown the key as deleted or expiring at ${formatDot(floor.dot)}, and ` +
         `the later read #${read.id} at ${read.node} answered ${formatDot(outcome.version.dot)}`;
-      broken.push({ promise, key, message });
+      broken.push({ guarantee, key, message });
     }
   }
   return broken;

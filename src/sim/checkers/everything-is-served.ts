@@ -1,9 +1,9 @@
 /** Checks liveness: after the last fault every node starts, and answers every request within a bound. */
 
 import type { Operation } from '../clients/history.ts';
-import type { BrokenPromise } from './broken-promise.ts';
+import type { Violation } from './broken-promise.ts';
 
-const promise = 'everything-is-served';
+const guarantee = 'everything-is-served';
 
 export function everythingIsServed(evidence: {
   /** The reasons why nodes did not start, or were not ready in time. */
@@ -11,9 +11,9 @@ export function everythingIsServed(evidence: {
   readonly finalOperations: readonly Operation[];
   /** Maximum response time, if known. No faults are active at that time. */
   readonly withinMicros?: number;
-}): BrokenPromise[] {
+}): Violation[] {
   const { withinMicros = Infinity } = evidence;
-  const broken: BrokenPromise[] = evidence.troubles.map((message) => ({ promise, key: undefined, message }));
+  const broken: Violation[] = evidence.troubles.map((message) => ({ guarantee, key: undefined, message }));
   for (const operation of evidence.finalOperations) {
     const outcome = operation.end?.outcome;
     const name = `${operation.kind} #${operation.id} at ${operation.node}`;
@@ -21,11 +21,11 @@ export function everythingIsServed(evidence: {
       const tookMicros = (operation.end?.micros ?? 0) - operation.startMicros;
       if (tookMicros <= withinMicros) continue;
       const message = `${name} took ${tookMicros / 1_000} ms; at most ${withinMicros / 1_000} are expected`;
-      broken.push({ promise, key: operation.key, message });
+      broken.push({ guarantee, key: operation.key, message });
       continue;
     }
     const why = outcome !== undefined && 'message' in outcome ? `: ${outcome.message}` : '';
-    broken.push({ promise, key: operation.key, message: `${name} ended ${outcome?.kind}${why}` });
+    broken.push({ guarantee, key: operation.key, message: `${name} ended ${outcome?.kind}${why}` });
   }
   return broken;
 }

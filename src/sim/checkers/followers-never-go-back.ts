@@ -8,13 +8,13 @@
 import { compareDots, formatDot } from '../../core/record/dot.ts';
 import { showsDelete } from '../clients/forgotten-deletes.ts';
 import { dotRead, isWrite, mintedDot, type Operation, type ReadOperation } from '../clients/history.ts';
-import { byKey, type BrokenPromise } from './broken-promise.ts';
+import { byKey, type Violation } from './broken-promise.ts';
 
 export function followersNeverGoBack(evidence: {
   readonly reads: readonly Operation[];
   /** Operations of the region that takes the writes. */
   readonly writes: readonly Operation[];
-}): BrokenPromise[] {
+}): Violation[] {
   const deletes = byKey(evidence.writes.filter((write) => isWrite(write) && showsDelete(write)));
   return [...byKey(evidence.reads)].flatMap(([key, operations]) => {
     const reads = operations.filter((read) => !isWrite(read)).filter(hasFoundOut);
@@ -35,7 +35,7 @@ export function followersNeverGoBack(evidence: {
       const message =
         `read #${before.id} had shown ${formatDot(shown)}, and the later read #${read.id} at ${read.node} ` +
         `answered ${seen === undefined ? 'nothing' : formatDot(seen)}`;
-      return [{ promise: 'followers-never-go-back', key, message }];
+      return [{ guarantee: 'followers-never-go-back', key, message }];
     });
   });
 }

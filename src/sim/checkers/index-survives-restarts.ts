@@ -3,7 +3,7 @@
  * alone.
  */
 
-import type { BrokenPromise } from './broken-promise.ts';
+import type { Violation } from './broken-promise.ts';
 
 /** A node's index in a fixed order, with one line for each version or hint. */
 export interface IndexOfNode {
@@ -16,8 +16,8 @@ export function indexSurvivesRestarts(evidence: {
   readonly after: readonly IndexOfNode[];
   /** The source from which the nodes started again. */
   readonly startedFrom: string;
-}): BrokenPromise[] {
-  const broken: BrokenPromise[] = [];
+}): Violation[] {
+  const broken: Violation[] = [];
   for (const { node, lines } of evidence.before) {
     const now = evidence.after.find((index) => index.node === node)?.lines ?? [];
     const gone = lines.filter((line) => !now.includes(line));
@@ -26,7 +26,7 @@ export function indexSurvivesRestarts(evidence: {
     const message =
       `after a start from ${evidence.startedFrom} the index of ${node} ` +
       `lacks [${gone.join(', ')}] and has [${come.join(', ')}]`;
-    broken.push({ promise: 'index-survives-restarts', key: undefined, message });
+    broken.push({ guarantee: 'index-survives-restarts', key: undefined, message });
   }
   return broken;
 }

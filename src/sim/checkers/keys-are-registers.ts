@@ -10,16 +10,16 @@ import { formatDot } from '../../core/record/dot.ts';
 import type { Operation } from '../clients/history.ts';
 import { judgeByZones } from '../linearizability/judge-by-zones.ts';
 import { KeyRegister } from '../linearizability/key-register.ts';
-import { byKey, type BrokenPromise } from './broken-promise.ts';
+import { byKey, type Violation } from './broken-promise.ts';
 
-const promise = 'keys-are-registers';
+const guarantee = 'keys-are-registers';
 
 export function keysAreRegisters(evidence: {
   readonly history: readonly Operation[];
   /** Whether the workload gives every write a timestamp above all versions known before it. */
   readonly stampsFollowTime: boolean;
-}): BrokenPromise[] {
-  const broken: BrokenPromise[] = [];
+}): Violation[] {
+  const broken: Violation[] = [];
   for (const [key, operations] of byKey(evidence.history)) {
     const register = new KeyRegister(operations);
     const overtaken = evidence.stampsFollowTime ? register.overtakenWrites()[0] : undefined;
@@ -28,12 +28,12 @@ export function keysAreRegisters(evidence: {
       const message =
         `#${by.operation.id} (${by.operation.kind}) had shown ${formatDot(by.dot)}, and the later write #${id} was ` +
         `given the earlier timestamp ${formatDot(dot)}`;
-      broken.push({ promise, key, message });
+      broken.push({ guarantee, key, message });
     }
     const verdict = judgeByZones(
       evidence.stampsFollowTime ? register.operations() : register.operationsOrderedByStamps(),
     );
-    if (!verdict.linearizable) broken.push({ promise, key, message: verdict.message });
+    if (!verdict.linearizable) broken.push({ guarantee, key, message: verdict.message });
   }
   return broken;
 }

@@ -4,7 +4,7 @@
  */
 
 import type { LockGrant } from '../clients/mixed-history.ts';
-import { byKey, type BrokenPromise } from './broken-promise.ts';
+import { byKey, type Violation } from './broken-promise.ts';
 
 /** Clocks and expiries count whole milliseconds. */
 const roundingMicros = 1_000;
@@ -13,7 +13,7 @@ export function locksExclude(evidence: {
   readonly grants: readonly LockGrant[];
   /** Microseconds that a node's clock may gain each second. */
   readonly driftPerMillion: number;
-}): BrokenPromise[] {
+}): Violation[] {
   const heldUntil = ({ startMicros, ttlMs, releasedMicros = Infinity }: LockGrant): number => {
     const ttlMicros = ttlMs * 1_000 - (ttlMs * evidence.driftPerMillion) / 1_000 - roundingMicros;
     return Math.min(startMicros + ttlMicros, releasedMicros);
@@ -28,7 +28,7 @@ export function locksExclude(evidence: {
       if (first === undefined) return [];
       const afterMs = Math.floor((second.endMicros - first.startMicros) / 1_000);
       const message = `#${second.id} got the lock ${afterMs} ms after #${first.id} had asked for it with a TTL of ${first.ttlMs} ms`;
-      return [{ promise: 'locks-exclude', key, message }];
+      return [{ guarantee: 'locks-exclude', key, message }];
     });
   });
 }

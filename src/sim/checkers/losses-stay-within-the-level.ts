@@ -9,9 +9,9 @@
 import type { Durability } from '../../core/config.ts';
 import type { WriteOperation } from '../clients/history.ts';
 import type { PowerLoss } from '../disk/power-loss.ts';
-import type { BrokenPromise } from './broken-promise.ts';
+import type { Violation } from './broken-promise.ts';
 
-const promise = 'losses-stay-within-the-level';
+const guarantee = 'losses-stay-within-the-level';
 
 /** Whether at least W replicas of a write may have lost it: in a power loss, or as `frail` nodes, which may also lose durable data. */
 export function mayBeLostToPower(
@@ -33,19 +33,19 @@ export function lossesStayWithinTheLevel(evidence: {
   readonly powerLosses: readonly PowerLoss[];
   /** How late an fsync may be, because of late timers, slow disks or paused processes. */
   readonly slackMicros: number;
-}): BrokenPromise[] {
+}): Violation[] {
   const { durability, powerLosses, slackMicros } = evidence;
   // `always` acknowledges only fsynced writes, and `never` sets no bound.
   if (durability.mode !== 'interval') return [];
   const { intervalMs } = durability;
-  const broken: BrokenPromise[] = [];
+  const broken: Violation[] = [];
   for (const { node, atMicros, durableToMicros, servingSinceMicros } of powerLosses) {
     // If a process exited before its fsync, the data waits for the next process, however long that takes.
     if (servingSinceMicros === undefined || servingSinceMicros > durableToMicros) continue;
     const unsyncedMs = (atMicros - durableToMicros) / 1_000;
     if (unsyncedMs <= intervalMs + slackMicros / 1_000) continue;
     const message = `${node} lost power with ${Math.round(unsyncedMs)} ms of its log not fsynced; the durability level allows ${intervalMs} ms`;
-    broken.push({ promise, key: undefined, message });
+    broken.push({ guarantee, key: undefined, message });
   }
   return broken;
 }

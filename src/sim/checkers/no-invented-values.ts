@@ -6,19 +6,19 @@
 import { compareDots, formatDot } from '../../core/record/dot.ts';
 import { isWrite, mayHaveTakenEffect, type Operation, type ReadOperation } from '../clients/history.ts';
 import { writerOf } from '../clients/unique-value.ts';
-import type { BrokenPromise } from './broken-promise.ts';
+import type { Violation } from './broken-promise.ts';
 
-const promise = 'no-invented-values';
+const guarantee = 'no-invented-values';
 
-export function noInventedValues(evidence: { readonly history: readonly Operation[] }): BrokenPromise[] {
+export function noInventedValues(evidence: { readonly history: readonly Operation[] }): Violation[] {
   const byId = new Map(evidence.history.map((operation) => [operation.id, operation]));
-  const broken: BrokenPromise[] = [];
+  const broken: Violation[] = [];
   for (const read of evidence.history) {
     if (isWrite(read)) continue;
     const problem = problemOf(read, byId);
     if (problem !== undefined) {
       broken.push({
-        promise,
+        guarantee,
         key: read.key,
         message: `read #${read.id} at ${read.node} returned ${problem}`,
       });

@@ -10,9 +10,9 @@ import { replicaLimits } from '../../replica/replica-limits.ts';
 import { limits } from '../../core/limits.ts';
 import { storageLimits } from '../../storage/storage-limits.ts';
 import type { NodeLoad } from '../node-load.ts';
-import type { BrokenPromise } from './broken-promise.ts';
+import type { Violation } from './broken-promise.ts';
 
-const promise = 'nothing-piles-up';
+const guarantee = 'nothing-piles-up';
 
 /** The load of a node, or of the network, at one instant. */
 export interface LoadSample {
@@ -67,7 +67,7 @@ const requestsOfClientUsually = 4;
 export function nothingPilesUp(evidence: {
   readonly samples: readonly LoadSample[];
   readonly bounds: LoadBounds;
-}): BrokenPromise[] {
+}): Violation[] {
   const { clients, nodes, requestsOfClient = requestsOfClientUsually } = evidence.bounds;
   const requests = requestsOfClient * clients;
   const calls = Math.min(replicaLimits.peerRequestsInFlightMax * nodes, callsPerClient * clients);
@@ -87,7 +87,7 @@ export function nothingIsLeftOver(evidence: {
   readonly samples: readonly LoadSample[];
   readonly network: NetworkLoad;
   readonly bounds: LoadBounds;
-}): BrokenPromise[] {
+}): Violation[] {
   const { samples, network, bounds } = evidence;
   const { nodes } = bounds;
   const watches = bounds.hasFrontends === true ? watchesMax(nodes) : 0;
@@ -103,7 +103,7 @@ export function nothingIsLeftOver(evidence: {
   const hold = (what: string, is: number, bound: number): void => {
     if (is <= bound) return;
     const message = `in the quiet phase there were ${is} ${what}; at most ${bound} are expected`;
-    broken.push({ promise, key: undefined, message });
+    broken.push({ guarantee, key: undefined, message });
   };
   hold('connections', network.connections, (nodes * (nodes - 1)) / 2);
   hold('bytes held back by the network', network.heldBytes, 0);
@@ -116,14 +116,14 @@ function judge(
   samples: readonly LoadSample[],
   when: string,
   bounds: Omit<NodeLoad, 'openFiles'>,
-): BrokenPromise[] {
-  const broken: BrokenPromise[] = [];
+): Violation[] {
+  const broken: Violation[] = [];
   const told = new Set<string>();
   const hold = (sample: LoadSample, what: string, is: number, bound: number): void => {
     if (is <= bound || told.has(`${sample.node} ${what}`)) return;
     told.add(`${sample.node} ${what}`);
     const message = `${sample.node} had ${is} ${what} ${when}, at ${Math.round(sample.micros / 1_000)} ms; at most ${bound} are expected`;
-    broken.push({ promise, key: undefined, message });
+    broken.push({ guarantee, key: undefined, message });
   };
   const greatestSegments = new Map<string, number>();
   for (const { node, load } of samples) {

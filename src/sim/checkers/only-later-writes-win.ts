@@ -15,7 +15,7 @@
  */
 
 import type { MixedOperation } from '../clients/mixed-history.ts';
-import { byKey, type BrokenPromise } from './broken-promise.ts';
+import { byKey, type Violation } from './broken-promise.ts';
 
 export interface MixedEvidence {
   readonly operations: readonly MixedOperation[];
@@ -25,12 +25,12 @@ export interface MixedEvidence {
   readonly isEvictable: (key: string) => boolean;
 }
 
-export function onlyLaterWritesWin(evidence: MixedEvidence): BrokenPromise[] {
+export function onlyLaterWritesWin(evidence: MixedEvidence): Violation[] {
   return [...byKey(evidence.operations)].flatMap(([key, operations]) => {
     const history = new KeyHistory(operations, evidence.skewMicros, evidence.isEvictable(key));
     const impossible = history.findImpossibleValues();
     const messages = impossible.length > 0 ? impossible : [...history.findForks(), ...history.findLosses()];
-    return messages.map((message) => ({ promise: 'only-later-writes-win', key, message }));
+    return messages.map((message) => ({ guarantee: 'only-later-writes-win', key, message }));
   });
 }
 

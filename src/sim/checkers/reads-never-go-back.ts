@@ -9,17 +9,17 @@
 
 import { compareDots, formatDot, type Dot } from '../../core/record/dot.ts';
 import { acknowledgedDot, dotRead, isWrite, type Operation } from '../clients/history.ts';
-import { byKey, type BrokenPromise } from './broken-promise.ts';
+import { byKey, type Violation } from './broken-promise.ts';
 import { VersionFloor } from './version-floor.ts';
 
-const promise = 'reads-never-go-back';
+const guarantee = 'reads-never-go-back';
 
 export function readsNeverGoBack(evidence: {
   readonly history: readonly Operation[];
   /** Whether any two read quorums share a replica. */
   readonly readQuorumsMeet: boolean;
-}): BrokenPromise[] {
-  const broken: BrokenPromise[] = [];
+}): Violation[] {
+  const broken: Violation[] = [];
   for (const [key, operations] of byKey(evidence.history)) {
     const shown = (operation: Operation): Dot | undefined =>
       acknowledgedDot(operation) ?? (evidence.readQuorumsMeet ? dotRead(operation) : undefined);
@@ -33,7 +33,7 @@ export function readsNeverGoBack(evidence: {
       const message =
         `#${floor.operation.id} (${floor.operation.kind}) had shown ${formatDot(floor.dot)}, and the later ` +
         `read #${read.id} at ${read.node} answered ${seen === undefined ? 'nothing' : formatDot(seen)}`;
-      broken.push({ promise, key, message });
+      broken.push({ guarantee, key, message });
     }
   }
   return broken;

@@ -9,7 +9,7 @@ import { equalBytes } from '../../core/bytes.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
 import { describeVersion } from '../narrator.ts';
 import { equalSums, type VersionSum } from '../../core/tree/version-sum.ts';
-import type { BrokenPromise } from './broken-promise.ts';
+import type { Violation } from './broken-promise.ts';
 
 export interface CopiesOfKey {
   readonly key: string;
@@ -26,13 +26,13 @@ export interface SumsOfPartition {
 export function replicasConverge(evidence: {
   readonly copies: readonly CopiesOfKey[];
   readonly sums?: readonly SumsOfPartition[];
-}): BrokenPromise[] {
-  const broken: BrokenPromise[] = (evidence.sums ?? []).flatMap(({ partition, sums }) => {
+}): Violation[] {
+  const broken: Violation[] = (evidence.sums ?? []).flatMap(({ partition, sums }) => {
     const [first] = sums;
     if (first === undefined || sums.every(({ sum }) => equalSums(sum, first.sum))) return [];
     const counts = sums.map(({ node, sum }) => `${node}: ${sum.count} versions`).join(', ');
     const message = `the sums of partition ${partition} differ: ${counts}`;
-    return [{ promise: 'replicas-converge', key: undefined, message }];
+    return [{ guarantee: 'replicas-converge', key: undefined, message }];
   });
   for (const { key, copies } of evidence.copies) {
     const first = copies[0]?.record;
@@ -40,7 +40,7 @@ export function replicasConverge(evidence: {
     const held = copies.map(
       ({ node, record }) => `${node}: ${record === undefined ? 'nothing' : describeVersion(record.version)}`,
     );
-    broken.push({ promise: 'replicas-converge', key, message: `the replicas differ: ${held.join(', ')}` });
+    broken.push({ guarantee: 'replicas-converge', key, message: `the replicas differ: ${held.join(', ')}` });
   }
   return broken;
 }

@@ -4,15 +4,15 @@
  */
 
 import { losesDurableBytes, type SwarmPlan } from '../plans/swarm-plan.ts';
-import type { BrokenPromise } from './broken-promise.ts';
+import type { Violation } from './broken-promise.ts';
 
 /** `doubted` is the number of times that a peer refused a node because of an old disk. */
 export function restartsAreLetIn(evidence: {
   readonly plan: SwarmPlan;
   readonly doubted: number;
-}): BrokenPromise[] {
+}): Violation[] {
   const { plan, doubted } = evidence;
   if (doubted === 0 || plan.durability.mode !== 'always' || losesDurableBytes(plan)) return [];
   const message = `peers refused ${doubted} starts of nodes whose disks had kept all durable data`;
-  return [{ promise: 'restarts-are-let-in', key: undefined, message }];
+  return [{ guarantee: 'restarts-are-let-in', key: undefined, message }];
 }

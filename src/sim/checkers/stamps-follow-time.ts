@@ -7,18 +7,18 @@
 
 import { compareDots, formatDot } from '../../core/record/dot.ts';
 import { acknowledgedDot, mintedDot, type Operation } from '../clients/history.ts';
-import { byKey, type BrokenPromise } from './broken-promise.ts';
+import { byKey, type Violation } from './broken-promise.ts';
 import { VersionFloor } from './version-floor.ts';
 
-const promise = 'stamps-follow-time';
+const guarantee = 'stamps-follow-time';
 
 export function stampsFollowTime(evidence: {
   /** Operations of a run in which a majority of the clocks is correct at any time. */
   readonly history: readonly Operation[];
   /** Maximum skew between correct clocks, plus the age of the clock readings that nodes have from each other. */
   readonly toleranceMicros: number;
-}): BrokenPromise[] {
-  const broken: BrokenPromise[] = [];
+}): Violation[] {
+  const broken: Violation[] = [];
   for (const [key, operations] of byKey(evidence.history)) {
     const floor = new VersionFloor(operations, mintedDot);
     for (const write of operations) {
@@ -29,7 +29,7 @@ export function stampsFollowTime(evidence: {
       const message =
         `#${operation.id} got the timestamp ${formatDot(before.dot)} from ${operation.node}, and #${write.id}, which began ` +
         `${Math.floor((write.startMicros - before.micros) / 1_000)} ms after it finished, got the earlier timestamp ${formatDot(dot)}`;
-      broken.push({ promise, key, message });
+      broken.push({ guarantee, key, message });
     }
   }
   return broken;

@@ -4,9 +4,9 @@
  */
 
 import type { NodeId } from '../../core/config.ts';
-import type { BrokenPromise } from './broken-promise.ts';
+import type { Violation } from './broken-promise.ts';
 
-const promise = 'tombstones-go';
+const guarantee = 'tombstones-go';
 
 /** Remains of deletes on a node. */
 export interface TombstonesOfNode {
@@ -17,11 +17,11 @@ export interface TombstonesOfNode {
   readonly onDisk: readonly { readonly file: string; readonly key: string }[];
 }
 
-export function tombstonesGo(evidence: { readonly nodes: readonly TombstonesOfNode[] }): BrokenPromise[] {
+export function tombstonesGo(evidence: { readonly nodes: readonly TombstonesOfNode[] }): Violation[] {
   return evidence.nodes.flatMap(({ node, held, onDisk }) => [
-    ...held.map((key) => ({ promise, key, message: `${node} still holds a tombstone` })),
+    ...held.map((key) => ({ guarantee, key, message: `${node} still holds a tombstone` })),
     ...onDisk.map(({ file, key }) => ({
-      promise,
+      guarantee,
       key,
       message: `${node} still has entries of the deleted key in ${file}`,
     })),

@@ -9,17 +9,17 @@
 import { formatDot } from '../../core/record/dot.ts';
 import { isWrite, type Operation, type ReadOperation } from '../clients/history.ts';
 import { writerOf } from '../clients/unique-value.ts';
-import type { BrokenPromise } from './broken-promise.ts';
+import type { Violation } from './broken-promise.ts';
 
-const promise = 'values-expire-on-time';
+const guarantee = 'values-expire-on-time';
 
-export function valuesExpireOnTime(evidence: { readonly history: readonly Operation[] }): BrokenPromise[] {
+export function valuesExpireOnTime(evidence: { readonly history: readonly Operation[] }): Violation[] {
   const byId = new Map(evidence.history.map((operation) => [operation.id, operation]));
-  const broken: BrokenPromise[] = [];
+  const broken: Violation[] = [];
   for (const read of evidence.history) {
     const problem = isWrite(read) ? undefined : problemOf(read, byId);
     if (problem === undefined) continue;
-    broken.push({ promise, key: read.key, message: `read #${read.id} at ${read.node} ${problem}` });
+    broken.push({ guarantee, key: read.key, message: `read #${read.id} at ${read.node} ${problem}` });
   }
   return broken;
 }

@@ -9,22 +9,22 @@ import { formatDot } from '../../core/record/dot.ts';
 import { isWrite, type Operation } from '../clients/history.ts';
 import { writerOf } from '../clients/unique-value.ts';
 import { simulationStartWallMs } from '../kernel/sim-clock.ts';
-import type { BrokenPromise } from './broken-promise.ts';
+import type { Violation } from './broken-promise.ts';
 
-const promise = 'who-has-gone-writes-nothing';
+const guarantee = 'who-has-gone-writes-nothing';
 
 export function whoHasGoneWritesNothing(evidence: {
   /** Operations on nodes whose clocks were never set. */
   readonly history: readonly Operation[];
   /** Maximum time by which these clocks may be ahead. */
   readonly toleranceMs: number;
-}): BrokenPromise[] {
+}): Violation[] {
   const givenUp = new Map(
     evidence.history.flatMap((one) =>
       isWrite(one) && one.end?.outcome.kind === 'lost' ? [[one.id, one.end.micros] as const] : [],
     ),
   );
-  const broken: BrokenPromise[] = [];
+  const broken: Violation[] = [];
   for (const read of evidence.history) {
     const outcome = read.end?.outcome;
     if (outcome?.kind !== 'found') continue;
@@ -35,7 +35,7 @@ export function whoHasGoneWritesNothing(evidence: {
     const lateMs = dot.wallMs - simulationStartWallMs - goneMicros / 1_000;
     if (lateMs <= evidence.toleranceMs) continue;
     const message = `#${write} got the timestamp ${formatDot(dot)}, ${Math.floor(lateMs)} ms after its client had given up`;
-    broken.push({ promise, key: read.key, message });
+    broken.push({ guarantee, key: read.key, message });
     givenUp.delete(write);
   }
   return broken;

@@ -12,7 +12,7 @@ import { keyBytes } from '../../core/record/key-bytes.ts';
 import type { ClusterRecord } from '../../core/ring/cluster-record.ts';
 import type { NodeApi } from '../../replica/node-api.ts';
 import type { WriteOutcome } from '../../replica/requests/request-outcomes.ts';
-import type { BrokenPromise } from '../checkers/broken-promise.ts';
+import type { Violation } from '../checkers/broken-promise.ts';
 import type { SimRandom } from '../kernel/sim-random.ts';
 import { siblingPrefix, type SiblingRun } from './sibling-writers.ts';
 import { SimClient } from './sim-client.ts';
@@ -151,7 +151,7 @@ export class ChangingKey {
   }
 
   /** Compares the values that a client reads through each node with the expected values. */
-  async judge(random: SimRandom): Promise<BrokenPromise[]> {
+  async judge(random: SimRandom): Promise<Violation[]> {
     const { nodes } = this.#run.cluster;
     const held = new Map<string, readonly number[]>();
     let sinceMs = 0;
@@ -169,7 +169,7 @@ export class ChangingKey {
       ...ids.flatMap((id) => (gone.has(id) ? [`${who} has write ${id}, ${gone.get(id)}`] : [])),
     ]);
     return [...this.#broken, ...this.#shownTogether(), ...messages].map((message) => ({
-      promise: 'settings-change-safely',
+      guarantee: 'settings-change-safely',
       key: keyText,
       message,
     }));

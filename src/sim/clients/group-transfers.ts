@@ -18,7 +18,7 @@ import type {
   ChangeTogetherRequest,
   HeldKeys,
 } from '../../replica/requests/change-request.ts';
-import type { BrokenPromise } from '../checkers/broken-promise.ts';
+import type { Violation } from '../checkers/broken-promise.ts';
 import { changesFormOneLine, type ListOperation } from '../checkers/changes-form-one-line.ts';
 import type { SimRandom } from '../kernel/sim-random.ts';
 import { shortPages } from '../plans/planned-cluster.ts';
@@ -103,12 +103,12 @@ export class Transfers {
     });
   }
 
-  judge(): BrokenPromise[] {
+  judge(): Violation[] {
     const halves = this.#seen.flatMap(({ id, key, seen: { list, amounts } }) => {
       const expected = amountsAfter(list);
       if (amounts.every((amount, account) => amount === expected[account])) return [];
       const message = `#${id} saw the amounts ${amounts.join(' ')} after [${list.join(' ')}], which leave ${expected.join(' ')}`;
-      return [{ promise: 'nobody-sees-half-a-change', key, message }];
+      return [{ guarantee: 'nobody-sees-half-a-change', key, message }];
     });
     return [...changesFormOneLine(this.operations), ...halves];
   }

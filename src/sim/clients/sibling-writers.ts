@@ -9,7 +9,7 @@ import { errorCodeOf } from '../../core/errors.ts';
 import { siblingsOf } from '../../core/siblings/sibling-record.ts';
 import type { SiblingPrefix } from '../../core/siblings/sibling-keys.ts';
 import type { SiblingsApi, SiblingsOutcome } from '../../replica/siblings/siblings-api.ts';
-import type { BrokenPromise } from '../checkers/broken-promise.ts';
+import type { Violation } from '../checkers/broken-promise.ts';
 import type { SimRandom } from '../kernel/sim-random.ts';
 import type { World } from '../kernel/simulation.ts';
 import type { SwarmPlan } from '../plans/swarm-plan.ts';
@@ -60,7 +60,7 @@ export class SiblingWrites {
   }
 
   /** Compares the copies of all replicas, and the result of a client's read, with the expected values. */
-  async judge(): Promise<BrokenPromise[]> {
+  async judge(): Promise<Violation[]> {
     const writes = this.#writes;
     const read = await this.writer(this.#run.world.random.fork('last reader of siblings')).readAll();
     const maybeReplaced = new Set(writes.flatMap(({ replaces }) => replaces));
@@ -76,7 +76,7 @@ export class SiblingWrites {
       ...ids.filter((id) => replaced.has(id)).map((id) => `${who} has write ${id}, which was replaced`),
       ...ids.filter((id) => refused.has(id)).map((id) => `${who} has write ${id}, which was refused`),
     ]);
-    return messages.map((message) => ({ promise: 'siblings-stay', key: keyText, message }));
+    return messages.map((message) => ({ guarantee: 'siblings-stay', key: keyText, message }));
   }
 
   /** The writes that each replica holds. */

@@ -4,7 +4,7 @@ import { crc32 } from '../../core/crc32.ts';
 import { assert, errorMessageOf, isError } from '../../core/errors.ts';
 import { SiblingKeys } from '../../core/siblings/sibling-keys.ts';
 import { openLogStore } from '../../storage/log-store.ts';
-import type { BrokenPromise } from '../checkers/broken-promise.ts';
+import type { Violation } from '../checkers/broken-promise.ts';
 import { drawPlan } from './draw-plan.ts';
 import { History } from '../clients/history.ts';
 import type { Narrator } from '../narrator.ts';
@@ -62,7 +62,7 @@ export function judgeSeed(seed: number, options: SeedOptions = {}): SeedVerdict 
   } catch (error) {
     const stack = isError(error) ? (error.stack ?? '') : '';
     const message = `${errorMessageOf(error)}\n${stack}`;
-    const broken: BrokenPromise[] = [{ promise: 'the-run-ends-well', key: undefined, message }];
+    const broken: Violation[] = [{ guarantee: 'the-run-ends-well', key: undefined, message }];
     const nothing: ScenarioReport = { broken, operations: 0, acknowledged: 0, faults: 0 };
     return { seed, traceHash: '', virtualMicros: 0, sometimes, ...nothing };
   }

@@ -9,7 +9,7 @@
  * and quorums need not intersect while replicas lose data. After anti-entropy, all guarantees hold again.
  */
 
-import type { BrokenPromise } from '../checkers/broken-promise.ts';
+import type { Violation } from '../checkers/broken-promise.ts';
 import { type KeysOfNode, copiesAreExactlyN } from '../checkers/copies-are-exactly-n.ts';
 import { type IndexOfNode, indexSurvivesRestarts } from '../checkers/index-survives-restarts.ts';
 import { keysAreRegisters } from '../checkers/keys-are-registers.ts';
@@ -244,7 +244,7 @@ class DurableWrites {
   }
 
   /** Checks the guarantees that need only the history. */
-  #judgeHistory(history: readonly Operation[]): BrokenPromise[] {
+  #judgeHistory(history: readonly Operation[]): Violation[] {
     const { r, n } = this.#plan.quorum;
     const readQuorumsMeet = 2 * r > n;
     const holdersKeep = this.#frail.size === 0 && !powerTakesWrites(this.#plan);

@@ -6,7 +6,7 @@
  * subscriber must receive all new messages.
  */
 
-import type { BrokenPromise } from '../checkers/broken-promise.ts';
+import type { Violation } from '../checkers/broken-promise.ts';
 import { SimClient } from '../clients/sim-client.ts';
 import type { SimRandom } from '../kernel/sim-random.ts';
 import type { World } from '../kernel/simulation.ts';
@@ -105,7 +105,7 @@ function listen({ id, api }: SimNode): Heard {
 }
 
 /** Finds messages that came twice, or after a later message of their run. */
-function disorderIn({ node, texts }: Heard): BrokenPromise[] {
+function disorderIn({ node, texts }: Heard): Violation[] {
   const latest = new Map<string, number>();
   return texts.flatMap((text) => {
     const [run = '', number] = text.split(' ');
@@ -113,12 +113,12 @@ function disorderIn({ node, texts }: Heard): BrokenPromise[] {
     latest.set(run, Math.max(before, Number(number)));
     if (Number(number) > before) return [];
     const message = `${node} received message ${number} of ${run} after ${before}`;
-    return [{ promise: 'messages-keep-their-order', key: undefined, message }];
+    return [{ guarantee: 'messages-keep-their-order', key: undefined, message }];
   });
 }
 
 /** Lets every node publish after all have recovered, and finds missing messages. */
-async function missedAtRest(world: World, cluster: SimCluster): Promise<BrokenPromise[]> {
+async function missedAtRest(world: World, cluster: SimCluster): Promise<Violation[]> {
   if (!(await cluster.startAll(startWithinMicros)))
     return brokenBy('messages-arrive', ['a node did not start', ...cluster.failedStarts]);
   await world.sleep(restMicros);
@@ -134,7 +134,7 @@ async function missedAtRest(world: World, cluster: SimCluster): Promise<BrokenPr
     texts
       .filter((text) => !own.includes(text))
       .map((text) => ({
-        promise: 'messages-arrive',
+        guarantee: 'messages-arrive',
         key: undefined,
         message: `${node} did not receive ${text}`,
       })),

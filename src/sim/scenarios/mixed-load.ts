@@ -7,7 +7,7 @@
  */
 
 import type { NodeConfig } from '../../core/config.ts';
-import type { BrokenPromise } from '../checkers/broken-promise.ts';
+import type { Violation } from '../checkers/broken-promise.ts';
 import { describeOperation, onlyLaterWritesWin } from '../checkers/only-later-writes-win.ts';
 import { History } from '../clients/history.ts';
 import { MixedClient, type MixedCluster } from '../clients/mixed-client.ts';
@@ -82,7 +82,7 @@ export class MixedLoad {
   }
 
   /** Waits until the cluster is quiescent, reads every key, and checks all requests. Call it after the last fault. */
-  async judge(): Promise<BrokenPromise[]> {
+  async judge(): Promise<Violation[]> {
     if (this.#rounds === 0) return [];
     const troubles = await rest(this.#stage);
     const unread = troubles.length === 0 ? await readSettled(this.client, this.keys) : [];

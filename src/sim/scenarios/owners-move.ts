@@ -22,7 +22,7 @@ import {
   type MemberWish,
 } from '../../core/ring/cluster-record.ts';
 import { recordText } from '../../core/ring/cluster-record-text.ts';
-import type { BrokenPromise } from '../checkers/broken-promise.ts';
+import type { Violation } from '../checkers/broken-promise.ts';
 import { homesOf } from '../clients/atomic-client.ts';
 import { type ListOperation, changesFormOneLine } from '../checkers/changes-form-one-line.ts';
 import { TransferClient, Transfers } from '../clients/group-transfers.ts';
@@ -215,7 +215,7 @@ async function keepStepping(
 
 /** Changes the members at random, as operators at several nodes might. */
 class Mover {
-  readonly broken: BrokenPromise[] = [];
+  readonly broken: Violation[] = [];
   readonly #world: World;
   readonly #cluster: SimCluster;
   readonly #plan: SwarmPlan;
@@ -375,7 +375,7 @@ class Mover {
     this.#versions.set(record.version, known);
     if (known === text) return;
     const message = `${id} and another node differ in version ${record.version} of the cluster record: ${text}, not ${known}`;
-    this.broken.push({ promise: 'one-record-a-version', key: undefined, message });
+    this.broken.push({ guarantee: 'one-record-a-version', key: undefined, message });
   }
 
   /** Whether a version of the record had this member. */

@@ -12,7 +12,7 @@
  */
 
 import { acknowledgedWritesSurvive } from '../checkers/acknowledged-writes-survive.ts';
-import type { BrokenPromise } from '../checkers/broken-promise.ts';
+import type { Violation } from '../checkers/broken-promise.ts';
 import { deletesStay } from '../checkers/deletes-stay.ts';
 import { everythingIsServed } from '../checkers/everything-is-served.ts';
 import { followersNeverGoBack } from '../checkers/followers-never-go-back.ts';
@@ -219,7 +219,7 @@ class RegionStory extends TwoRegions {
     /** Operations in a lost region, except writes that another region had received. */
     readonly mayBeLost: ReadonlySet<Operation>;
     readonly troubles: readonly string[];
-  }): Promise<BrokenPromise[]> {
+  }): Promise<Violation[]> {
     const { partitions, quorum } = this.#plan;
     const all = [...new Set([first, ofFollower, ofHome])].flatMap(({ operations }) => operations);
     const certain = all.filter((operation) => !mayBeLost.has(operation));
@@ -272,7 +272,7 @@ class RegionStory extends TwoRegions {
 function regionsShowTheSame(
   here: readonly ReadOperation[],
   there: readonly ReadOperation[],
-): readonly BrokenPromise[] {
+): readonly Violation[] {
   const shown = (read: ReadOperation | undefined): string => {
     const dot = read?.end?.outcome.kind === 'found' ? dotRead(read) : undefined;
     return dot === undefined ? 'nothing' : formatDot(dot);
@@ -281,6 +281,6 @@ function regionsShowTheSame(
     const [one, other] = [shown(read), shown(there[index])];
     if (one === other) return [];
     const message = `the home region has ${one}, and its follower ${other}`;
-    return [{ promise: 'regions-show-the-same', key: read.key, message }];
+    return [{ guarantee: 'regions-show-the-same', key: read.key, message }];
   });
 }

@@ -1,6 +1,6 @@
 /** A scenario is a kind of run that the simulator plays. `scenario-list.ts` has all of them. */
 
-import type { BrokenPromise } from '../checkers/broken-promise.ts';
+import type { Violation } from '../checkers/broken-promise.ts';
 import type { History } from '../clients/history.ts';
 import type { World } from '../kernel/simulation.ts';
 import type { SwarmPlan } from '../plans/swarm-plan.ts';
@@ -26,7 +26,7 @@ export interface ScenarioRun {
 
 /** The findings of a run, and the amount of its work. */
 export interface ScenarioReport {
-  readonly broken: readonly BrokenPromise[];
+  readonly broken: readonly Violation[];
   readonly operations: number;
   readonly acknowledged: number;
   readonly faults: number;

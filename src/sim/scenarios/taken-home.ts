@@ -5,7 +5,7 @@
  */
 
 import type { ListOperation } from '../checkers/changes-form-one-line.ts';
-import type { BrokenPromise } from '../checkers/broken-promise.ts';
+import type { Violation } from '../checkers/broken-promise.ts';
 import { SimClient } from '../clients/sim-client.ts';
 import type { SimRandom } from '../kernel/sim-random.ts';
 import type { SimNode } from '../sim-node.ts';
@@ -119,19 +119,16 @@ export class TakenHome {
   }
 
   /** Checks the last version of each list, once both regions are quiescent. */
-  async judge(
-    operations: readonly ListOperation[],
-    decidedByUs: ReadonlySet<number>,
-  ): Promise<BrokenPromise[]> {
+  async judge(operations: readonly ListOperation[], decidedByUs: ReadonlySet<number>): Promise<Violation[]> {
     const lists = new Map(operations.flatMap(({ key, shown }) => (shown ? [[key, shown.list]] : [])));
     const lost = operations.filter(({ id, key }) => decidedByUs.has(id) && !lists.get(key)?.includes(id));
     return [
       ...lost.map(({ id, key }) => {
         const message = `region us applied #${id}, but the final list is [${lists.get(key)?.join(' ')}]`;
-        return { promise: 'taken-homes-lose-nothing', key, message };
+        return { guarantee: 'taken-homes-lose-nothing', key, message };
       }),
       ...(await this.#halves()).map((message) => {
-        return { promise: 'taken-homes-get-no-halves', key: pair[0], message };
+        return { guarantee: 'taken-homes-get-no-halves', key: pair[0], message };
       }),
     ];
   }

@@ -1,7 +1,7 @@
 /** The common structure of most scenarios: faults are injected while clients work, and then all faults are undone. */
 
 import { clockStepMsMax, FaultInjector } from '../fault-injector.ts';
-import type { BrokenPromise } from '../checkers/broken-promise.ts';
+import type { Violation } from '../checkers/broken-promise.ts';
 import type { History } from '../clients/history.ts';
 import type { SimRandom } from '../kernel/sim-random.ts';
 import type { World } from '../kernel/simulation.ts';
@@ -46,8 +46,8 @@ export async function workUnderFaults(stage: Stage, work: () => Promise<unknown>
 }
 
 /** Reports each problem as a violation of the named guarantee. */
-export function brokenBy(promise: string, troubles: readonly string[]): BrokenPromise[] {
-  return troubles.map((message) => ({ promise, key: undefined, message }));
+export function brokenBy(guarantee: string, troubles: readonly string[]): Violation[] {
+  return troubles.map((message) => ({ guarantee, key: undefined, message }));
 }
 
 /** Keeps all nodes off for longer than any clock was ahead, so that timestamps from the future lie in the past when they start. */

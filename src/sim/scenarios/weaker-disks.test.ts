@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
-import type { BrokenPromise } from '../checkers/broken-promise.ts';
+import type { Violation } from '../checkers/broken-promise.ts';
 import { inMacrotask } from '../kernel/drain.ts';
 import { History } from '../clients/history.ts';
 import { ordinaryPlan } from '../plans/ordinary-plan.ts';
@@ -22,10 +22,10 @@ const plan: SwarmPlan = {
 };
 
 /** The guarantees that some seeds violate when the plan claims more durability than the stores provide. */
-async function brokenBy(claimed: SwarmPlan, actual = claimed): Promise<readonly BrokenPromise[]> {
-  const broken: BrokenPromise[] = [];
+async function brokenBy(claimed: SwarmPlan, actual = claimed): Promise<readonly Violation[]> {
+  const broken: Violation[] = [];
   for (let seed = 1; seed <= seeds; seed++) {
-    const run = (): readonly BrokenPromise[] => {
+    const run = (): readonly Violation[] => {
       const planned = { plan: claimed, openStore: logStoreOf(actual), history: new History() };
       return runWorld({ seed }, (world) => durableWrites.play({ world, ...planned })).result.broken;
     };
@@ -34,8 +34,8 @@ async function brokenBy(claimed: SwarmPlan, actual = claimed): Promise<readonly 
   return broken;
 }
 
-function promisesOf(broken: readonly BrokenPromise[]): string[] {
-  return [...new Set(broken.map(({ promise }) => promise))];
+function guaranteesOf(broken: readonly Violation[]): string[] {
+  return [...new Set(broken.map(({ guarantee }) => guarantee))];
 }
 
 describe('a durability level', () => {
@@ -47,13 +47,13 @@ describe('a durability level', () => {
 
   test('that is weaker than claimed loses acknowledged writes, which is detected', async () => {
     const broken = await brokenBy(plan, { ...plan, durability: { mode: 'never' } });
-    assert.ok(promisesOf(broken).includes('acknowledged-writes-survive'), promisesOf(broken).join());
+    assert.ok(guaranteesOf(broken).includes('acknowledged-writes-survive'), guaranteesOf(broken).join());
   });
 
   test('that fsyncs later than its interval is detected', async () => {
     const claimed = { ...plan, durability: { mode: 'interval', intervalMs: 20 } } as const;
     const broken = await brokenBy(claimed, { ...plan, durability: { mode: 'interval', intervalMs: 2_000 } });
-    assert.deepEqual(promisesOf(broken), ['losses-stay-within-the-level']);
+    assert.deepEqual(guaranteesOf(broken), ['losses-stay-within-the-level']);
   });
 });
 
@@ -73,6 +73,6 @@ describe('a disk that lies about its fsyncs', () => {
 
   test('loses acknowledged writes if all nodes have such a disk, which is detected', async () => {
     const broken = await brokenBy({ ...lying, frailNodes: 3 });
-    assert.ok(promisesOf(broken).includes('acknowledged-writes-survive'), promisesOf(broken).join());
+    assert.ok(guaranteesOf(broken).includes('acknowledged-writes-survive'), guaranteesOf(broken).join());
   });
 });

@@ -34,7 +34,7 @@ const options: TestOptions = {
 };
 
 /** The acknowledged changes. */
-class Promises {
+class Guarantees {
   readonly versions = new Map<string, StoredRecord[]>();
   floorMs = 0;
   waitingBytes = 0;
@@ -86,21 +86,24 @@ async function open(disk: SimDisk): Promise<LogStore> {
   return store;
 }
 
-async function live(disk: SimDisk, promises: Promises): Promise<void> {
+async function live(disk: SimDisk, guarantees: Guarantees): Promise<void> {
   for (let start = 0; start < 2; start++) {
     const store = await open(disk);
     for (let round = 0; round < 3; round++) {
       const wallMs = 1_000 + start * 1_000 + round * 100;
       const names = ['a', 'b', 'c', `d ${start} ${round}`, `e ${start} ${round}`];
-      for (const name of names) await promises.merge(store, recordOf({ key: name, value: name, wallMs }));
+      for (const name of names) await guarantees.merge(store, recordOf({ key: name, value: name, wallMs }));
       await Promise.all(
         names.map((name) =>
-          promises.merge(store, recordOf({ key: name, tombstone: true, wallMs: wallMs + 1 })),
+          guarantees.merge(store, recordOf({ key: name, tombstone: true, wallMs: wallMs + 1 })),
         ),
       );
-      await promises.merge(store, recordOf({ key: `kept ${start} ${round}`, value: 'k'.repeat(90), wallMs }));
-      await Promise.all([promises.raise(store, wallMs + 10), store.checkpoint()]);
-      await promises.merge(store, recordOf({ key: 'b', value: 'again', wallMs: wallMs + 20 }));
+      await guarantees.merge(
+        store,
+        recordOf({ key: `kept ${start} ${round}`, value: 'k'.repeat(90), wallMs }),
+      );
+      await Promise.all([guarantees.raise(store, wallMs + 10), store.checkpoint()]);
+      await guarantees.merge(store, recordOf({ key: 'b', value: 'again', wallMs: wallMs + 20 }));
     }
     await store.compactNow();
     await store.close();
@@ -110,12 +113,12 @@ async function live(disk: SimDisk, promises: Promises): Promise<void> {
 /** Cuts the power before disk operation `at` of the workload, and checks the remaining data, with checkpoints and without. */
 async function liveUntil(at: number, fate: UnsyncedFate): Promise<void> {
   const disk = new SimDisk({ random: new SimRandom(at) });
-  const promises = new Promises();
+  const guarantees = new Guarantees();
   disk.crashFate = fate;
-  await endsBeforeCut(disk, at, () => live(disk, promises));
+  await endsBeforeCut(disk, at, () => live(disk, guarantees));
   disk.crash({ unsynced: fate });
   const store = await open(disk);
-  await promises.check(store);
+  await guarantees.check(store);
   await store.close();
   for (const folder of [snapshotDirectory, logDirectory]) {
     for (const path of disk.paths()) {
@@ -123,7 +126,7 @@ async function liveUntil(at: number, fate: UnsyncedFate): Promise<void> {
     }
   }
   const rebuilt = await open(disk);
-  await promises.check(rebuilt);
+  await guarantees.check(rebuilt);
   await rebuilt.close();
 }
 
@@ -135,9 +138,9 @@ describe('a power cut while floors rise and forgotten entries are compacted', ()
   ] as const) {
     test(`brings nothing back, before whichever disk operation (unsynced bytes: ${fate})`, async () => {
       const disk = new SimDisk();
-      const promises = new Promises();
-      await live(disk, promises);
-      assert.ok(promises.waitingBytes > 0, 'forgotten entries wait in the log');
+      const guarantees = new Guarantees();
+      await live(disk, guarantees);
+      assert.ok(guarantees.waitingBytes > 0, 'forgotten entries wait in the log');
       for (let at = first; at < disk.operations; at += step) await liveUntil(at, fate);
     });
   }

@@ -5,7 +5,7 @@ import { describe, test } from 'node:test';
 
 import type { NodeId } from '../../core/config.ts';
 import { runOf } from '../../../test/support/core/entry-run-contract.ts';
-import { openPromise } from '../../core/open-promise.ts';
+import { createDeferred } from '../../core/open-promise.ts';
 import { storageLimits } from '../storage-limits.ts';
 import { errorCodeOf } from '../../core/errors.ts';
 import { limits } from '../../core/limits.ts';
@@ -238,7 +238,7 @@ describe('group commit', () => {
   });
 
   test('past its limit the queue refuses, and takes more once it has drained', async () => {
-    const gate = openPromise<void>();
+    const gate = createDeferred<void>();
     const segment = new Segment({
       firstId: 1,
       lastId: 1,

@@ -7,7 +7,7 @@ import { openTestStore } from '../../../test/support/storage/log-store-harness-c
 import { branchesOf, countReads, keysUnder } from '../../../test/support/storage/store-listing.ts';
 import { recordOf } from '../../../test/support/storage/store-contract-records.ts';
 import type { NodeId } from '../../core/config.ts';
-import { openPromise } from '../../core/open-promise.ts';
+import { createDeferred } from '../../core/open-promise.ts';
 import { levelFor } from '../../core/ring/cluster-level.ts';
 import { silentObserver } from '../../ports/observer.ts';
 import { SimDisk } from '../../sim/disk/sim-disk.ts';
@@ -25,7 +25,7 @@ async function formerDisk(): Promise<SimDisk> {
 
 /** Opens a store at the latest level, and waits for its upgrade. */
 async function upgraded(disk: SimDisk): Promise<LogStore> {
-  const { promise, resolve } = openPromise<void>();
+  const { promise, resolve } = createDeferred<void>();
   const log = (_: string, event: string): void => {
     assert.notEqual(event, 'checkpoint.rejected');
     if (event === 'index.upgraded') resolve();

@@ -10,7 +10,7 @@ import {
   temporaryFolder,
   type StoredNode,
 } from '../../../test/support/frontends/stored-node.ts';
-import { openPromise } from '../../core/open-promise.ts';
+import { createDeferred } from '../../core/open-promise.ts';
 import { SystemClock } from '../../platform/system-clock.ts';
 import { LedgerFreeze } from '../../replica/transactions/ledger-freeze.ts';
 import { ask } from '../../program/api-client/typed-request.ts';
@@ -105,7 +105,7 @@ test('the backup fails if a copy finishes before the common moment', async (cont
 
 test('a refused backup does not abort the copy of another backup in progress', async (context) => {
   const folder = await temporaryFolder(context);
-  const waiting = openPromise<void>();
+  const waiting = createDeferred<void>();
   const busy: StoredNode = await startStoredNode(context, {
     id: 'n1',
     folder,

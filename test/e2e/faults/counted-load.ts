@@ -7,7 +7,7 @@ import { Agent } from 'node:http';
 import { setTimeout as sleep } from 'node:timers/promises';
 
 import { requestNode } from '../../../src/program/api-client/node-client.ts';
-import type { BrokenPromise } from '../../../src/sim/checkers/broken-promise.ts';
+import type { Violation } from '../../../src/sim/checkers/broken-promise.ts';
 import type { SimRandom } from '../../../src/sim/kernel/sim-random.ts';
 import type { FaultCluster } from './fault-cluster.ts';
 
@@ -17,7 +17,7 @@ const pauseMs = 10;
 /** The pause of a client whose node is down. */
 const pauseWhileDownMs = 50;
 const patienceMs = 30_000;
-const promise = 'changes-are-made-once';
+const guarantee = 'changes-are-made-once';
 
 interface Count {
   readonly key: string;
@@ -74,13 +74,13 @@ export class CountedLoad {
   }
 
   /** Reads all numbers once the faults are over. */
-  async judge(): Promise<readonly BrokenPromise[]> {
+  async judge(): Promise<readonly Violation[]> {
     const [id = ''] = this.#cluster.ids;
     const broken = await Promise.all(
-      this.#counts.map(async (count): Promise<readonly BrokenPromise[]> => {
+      this.#counts.map(async (count): Promise<readonly Violation[]> => {
         const reply = await this.#ask(id, 'GET', count.key);
         const value = reply.kind === 'answered' && reply.status === 200 ? Number(textOf(reply)) : 0;
-        return problemsOf(count, value).map((message) => ({ promise, key: count.key, message }));
+        return problemsOf(count, value).map((message) => ({ guarantee, key: count.key, message }));
       }),
     );
     this.#agent.destroy();

@@ -10,7 +10,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 
 import { requestNode } from '../../../src/program/api-client/node-client.ts';
 import { brokenBy } from '../../../src/sim/scenarios/under-faults.ts';
-import type { BrokenPromise } from '../../../src/sim/checkers/broken-promise.ts';
+import type { Violation } from '../../../src/sim/checkers/broken-promise.ts';
 import { describeOperation, onlyLaterWritesWin } from '../../../src/sim/checkers/only-later-writes-win.ts';
 import { MixedClient } from '../../../src/sim/clients/mixed-client.ts';
 import type { MixedOperation } from '../../../src/sim/clients/mixed-history.ts';
@@ -82,7 +82,7 @@ export class MixedLoad {
   }
 
   /** Reads all keys, and judges the history. All hints must be delivered, and all replicas equal. */
-  async judge(): Promise<readonly BrokenPromise[]> {
+  async judge(): Promise<readonly Violation[]> {
     const shares = Array.from({ length: settledReaders }, (_, reader) =>
       this.#keys.filter((_key, index) => index % settledReaders === reader),
     );
@@ -98,7 +98,7 @@ export class MixedLoad {
     });
     // After a restart, timestamps may be ahead by the tolerated skew.
     const skewMs = 2 * smallClockOffsetMsMax + this.#cluster.local.settings.config.timing.clockSkewMsMax;
-    const judge = (isSkewed: boolean): readonly BrokenPromise[] =>
+    const judge = (isSkewed: boolean): readonly Violation[] =>
       onlyLaterWritesWin({
         operations: operations.filter(({ key }) => this.#skewedKeys.has(key) === isSkewed),
         skewMicros: isSkewed ? Infinity : skewMs * 1_000,

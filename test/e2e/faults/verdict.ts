@@ -15,7 +15,7 @@ import { hasStatus, statusText } from '../../../src/program/api-client/key-clien
 import { requestNode } from '../../../src/program/api-client/node-client.ts';
 import { waitUntil } from '../../../src/program/wait-until.ts';
 import { acknowledgedWritesSurvive } from '../../../src/sim/checkers/acknowledged-writes-survive.ts';
-import type { BrokenPromise } from '../../../src/sim/checkers/broken-promise.ts';
+import type { Violation } from '../../../src/sim/checkers/broken-promise.ts';
 import { causallyLaterWins } from '../../../src/sim/checkers/causally-later-wins.ts';
 import { clocksNeverRunBack } from '../../../src/sim/checkers/clocks-never-run-back.ts';
 import { everythingIsServed } from '../../../src/sim/checkers/everything-is-served.ts';
@@ -47,7 +47,7 @@ const localSchema = z.discriminatedUnion('found', [
 ]);
 
 /** Clears all faults, reads all keys, and returns every violated guarantee. The load must have stopped. */
-export async function judge(cluster: FaultCluster, load: RecordedLoad): Promise<readonly BrokenPromise[]> {
+export async function judge(cluster: FaultCluster, load: RecordedLoad): Promise<readonly Violation[]> {
   const { history } = load;
   await cluster.mend();
   // A write whose replica does not answer leaves its hint by then.
@@ -79,7 +79,7 @@ export async function judge(cluster: FaultCluster, load: RecordedLoad): Promise<
 }
 
 /** Waits until anti-entropy finds all replicas in sync; a node for which it does not violates a guarantee. */
-export async function awaitEqualReplicas(cluster: FaultCluster): Promise<readonly BrokenPromise[]> {
+export async function awaitEqualReplicas(cluster: FaultCluster): Promise<readonly Violation[]> {
   let differing: readonly string[] = [];
   const areEqual = async (): Promise<boolean> => {
     const pages = await Promise.all(cluster.nodes.map(({ address }) => pageOf(address, 'GET /debug/ae')));

@@ -5,7 +5,7 @@
 
 import assert from 'node:assert/strict';
 import type { NodeId } from '../../../src/core/config.ts';
-import { openPromise } from '../../../src/core/open-promise.ts';
+import { createDeferred } from '../../../src/core/open-promise.ts';
 import type { LogLevel, Observer } from '../../../src/ports/observer.ts';
 import {
   contractFrameBytesMax,
@@ -178,7 +178,7 @@ export async function withTcpMembers(
   for (const id of ids) addresses.set(id, new TcpMember(id, addresses, options));
   const members = [...addresses.values()];
   // A test that waits in vain must fail and clean up instead of blocking the whole run.
-  const watchdog = openPromise<never>();
+  const watchdog = createDeferred<never>();
   const timer = setTimeout(() => {
     const lines = members.flatMap((member) =>
       member.observer.lines.map((line) => `${member.id} ${line.event}: ${line.message}`),

@@ -5,7 +5,7 @@
 
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
-import { openPromise } from '../../../src/core/open-promise.ts';
+import { createDeferred } from '../../../src/core/open-promise.ts';
 import { sleep, type Clock } from '../../../src/ports/clock.ts';
 
 /**
@@ -42,7 +42,7 @@ export function testClockContract(name: string, withClock: WithClock): void {
       for (const delayMs of [0, 0.3, 1, 1.5, 2, 7]) {
         const start = clock.monotonicNow();
         let calls = 0;
-        const fired = openPromise<void>();
+        const fired = createDeferred<void>();
         clock.startTimer(delayMs, () => {
           calls += 1;
           fired.resolve();
@@ -69,7 +69,7 @@ export function testClockContract(name: string, withClock: WithClock): void {
       const cancelled = clock.startTimer(1, () => (calls += 10));
       cancelled();
       cancelled();
-      const fired = openPromise<void>();
+      const fired = createDeferred<void>();
       const cancelLate = clock.startTimer(2, () => {
         calls += 1;
         fired.resolve();
@@ -95,7 +95,7 @@ export function testClockContract(name: string, withClock: WithClock): void {
       'the next turn comes after all that this turn has queued, in the order of asking',
       async (clock) => {
         const order: string[] = [];
-        const done = openPromise<void>();
+        const done = createDeferred<void>();
         clock.nextTurn(() => order.push('first turn'));
         clock.nextTurn(() => {
           order.push('second turn');

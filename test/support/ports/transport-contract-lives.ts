@@ -6,7 +6,7 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import type { NodeId } from '../../../src/core/config.ts';
-import { openPromise } from '../../../src/core/open-promise.ts';
+import { createDeferred } from '../../../src/core/open-promise.ts';
 import {
   contractLog,
   patterned,
@@ -81,7 +81,7 @@ export function testTransportLives(name: string, withTransports: WithTransports)
             await old.restart(claimed);
             await atOther.untilCount('disconnected', 2);
             const atOld = new RecordingHandler();
-            const told = openPromise<void>();
+            const told = createDeferred<void>();
             old.admission.onRefused = told.resolve;
             await old.transport.start(atOld);
             await told.promise;

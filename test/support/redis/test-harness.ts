@@ -9,7 +9,7 @@ import { once } from 'node:events';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { connect, createServer, type AddressInfo, type Socket } from 'node:net';
 import type { TestContext } from 'node:test';
-import { openPromise } from '../../../src/core/open-promise.ts';
+import { createDeferred } from '../../../src/core/open-promise.ts';
 import { replyEnd, valueOfReply, wordsOf } from './command-keys.ts';
 import { withGroups } from '../frontends/grouped-node.ts';
 import { MemoryNode } from '../frontends/memory-node.ts';
@@ -189,7 +189,7 @@ export async function leaveUnserved(
 ): Promise<void> {
   const left = new Promise((resolve) => sockets.at(-1)?.once('end', resolve));
   const change = node.changeRecords.bind(node);
-  const takenBack = openPromise<void>();
+  const takenBack = createDeferred<void>();
   let changes = 0;
   node.changeRecords = async (asked) => {
     const outcome = await change(asked);

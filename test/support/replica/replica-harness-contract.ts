@@ -19,7 +19,7 @@ import { Replica } from '../../../src/replica/replica.ts';
 import { ArrivalMemory } from '../../../src/replica/arrival-memory.ts';
 import type { PageSources } from '../../../src/replica/pages/tree-pages.ts';
 import { WholeTrees } from '../../../src/replica/pages/whole-trees.ts';
-import type { FloorPromise } from '../../../src/replica/floor/floor-promise.ts';
+import type { ClosedTimestamp } from '../../../src/replica/floor/floor-promise.ts';
 
 /** The configuration of n1 in a cluster of N nodes, which all own all keys. */
 export function configWith(quorum: QuorumSettings): NodeConfig {
@@ -65,7 +65,7 @@ export function replicaOn(
     readonly config?: NodeConfig;
     /** That of `config` by default. */
     readonly placement?: PlacementTable;
-    readonly promise?: Pick<FloorPromise, 'check'>;
+    readonly closedTimestamp?: Pick<ClosedTimestamp, 'check'>;
     /** Brings pages of trees from other nodes; there are none by default. */
     readonly fetch?: PageSources['fetch'];
     /** By default nobody else has any pages. */
@@ -79,7 +79,7 @@ export function replicaOn(
     vouchesFor = () => true,
     config = pairConfig,
     placement = placementFor(config),
-    promise = { check: () => undefined },
+    closedTimestamp = { check: () => undefined },
     fetch = () => Promise.resolve([]),
     groups = [],
     trees = new WholeTrees({
@@ -95,7 +95,7 @@ export function replicaOn(
     checksum: crc32,
     observer,
     vouchesFor,
-    promise,
+    closedTimestamp,
     arrivals: new ArrivalMemory(config.members.map(({ id }) => id)),
     keyWatch: { onVersion: () => undefined },
     groupKeys: new GroupKeys(store.siblingKeys, groups),

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 
-import { openPromise } from '../../../src/core/open-promise.ts';
+import { createDeferred } from '../../../src/core/open-promise.ts';
 import { recordOf, wholeSum } from './store-contract-records.ts';
 import type { WithStore } from './with-store.ts';
 import type { ScrubReport, Store } from '../../../src/storage/store.ts';
@@ -47,7 +47,7 @@ export function contractOfScrubs(withStore: WithStore): void {
 
   withStore('closing the store stops its scrub', async (store) => {
     await fill(store);
-    const { promise: hasBegun, resolve } = openPromise<void>();
+    const { promise: hasBegun, resolve } = createDeferred<void>();
     const scrub = store.scrub({ bytesPerSecond: 1, onProgress: () => resolve() });
     await hasBegun;
     await store.close();

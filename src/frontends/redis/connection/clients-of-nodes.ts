@@ -3,7 +3,7 @@
  * connections.
  */
 
-import { openPromise } from '../../../core/open-promise.ts';
+import { createDeferred } from '../../../core/open-promise.ts';
 import type { NodeApi } from '../../../replica/node-api.ts';
 
 /** Lines of `CLIENT LIST`, or the number of clients affected. */
@@ -42,7 +42,7 @@ export class ClientsOfNodes {
   async askOthers(words: readonly Buffer[]): Promise<readonly AnswerAboutClients[]> {
     const number = ++this.#questions;
     const answers: AnswerAboutClients[] = [];
-    const whole = openPromise<void>();
+    const whole = createDeferred<void>();
     let expected = Infinity;
     const check = (): void => {
       if (answers.length >= expected) whole.resolve();

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { wordsOf } from '../../../../test/support/redis/command-keys.ts';
 import { multibulk, startRedisHarness } from '../../../../test/support/redis/test-harness.ts';
-import { openPromise } from '../../../core/open-promise.ts';
+import { createDeferred } from '../../../core/open-promise.ts';
 
 test('a write that can wake a blocked client takes effect after the earlier writes of its connection', async (context) => {
   const { node, connect, frontend } = await startRedisHarness(context);
@@ -11,7 +11,7 @@ test('a write that can wake a blocked client takes effect after the earlier writ
   const change = node.changeRecords.bind(node);
   /** Whether a request starts while an earlier request on another key is in flight. */
   const overtakes = async (request: string): Promise<boolean> => {
-    const held = openPromise<void>();
+    const held = createDeferred<void>();
     node.changeRecords = async (asked) => await held.promise.then(() => change(asked));
     const before = frontend.figures.commandsProcessed;
     client.send(Buffer.concat([multibulk('HSET', 'job', 'data', 'x'), multibulk(...wordsOf(request))]));

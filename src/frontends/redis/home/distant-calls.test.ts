@@ -6,7 +6,7 @@ import { test, type TestContext } from 'node:test';
 import { accessWith } from '../../../../test/support/access/known-users.ts';
 import { DistantHome } from '../../../../test/support/frontends/distant-home.ts';
 import { packed, unpacked } from '../../forwarded-content.ts';
-import { openPromise } from '../../../core/open-promise.ts';
+import { createDeferred } from '../../../core/open-promise.ts';
 import { MemoryNode } from '../../../../test/support/frontends/memory-node.ts';
 import { until } from '../../../../test/support/frontends/test-harness.ts';
 import { wordsOf } from '../../../../test/support/redis/command-keys.ts';
@@ -102,7 +102,7 @@ test('a pipeline takes one round trip, and keeps its order', async (t) => {
 test('later calls are sent once all earlier calls are answered', async (t) => {
   const { us, way } = await startRegions(t);
   const client = await us.connect();
-  const held = openPromise<void>();
+  const held = createDeferred<void>();
   way.hold = held.promise;
   client.send(multibulk('APPEND', 'a', 'x'));
   const processed = (count: number): Promise<void> =>

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { tooFewAnswered } from '../../../../test/support/frontends/memory-node.ts';
 import { test, type TestContext } from 'node:test';
 import { accessWith } from '../../../../test/support/access/known-users.ts';
-import { openPromise } from '../../../core/open-promise.ts';
+import { createDeferred } from '../../../core/open-promise.ts';
 import { wordsOf } from '../../../../test/support/redis/command-keys.ts';
 import {
   ask,
@@ -194,7 +194,7 @@ test('a consumer is not refused because of a read that started before it arrived
   const writer = await harness.connect();
   await ask(writer, 'XADD door 1-0 state open');
   const before = await node.get({ key: Buffer.from('door') });
-  const slowRead = openPromise<typeof before>();
+  const slowRead = createDeferred<typeof before>();
   node.read = () => {
     node.read = undefined;
     return slowRead.promise;
