@@ -57,10 +57,10 @@ export function launchWorker(
     if (kindOf(message) === servingMessage.kind) events.onServing();
     if (kindOf(message) === failedKind) ({ reason } = message as { readonly reason: string });
   });
-  let hasEnded = false;
+  let hasExited = false;
   const end = (code: number | null, signal: string | null): void => {
-    if (hasEnded) return;
-    hasEnded = true;
+    if (hasExited) return;
+    hasExited = true;
     events.onEnd({ code, signal, reason });
   };
   child.on('exit', end);

@@ -68,7 +68,7 @@ export class WorkerSupervisor {
   readonly #options: WorkerSupervisorOptions;
   readonly #slots: readonly Slot[];
   readonly #started = createDeferred<WorkersStart>();
-  readonly #allEnded = createDeferred<readonly WorkerEnd[]>();
+  readonly #allExited = createDeferred<readonly WorkerEnd[]>();
   #isStopping = false;
   #failed: { readonly worker: number; readonly end: WorkerEnd } | undefined;
 
@@ -93,7 +93,7 @@ export class WorkerSupervisor {
 
   /** Resolves once all workers have exited for good, with the exit status of each. */
   get ended(): Promise<readonly WorkerEnd[]> {
-    return this.#allEnded.promise;
+    return this.#allExited.promise;
   }
 
   /** Starts all workers. Resolves once all serve, or once all have exited because one failed. */
@@ -112,7 +112,7 @@ export class WorkerSupervisor {
       }
       this.#endWhenAllHave();
     }
-    return this.#allEnded.promise;
+    return this.#allExited.promise;
   }
 
   /** Passes SIGHUP on to the running workers. */
@@ -183,7 +183,7 @@ export class WorkerSupervisor {
     this.#started.resolve(
       this.#failed === undefined ? { kind: 'stopped' } : { kind: 'failed', ...this.#failed },
     );
-    this.#allEnded.resolve(this.#slots.flatMap(({ lastEnd }) => lastEnd ?? []));
+    this.#allExited.resolve(this.#slots.flatMap(({ lastEnd }) => lastEnd ?? []));
   }
 }
 

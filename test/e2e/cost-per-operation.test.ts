@@ -165,13 +165,13 @@ async function countingSyncs(
   });
   let output = '';
   strace.stderr.setEncoding('utf8').on('data', (text: string) => (output += text));
-  let hasEnded = false;
+  let hasExited = false;
   const ended = once(strace, 'close')
     .catch(() => undefined)
-    .finally(() => (hasEnded = true));
+    .finally(() => (hasExited = true));
   const attachedTo = (): number => output.match(/^strace: Process \d+ attached/gm)?.length ?? 0;
-  while (!hasEnded && attachedTo() < nodes.length) await sleep(20);
-  if (hasEnded) {
+  while (!hasExited && attachedTo() < nodes.length) await sleep(20);
+  if (hasExited) {
     context.skip(
       withoutProgram('strace') || unsupported(`strace cannot attach: ${output.trim().split('\n').at(-1)}`),
     );

@@ -180,9 +180,9 @@ test("no worker creates data when one worker's port is taken", async () => {
   const taken = createServer().listen(peerPort + 1, '127.0.0.1');
   await once(taken, 'listening');
   const { child, result } = serve('2', 'no-port', '--peer-listen', `127.0.0.1:${peerPort}`);
-  const hasEnded = await waitUntil(() => Promise.resolve(child.exitCode !== null), { boundMs });
+  const hasExited = await waitUntil(() => Promise.resolve(child.exitCode !== null), { boundMs });
   taken.close();
-  assert.ok(hasEnded, 'it waits for ever');
+  assert.ok(hasExited, 'it waits for ever');
   const { code, stderr } = await result;
   assert.equal(code, 1, stderr);
   assert.match(stderr, new RegExp(`127\\.0\\.0\\.1:${peerPort + 1} is in use`));

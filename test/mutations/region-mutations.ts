@@ -137,8 +137,8 @@ export const regionMutations: readonly Mutation[] = [
     name: 'region-home-fetches-first',
     guarantee: 'a new home region accepts writes once it has the data that it needs',
     file: 'src/core/ring/homes.ts',
-    find: 'return this.#hasToEnd || this.#hasToFetch;',
-    replace: 'return this.#hasToEnd;',
+    find: 'return this.#mustClearPromises || this.#hasToFetch;',
+    replace: 'return this.#mustClearPromises;',
     tests: ['src/core/ring/homes.test.ts'],
   },
   {

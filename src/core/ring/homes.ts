@@ -50,7 +50,7 @@ export class Homes {
   #ofOthers: Home = here;
   /** In order of length, longest first. */
   #prefixes: readonly EntryHome[] = [];
-  #hasToEnd = false;
+  #mustClearPromises = false;
   /** Whether keys are moving from here to another region, which must find all acknowledged updates on their replicas. */
   isGivingKeys = false;
   #hasToFetch = false;
@@ -75,7 +75,7 @@ export class Homes {
         home: regions === undefined ? here : presentHome(regions, entry),
       }))
       .toSorted((left, right) => right.prefix.length - left.prefix.length);
-    this.#hasToEnd = this.#prefixes.some(({ home }) => home === ending);
+    this.#mustClearPromises = this.#prefixes.some(({ home }) => home === ending);
     this.isGivingKeys = homes.some(
       ({ state, home, from }) => state === 'ending' && home !== anyRegion && from === regions?.here,
     );
@@ -133,17 +133,17 @@ export class Homes {
 
   /** Whether this node still has work to do before keys can change their home region. */
   get isBusy(): boolean {
-    return this.#hasToEnd || this.#hasToFetch;
+    return this.#mustClearPromises || this.#hasToFetch;
   }
 
   /** Whether this node may still hold promises for keys that are moving away. */
-  get hasToEnd(): boolean {
-    return this.#hasToEnd;
+  get mustClearPromises(): boolean {
+    return this.#mustClearPromises;
   }
 
   /** Notes that this node has resolved all promises for keys that are moving away. */
-  hasEnded(): void {
-    this.#hasToEnd = false;
+  onPromisesCleared(): void {
+    this.#mustClearPromises = false;
   }
 
   /** Whether this node may still lack versions of keys that are moving here. */

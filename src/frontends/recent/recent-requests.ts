@@ -9,7 +9,7 @@ import type { NodeApi } from '../../replica/node-api.ts';
 import type { User } from '../access/users.ts';
 
 /** A request that has finished, as a frontend describes it. */
-export interface EndedRequest {
+export interface FinishedRequest {
   readonly tookMs: number;
   /** `host:port`, as far as it is known. */
   readonly address: string;
@@ -27,7 +27,7 @@ export interface EndedRequest {
   readonly effort?: string | undefined;
 }
 
-export interface NotedRequest extends EndedRequest {
+export interface NotedRequest extends FinishedRequest {
   /** When the request began, in wall milliseconds. */
   readonly beganAtMs: number;
   /** The error that the client got; undefined for a request that succeeded. */
@@ -73,7 +73,7 @@ export function isFaultOfStore(code: string): boolean {
 }
 
 /** The arguments of a request that this viewer may see. `viewer` is undefined if the cluster has no users. */
-export function wordsFor({ words, privacy }: EndedRequest, viewer: User | undefined): readonly Buffer[] {
+export function wordsFor({ words, privacy }: FinishedRequest, viewer: User | undefined): readonly Buffer[] {
   // Unauthenticated clients share one user.
   const isOwn = viewer?.isForStrangers === false && privacy?.sender?.name === viewer.name;
   return (privacy === undefined || isOwn ? words : privacy.words).map(withoutTokens);
@@ -138,14 +138,14 @@ export class RecentRequests {
     return [...this.#failures].reduce((sum, [second, count]) => (second > since ? sum + count : sum), 0);
   }
 
-  noteSlow(request: EndedRequest, failure?: Failure): void {
+  noteSlow(request: FinishedRequest, failure?: Failure): void {
     const noted = this.#noteOf(request, { failure, cause: this.#causeOf(request) });
     this.#slowSoFar++;
     this.#slow = [noted, ...this.#slow].slice(0, this.lengthMax);
   }
 
   /** `describe` is called only if the request is kept. */
-  noteFailed(failure: Failure, describe: () => EndedRequest): void {
+  noteFailed(failure: Failure, describe: () => FinishedRequest): void {
     const second = Math.floor(this.#wallNow() / 1_000);
     const count = (this.#failures.get(second) ?? 0) + 1;
     this.#failures.set(second, count);
@@ -164,7 +164,7 @@ export class RecentRequests {
     for (const earlier of this.#failures.keys()) if (earlier < second) this.#failures.delete(earlier);
   }
 
-  #noteOf(request: EndedRequest, told: Pick<NotedRequest, 'failure' | 'cause'>): NotedRequest {
+  #noteOf(request: FinishedRequest, told: Pick<NotedRequest, 'failure' | 'cause'>): NotedRequest {
     // Keys are copied, since each may be a view that keeps a whole packet in memory.
     const keys = request.keys.slice(0, keysKeptMax).map((key) => Uint8Array.from(key));
     const beganAtMs = this.#wallNow() - request.tookMs;
@@ -172,7 +172,7 @@ export class RecentRequests {
   }
 
   /** The likely cause: a current problem with the request's replicas or this node, or else the request's own cost. */
-  #causeOf({ keys: [key], effort = '' }: EndedRequest): string {
+  #causeOf({ keys: [key], effort = '' }: FinishedRequest): string {
     const { id } = this.#node;
     const needed = key === undefined ? undefined : new Set(this.#node.placementOf(key).owners);
     const peers = this.#node.peers().filter((peer) => needed === undefined || needed.has(peer.id));

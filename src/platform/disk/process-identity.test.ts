@@ -11,13 +11,13 @@ function statLine(options: { command: string; state: string; threads: number; st
 
 test('a command name with spaces and brackets does not shift the fields', () => {
   const stat = parseProcessStat(statLine({ command: 'a) S 1 (b', state: 'S', threads: 11, startTime: 4711 }));
-  assert.deepEqual(stat, { startTime: '4711', hasEnded: false });
+  assert.deepEqual(stat, { startTime: '4711', hasExited: false });
 });
 
 test('a zombie counts as exited, unless one of its threads is still in the kernel', () => {
   const zombie = { command: 'node', state: 'Z', startTime: 1 };
-  assert.equal(parseProcessStat(statLine({ ...zombie, threads: 1 }))?.hasEnded, true);
-  assert.equal(parseProcessStat(statLine({ ...zombie, threads: 2 }))?.hasEnded, false);
+  assert.equal(parseProcessStat(statLine({ ...zombie, threads: 1 }))?.hasExited, true);
+  assert.equal(parseProcessStat(statLine({ ...zombie, threads: 2 }))?.hasExited, false);
 });
 
 test('a process that does not exist has no stat', () => {

@@ -33,7 +33,7 @@ export function ownIdentity(): ProcessIdentity {
  */
 export function isRunning(identity: ProcessIdentity): boolean {
   const stat = processStat(identity.pid);
-  if (stat !== undefined) return stat.startTime === identity.startTime && !stat.hasEnded;
+  if (stat !== undefined) return stat.startTime === identity.startTime && !stat.hasExited;
   if (identity.pid === process.pid) return identity.startTime === ownIdentity().startTime;
   try {
     process.kill(identity.pid, 0);
@@ -67,7 +67,7 @@ function processStat(pid: number): ProcessStat | undefined {
 export interface ProcessStat {
   readonly startTime: string;
   /** True for a zombie without other threads. */
-  readonly hasEnded: boolean;
+  readonly hasExited: boolean;
 }
 
 /** Parses the content of `/proc/<pid>/stat`, see proc(5); undefined for any other text. */
@@ -78,7 +78,7 @@ export function parseProcessStat(text: string): ProcessStat | undefined {
   const threads = Number(fields[17]);
   const startTime = fields[19];
   if (state === undefined || startTime === undefined) return undefined;
-  return { startTime, hasEnded: (state === 'Z' || state === 'X') && !(threads > 1) };
+  return { startTime, hasExited: (state === 'Z' || state === 'X') && !(threads > 1) };
 }
 
 function readText(path: string): string {

@@ -37,7 +37,7 @@ export class PromiseSweep {
     this.#store = options.store;
     const { clock, observer, config, homes } = options.nodeContext;
     const { requestTimeoutMs, heartbeatMs } = config.timing;
-    const firstAfterMs = homes?.hasToEnd === true ? heartbeatMs : requestTimeoutMs;
+    const firstAfterMs = homes?.mustClearPromises === true ? heartbeatMs : requestTimeoutMs;
     const iterate = (signal: AbortSignal): Promise<number> => this.#sweep(signal);
     const timing = { pauseAfterErrorMs: requestTimeoutMs, firstAfterMs };
     this.#task = new BackgroundTask({ name: 'claims', clock, observer, iterate, ...timing });
@@ -69,13 +69,13 @@ export class PromiseSweep {
     );
     if (due.length > 0) observer.count('agreement.claims-abandoned', due.length);
     await Promise.all(due.map((promise) => agreement.settle(promise, requestTimeoutMs, signal)));
-    if (homes?.hasToEnd !== true) return requestTimeoutMs;
+    if (homes?.mustClearPromises !== true) return requestTimeoutMs;
     const isWhole = found.length < replicaLimits.promisesPerSweep;
     // With a sloppy quorum, a write may exist only on one replica and in a hint. So all hints must have been delivered.
     const mayHaveAll =
       !homes.isGivingKeys || config.quorumMode === 'strict' || this.#store.hints().length === 0;
     if (isWhole && mayHaveAll && !promises.some((promise) => homes.of(promise).kind === 'moving'))
-      homes.hasEnded();
+      homes.onPromisesCleared();
     return heartbeatMs;
   }
 

@@ -88,7 +88,7 @@ export function launchNode(cluster: LocalCluster, node: ClusterNode, logStart: n
       let answered = false;
       await waitUntil(
         async () => {
-          if (hasEnded(child)) return true;
+          if (hasExited(child)) return true;
           // An answer may come from another process on this port, so the pid must match too.
           answered =
             (await mainProcessOf(cluster, node))?.pid === child.pid && (await allAnswer(cluster, node));
@@ -97,7 +97,7 @@ export function launchNode(cluster: LocalCluster, node: ClusterNode, logStart: n
         { boundMs },
       );
       if (answered) return { ok: true };
-      if (hasEnded(child)) return failure(`did not start (${endOf(child)})`);
+      if (hasExited(child)) return failure(`did not start (${endOf(child)})`);
       const seconds = Math.round(boundMs / 1000);
       return failure(`has not answered within ${seconds} s and is still starting (pid ${child.pid ?? 0})`);
     },
@@ -130,7 +130,7 @@ function spawnNode(cluster: LocalCluster, node: ClusterNode, dataDirectory: stri
   }
 }
 
-function hasEnded(child: ChildProcess): boolean {
+function hasExited(child: ChildProcess): boolean {
   return child.pid === undefined || child.exitCode !== null || child.signalCode !== null;
 }
 

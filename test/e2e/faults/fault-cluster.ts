@@ -204,9 +204,9 @@ export class FaultCluster extends ThrowawayCluster {
     });
     const absent = once(strace, 'error').then(() => false);
     const ended = waitUntil(() => Promise.resolve(!this.isRunning(id)), { boundMs: endWithinMs });
-    const hasEnded = await Promise.race([absent, ended]);
+    const hasExited = await Promise.race([absent, ended]);
     strace.kill();
-    return hasEnded;
+    return hasExited;
   }
 
   /** Clears all faults except those of the clocks, and resolves once the nodes see each other. */

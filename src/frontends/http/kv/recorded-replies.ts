@@ -6,7 +6,7 @@ import type { User } from '../../access/users.ts';
 import type { KeyActivity } from '../../recent/key-activity.ts';
 import {
   isFaultOfStore,
-  type EndedRequest,
+  type FinishedRequest,
   type Failure,
   type RecentRequests,
 } from '../../recent/recent-requests.ts';
@@ -64,7 +64,7 @@ export class NotedReplies {
     if (isWatching && key !== undefined) this.#activity.noteChange(key, client, () => [method]);
   }
 
-  #described(request: AnsweredRequest, tookMs: number): EndedRequest {
+  #described(request: AnsweredRequest, tookMs: number): FinishedRequest {
     const { method = '', url, remoteAddress } = request;
     const key = keyOfUrl(url);
     const [path = '', ...queries] = url.split('?');

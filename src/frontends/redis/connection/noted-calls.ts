@@ -6,7 +6,7 @@ import type { ErrorReply, Reply } from '../reply.ts';
 import {
   isFaultOfStore,
   withoutTokens,
-  type EndedRequest,
+  type FinishedRequest,
   type Failure,
 } from '../../recent/recent-requests.ts';
 import { publicWordsOf, shownWordsOf } from '../admin/shown-words.ts';
@@ -15,7 +15,7 @@ import type { Session } from '../session.ts';
 /** As in Redis. */
 const shown = { wordsMax: 32, bytesMax: 128 } as const;
 
-interface EndedCall {
+interface FinishedCall {
   readonly reply: Reply;
   readonly tookMs: number;
   /** The token of a write's only key. */
@@ -26,20 +26,20 @@ interface EndedCall {
 }
 
 /** Records a finished command. */
-export function noteCall(session: Session, { reply, tookMs, token, isWrite, call }: EndedCall): void {
+export function noteCall(session: Session, { reply, tookMs, token, isWrite, call }: FinishedCall): void {
   const { recent, activity } = session.server.memory;
   const error =
     reply.kind === 'error' ? reply : reply.kind === 'array' ? faultAmong(reply.items, call()) : undefined;
   const code = error === undefined ? '' : codeOf(error);
   if (error !== undefined && isFaultOfStore(code))
-    recent.noteFailed(failureOf(error, reply, call()), () => endedCall(session, call(), tookMs));
+    recent.noteFailed(failureOf(error, reply, call()), () => finishedCall(session, call(), tookMs));
   // The write's outcome may be unknown, but this client is the last that may have written.
   if (isWrite && (reply.kind !== 'error' || code === 'UNKNOWN')) {
     if (token !== undefined) activity.noteWriter(token, session.label);
     if (token === undefined || activity.isWatching) noteChange(session, call());
   }
   if (tookMs <= recent.slowerThanMs) return;
-  recent.noteSlow(endedCall(session, call(), tookMs), error && failureOf(error, reply, call()));
+  recent.noteSlow(finishedCall(session, call(), tookMs), error && failureOf(error, reply, call()));
 }
 
 /** Finds an error of the store among the replies of a transaction that ran command by command. */
@@ -90,7 +90,7 @@ export function noteChange(session: Session, call: Call): void {
   }
 }
 
-function endedCall(session: Session, { command, words }: Call, tookMs: number): EndedRequest {
+function finishedCall(session: Session, { command, words }: Call, tookMs: number): FinishedRequest {
   const keys = keysOf(command, words);
   const { users } = session.server.access;
   return {
